@@ -142,7 +142,7 @@ func (p pkg) dependency(folder, path string) string {
 	}
 	below := strings.TrimSuffix(path, "/") + "/"
 	for _, dep := range deps {
-		if dep == path || strings.HasPrefix(dep, below) && !strings.HasPrefix(module+"/"+folder, path+"/") {
+		if dep == path || (strings.HasPrefix(dep, below) && !strings.HasPrefix(module+"/"+folder, path+"/")) {
 			return dep
 		}
 	}

@@ -371,7 +371,7 @@ func TestOneOfManyOperatorsIsFirst(t *testing.T) {
 	operators.Wait()
 	first := -1
 	for i, n := range won {
-		if n > 1 || n == 1 && first >= 0 {
+		if n > 1 || (n == 1 && first >= 0) {
 			t.Fatalf("so many were first: %v", won)
 		}
 		if n == 1 {

@@ -192,7 +192,7 @@ func TestTwoEDSServersServeTheSameVersion(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if one != two || !strings.Contains(one, "version_info") && !strings.Contains(one, "versionInfo") {
+		if one != two || (!strings.Contains(one, "version_info") && !strings.Contains(one, "versionInfo")) {
 			return fmt.Errorf("answers differ:\n%s\n%s", one, two)
 		}
 		for _, u := range []*localfleet.Upstream{a, b} {

@@ -101,7 +101,7 @@ func (p printedOutput) await(t *testing.T, home string) {
 
 // compare returns an error with both texts unless the real output matches the page.
 func (p printedOutput) compare(actual string) error {
-	if p.anyOrder && p.matchesInAnyOrder(actual) || !p.anyOrder && p.matches(p.text, actual) {
+	if (p.anyOrder && p.matchesInAnyOrder(actual)) || (!p.anyOrder && p.matches(p.text, actual)) {
 		return nil
 	}
 	return fmt.Errorf("%s shows this output of %q:\n%s\nbut the real output is:\n%s", p.page, p.command, p.text, actual)

@@ -81,7 +81,7 @@ func throughEnvoy(status int, body string) func(context.Context) error {
 		}
 		defer resp.Body.Close()
 		got, err := io.ReadAll(resp.Body)
-		if err == nil && (resp.StatusCode != status || !strings.Contains(string(got), body) || status == http.StatusOK && string(got) != body) {
+		if err == nil && (resp.StatusCode != status || !strings.Contains(string(got), body) || (status == http.StatusOK && string(got) != body)) {
 			err = fmt.Errorf("envoy answers %d %q, want %d %q", resp.StatusCode, got, status, body)
 		}
 		return err

@@ -169,7 +169,7 @@ func TestCommandsNameAProgramUntilItsHealthCheckPasses(t *testing.T) {
 		for _, command := range []string{"status", "hosts shop", "why shop " + addr} {
 			_, out := rollcall(t, append(strings.Fields(command), "--server", "http://"+h.Addresses.HTTP)...)
 			_, failure, named := strings.Cut(strings.Join(strings.Fields(out), " "), note) // lines end anywhere
-			if named == passes || named && !strings.Contains(failure, "/healthz answers 503") {
+			if named == passes || (named && !strings.Contains(failure, "/healthz answers 503")) {
 				t.Errorf("its check passes: %t, and rollcall %s says:\n%s", passes, command, out)
 			}
 		}

@@ -35,7 +35,7 @@ func (p watchedPair) awaitPeers() {
 	for _, api := range p.api {
 		p.eventually("the servers know each other", func(ctx context.Context) error {
 			var s client.Status
-			if err := api.Get(ctx, "/status", &s); err != nil || len(s.Servers) == 1 && s.Servers[0].Reached {
+			if err := api.Get(ctx, "/status", &s); err != nil || (len(s.Servers) == 1 && s.Servers[0].Reached) {
 				return err
 			}
 			return fmt.Errorf("the other servers are %+v", s.Servers)

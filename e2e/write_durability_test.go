@@ -132,7 +132,7 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 		})
 	}
 	rounds, ends := 0, time.Now().Add(30*time.Second)
-	for ; rounds < 10 || rounds < 30 && time.Now().Before(ends); rounds++ {
+	for ; rounds < 10 || (rounds < 30 && time.Now().Before(ends)); rounds++ {
 		h.writeUntilKilled(writers)
 	}
 	h.eds()

@@ -74,13 +74,13 @@ func TestKeyRotationLocksNoMemberOut(t *testing.T) {
 			do, op = k.Remove, gossip.RemoveKey
 		}
 		changed, _, err := do(t.Context(), c.key, nil)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: error is %v, want %q", c.name, err, c.want)
 		}
 		_, unknown := errors.AsType[api.KeyNotFoundError](err)
 		_, ambiguous := errors.AsType[api.KeyAmbiguousError](err)
 		if _, refused := errors.AsType[api.KeyRejectedError](err); unknown != strings.HasPrefix(c.want, "no key") ||
-			ambiguous != strings.HasPrefix(c.want, "2 keys") || refused != strings.Contains(c.want, " of 2 members") && err != nil {
+			ambiguous != strings.HasPrefix(c.want, "2 keys") || (refused != strings.Contains(c.want, " of 2 members") && err != nil) {
 			t.Errorf("%s: error is a %T", c.name, err)
 		}
 		if err == nil && (len(changed) != 16 || !strings.HasPrefix(changed, c.key)) {
@@ -110,7 +110,7 @@ func TestMemberCanBeLockedOutOnPurpose(t *testing.T) {
 		{"an EDS server that is silent", holders{keys: map[uuid.UUID][]gossip.Fingerprint{a: {old, next}, b: {old}}, server: b, silent: b}, b.String(), ""},
 	} {
 		_, _, err := keyring{&c.of}.Use(t.Context(), "22", []string{c.without})
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: error is %v, want %q", c.name, err, c.want)
 		}
 	}

@@ -97,7 +97,7 @@ func TestEnvoyReadsTheCAsThatRollcallReads(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := invoke(t, "envoy", "run", "--check", "--eds", "localhost:1", "--tls-ca", path); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := invoke(t, "envoy", "run", "--check", "--eds", "localhost:1", "--tls-ca", path); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.20q: %v, want %q", text, err, want)
 		}
 	}
@@ -126,7 +126,7 @@ func TestEnvoyReadsTheClientCertificateThatRollcallReads(t *testing.T) {
 		{"cert", "marked-key", "--tls-key: " + dir + "/marked-key contains indentation, a byte order mark"},
 	} {
 		files := []string{"--eds", "localhost:1", "--tls-ca", dir + "/ca", "--tls-cert", dir + "/" + tt.cert, "--tls-key", dir + "/" + tt.key}
-		if _, err := invoke(t, append([]string{"envoy", "run", "--check"}, files...)...); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if _, err := invoke(t, append([]string{"envoy", "run", "--check"}, files...)...); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s with %s: %v, want %q", tt.cert, tt.key, err, tt.want)
 		}
 	}

@@ -93,7 +93,7 @@ func (tt inputCase) holds(t *testing.T, args []string) {
 	}
 	var usage cli.UsageError
 	_, err = cli.Parse(newRoot(), append(args, "--check"))
-	if (err != nil) != (tt.warns != "") || err != nil && (!errors.As(err, &usage) || !strings.Contains(err.Error(), tt.warns)) {
+	if (err != nil) != (tt.warns != "") || (err != nil && (!errors.As(err, &usage) || !strings.Contains(err.Error(), tt.warns))) {
 		t.Errorf("--check says %v, want %q", err, tt.warns)
 	}
 }

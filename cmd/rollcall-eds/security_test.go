@@ -78,7 +78,7 @@ func TestWhatIsOpenOrNotLockedIsFound(t *testing.T) {
 		{"envoy run --admin 0.0.0.0:9901", []string{"open: --admin 0.0.0.0"}},
 	} {
 		out, err := runSecurityCheck(t, strings.Fields(tt.line)...)
-		if (err == nil) != (len(tt.want) == 0) || err != nil && cli.ExitCode(err) != cli.ExitFailed {
+		if (err == nil) != (len(tt.want) == 0) || (err != nil && cli.ExitCode(err) != cli.ExitFailed) {
 			t.Errorf("%s: error %v\n%s", tt.line, err, out)
 		}
 		if err != nil && strings.Count(out, "\n") != len(tt.want) {

@@ -66,7 +66,7 @@ func run(ctx context.Context, trials int, rowPattern, baseCommit string) error {
 	}
 	if baseCommit != "" {
 		return b.compareWithCommit(ctx, baseCommit, slices.DeleteFunc(rows, func(r row) bool {
-			return !wanted.MatchString(r.name) || rowPattern == "" && !r.comparedByDefault
+			return !wanted.MatchString(r.name) || (rowPattern == "" && !r.comparedByDefault)
 		}))
 	}
 	if b.binary, err = e2e.Build(ctx, dir); err != nil {

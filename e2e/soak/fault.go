@@ -115,7 +115,7 @@ func (f fault) isServerPartition() bool {
 // canOverlap reports whether two faults can be in one round. They must be on different machines, except that an
 // operator may write to a partitioned server. A write to a server that then loses its disk could rightly be lost.
 func canOverlap(a, b fault) bool {
-	if a.isWrite() && b.isServerPartition() || b.isWrite() && a.isServerPartition() {
+	if (a.isWrite() && b.isServerPartition()) || (b.isWrite() && a.isServerPartition()) {
 		return true
 	}
 	if (a.isWrite() || a.kind == conflictingWrites) && (b.isWrite() || b.kind == conflictingWrites) {

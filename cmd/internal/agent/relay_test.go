@@ -377,7 +377,7 @@ func TestPortsAreForThisMachineAlone(t *testing.T) {
 		{Ports{ConsulHTTP: netip.MustParseAddrPort("10.0.0.7:8500")}, 0, "option ConsulHTTP 10.0.0.7:8500 can be reached from other machines"},
 	} {
 		open, err := tt.ports.open(t.Context())
-		if len(open) != tt.open || (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if len(open) != tt.open || (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%+v: %d ports are open, %v", tt.ports, len(open), err)
 		}
 		for _, p := range open {

@@ -231,7 +231,7 @@ func (r *running) says(t *testing.T, want string) {
 func (r *running) ends(t *testing.T, code int, want string) {
 	t.Helper()
 	err := receive(t, r.ended, "Run's end")
-	if r.code != code || (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if r.code != code || (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("Run = %d, %v, want %d and an error with %q", r.code, err, code, want)
 	}
 }

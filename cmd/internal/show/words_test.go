@@ -23,7 +23,7 @@ func TestAnEndpointIsUpFailingDownOrOut(t *testing.T) {
 		t.Fatalf("%d endpoints, %v", len(all), err)
 	}
 	for _, e := range all {
-		if got, _ := DisplayStatus(e.Host); got != e.Word || e.Cause != "" && got != statusUp && !strings.Contains(Endpoint(now, "web", e.Host), got+": "+e.Cause) {
+		if got, _ := DisplayStatus(e.Host); got != e.Word || (e.Cause != "" && got != statusUp && !strings.Contains(Endpoint(now, "web", e.Host), got+": "+e.Cause)) {
 			t.Errorf("%s, served %t: %s is %q, want %q", e.State, e.Served, e.Cause, got, e.Word)
 		}
 	}

@@ -33,7 +33,7 @@ func TestASecretThatEverybodyCanReadIsToldOf(t *testing.T) {
 		var said []string
 		warn := func(s string, _ ...any) { said = append(said, s) }
 		err := CheckFiles(warn, false, flagSet(t, map[string]FileKind{"gossip-key-file": Secret, "ca": Certificate, "key": Secret}, "--gossip-key-file", path, "--ca", path))
-		if err != nil || (len(said) == 1) != want || want && !strings.Contains(said[0], "--gossip-key-file "+path+", a secret: chmod 600 "+path) {
+		if err != nil || (len(said) == 1) != want || (want && !strings.Contains(said[0], "--gossip-key-file "+path+", a secret: chmod 600 "+path)) {
 			t.Errorf("of mode %o it says %q, %v", mode, said, err)
 		}
 	}
@@ -85,7 +85,7 @@ func TestAFolderThatEverybodyCanWriteIsToldOf(t *testing.T) {
 		if err := CheckFiles(func(string, ...any) { said++ }, false, files); err != nil || said == 1 != open {
 			t.Errorf("mode %s: %d warnings, %v", mode, said, err)
 		}
-		if err := CheckFiles(nil, true, files); (err != nil) != open || open && !strings.Contains(err.Error(), "chmod o-w "+dir) {
+		if err := CheckFiles(nil, true, files); (err != nil) != open || (open && !strings.Contains(err.Error(), "chmod o-w "+dir)) {
 			t.Errorf("mode %s, strict: %v", mode, err)
 		}
 	}

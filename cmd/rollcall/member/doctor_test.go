@@ -87,7 +87,7 @@ func TestDoctorTakesTheAddressOfEitherCommand(t *testing.T) {
 		{"10.0.0.7:9000", 9000, ""},
 	} {
 		got, err := parseEndpointAddr(tt.address, tt.port)
-		if (err == nil) != (tt.want != "") || err == nil && got.String() != tt.want {
+		if (err == nil) != (tt.want != "") || (err == nil && got.String() != tt.want) {
 			t.Errorf("%q and port %d are %s, %v, want %q", tt.address, tt.port, got, err, tt.want)
 		}
 	}

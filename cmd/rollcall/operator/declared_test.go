@@ -159,7 +159,7 @@ func TestManyMistakesAreInTheOrderOfTheirLines(t *testing.T) {
 		}
 		got := rollcall(t.Context(), "diff", "-f", r.writeFile(text.String()+"services:\n  web: {near: zone}\n"))
 		lines := strings.Split(got.err.Error(), "\n")
-		if tt.more > 0 && lines[len(lines)-1] != fmt.Sprintf("and %d more", tt.more) || len(lines) != min(tt.mistakes, maxShownErrors)+min(tt.more, 1) {
+		if (tt.more > 0 && lines[len(lines)-1] != fmt.Sprintf("and %d more", tt.more)) || len(lines) != min(tt.mistakes, maxShownErrors)+min(tt.more, 1) {
 			t.Errorf("of %d mistakes it has %d lines, and at last %q", tt.mistakes, len(lines), lines[len(lines)-1])
 		}
 		if tt.mistakes == 3000 && !strings.HasSuffix(lines[0], ":1: reading ended after 1000 mistakes") {

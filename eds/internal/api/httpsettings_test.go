@@ -34,7 +34,7 @@ func TestInternalExpiresOnlyOnRequest(t *testing.T) {
 		}
 		o.Stamp.Wall = 1
 		_, err = apply(tt.second, o)
-		if (err != nil) != tt.refused || err != nil && !strings.HasPrefix(err.Error(), "internal would expire") {
+		if (err != nil) != tt.refused || (err != nil && !strings.HasPrefix(err.Error(), "internal would expire")) {
 			t.Errorf("%s after %s: the error is %v", tt.second, tt.first, err)
 		}
 	}

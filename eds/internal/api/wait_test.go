@@ -48,7 +48,7 @@ func TestWriteWaitsForAcknowledgements(t *testing.T) {
 			if err := json.Unmarshal([]byte(got.body), &said); err != nil || said.Acked == nil || *said.Acked != (behind == nil) || !slices.Equal(said.Behind, behind) {
 				t.Errorf("%s %s answers %s", step.method, step.path, got.body)
 			}
-			if len(r.asked) != 1 || portsOf(r.asked[0].Served) != tt.in && behind == nil || portsOf(r.asked[0].NotServed) != tt.out && behind == nil || len(r.asked[0].Overrides) == 0 {
+			if len(r.asked) != 1 || (portsOf(r.asked[0].Served) != tt.in && behind == nil) || (portsOf(r.asked[0].NotServed) != tt.out && behind == nil) || len(r.asked[0].Overrides) == 0 {
 				t.Fatalf("%s %s %s waits for %+v, want in %q, out %q", step.method, step.path, tt.body, r.asked, tt.in, tt.out)
 			}
 			for id, stamp := range r.asked[0].Overrides {

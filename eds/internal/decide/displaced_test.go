@@ -47,7 +47,7 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
 			for range 2 { // also after the other one has left
-				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.yields || got && !moved {
+				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.yields || (got && !moved) {
 					t.Errorf("it yields: %t, want %t", got, tt.yields)
 				}
 				left := *other

@@ -54,7 +54,7 @@ func (s *protocolFleet) Watch(targets []*probe.Target) {
 
 // pass lets probes happen and the server settle, which it does not where none answers.
 func (s *protocolFleet) pass() *registry.Snapshot {
-	for i := 0; i < 4 || i < 15 && !s.loop.Snapshot().Knowledge.HasSettled(); i++ {
+	for i := 0; i < 4 || (i < 15 && !s.loop.Snapshot().Knowledge.HasSettled()); i++ {
 		s.loop.decide()
 		for key := range s.evidence {
 			if v := s.truth[key.ID]; s.evidence[key].Verdict != v {

@@ -148,7 +148,7 @@ func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) 
 		if want := tt.want; want != nil {
 			want.Key, want.Kind = probe.KeyOf(m), tt.probe.Kind
 		}
-		if (got == nil) != (tt.want == nil) || got != nil && *got != *tt.want {
+		if (got == nil) != (tt.want == nil) || (got != nil && *got != *tt.want) {
 			t.Errorf("%+v: %+v, want %+v", tt.probe, got, tt.want)
 		}
 	}

@@ -111,7 +111,7 @@ func TestEndOfTheCAIsKnownFromAYearBeforeUntilItsSuccessorSigns(t *testing.T) {
 			time.Sleep(step.after)
 			err := a.Renew(time.Now())
 			ends, next := a.Succession(time.Now())
-			if err != nil || ends.Equal(first.NotAfter) != step.ends || next.After(time.Now()) != step.ends || !step.ends && !ends.IsZero() {
+			if err != nil || ends.Equal(first.NotAfter) != step.ends || next.After(time.Now()) != step.ends || (!step.ends && !ends.IsZero()) {
 				t.Errorf("on %s: it ends %s, the next one signs %s, %v", time.Now(), ends, next, err)
 			}
 		}

@@ -91,7 +91,7 @@ func TestForgottenOverridesDoNotReturn(t *testing.T) {
 	found := false
 	entries, err := s.Audit(epoch.AddDate(-1, 0, 0), 1000, "")
 	for _, e := range entries {
-		found = found || e.Action == Overtaken && e.Override.Stamp == old.Stamp
+		found = found || (e.Action == Overtaken && e.Override.Stamp == old.Stamp)
 	}
 	if err != nil || !found {
 		t.Errorf("the audit does not say so: %v", err)

@@ -164,7 +164,7 @@ func checkSums(t *rapid.T, s *Store, now time.Time) {
 	}
 	slices.SortFunc(force, func(a, b Override) int { return a.Compare(b.Key) })
 	got, _ := s.Active()
-	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.activeCount || len(force)+len(got) > 0 && !reflect.DeepEqual(got, force) {
+	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.activeCount || (len(force)+len(got) > 0 && !reflect.DeepEqual(got, force)) {
 		t.Fatalf("in force are %+v\nwant %+v", got, force)
 	}
 }
@@ -290,7 +290,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if back, err := Decode(again); err != nil || len(list) > 0 && !reflect.DeepEqual(back, list) {
+		if back, err := Decode(again); err != nil || (len(list) > 0 && !reflect.DeepEqual(back, list)) {
 			t.Errorf("%+v comes back as %+v, %v", list, back, err)
 		}
 	})

@@ -47,7 +47,7 @@ func TestRepeatedWriteLooksUnchanged(t *testing.T) {
 		audit, tag := auditSummary(t, s), s.ServiceETag(drained.Service)
 		setState(t, s, "bob", state)
 		after, active := s.Get(drained.ID())
-		if active != (state != "") || active && (after.Actor != "ann" || after.Since != before.Since || after.ETag() != before.ETag()) {
+		if active != (state != "") || (active && (after.Actor != "ann" || after.Since != before.Since || after.ETag() != before.ETag())) {
 			t.Errorf("state %q: the override was %+v and is %+v", state, before, after)
 		}
 		if auditSummary(t, s) != audit || s.ServiceETag(drained.Service) != tag {

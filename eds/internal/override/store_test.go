@@ -50,7 +50,7 @@ func activeWithoutStamps(s *Store) ([]Override, uint64) {
 func wantList(t *testing.T, s *Store, revision uint64, want ...Override) {
 	t.Helper()
 	got, rev := activeWithoutStamps(s)
-	if rev != revision || len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
+	if rev != revision || len(got) != len(want) || (len(want) > 0 && !reflect.DeepEqual(got, want)) {
 		t.Fatalf("revision %d has %+v\nwant %d with %+v", rev, got, revision, want)
 	}
 }

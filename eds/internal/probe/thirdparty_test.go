@@ -30,7 +30,7 @@ func TestForeignProgramHasOneConnectionAtATimeAndNoneIdle(t *testing.T) {
 					for range d / (10 * time.Millisecond) {
 						s.pass(10 * time.Millisecond)
 						n := s.port(0).open()
-						if n > 1 || n > 0 && script == "10m" {
+						if n > 1 || (n > 0 && script == "10m") {
 							t.Fatalf("%s, %q: %d connections are open", kind, script, n)
 						}
 					}

@@ -28,7 +28,7 @@ func assertBalancingRule(t *testing.T, s *script, name, want string) {
 	t.Helper()
 	ep, _ := s.endpoint(name)
 	rules := s.snap.Services[0].BalancingRules(&ep, s.registry.opts.Policy, "")
-	if want == "" && len(rules) > 0 || want != "" && (len(rules) != 1 || !strings.Contains(rules[0].Result, want)) {
+	if (want == "" && len(rules) > 0) || (want != "" && (len(rules) != 1 || !strings.Contains(rules[0].Result, want))) {
 		t.Errorf("the rules for %s are %v, want %q", name, rules, want)
 	}
 }

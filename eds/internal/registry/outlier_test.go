@@ -178,7 +178,7 @@ func TestBelievedClientsLeaveTheServiceEndpoints(t *testing.T) {
 				for _, h := range s.claims(svc) {
 					drained := h.Override != nil && h.Override.State != "force"
 					switch {
-					case drained || h.Held && h.State != StateContradicted:
+					case drained || (h.Held && h.State != StateContradicted):
 					case h.State == StateLying && !h.Served:
 						able, out, lying = able+1, out+1, lying+1
 					case h.State == StateDamped && !h.Served:

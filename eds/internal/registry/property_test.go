@@ -149,7 +149,7 @@ func (s *script) proof(h *Endpoint, claims []*Endpoint) string {
 func (s *script) hears(h *Endpoint) bool {
 	e := s.in.Evidence[probe.Key{ID: h.ID, Addr: h.Addr}]
 	return e.Probed && !e.TimedOut && (h.State == StateHealthy || h.State == StateDamped) &&
-		(h.Override == nil || h.Override.State != override.Drain && h.Override.State != override.Exclude)
+		(h.Override == nil || (h.Override.State != override.Drain && h.Override.State != override.Exclude))
 }
 
 // Who has gone is not brought back by an objection, unless it has only just gone, or

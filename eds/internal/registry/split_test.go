@@ -84,7 +84,7 @@ func TestSplitIsWhatTheEndpointsAskForWhateverHappened(t *testing.T) {
 		randomScript(t, defaults, verbs, func(s *script) { // whose twin has made the same weights of nothing but the present
 			svc, _ := s.snap.Find("s")
 			for _, h := range svc.Endpoints {
-				if h.Served && svc.isExcludedBySplit(h) || h.Served && h.Weight == 0 {
+				if (h.Served && svc.isExcludedBySplit(h)) || (h.Served && h.Weight == 0) {
 					t.Fatalf("%s is served with weight %d\n%s", nameOf(h), h.Weight, s)
 				}
 			}

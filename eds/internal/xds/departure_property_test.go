@@ -149,7 +149,7 @@ func (v *visitor) poll() {
 		req := &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "envoy-1", Locality: v.locality()}, ResourceNames: []string{"web"}, VersionInfo: v.version}
 		c, _ := v.server.ledger.Poll(restV3.poller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
 		p, _ := v.server.handlePoll(context.Background(), c, req, ms(v.Holds))
-		if v.Answer == rejects && v.version != "" || p.Version == v.version {
+		if (v.Answer == rejects && v.version != "") || p.Version == v.version {
 			continue
 		}
 		v.learns(p, goneFor)

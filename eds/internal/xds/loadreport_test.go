@@ -102,7 +102,7 @@ func FuzzLoadReport(f *testing.F) {
 			for _, l := range c.GetUpstreamLocalityStats() {
 				endpoints += max(1, len(l.GetUpstreamEndpointStats()))
 			}
-			if s := read.services[i]; c.GetClusterServiceName() != "" && len(c.GetClusterServiceName()) < maxNameLen && s.Name != c.GetClusterServiceName() || len(s.Targets) > endpoints {
+			if s := read.services[i]; (c.GetClusterServiceName() != "" && len(c.GetClusterServiceName()) < maxNameLen && s.Name != c.GetClusterServiceName()) || len(s.Targets) > endpoints {
 				t.Errorf("%+v was read of %v", s, c)
 			}
 		}

@@ -118,7 +118,7 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 		m.StopTimeout = tt.ends
 		got, err := stop.Container(t.Context(), m.Options, "shop-1")
 		got.DrainTime, got.TotalTime = 0, 0
-		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !slices.Equal(m.asked, tt.asked) || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+		if fmt.Sprint(got) != fmt.Sprint(tt.want) || !slices.Equal(m.asked, tt.asked) || (err == nil) != (tt.err == "") || (err != nil && !strings.Contains(err.Error(), tt.err)) {
 			t.Errorf("a container %s: %+v, %v\nafter %q", tt.what, got, err, m.asked)
 		}
 	}

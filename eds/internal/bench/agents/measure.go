@@ -23,7 +23,7 @@ import (
 func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *atomic.Int64) error {
 	// Wait until the clients have received everything, which is when their count of responses stops growing. If there
 	// are any clients, a count of zero means that they have not started yet.
-	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
+	for last := int64(0); (last == 0 && o.clients > 0) || last != received.Load(); {
 		last = received.Load()
 		if err := backoff.Sleep(ctx, 10*time.Second); err != nil {
 			return err

@@ -143,7 +143,7 @@ func (r *rollcallServer) addEndpoint() (time.Time, error) {
 	next := *endpoints[1]
 	next.Addr = endpoints[len(endpoints)-1].Addr
 	// Take the next unused address. With an aperture, skip addresses that the measured Envoy would not receive.
-	for first := true; first || r.useAperture && !isInEnvoysAperture(snap.Services[0], next.Addr); first = false {
+	for first := true; first || (r.useAperture && !isInEnvoysAperture(snap.Services[0], next.Addr)); first = false {
 		next.Addr = netip.AddrPortFrom(next.Addr.Addr().Next(), next.Addr.Port())
 	}
 	snap.Services[0].Endpoints = append(slices.Clone(endpoints), &next)

@@ -62,7 +62,7 @@ func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {
 	})
 	for policy, want := range map[string]string{"": "--route-policy " + path + ": it has no entry", "shop: []": ""} {
 		write(policy)
-		if err := CheckFiles("", path); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := CheckFiles("", path); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("a check of %q says %v", policy, err)
 		}
 	}

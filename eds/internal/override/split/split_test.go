@@ -51,7 +51,7 @@ func groupsGetTheirShares(t *rapid.T) {
 			present += group.Share
 		}
 	}
-	if !s.Overflow && r.Dropped != Whole-present || s.Overflow && r.Dropped != 0 {
+	if (!s.Overflow && r.Dropped != Whole-present) || (s.Overflow && r.Dropped != 0) {
 		t.Fatalf("%s dropped, %s present", r.Dropped, present)
 	}
 	for i, w := range r.Weights {

@@ -107,7 +107,7 @@ func TestPrioritiesHaveNoGaps(t *testing.T) {
 			}
 		}
 		for p := range last + 1 {
-			if len(sums) > 0 && sums[p] == 0 || sums[p] > math.MaxInt32 {
+			if (len(sums) > 0 && sums[p] == 0) || sums[p] > math.MaxInt32 {
 				t.Fatalf("priority %d has a weight of %d: %v", p, sums[p], groups)
 			}
 		}
@@ -185,7 +185,7 @@ func TestClientsThatNeedNoPlacesOfTheirOwnShareThem(t *testing.T) {
 			t.Fatalf("%v and %v have other places", c, among)
 		}
 		known := slices.ContainsFunc(groups, func(g Group) bool {
-			return g.Unreachable || g.Locality == among.Locality || among.Zone == "" && g.Region == among.Region
+			return g.Unreachable || g.Locality == among.Locality || (among.Zone == "" && g.Region == among.Region)
 		})
 		if among.HasPreference() && !known {
 			t.Fatalf("%v is a view of its own among %v", among, groups)

@@ -253,7 +253,7 @@ func TestAnswersFitTheirTransport(t *testing.T) {
 		if size > tt.most || size < tt.most*4/5 || a.Truncated != tt.short || len(a.Extra) == 0 {
 			t.Errorf("%+v: %d bytes, truncated %t", tt, size, a.Truncated)
 		}
-		if opt := a.IsEdns0(); (opt != nil) != (tt.edns > 0) || opt != nil && (!opt.Do() || opt.UDPSize() != 1232) {
+		if opt := a.IsEdns0(); (opt != nil) != (tt.edns > 0) || (opt != nil && (!opt.Do() || opt.UDPSize() != 1232)) {
 			t.Errorf("%+v: EDNS is %v", tt, opt)
 		}
 	}

@@ -26,7 +26,7 @@ func FuzzAnswer(f *testing.F) {
 		}
 		response := z.answer(query, requester{tcp: tcp, rotation: turn & 0x7fffffff, ringPosition: uint64(turn)})
 		got := overTheWire(t, response)
-		if got.Id != query.Id || !got.Response || len(pack(t, response)) > maxUDPSize && !tcp {
+		if got.Id != query.Id || !got.Response || (len(pack(t, response)) > maxUDPSize && !tcp) {
 			t.Errorf("%v is not a valid response to %x", got, msg)
 		}
 		if !slices.Equal(got.Question, query.Question) {

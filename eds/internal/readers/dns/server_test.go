@@ -209,7 +209,7 @@ func TestNetworkThatAsksTooOftenGetsShortAnswers(t *testing.T) {
 		short  bool
 	}{{"10.0.0.1", false}, {"10.0.0.2", false}, {"10.0.0.3", true}, {"10.0.1.1", false}, {"2001:db8::1", false}, {"2001:db8::2", false}, {"2001:db8:0:1::1", true}, {"2001:db8:0:100::1", false}} {
 		a := s.answerUDP(query, netip.MustParseAddr(tt.client), now)
-		if a.Truncated != tt.short || (len(a.Answer) == 0) != tt.short || tt.short && len(pack(t, a)) > len(pack(t, query)) {
+		if a.Truncated != tt.short || (len(a.Answer) == 0) != tt.short || (tt.short && len(pack(t, a)) > len(pack(t, query))) {
 			t.Errorf("query %d, of %s: %v", i, tt.client, a)
 		}
 	}

@@ -255,7 +255,7 @@ func TestRemovalHasItsExposure(t *testing.T) {
 	want := &client.Exposure{Clients: 41, MedianMS: 3, Worst: []client.SlowClient{{Node: "edge-7", MS: 796}}}
 	for _, h := range []*History{h, open(t, db)} {
 		for _, e := range h.List(Query{}) {
-			if first := e.At.Equal(removed) && e.Kind == KindEndpoint; first && !reflect.DeepEqual(e.Exposure, want) || !first && e.Exposure != nil {
+			if first := e.At.Equal(removed) && e.Kind == KindEndpoint; (first && !reflect.DeepEqual(e.Exposure, want)) || (!first && e.Exposure != nil) {
 				t.Errorf("%+v has exposure %+v", e, e.Exposure)
 			}
 		}

@@ -153,7 +153,7 @@ func TestThirdOfAServiceDies(t *testing.T) {
 	p.setVerdict("web", probe.Dead, 2)
 	p.expectProblem(time.Second, "part", "web: 1 of 3 endpoints went down 0s ago", "rollcall hosts web")
 	p.expectProblem(time.Minute, "part")
-	if s := p.expectProblem(lossProblemPeriod, ""); len(s.Notes) == 0 || s.Notes[0].Kind != "part" && s.Notes[1].Kind != "part" {
+	if s := p.expectProblem(lossProblemPeriod, ""); len(s.Notes) == 0 || (s.Notes[0].Kind != "part" && s.Notes[1].Kind != "part") {
 		t.Errorf("after ten minutes it is no note: %+v", s.Notes)
 	}
 	p.setVerdict("web", probe.Good, 2)

@@ -136,7 +136,7 @@ func TestServerThatStartsBesideAnotherIsNoProblem(t *testing.T) {
 			if v.Services.Known != 7 {
 				t.Errorf("server %d knows %d services", i+1, v.Services.Known)
 			}
-			if got := len(v.Problems); got > 0 != (want != "") || got > 0 && v.Problems[0].Kind != want {
+			if got := len(v.Problems); got > 0 != (want != "") || (got > 0 && v.Problems[0].Kind != want) {
 				t.Errorf("after %s server %d says %+v", after, i+1, v.Problems)
 			}
 		}

@@ -23,7 +23,7 @@ func TestStalledEndpointIsReportedWhileItsHealthCheckPasses(t *testing.T) {
 		problems := Evaluate(Input{Now: now, Snapshot: settled(web), Stalled: map[string][]loadstats.StalledEndpoint{
 			"web": {{Addr: web.Endpoints[0].Addr, Requests: 12}},
 		}}).Problems
-		if len(problems) != tt.want || tt.want > 0 && problems[0].Kind != string(KindStalled) {
+		if len(problems) != tt.want || (tt.want > 0 && problems[0].Kind != string(KindStalled)) {
 			t.Errorf("%s: the problems are %+v", name, problems)
 		}
 	}

@@ -91,7 +91,7 @@ func TestStandingTellsFailuresFromOrders(t *testing.T) {
 		for _, z := range st.Zones {
 			zones += fmt.Sprintf(" %s:%d/%d", z.Zone, z.Served, z.Total)
 		}
-		if st.State != tt.state || zones != "" && zones[1:] != tt.zones || zones == "" && tt.zones != "" {
+		if st.State != tt.state || (zones != "" && zones[1:] != tt.zones) || (zones == "" && tt.zones != "") {
 			t.Errorf("%s: %c with%s, want %c with %s", tt.name, stateLetters[st.State], zones, stateLetters[tt.state], tt.zones)
 		}
 	}

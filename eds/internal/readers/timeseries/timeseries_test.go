@@ -74,7 +74,7 @@ func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snaps
 		QueryPeer: func(_ context.Context, m *fleet.Member, question []byte) ([]byte, error) {
 			p.mu.Lock()
 			other := p.servers[m.ID]
-			silent := s.silent || other != nil && other.silent
+			silent := s.silent || (other != nil && other.silent)
 			p.mu.Unlock()
 			switch {
 			case other == nil: // of an earlier release, which takes the question for one of await's

@@ -92,7 +92,7 @@ func (w *cluster) carry(from, to fleet.Member, b []byte) error {
 	w.mu.Lock()
 	w.sent++
 	w.size += len(b)
-	lost := w.cut || to.ID == w.deaf || w.loss > 0 && w.sent%w.loss == 0
+	lost := w.cut || to.ID == w.deaf || (w.loss > 0 && w.sent%w.loss == 0)
 	w.mu.Unlock()
 	if lost {
 		time.Sleep(3 * time.Second) // a TCP timeout

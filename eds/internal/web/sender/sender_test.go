@@ -36,7 +36,7 @@ func TestALoopbackAddressIsThatOfTheSendersMachine(t *testing.T) {
 		r := httptest.NewRequest("PUT", "/register/shop/"+tt.addr, nil)
 		r.RemoteAddr = tt.from
 		got, err := ResolveEndpoint(r, netip.MustParseAddrPort(tt.addr), netip.MustParseAddr(tt.home), allowed)
-		if (err != nil) != (tt.want == "") || err == nil && got.String() != tt.want {
+		if (err != nil) != (tt.want == "") || (err == nil && got.String() != tt.want) {
 			t.Errorf("%+v: %s, %v", tt, got, err)
 		}
 	}
