@@ -17,8 +17,10 @@ import (
 )
 
 // healthyForMillis answers a "healthy_for" request: for how long this server has found an endpoint healthy without
-// interruption. It is a duration, so that the servers' clocks need not agree.
-func healthyForMillis(snap *registry.Snapshot, id uuid.UUID, now time.Time) int64 {
+// interruption. It is a duration, so that the servers' clocks need not agree. An endpoint's state may date from before
+// this server started, but the server has not watched it for that long.
+func (p *Peers) healthyForMillis(id uuid.UUID, now time.Time) int64 {
+	snap := p.Snapshot()
 	m, known := snap.Member(id)
 	if !known {
 		return 0
@@ -26,7 +28,7 @@ func healthyForMillis(snap *registry.Snapshot, id uuid.UUID, now time.Time) int6
 	service, _ := snap.Find(m.Service)
 	for _, e := range service.EndpointsAt(m.Endpoint.Addr) {
 		if e.ID == id && e.State == registry.StateHealthy && !e.Since.IsZero() {
-			return now.Sub(e.Since).Milliseconds()
+			return min(now.Sub(e.Since), now.Sub(p.startedAt)).Milliseconds()
 		}
 	}
 	return 0

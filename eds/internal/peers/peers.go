@@ -60,6 +60,7 @@ type Options struct {
 // The methods are safe for concurrent use, except that only one goroutine may call Run.
 type Peers struct {
 	Options
+	startedAt                          time.Time
 	digest                             digestCache
 	proxySlots, serveSlots, drainSlots *semaphore.Weighted
 	ackSlots                           *semaphore.Weighted
@@ -162,6 +163,7 @@ func (s *peerState) decode(b []byte) error {
 func New(opts Options) *Peers {
 	return &Peers{
 		Options:    opts,
+		startedAt:  time.Now(),
 		known:      make(map[uuid.UUID]*peer),
 		proxySlots: semaphore.NewWeighted(maxConcurrentProxied),
 		serveSlots: semaphore.NewWeighted(maxConcurrentProxied),

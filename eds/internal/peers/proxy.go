@@ -189,7 +189,7 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 		case "has_agent":
 			return encode(sources.HasAgent(probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "healthy_for":
-			return encode(healthyForMillis(p.Snapshot(), q.ID, time.Now())), true
+			return encode(p.healthyForMillis(q.ID, time.Now())), true
 		case "gone":
 			return encode(sources.Registered.LocalDrainStatus(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "api":
