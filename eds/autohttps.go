@@ -68,6 +68,11 @@ func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *stopper) erro
 	if err != nil {
 		return Mistake{err}
 	}
+	if roots != nil {
+		if cluster.acmeRoots, err = certs.ReadAsPEM(config.RootsFile); err != nil {
+			return Mistake{err}
+		}
+	}
 	ca, err := acmeca.New(config.Directory, roots, joinHandler.Authority.SigningKey().Seed())
 	if err != nil {
 		return err

@@ -132,6 +132,7 @@ type clusterParts struct {
 	joinHandler    *joinserver.Handler // Nil unless machines join by invitation.
 	joinComponents []component
 	siteCerts      *sitecerts.Manager // Nil unless this server orders certificates.
+	acmeRoots      string             // The certificates in AutoHTTPS.RootsFile, in PEM.
 }
 
 // openCluster opens the gossip pool and registers its shutdown with stops. The pool is only joined once all components

@@ -126,20 +126,25 @@ type Options struct {
 	// RefusesConnections dials addr and reports whether the connection was refused.
 	RefusesConnections func(ctx context.Context, addr netip.AddrPort) bool
 	// The address of this API.
-	Address        string
-	Peers          Peers
-	StatusInput    func(now time.Time) status.Input // StatusInput collects the input for package status.
-	Losses         func() status.Losses
-	Dismiss        func(dismissal.Dismissal) error // Dismiss stores and replicates a dismissal.
-	Near           zoneaware.Scope                 // The default scope of zone-aware routing.
-	DefaultPolicy  string                          // The load balancing policy of services that have none of their own.
-	Aperture       int                             // How many of a large service's endpoints each client receives. Zero means all.
-	Probe          func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
-	Events         func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
-	History        func(history.Query) []client.StateChange    // History returns state changes, newest first.
-	TimeSeries     *timeseries.Store                           // Each service's statistics for the last hour.
-	CertReports    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
-	SiteCerts      *sitecerts.Manager                          // Nil unless this server orders certificates, which requires JoinServer.
+	Address       string
+	Peers         Peers
+	StatusInput   func(now time.Time) status.Input // StatusInput collects the input for package status.
+	Losses        func() status.Losses
+	Dismiss       func(dismissal.Dismissal) error // Dismiss stores and replicates a dismissal.
+	Near          zoneaware.Scope                 // The default scope of zone-aware routing.
+	DefaultPolicy string                          // The load balancing policy of services that have none of their own.
+	Aperture      int                             // How many of a large service's endpoints each client receives. Zero means all.
+	Probe         func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
+	Events        func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
+	History       func(history.Query) []client.StateChange    // History returns state changes, newest first.
+	TimeSeries    *timeseries.Store                           // Each service's statistics for the last hour.
+	CertReports   *certreports.Table                          // Certificate problems reported by the Envoys' machines.
+	SiteCerts     *sitecerts.Manager                          // Nil unless this server orders certificates, which requires JoinServer.
+	// RoutePolicy returns the hosts that each service may claim. It may be nil.
+	RoutePolicy func() map[string][]string
+	// The CA from which SiteCerts orders, and the PEM roots that verify its server. Both may be empty.
+	ACMEDirectory, ACMERoots string
+
 	Keys           Keyring
 	JoinServer     *joinserver.Handler // JoinServer admits new machines. It is nil if this server has no CA.
 	Metrics        http.Handler        // The handler of GET /metrics.
@@ -231,6 +236,7 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPost, sitekeys.Path, a.requireAutoHTTPS(a.sendSiteKeys))
 	get("/certificates", a.requireAutoHTTPS(a.listSiteCertificates))
 	on(http.MethodPost, "/certificates/{host}/renew", a.requireAutoHTTPS(a.renewSiteCertificate))
+	get("/setup", a.getSetup)
 	get("/keys", a.listKeys)
 	on(http.MethodPost, "/keys", a.addKey)
 	on(http.MethodPut, "/keys/{fingerprint:[0-9a-f]+}", a.useKey)

@@ -1970,6 +1970,34 @@ paths:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
 
+  /setup:
+    get:
+      tags: [fleet]
+      operationId: getSetup
+      summary: Get the settings that a further EDS server must copy
+      description: "`rollcall init` uses them to grant the same routes and order the same certificates as this server."
+      responses:
+        "200":
+          description: The settings.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                properties:
+                  route_policy:
+                    type: object
+                    description: The hosts that each service may claim. Absent without `--route-policy`.
+                    additionalProperties: { type: array, items: { type: string } }
+                  acme_directory: { type: string, description: The directory URL of the CA. Absent without `--auto-https`. }
+                  acme_ca: { type: string, description: "The certificates in `--acme-ca`, in PEM." }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+
   /certificates:
     get:
       tags: [fleet]

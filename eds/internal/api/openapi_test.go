@@ -227,6 +227,8 @@ func TestAnswersHaveTheFormInTheDocument(t *testing.T) {
 		{204, "PUT", "/clients/certificates", `{"node":"n","listener":"0.0.0.0:443","problems":[{"name":"a.crt","text":"it ended"}]}`},
 		{400, "PUT", "/clients/certificates", `{"problems":1}`},
 		{413, "PUT", "/clients/certificates", tooLong},
+		{200, "GET", "/setup", ""},
+		{400, "GET", "/setup?all", ""},
 		{200, "GET", "/status", ""},
 		{400, "GET", "/status?all", ""},
 		{200, "GET", "/overview", ""},

@@ -104,6 +104,9 @@ func newRefusalCounter() metric.Counts {
 		"Members that were refused an endpoint, by cause.", "cause", causes...)
 }
 
+// RoutePolicy returns the hosts that each service may claim, or nil if there is no policy. It is safe for concurrent use.
+func (a *Admission) RoutePolicy() map[string][]string { return a.hosts.Get().Hosts() }
+
 // Run challenges members until ctx is done.
 func (a *Admission) Run(ctx context.Context) {
 	var wg sync.WaitGroup

@@ -109,6 +109,14 @@ func (p *HostPolicy) Entries() (all []string) {
 	return all
 }
 
+// Hosts returns the host patterns by service, or nil if p is nil. The caller must not change them.
+func (p *HostPolicy) Hosts() map[string][]string {
+	if p == nil {
+		return nil
+	}
+	return p.hosts
+}
+
 func (p *HostPolicy) allows(service, host string) bool {
 	if p == nil {
 		return false
