@@ -6,11 +6,12 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/provision"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/eds"
 )
 
-const letsEncryptDirectory = "https://acme-v02.api.letsencrypt.org/directory"
+const letsEncryptDirectory = provision.LetsEncrypt
 
 // acmeFlags holds the flags with which an EDS server orders certificates.
 type acmeFlags struct {

@@ -7,8 +7,8 @@
 //
 // There are two binaries because Go initialises every linked package. gRPC and Envoy's API types add 20 MB to the file,
 // and would account for most of the memory and startup time of the rollcall process alongside each upstream. The types
-// cannot be registered lazily, because generated code registers them. rollcall-eds contains every command. Each command
-// is defined once, either in a package that both binaries import or in cmd/rollcall-eds.
+// cannot be registered lazily, because generated code registers them. rollcall-eds contains every command, but has only
+// the help of init. Each command is defined once, either in a package that both binaries import or in cmd/rollcall-eds.
 package main
 
 import (
@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/provision"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/operator"
@@ -43,6 +44,7 @@ func main() {
 
 func newRoot() *cobra.Command {
 	commands := slices.Concat(member.Commands(), operator.Commands(), setup.Commands(operator.CertsCommands()...))
+	commands = append(commands, setup.NewInit(provision.Run))
 	for name := range cli.EDSCommands {
 		commands = append(commands, placeholderCommand(name))
 	}

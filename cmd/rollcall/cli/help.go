@@ -21,7 +21,7 @@ const groupsInShortHelp = 3
 var commandGroups = []commandGroup{
 	{"Diagnose and fix problems:", []string{"status", "why", "hosts", "history", "watch", "drain", "undrain", "undo"}},
 	{"Release a version:", []string{"split", "ramp", "weight", "rolling-restart", "replace", "stop"}},
-	{"Run:", []string{"demo", "eds", "join", "upstream", "run", "agent", "envoy"}},
+	{"Run:", []string{"demo", "init", "eds", "join", "upstream", "run", "agent", "envoy"}},
 	{
 		"Inspect the fleet:",
 		[]string{"services", "members", "clients", "guards", "dismiss", "retire", "overrides", "audit", "routes", "ping", "console"},

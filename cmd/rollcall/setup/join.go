@@ -100,6 +100,9 @@ func joinMachine(c *cobra.Command, o joinclient.Options) error {
 			fmt.Fprintf(c.ErrOrStderr(),
 				"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
 					"command always runs here as root\n", renewTimer, err)
+		} else if r.Role != joinclient.Operator { // The timer shows that the machine has the packages.
+			_, err := fmt.Fprintln(out, "Next: rollcall init")
+			return err
 		}
 	}
 	return printNextStep(out, r)

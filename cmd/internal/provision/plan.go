@@ -1,0 +1,292 @@
+package provision
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+// plan is the state that the machine should be in, with the steps that lead there.
+type plan struct {
+	address netip.Addr
+	setup   client.Setup
+	steps   []step // One for each unit that should run, in the order in which they start.
+
+	isFounding   bool
+	isMoving     bool // The fleet leaves loopback.
+	changesHTTPS bool // This machine's EDS server gets other domains or another CA.
+	servesHTTPS  bool // This machine's Envoy serves HTTPS.
+	notes        []string
+}
+
+// step sets up one unit. It may have nothing to do but to check that the unit works.
+type step struct {
+	unit   string
+	writes []write
+	// The flags that an edited file sets. They may replace the default addresses.
+	flags settings
+
+	needsEnable bool
+	verb        verb
+}
+
+// verb says what happens to a unit's process. It is empty if the process keeps running.
+type verb string
+
+const (
+	start   verb = "start"
+	restart verb = "restart"
+)
+
+func (s step) changesAnything() bool { return len(s.writes) > 0 || s.needsEnable || s.verb != "" }
+
+func (p plan) step(unit string) (step, bool) {
+	i := slices.IndexFunc(p.steps, func(s step) bool { return s.unit == unit })
+	if i < 0 {
+		return step{}, false
+	}
+	return p.steps[i], true
+}
+
+var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// decide returns the plan for a request, or all the reasons why nothing may be changed. A machine gets these units:
+//
+//	EDS server   it founds a fleet, or has the role eds
+//	agent        it has a container engine, and runs an EDS server or has the role upstream
+//	HTTPS Envoy  the fleet orders certificates, and the machine may receive their keys
+//	plain Envoy  otherwise, if it founds the fleet or has founded it, or has the role envoy
+func decide(request Request, m machine) (p plan, err error) {
+	p.isFounding = !m.isJoined()
+	p.isMoving = m.isMovingTo(request.IP)
+	if p.address, err = decideAddress(request, m); err != nil {
+		return p, err
+	}
+	if p.setup, err = decideSetup(request, m); err != nil {
+		return p, err
+	}
+	p.changesHTTPS = !isSameSetup(p.setup, m.setup)
+	if p.setup.ACMEDirectory == "" && request.ACMEDirectory+request.ACMERoots != "" {
+		p.notes = append(p.notes, "--acme-directory and --acme-ca have no effect, because the fleet has no domain.")
+	}
+	var errs []error
+	if m.isServer() {
+		errs = append(errs, p.addServer(m))
+	}
+	switch {
+	case !m.isServer() && m.role != joinclient.Upstream:
+	case m.engine != "":
+		errs = append(errs, p.addAgent(m))
+	default:
+		p.notes = append(p.notes, "There is no container engine, so the agent is not enabled. If you need it, install "+
+			"Docker or enable podman.socket, and run rollcall init again.")
+	}
+	p.servesHTTPS = p.setup.ACMEDirectory != "" && (m.isServer() || m.mayHaveKeys)
+	if p.servesHTTPS || isFounder(m) || m.role == joinclient.Envoy {
+		errs = append(errs, p.addEnvoy(m))
+	}
+	return p, errors.Join(errs...)
+}
+
+// isFounder reports whether init founds a fleet on the machine, or has done so. Only such a machine has its address in
+// eds.yaml. The other servers use the one that rollcall join has saved.
+func isFounder(m machine) bool {
+	return !m.isJoined() || (m.hasOwnSetup() && m.eds.isOurs && m.eds.settings.get("ip") != "")
+}
+
+// decideAddress never guesses, because a private address may be behind NAT or shared with a provider's other customers.
+func decideAddress(request Request, m machine) (netip.Addr, error) {
+	switch {
+	case !m.isJoined():
+		var configured netip.Addr
+		if m.hasOwnSetup() {
+			configured, _ = netip.ParseAddr(m.eds.settings.get("ip")) // The setting is optional.
+		}
+		return cmp.Or(request.IP, configured, loopback), nil
+	case !request.IP.IsValid(), request.IP == m.address:
+		return m.address, nil
+	case !m.isMovingTo(request.IP):
+		return m.address, fmt.Errorf("this machine has the address %s in its fleet, and init moves a fleet only away "+
+			"from 127.0.0.1: to change the address, see docs/addresses.md", m.address)
+	case len(m.stranded) > 0:
+		return m.address, fmt.Errorf("these containers are published only on %s, so they would get no traffic after the "+
+			"move:%s\nReplace each with one that has both -p %s and -p %s, where 8080 is the container's port. "+
+			"`rollcall replace` does that without failing a request", m.address, indent(m.stranded),
+			publishFlag(m.address), publishFlag(request.IP))
+	}
+	return request.IP, nil
+}
+
+// publishFlag returns an example of -p that publishes a container's port on any free port of one address.
+func publishFlag(addr netip.Addr) string { return net.JoinHostPort(addr.String(), ":8080") }
+
+// allServices is the entry of a route policy that applies to every service.
+const allServices = "*"
+
+// decideSetup adds the request to the fleet's settings.
+func decideSetup(request Request, m machine) (client.Setup, error) {
+	setup := m.setup
+	if len(request.Domains) > 0 {
+		hosts := slices.Clone(setup.RoutePolicy[allServices])
+		for _, domain := range request.Domains {
+			hosts = append(hosts, domain, "*."+domain)
+		}
+		setup.RoutePolicy = map[string][]string{}
+		maps.Copy(setup.RoutePolicy, m.setup.RoutePolicy)
+		setup.RoutePolicy[allServices] = joinclient.Distinct(hosts)
+		setup.ACMEDirectory = cmp.Or(setup.ACMEDirectory, LetsEncrypt)
+	}
+	if setup.ACMEDirectory == "" {
+		return setup, nil
+	}
+	if request.ACMEDirectory != "" && request.ACMEDirectory != setup.ACMEDirectory {
+		setup.ACMEDirectory = request.ACMEDirectory
+		setup.ACMERoots = "" // They belong to the previous CA.
+	}
+	setup.ACMERoots = cmp.Or(request.ACMERoots, setup.ACMERoots)
+	isNewServer := m.role == joinclient.EDS && !m.hasOwnSetup()
+	switch {
+	case !m.isServer() && !isSameSetup(setup, m.setup):
+		return setup, fmt.Errorf("--domain, --acme-directory or --acme-ca differs from the fleet's settings, which a "+
+			"machine with the role %s cannot change: run this command on every EDS server first", m.role)
+	case isNewServer && m.setup.ACMEDirectory != "" && setup.ACMEDirectory != m.setup.ACMEDirectory:
+		return setup, fmt.Errorf("the fleet orders its certificates from %s, and servers with different CAs would "+
+			"replace each other's certificates: leave out --acme-directory", client.Printable(m.setup.ACMEDirectory))
+	}
+	return setup, nil
+}
+
+func isSameSetup(a, b client.Setup) bool {
+	return a.ACMEDirectory == b.ACMEDirectory && a.ACMERoots == b.ACMERoots &&
+		maps.EqualFunc(a.RoutePolicy, b.RoutePolicy, slices.Equal)
+}
+
+// domains returns the domains below which any service may claim a host.
+func domains(setup client.Setup) (names []string) {
+	for _, host := range setup.RoutePolicy[allServices] {
+		if name, ok := strings.CutPrefix(host, "*."); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (p *plan) addServer(m machine) error {
+	wanted := settings{}
+	if !m.eds.isEdited {
+		wanted["data-dir"] = []string{defaultDataDir}
+	}
+	if isFounder(m) || p.isMoving {
+		wanted["ip"] = []string{p.address.String()}
+	}
+	var (
+		policy, roots       []write
+		policyErr, rootsErr error
+	)
+	if len(p.setup.RoutePolicy) > 0 {
+		wanted["route-policy"] = []string{m.policy.path}
+		policy, policyErr = m.policy.update(p.setup.RoutePolicy, renderPolicy)
+	}
+	if p.setup.ACMEDirectory != "" {
+		wanted["auto-https"] = []string{"true"}
+		// An edited file may rely on the default.
+		if p.setup.ACMEDirectory != LetsEncrypt || m.eds.settings.get("acme-directory") != "" || !m.eds.isEdited {
+			wanted["acme-directory"] = []string{p.setup.ACMEDirectory}
+		}
+	}
+	if p.setup.ACMERoots != "" {
+		wanted["acme-ca"] = []string{m.roots.path}
+		roots, rootsErr = m.roots.update(settings{pemKey: {p.setup.ACMERoots}}, renderPEM)
+	}
+	config, configErr := m.eds.update(wanted, flagRenderer("eds", edsUnit))
+	// The server reloads the route policy by itself.
+	isOutdated := len(config) > 0 || len(roots) > 0 || p.isFounding || p.isMoving
+	if m.foreignData != "" && (isOutdated || configErr != nil) {
+		return fmt.Errorf("an EDS server that rollcall init did not set up %s: keep configuring it by hand, or stop it "+
+			"and move %s away to start afresh", m.foreignData, m.dataDir())
+	}
+	ports := map[string]netip.AddrPort{
+		"http":   netip.AddrPortFrom(p.address, apiPort),
+		"xds":    netip.AddrPortFrom(p.address, xdsPort),
+		"gossip": netip.AddrPortFrom(p.address, gossipPort),
+	}
+	s := step{unit: edsUnit, writes: slices.Concat(policy, roots, config), flags: m.eds.settings}
+	return errors.Join(policyErr, rootsErr, configErr, p.add(m, s, isOutdated, ports))
+}
+
+func (p *plan) addAgent(m machine) error {
+	wanted := settings{}
+	if !m.agent.isEdited {
+		wanted["containers"] = []string{m.engine}
+	}
+	config, err := m.agent.update(wanted, flagRenderer("agent", agentUnit))
+	// A move that was interrupted, or that the user began by editing eds.yaml, leaves the agent on loopback.
+	var isOnLoopback, isElsewhere bool
+	for _, l := range m.listeners {
+		isOnLoopback = isOnLoopback || (l.unit == agentUnit && l.addr.Addr().IsLoopback())
+		isElsewhere = isElsewhere || (l.unit == agentUnit && !l.addr.Addr().IsLoopback())
+	}
+	isLeftBehind := isOnLoopback && !isElsewhere && !p.address.IsLoopback()
+	isOutdated := len(config) > 0 || p.isFounding || p.isMoving || isLeftBehind
+	return errors.Join(err, p.add(m, step{unit: agentUnit, writes: config}, isOutdated, nil))
+}
+
+// addEnvoy does not restart Envoy for a move, because it switches to the server's new address by itself.
+func (p *plan) addEnvoy(m machine) error {
+	if !m.hasEnvoy && !m.units[envoyUnit].IsRunning {
+		return errors.New("there is no Envoy: install the package rollcall-envoy, or put the binary in /usr/local/bin")
+	}
+	wanted := settings{}
+	if !m.envoy.isEdited {
+		wanted["dynamic"] = []string{"true"}
+	}
+	ports := map[string]netip.AddrPort{"admin": envoyAdmin, "listen": plainListener}
+	if p.servesHTTPS {
+		wanted["https"] = []string{"true"}
+		ports["listen"] = netip.AddrPortFrom(netip.IPv6Unspecified(), 443)
+		ports["redirect"] = netip.AddrPortFrom(netip.IPv6Unspecified(), 80)
+	}
+	config, err := m.envoy.update(wanted, flagRenderer("envoy run", envoyUnit))
+	s := step{unit: envoyUnit, writes: config, flags: m.envoy.settings}
+	return errors.Join(err, p.add(m, s, len(config) > 0 || p.isFounding, ports))
+}
+
+// The default addresses of the units.
+const apiPort, xdsPort, gossipPort = 8080, 18000, 7946
+
+var (
+	envoyAdmin    = netip.AddrPortFrom(loopback, 9901)
+	plainListener = netip.AddrPortFrom(loopback, 10000)
+)
+
+// add completes a step and appends it. isOutdated says whether a running process must be restarted. ports has the
+// addresses that the unit needs, by the flag that would replace them.
+func (p *plan) add(m machine, s step, isOutdated bool, ports map[string]netip.AddrPort) error {
+	status := m.units[s.unit]
+	s.needsEnable = !status.IsEnabled
+	switch {
+	case !status.IsRunning:
+		s.verb = start
+	case isOutdated:
+		s.verb = restart
+	}
+	p.steps = append(p.steps, s)
+	var errs []error
+	if status.IsMasked {
+		errs = append(errs, fmt.Errorf("%s is masked: run `systemctl unmask %[1]s`", s.unit))
+	}
+	for _, flag := range slices.Sorted(maps.Keys(ports)) {
+		if s.flags.get(flag) == "" {
+			errs = append(errs, checkFree(m.listeners, s.unit, ports[flag]))
+		}
+	}
+	return errors.Join(errs...)
+}

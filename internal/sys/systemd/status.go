@@ -1,0 +1,34 @@
+package systemd
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+)
+
+// IsRunning reports whether systemd manages this machine, in the way that sd_booted(3) does.
+func IsRunning() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+// UnitStatus is what systemd knows about a unit.
+type UnitStatus struct {
+	IsInstalled bool
+	IsMasked    bool
+	IsEnabled   bool // It starts at boot.
+	IsRunning   bool // It has finished starting.
+}
+
+// ReadUnit returns the status of a unit, which need not exist.
+func ReadUnit(ctx context.Context, unit string) (UnitStatus, error) {
+	output, err := systemctl(ctx, "show", "-p", "LoadState,UnitFileState,ActiveState", "--", unit)
+	lines := strings.Split(output, "\n")
+	return UnitStatus{
+		IsInstalled: !slices.Contains(lines, "LoadState=not-found"),
+		IsMasked:    slices.Contains(lines, "LoadState=masked"),
+		IsEnabled:   slices.Contains(lines, "UnitFileState=enabled"),
+		IsRunning:   slices.Contains(lines, "ActiveState=active"),
+	}, err
+}
