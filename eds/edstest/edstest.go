@@ -220,12 +220,15 @@ func (f *fakeLoop) allMembers() []*fleet.Member {
 
 func (f *fakeLoop) Snapshot() *registry.Snapshot {
 	overrides, revision := f.store.Active()
+	_, registrationRevision := f.registrations.MembersAndRevision()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
 		Now:       time.Now(),
 		Settled:   !f.unsettled.Load(),
 		Revision:  revision,
 		Members:   f.allMembers(),
 		Overrides: overrides,
+
+		RegistrationRevision: registrationRevision,
 	})
 	return snap
 }

@@ -69,8 +69,10 @@ func (m *merged) Snapshot() *registry.Snapshot {
 		return m.stale
 	}
 	overrides, revision := m.store.Active()
+	registered, registrationRevision := m.registered.MembersAndRevision()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
-		Now: start, Settled: m.settled, Revision: revision, Members: slices.Concat(m.members, m.registered.Members()), Overrides: overrides,
+		Now: start, Settled: m.settled, Revision: revision, Members: slices.Concat(m.members, registered), Overrides: overrides,
+		RegistrationRevision: registrationRevision,
 	})
 	return snap
 }

@@ -30,5 +30,5 @@ func (m *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 // noRegistrations is a Registrations that is always empty, and therefore never signals a change.
 type noRegistrations struct{}
 
-func (noRegistrations) Members() []*fleet.Member { return nil }
-func (noRegistrations) Changed() <-chan struct{} { return nil }
+func (noRegistrations) MembersAndRevision() ([]*fleet.Member, uint64) { return nil, 0 }
+func (noRegistrations) Changed() <-chan struct{}                      { return nil }

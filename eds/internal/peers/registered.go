@@ -38,7 +38,7 @@ type RegisteredEndpoints interface {
 // AskToReach asks the other servers to connect to a registered endpoint, as a second opinion. A server that gossip has
 // declared dead is not asked. If all other servers seem dead, the result is Unanswered, because this server may be the
 // one that is cut off.
-func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion {
+func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.Observation {
 	servers := p.Roster()
 	alive := servers.Running()
 	switch {

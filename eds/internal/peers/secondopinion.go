@@ -21,7 +21,8 @@ func (p *Peers) IsRegisteredAlive(ctx context.Context, endpoint probe.Key, regis
 	}
 	opinion := p.AskToReach(ctx, endpoint)
 	if ctx.Err() == nil {
-		registrations.RecordSecondOpinion(endpoint, opinion)
+		// The opinion belongs to the probe's result, which outlasts a change of the record.
+		registrations.Observe(endpoint, regstore.AnyRevision, opinion)
 	}
 	_, requestIsOpen := registrations.Status(endpoint)
 	return opinion == regstore.Reached || (opinion != regstore.NotReached && requestIsOpen)

@@ -252,7 +252,8 @@ func (c *cluster) gossip(s *server) {
 
 // probe goes through the endpoints by address, because their IDs are random.
 func (c *cluster) probe(s *server) {
-	members := slices.Clone(s.registrations.Members())
+	members, revision := s.registrations.MembersAndRevision()
+	members = slices.Clone(members)
 	slices.SortFunc(members, func(a, b *fleet.Member) int { return a.Endpoint.Addr.Compare(b.Endpoint.Addr) })
 	for _, m := range members {
 		key := probe.KeyOf(m)
@@ -260,21 +261,21 @@ func (c *cluster) probe(s *server) {
 			continue
 		}
 		opinion := c.askPeers(s, key)
-		if s.registrations.RecordSecondOpinion(key, opinion); opinion != regstore.Reached {
-			s.registrations.MarkRefused(key)
+		if s.registrations.Observe(key, regstore.AnyRevision, opinion); opinion != regstore.Reached {
+			s.registrations.Observe(key, revision, regstore.PortRefused)
 		}
 		synctest.Wait()
 	}
-	suspects := s.registrations.Suspects()
+	suspects, suspectedIn := s.registrations.Suspects()
 	slices.SortFunc(suspects, func(a, b probe.Key) int { return a.Addr.Compare(b.Addr) })
 	for _, key := range suspects {
-		s.registrations.RecordSecondOpinion(key, c.askPeers(s, key))
+		s.registrations.Observe(key, suspectedIn, c.askPeers(s, key))
 		synctest.Wait()
 	}
 }
 
 // askPeers does what peers.Peers.AskToReach does.
-func (c *cluster) askPeers(s *server, endpoint probe.Key) regstore.SecondOpinion {
+func (c *cluster) askPeers(s *server, endpoint probe.Key) regstore.Observation {
 	answers, missing := 0, 0
 	for _, peer := range c.servers {
 		switch {

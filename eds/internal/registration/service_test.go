@@ -94,7 +94,8 @@ func TestWaitDecidedReturnsOnceTheRegistrationIsSavedAndDecided(t *testing.T) {
 		running.Go(func() { s.Tracker.Run(ctx) })
 		running.Go(func() { // In virtual time, the decision comes first and the disk write later.
 			time.Sleep(10 * time.Millisecond)
-			s.Tracker.Update(&registry.Snapshot{Members: store.Members()})
+			members, revision := store.MembersAndRevision()
+			s.Tracker.Update(&registry.Snapshot{Members: members, RegistrationRevision: revision})
 			time.Sleep(10 * time.Millisecond)
 			store.Run(ctx)
 		})

@@ -48,6 +48,8 @@ type Input struct {
 	Revision  uint64 // The revision of Overrides.
 	Members   []*fleet.Member
 	Overrides []override.Override // Sorted by key, without duplicates.
+	// The revision of the registrations among Members.
+	RegistrationRevision uint64
 	// The probe results of each endpoint.
 	Evidence map[probe.Key]probe.Evidence
 	// FinalEvidence holds the last probe results of lost members that are no longer probed.
@@ -150,8 +152,9 @@ func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
 
 func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
 	snap := &Snapshot{
-		Revision: in.Revision,
-		Members:  r.withForgottenMembers(in.Members),
+		Revision:             in.Revision,
+		RegistrationRevision: in.RegistrationRevision,
+		Members:              r.withForgottenMembers(in.Members),
 	}
 	if in.Settled && r.history.settledAt.IsZero() {
 		r.history.settledAt = in.Now

@@ -36,6 +36,8 @@ type Snapshot struct {
 
 	// Revision is the revision of the override store that the Snapshot reflects.
 	Revision uint64
+	// RegistrationRevision is the same for the store of registrations.
+	RegistrationRevision uint64
 
 	Services []Service       // Sorted by name.
 	Members  []*fleet.Member // Sorted by ID. Includes quarantined and departed members.

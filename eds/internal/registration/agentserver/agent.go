@@ -44,7 +44,6 @@ type agent struct {
 	replyQueue
 	report          atomic.Pointer[agentproto.MachineReport] // The agent's latest report. Nil if it has sent none.
 	agentRetrySlots *semaphore.Weighted                      // Limits this agent's retried health checks.
-	hasNewUndecided atomic.Bool                              // Some endpoints in undecided have not been looked up in a Snapshot yet.
 
 	mu           sync.Mutex  // Guards the fields below.
 	candidates   []candidate // Endpoints waiting for their first health check.
@@ -60,6 +59,7 @@ type endpoint struct {
 	instance string
 	stop     context.CancelFunc // Cancels the running health check or drain. Nil if there is none.
 	key      probe.Key          // Zero until the endpoint is registered.
+	revision uint64             // The Store's revision that a Snapshot must include to have the decision about the endpoint.
 	// Releases the hold on the registration. Nil while the endpoint is not registered.
 	release func()
 }
@@ -143,7 +143,7 @@ func (a *agent) onStarting(e agentproto.Entry) {
 		return
 	}
 	ep.release()
-	a.Store.MarkAgentUnreachable(ep.key, false) // The machine has not vanished.
+	a.observe(ep.key, regstore.AgentAbsent)
 	ep.key, ep.release = probe.Key{}, nil
 	delete(a.undecided, e.Addr)
 }
@@ -180,8 +180,7 @@ func (e *endpoint) cancelTask() {
 	}
 }
 
-// register stores an endpoint's registration. reportDecisions later tells the agent whether it is served. The caller
-// holds mu.
+// register stores an endpoint's registration. reportDecision tells the agent whether it is served. The caller holds mu.
 func (a *agent) register(ep *endpoint, req regstore.Request) error {
 	result, err := a.RegistrationService.Put(req)
 	if err != nil {
@@ -190,7 +189,8 @@ func (a *agent) register(ep *endpoint, req regstore.Request) error {
 	ep.cancelTask()
 	a.hold(ep, result.Key)
 	a.undecided[result.Key.Addr] = ""
-	a.hasNewUndecided.Store(true)
+	ep.revision = a.Store.RevisionAt(result.Key.Addr)
+	a.reportDecision(result.Key.Addr) // An unchanged registration produces no new Snapshot.
 	return nil
 }
 
@@ -227,7 +227,7 @@ func (a *agent) onStopped(e agentproto.Entry) {
 		Session:  a.session,
 	})
 	if known {
-		a.Store.MarkLeft(probe.Key{ID: id, Addr: e.Addr})
+		a.observe(probe.Key{ID: id, Addr: e.Addr}, regstore.Drained)
 	}
 	if ep := a.endpoints[e.Addr]; ep != nil && ep.instance == e.Instance {
 		a.removeEndpoint(e.Addr)
@@ -239,9 +239,9 @@ func (a *agent) removeEndpoint(addr netip.AddrPort) {
 	ep := a.endpoints[addr]
 	ep.cancelTask()
 	if ep.release != nil {
-		// MarkLeft completes a drain, and MarkExited ends a registration that is still active.
-		a.Store.MarkLeft(ep.key)
-		a.Store.MarkExited(ep.key)
+		// The first observation completes a drain, and the second ends a registration that is still active.
+		a.observe(ep.key, regstore.Drained)
+		a.observe(ep.key, regstore.ProcessExited)
 		ep.release()
 	}
 	delete(a.endpoints, addr)
@@ -304,7 +304,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 			continue // No delay is needed, because the call above has waited.
 		}
 		if len(drain.UnconfirmedClients) == 0 {
-			a.Store.MarkLeft(key)
+			a.observe(key, regstore.Drained)
 			return
 		}
 		select {
@@ -322,7 +322,7 @@ func (a *agent) onListComplete() {
 	defer a.mu.Unlock()
 	for _, r := range a.Store.AgentRegistrations(a.registrar, a.engine) {
 		if !a.isStillRunning(r) {
-			a.Store.MarkExited(probe.Key{ID: r.ID, Addr: r.Addr})
+			a.observe(probe.Key{ID: r.ID, Addr: r.Addr}, regstore.ProcessExited)
 		}
 	}
 	a.Store.ConfirmAgent(a.registrar, a.engine)
@@ -349,6 +349,6 @@ func (a *agent) disconnect() {
 		return
 	}
 	for _, key := range held {
-		a.Store.MarkAgentUnreachable(key, false) // A closed connection does not mean that the machine has vanished.
+		a.observe(key, regstore.AgentAbsent) // A closed connection does not mean that the machine has vanished.
 	}
 }

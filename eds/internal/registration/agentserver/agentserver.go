@@ -47,26 +47,21 @@ const (
 // registrar) and by the name of its container engine. That name is JSON because it is stored in Lease.Note, the field
 // for data that is specific to the registering protocol.
 type Store interface {
-	// DeregisterInstance starts to drain an endpoint, and MarkLeft completes the drain.
+	Observe(endpoint probe.Key, revision uint64, o regstore.Observation) (isOutdated bool)
+	// DeregisterInstance starts to drain an endpoint.
 	DeregisterInstance(req regstore.Request) (id uuid.UUID, known bool)
-	MarkLeft(endpoint probe.Key)
-	// MarkExited ends a registration because its process has exited.
-	MarkExited(endpoint probe.Key)
 	// Refusals is signaled when the registration of a connected agent has ended because the endpoint was presumed dead.
 	// DrainRefusals returns those endpoints, and RefusedRequest the request that registers one of them again.
 	Refusals() <-chan struct{}
 	DrainRefusals() []probe.Key
 	RefusedRequest(endpoint probe.Key) (req regstore.Request, refused bool)
-	// MarkAgentUnreachable makes the EDS servers check an endpoint themselves. vanished means that not only the agent
-	// but its whole machine is unreachable.
-	MarkAgentUnreachable(endpoint probe.Key, vanished bool)
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
 	// ExpelUnreachableAgents ends the registrations of agents that are not connected.
 	ExpelUnreachableAgents()
 	// Hold keeps a registration's lease from expiring until release is called.
 	Hold(endpoint probe.Key) (release func())
 	IsActive(service string, addr netip.AddrPort) bool
-	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
+	RevisionAt(addr netip.AddrPort) uint64
 	AgentRegistrations(registrar string, engine json.RawMessage) []regstore.Registration
 	ConfirmAgent(registrar string, engine json.RawMessage)
 	LatestSession(registrar string, engine json.RawMessage) (latest int64)
@@ -107,8 +102,8 @@ type Server struct {
 	lifetime context.Context // Canceled by Close.
 	close    context.CancelFunc
 
-	latest  latest.Value[*registry.Snapshot]
-	current atomic.Pointer[registry.Snapshot] // The last Snapshot passed to Update, for request handlers.
+	current atomic.Pointer[registry.Snapshot] // The last Snapshot passed to Update, or nil.
+	updated latest.Signal                     // Signaled when current has changed.
 	// Limits how many new endpoints, of all agents, get their first health check at once.
 	firstCheckSlots *semaphore.Weighted
 	retrySlots      *semaphore.Weighted // Limits the retried health checks of all agents.
@@ -126,7 +121,7 @@ func New(opts Options) *Server {
 		close:           cancel,
 		firstCheckSlots: semaphore.NewWeighted(maxFirstChecks),
 		retrySlots:      semaphore.NewWeighted(maxRetries),
-		latest:          latest.New[*registry.Snapshot](),
+		updated:         latest.NewSignal(),
 		agents:          make(map[*agent]bool),
 	}
 }
@@ -134,7 +129,12 @@ func New(opts Options) *Server {
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (s *Server) Update(snap *registry.Snapshot) {
 	s.current.Store(snap)
-	s.latest.Put(snap)
+	s.updated.Set()
+}
+
+// observe reports what an agent or its connection has shown about a process.
+func (s *Server) observe(endpoint probe.Key, o regstore.Observation) {
+	s.Store.Observe(endpoint, regstore.AnyRevision, o)
 }
 
 // Agents returns the number of agents that are connected to this server.

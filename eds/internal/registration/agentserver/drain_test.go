@@ -69,7 +69,8 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 		running.Go(func() { // the registry
 			reg := registry.New(registry.Options{})
 			for ctx.Err() == nil {
-				snap, _ := reg.Decide(registry.Input{Now: time.Now(), Settled: true, Members: store.Members()})
+				members, revision := store.MembersAndRevision()
+				snap, _ := reg.Decide(registry.Input{Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision})
 				follower.Update(snap)
 				r.Update(snap)
 				select {

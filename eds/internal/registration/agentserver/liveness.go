@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
@@ -65,13 +66,14 @@ func (s *Server) Run(ctx context.Context) {
 	defer expel.Stop()
 	var probing sync.WaitGroup
 	defer probing.Wait()
-	snap := new(registry.Snapshot)
+	var knowledge registry.Knowledge
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case snap = <-s.latest:
-			s.forEachAgent(func(a *agent) { a.reportDecisions(snap) })
+		case <-s.updated:
+			knowledge = s.current.Load().Knowledge
+			s.forEachAgent((*agent).reportDecisions)
 		case <-s.Store.Refusals():
 			for _, endpoint := range s.Store.DrainRefusals() {
 				s.forEachAgent(func(a *agent) { a.onPortRefused(endpoint) })
@@ -81,12 +83,7 @@ func (s *Server) Run(ctx context.Context) {
 		case <-expel.C:
 			s.Store.ExpelUnreachableAgents()
 		case now := <-tick.C:
-			s.forEachAgent(func(a *agent) {
-				if a.hasNewUndecided.Load() { // An unchanged registration produces no new Snapshot.
-					a.reportDecisions(snap)
-				}
-			})
-			for _, a := range s.markTimedOut(now, snap.Knowledge) {
+			for _, a := range s.markTimedOut(now, knowledge) {
 				probing.Go(func() { a.handleTimeout(ctx) })
 			}
 		}
@@ -141,32 +138,36 @@ func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (time
 	return timedOut
 }
 
-// reportDecisions tells the agent which of its new endpoints snap serves, and why the others are not served.
-func (a *agent) reportDecisions(snap *registry.Snapshot) {
+// reportDecisions tells the agent which of its new endpoints are served, and why the others are not.
+func (a *agent) reportDecisions() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.hasNewUndecided.Store(false)
-	undecidedBefore := len(a.undecided)
-	for addr, lastCause := range a.undecided {
-		ep := a.endpoints[addr]
-		m, known := snap.Member(ep.key.ID)
-		// The registry has not seen the current registration yet.
-		if changed, _ := a.Store.ChangedAt(ep.key); !known || !m.Since.Equal(changed) {
-			continue
-		}
-		msg := agentproto.Reply{Addr: addr, Instance: ep.instance, Served: snap.Serves(m)}
-		if msg.Served {
-			delete(a.undecided, addr)
-		} else {
-			msg.Cause = snap.WhyNotServed(m)
-			a.undecided[addr] = msg.Cause
-		}
-		if msg.Served || msg.Cause != lastCause {
-			a.reply(msg)
-		}
+	for addr := range a.undecided {
+		a.reportDecision(addr)
 	}
-	if undecidedBefore > 0 && len(a.undecided) == 0 {
-		a.undecided = make(map[netip.AddrPort]string) // Replace the map, because maps never shrink.
+}
+
+// reportDecision does so for one undecided endpoint, if the registry has seen its registration. The caller holds mu.
+func (a *agent) reportDecision(addr netip.AddrPort) {
+	snap, ep := a.current.Load(), a.endpoints[addr]
+	if snap == nil || snap.RegistrationRevision < ep.revision {
+		return
+	}
+	m, known := snap.Member(ep.key.ID)
+	if !known {
+		return
+	}
+	if snap.Serves(m) {
+		a.reply(agentproto.Reply{Addr: addr, Instance: ep.instance, Served: true})
+		delete(a.undecided, addr)
+		if len(a.undecided) == 0 {
+			a.undecided = make(map[netip.AddrPort]string) // Replace the map, because maps never shrink.
+		}
+		return
+	}
+	if cause := snap.WhyNotServed(m); cause != a.undecided[addr] {
+		a.undecided[addr] = cause
+		a.reply(agentproto.Reply{Addr: addr, Instance: ep.instance, Cause: cause})
 	}
 }
 
@@ -193,8 +194,12 @@ func (a *agent) handleTimeout(ctx context.Context) {
 	}
 	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints",
 		"address", a.machineIP, "vanished", vanished)
+	observation := regstore.AgentAbsent
+	if vanished {
+		observation = regstore.MachineVanished
+	}
 	for _, key := range a.releaseAll() {
-		a.Store.MarkAgentUnreachable(key, vanished)
+		a.observe(key, observation)
 	}
 	a.Server.mu.Lock()
 	defer a.Server.mu.Unlock()

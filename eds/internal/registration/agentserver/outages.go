@@ -33,12 +33,7 @@ type OutageStore interface {
 	// AgentOf returns the agent that has registered an endpoint, provided that the registration is overdue.
 	AgentOf(endpoint probe.Key) (machine string, engine json.RawMessage, overdue bool)
 	AgentRegistrations(machine string, engine json.RawMessage) []regstore.Registration
-	// SetUnconfirmed decides whether this server ignores successful probes of an overdue endpoint.
-	SetUnconfirmed(endpoint probe.Key, unconfirmed bool)
-	// WithdrawUnconfirmed takes such an endpoint away from this server's clients, even if the guard would keep it.
-	WithdrawUnconfirmed(endpoint probe.Key)
-	// EndUnconfirmed ends such an endpoint's registration at all EDS servers.
-	EndUnconfirmed(endpoint probe.Key)
+	Observe(endpoint probe.Key, revision uint64, o regstore.Observation) (isOutdated bool)
 }
 
 // OutageOptions are the dependencies of an OutageWatcher.
@@ -64,6 +59,8 @@ type OutageOptions struct {
 // rebooted: its agent process has survived, or another EDS server never lost it. Otherwise the registrations end, and
 // only an agent can register the endpoints again. Until all other servers have answered, the endpoints are only
 // withdrawn from this server's clients.
+//
+// Its observations need no revision, because the later ones apply only while the mark is set, and a renewal clears it.
 type OutageWatcher struct {
 	OutageOptions
 	latest latest.Value[*registry.Snapshot]
@@ -173,7 +170,7 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	marked := make(map[probe.Key]bool)
 	defer func() {
 		for key := range marked {
-			w.Store.SetUnconfirmed(key, false)
+			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineKeptRunning)
 		}
 	}()
 	answering, returned := w.awaitReturn(ctx, id, marked)
@@ -195,7 +192,7 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	w.Logger.Warn("machine answers again without its agent; its endpoints stay out of service until an agent confirms them",
 		"address", id.machine, "endpoints", len(marked))
 	for key := range marked {
-		w.Store.EndUnconfirmed(key)
+		w.Store.Observe(key, regstore.AnyRevision, regstore.MachineRebooted)
 	}
 }
 
@@ -205,7 +202,7 @@ func (w *OutageWatcher) withdraw(id agentID, marked map[probe.Key]bool) (remaini
 	keys, _ := w.overdue(id)
 	for _, key := range keys {
 		if marked[key] {
-			w.Store.WithdrawUnconfirmed(key)
+			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineReturned)
 			remaining = true
 		}
 	}
@@ -248,7 +245,7 @@ func (w *OutageWatcher) awaitReturn(
 		}
 		for _, key := range keys {
 			marked[key] = true
-			w.Store.SetUnconfirmed(key, true)
+			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineUnreachable)
 		}
 		evidence := w.Evidence()
 		for _, key := range keys {

@@ -37,7 +37,7 @@ func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
 		defer end()
 		r.hear(a, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
-		r.store.MarkRefused(probe.KeyOf(r.registration()))
+		r.store.Observe(probe.KeyOf(r.registration()), regstore.AnyRevision, regstore.PortRefused)
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		r.becomes("back", time.Minute, func(m *fleet.Member) bool { return m.Liveness == fleet.Alive })
 	})
@@ -58,7 +58,7 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 		r.hear(a, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error(), Retrying: true})
 		time.Sleep(time.Minute) // it is said once
-		r.store.MarkRefused(probe.KeyOf(r.registration()))
+		r.store.Observe(probe.KeyOf(r.registration()), regstore.AnyRevision, regstore.PortRefused)
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
 	})
 }

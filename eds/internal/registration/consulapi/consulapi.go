@@ -45,7 +45,7 @@ import (
 // Store is the part of regstore.Store that an Agent uses.
 type Store interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
-	Reap(endpoint probe.Key)
+	Observe(endpoint probe.Key, revision uint64, o regstore.Observation) (isOutdated bool)
 	Find(name string) (regstore.Registration, *fleet.Member, bool)
 	Lookup(addr netip.AddrPort) (regstore.Registration, *fleet.Member, bool)
 	List(prefix string) []regstore.Registration

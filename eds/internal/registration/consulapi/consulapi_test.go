@@ -143,7 +143,8 @@ func (r *fixture) evidence() map[probe.Key]probe.Evidence {
 
 // decide returns the Snapshot that a new registry makes of the registrations.
 func (r *fixture) decide() *registry.Snapshot {
-	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence()})
+	members, revision := r.store.MembersAndRevision()
+	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision, Evidence: r.evidence()})
 	return snap
 }
 
@@ -242,7 +243,7 @@ func TestServiceWithoutATTLComesBackAfterAnOutage(t *testing.T) {
 			t.Errorf("the check requests %s", got)
 		}
 		id := r.only().ID
-		r.store.MarkRefused(probe.Key{ID: id, Addr: r.only().Endpoint.Addr})
+		r.store.Observe(probe.Key{ID: id, Addr: r.only().Endpoint.Addr}, regstore.AnyRevision, regstore.PortRefused)
 		time.Sleep(24 * time.Hour)
 		r.serves("10.0.0.7:80", 1)
 		if r.only().ID != id {
@@ -275,7 +276,7 @@ func TestServiceThatWentSilentAfterARefusalIsDeregistered(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TTL":"10s","Status":"passing","DeregisterCriticalServiceAfter":"1m"}}`)
 		r.dead.Store(true)
-		r.store.MarkRefused(probe.KeyOf(r.only()))
+		r.store.Observe(probe.KeyOf(r.only()), regstore.AnyRevision, regstore.PortRefused)
 		time.Sleep(30 * time.Second)
 		if _, text := r.ask(one, http.MethodGet, "services", ""); !strings.Contains(text, `"web"`) {
 			t.Errorf("it is gone before its time: %s", text)

@@ -76,7 +76,7 @@ func TestServerThatMissedAPassCannotReapTheService(t *testing.T) {
 	withPartition(t, withTTL, func(a, b *fixture, heal func()) {
 		b.put(one, "check/pass/"+webCheck, "")
 		a.expire()
-		a.store.Reap(probe.KeyOf(a.only()))
+		a.store.Observe(probe.KeyOf(a.only()), regstore.AnyRevision, regstore.Evicted)
 		heal()
 		a.serves(webAddr, 1)
 	})

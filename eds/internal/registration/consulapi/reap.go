@@ -48,7 +48,7 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 			}
 			next[key] = down
 			if now.Sub(down.failingSince) >= rec.reapDelay() || now.Sub(down.since) >= maxReapDelay && !cannotJudge {
-				a.remove(s.Name, rec.Service.ID, key, now.Sub(down.since))
+				a.remove(s.Name, rec.Service.ID, key, snap.RegistrationRevision, now.Sub(down.since))
 			}
 		}
 	}
@@ -76,8 +76,10 @@ func (a *Agent) reapable(ep *registry.Endpoint) (reg regstore.Registration, rec 
 	return reg, rec, ok && member.Endpoint.Health != fleet.Draining && rec.Maintenance == nil
 }
 
-func (a *Agent) remove(service, id string, key probe.Key, downFor time.Duration) {
-	a.opts.Store.Reap(key)
+func (a *Agent) remove(service, id string, key probe.Key, revision uint64, downFor time.Duration) {
+	if isOutdated := a.opts.Store.Observe(key, revision, regstore.Evicted); isOutdated {
+		return // The service may have recovered since the Snapshot.
+	}
 	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow",
 		"service", service, "address", key.Addr, "consul", id, "after", downFor.Round(time.Second))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
@@ -84,7 +85,7 @@ func (t *Tracker) tryToComplete(ctx context.Context, d *drain, timeout time.Dura
 	if reason := d.waitingFor(status.UnconfirmedClients); reason != "" {
 		return DrainStatus{Behind: reason}
 	}
-	t.Store.MarkLeft(d.endpoint)
+	t.Store.Observe(d.endpoint, regstore.AnyRevision, regstore.Drained)
 	if status.Warning != "" { // Consul's API and a request without a wait have no other place for the warning.
 		t.Logger.Warn("drain completed without some clients", "address", d.endpoint.Addr, "warning", status.Warning)
 	}

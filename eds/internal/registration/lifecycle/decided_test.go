@@ -16,17 +16,16 @@ import (
 // program is one that is registered.
 type program struct {
 	Store
-	member fleet.Member
+	member   fleet.Member
+	revision uint64
 }
 
-func (p *program) ChangedAt(endpoint probe.Key) (time.Time, bool) {
-	return p.member.Since, endpoint == probe.KeyOf(&p.member)
-}
+func (p *program) RevisionAt(netip.AddrPort) uint64 { return p.revision }
 
 // snapshot has p in service, or not.
 func (p *program) snapshot(served bool) *registry.Snapshot {
 	m := p.member
-	return &registry.Snapshot{Members: []*fleet.Member{&m}, Services: []registry.Service{{
+	return &registry.Snapshot{RegistrationRevision: p.revision, Members: []*fleet.Member{&m}, Services: []registry.Service{{
 		Name: m.Service, Endpoints: []*registry.Endpoint{{Endpoint: m.Endpoint, ID: m.ID, Source: registry.Gossip, State: registry.StateHealthy, Served: served}},
 	}}}
 }
@@ -36,7 +35,7 @@ func TestProgramHearsWhatWasDecidedSinceItsLastRequest(t *testing.T) {
 	f := New(Options{Store: p, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }})
 	before := p.snapshot(false)
 	f.applySnapshot(before)
-	p.member.Since = time.Unix(2000, 0) // its next request
+	p.revision++ // its next request
 
 	w := f.Watch("shop", probe.KeyOf(&p.member))
 	defer w.Close()

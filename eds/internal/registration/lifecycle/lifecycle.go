@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,19 +46,16 @@ const (
 
 // Store is the part of regstore.Store that a Tracker uses.
 type Store interface {
-	MarkRefused(endpoint probe.Key)
-	MarkLost(endpoint probe.Key)
-	MarkLeft(endpoint probe.Key)
+	Observe(endpoint probe.Key, revision uint64, o regstore.Observation) (isOutdated bool)
 	SetLiveServers(alive map[uuid.UUID]bool)
 	Status(endpoint probe.Key) (active, held bool)
 	IsActive(service string, addr netip.AddrPort) bool
-	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
+	RevisionAt(addr netip.AddrPort) uint64
 	Hold(endpoint probe.Key) (release func())
 	End(d regstore.Deregistration) (regstore.Registration, regstore.Outcome, error)
 	Drains() []regstore.Registration
 	ServiceOf(endpoint probe.Key) string
-	Suspects() []probe.Key
-	RecordSecondOpinion(endpoint probe.Key, opinion regstore.SecondOpinion)
+	Suspects() (endpoints []probe.Key, revision uint64)
 }
 
 // Options are the dependencies of a Tracker.
@@ -73,7 +71,7 @@ type Options struct {
 	HeldSlots *connlimit.Limiter
 	LocalAddr netip.Addr // This server's gossip IP address.
 	// Asks the other EDS servers to connect to an endpoint.
-	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion
+	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.Observation
 	Barrier  barrier.Barrier
 	// Queries the drain status at another EDS server.
 	DrainStatusAt func(ctx context.Context, server *fleet.Member, endpoint probe.Key) (DrainStatus, error)
@@ -91,6 +89,8 @@ type Tracker struct {
 	latest       latest.Value[*registry.Snapshot]
 	auditQueue   chan auditEntry
 	auditStarted atomic.Pointer[time.Time] // When the current audit write started, or nil if there is none.
+	// The services in which the last Snapshot had a dead endpoint whose registration had changed since. Owned by Run.
+	outdated []string
 
 	mu      sync.Mutex // Guards the fields below.
 	snap    *registry.Snapshot
@@ -116,10 +116,11 @@ type EndpointStatus struct {
 type Watch struct {
 	latest.Value[EndpointStatus] // Receives the status whenever it changes.
 
-	tracker *Tracker
-	service string
-	key     probe.Key
-	last    EndpointStatus
+	tracker  *Tracker
+	service  string
+	key      probe.Key
+	revision uint64 // The Store's revision that a Snapshot must include to have the decision.
+	last     EndpointStatus
 }
 
 // New returns a Tracker. It does nothing until Run is called.
@@ -144,10 +145,11 @@ func (t *Tracker) Update(snap *registry.Snapshot) { t.latest.Put(snap) }
 // The caller must close the Watch.
 func (t *Tracker) Watch(service string, key probe.Key) *Watch {
 	w := &Watch{
-		Value:   latest.New[EndpointStatus](),
-		tracker: t,
-		service: service,
-		key:     key,
+		Value:    latest.New[EndpointStatus](),
+		tracker:  t,
+		service:  service,
+		key:      key,
+		revision: t.Store.RevisionAt(key.Addr),
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -240,16 +242,29 @@ func (t *Tracker) applySnapshot(snap *registry.Snapshot) {
 	t.snap = snap
 	t.pruneReceipts()
 	t.mu.Unlock()
+	// A registration may have changed and changed back, which leaves its service the same in both Snapshots.
+	repeat := slices.Compact(slices.Sorted(slices.Values(t.outdated)))
+	t.outdated = nil
+	for _, name := range repeat {
+		service, _ := snap.Find(name)
+		t.reportDead(service, snap.RegistrationRevision)
+	}
 	registry.ForEachChange(before.Services, snap.Services, func(_, service *registry.Service) {
-		if service == nil {
-			return
-		}
-		for h := range service.Each() {
-			if h.State == registry.StateDead {
-				t.Store.MarkRefused(probe.Key{ID: h.ID, Addr: h.Addr})
-			}
+		if service != nil {
+			t.reportDead(*service, snap.RegistrationRevision)
 		}
 	})
+}
+
+func (t *Tracker) reportDead(service registry.Service, revision uint64) {
+	for ep := range service.Each() {
+		if ep.State != registry.StateDead {
+			continue
+		}
+		if isOutdated := t.Store.Observe(ep.Key(), revision, regstore.PortRefused); isOutdated {
+			t.outdated = append(t.outdated, service.Name)
+		}
+	}
 }
 
 // markLostEndpoints ends the registrations of endpoints that have been unreachable for LostAfter, which is also how
@@ -266,7 +281,7 @@ func (t *Tracker) markLostEndpoints(now time.Time) {
 	for _, s := range snap.Services {
 		for h := range s.Each() {
 			if h.State == registry.StateSilent && !h.Served && now.Sub(h.Since) >= t.LostAfter {
-				t.Store.MarkLost(probe.Key{ID: h.ID, Addr: h.Addr})
+				t.Store.Observe(h.Key(), snap.RegistrationRevision, regstore.LongUnreachable)
 			}
 		}
 	}
@@ -295,13 +310,13 @@ func (t *Tracker) notifyAll() {
 	}
 }
 
-// notify sends w its endpoint's status if that has changed. It sends nothing until the registry has seen the current
-// version of the registration. The caller holds mu.
+// notify sends w its endpoint's status if that has changed. It sends nothing until the registry has seen the version
+// of the registration with which w began. The caller holds mu.
 func (t *Tracker) notify(w *Watch, acks ledger.ServiceAcks) {
-	m, seen := t.snap.Member(w.key.ID)
-	if changed, known := t.Store.ChangedAt(w.key); !w.last.Decided && known && !(seen && m.Since.Equal(changed)) {
+	if t.snap.RegistrationRevision < w.revision {
 		return
 	}
+	m, seen := t.snap.Member(w.key.ID)
 	current := EndpointStatus{Decided: true, Cause: "its address is registered for another program"}
 	if seen {
 		ackStatus := acks.StatusAt(w.key.Addr)

@@ -80,7 +80,8 @@ func (r *fixture) put() uuid.UUID {
 
 // decide hands over the next Snapshot, and waits until it was followed.
 func (r *fixture) decide() {
-	snap, _ := r.registry.Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence})
+	members, revision := r.store.MembersAndRevision()
+	snap, _ := r.registry.Decide(registry.Input{Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision, Evidence: r.evidence})
 	r.Update(snap)
 	time.Sleep(2 * debounceDelay)
 	synctest.Wait()
@@ -103,6 +104,32 @@ func TestAProgramHearsWhatBecomesOfItsEndpoint(t *testing.T) {
 		r.decide()
 		if said := <-w.Value; said.Served || said.Cause == "" {
 			r.t.Errorf("after its port has refused: %+v", said)
+		}
+	})
+}
+
+func TestOutdatedSnapshotEndsNothingUntilTheNextOneConfirmsIt(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Now()}
+		members, revision := r.store.MembersAndRevision()
+		// A second endpoint keeps the service's list from being empty, which would always count as a change.
+		other := *members[0]
+		other.ID, other.Endpoint.Addr = uuid.UUID{9}, netip.MustParseAddrPort("10.0.0.8:9000")
+		publish := func(revision uint64) (isActive bool) {
+			snap, _ := r.registry.Decide(registry.Input{
+				Now: time.Now(), Settled: true, Members: []*fleet.Member{members[0], &other}, RegistrationRevision: revision, Evidence: r.evidence,
+			})
+			r.Update(snap)
+			time.Sleep(2 * debounceDelay)
+			synctest.Wait()
+			isActive, _ = r.store.Status(r.key)
+			return isActive
+		}
+		if !publish(revision - 1) {
+			r.t.Fatal("an outdated Snapshot has ended the registration")
+		}
+		if publish(revision) {
+			r.t.Error("the refusal is not repeated, because the service has not changed")
 		}
 	})
 }
@@ -250,7 +277,7 @@ func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
 		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
-		r.store.MarkLeft(r.key)
+		r.store.Observe(r.key, regstore.AnyRevision, regstore.Drained)
 		time.Sleep(2 * time.Hour)
 		if said := <-r.leave(5 * time.Second); !said.Drained {
 			r.t.Errorf("it hears %+v", said)

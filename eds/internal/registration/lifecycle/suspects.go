@@ -26,9 +26,10 @@ func (t *Tracker) suspectLoop(ctx context.Context) {
 		}
 		var asking errgroup.Group
 		asking.SetLimit(maxConcurrentSuspects)
-		for _, endpoint := range t.Store.Suspects() {
+		suspects, revision := t.Store.Suspects()
+		for _, endpoint := range suspects {
 			asking.Go(func() error {
-				t.Store.RecordSecondOpinion(endpoint, t.AskPeers(ctx, endpoint))
+				t.Store.Observe(endpoint, revision, t.AskPeers(ctx, endpoint))
 				return nil
 			})
 		}

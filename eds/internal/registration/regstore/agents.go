@@ -52,6 +52,16 @@ func (s *Store) HasAgent(endpoint probe.Key) bool {
 	return e != nil && e.ViaAgent && e.State == Renewed && s.openRequests[endpoint] > 0
 }
 
+// AgentOf returns the agent that has registered an endpoint. It reports false unless that registration is overdue.
+func (s *Store) AgentOf(endpoint probe.Key) (machine string, engine json.RawMessage, overdue bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entryOf(endpoint); e != nil && e.ViaAgent && e.State == Overdue {
+		return e.By, e.Note, true
+	}
+	return "", nil, false
+}
+
 // AgentRegistrations returns an agent's registrations that have not been deregistered, in no particular order.
 func (s *Store) AgentRegistrations(machine string, engine json.RawMessage) (list []Registration) {
 	s.mu.Lock()
@@ -89,36 +99,8 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	if e == nil || e.By != req.By.By || e.Instance != req.Instance || e.member.Service != req.Member.Service {
 		return id, false
 	}
-	if e.State != Leaving && e.State != Left {
-		s.setState(time.Now(), e, Leaving)
-	}
+	s.apply(time.Now(), e, deregistered)
 	return e.ID, true
-}
-
-// MarkExited ends a registration because its agent reports that the process has exited. Unlike a refused connection,
-// that needs no confirmation.
-func (s *Store) MarkExited(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && (!e.State.isEnded() || e.endedUnconfirmed()) {
-		s.setState(time.Now(), e, Refused)
-	}
-}
-
-// MarkAgentUnreachable marks an endpoint as overdue because its agent has stopped responding. All EDS servers then
-// check the endpoint themselves until the agent is back. vanished means that the whole machine is unreachable. Nothing
-// changes if another request holds the endpoint by now.
-func (s *Store) MarkAgentUnreachable(endpoint probe.Key, vanished bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	// Only the server that wrote the registration changes it. An overdue registration changes again only to record that
-	// its machine has vanished.
-	if e := s.entryOf(endpoint); e != nil && s.openRequests[endpoint] == 0 && e.Stamp.Server == s.opts.Self &&
-		(e.State == Renewed || e.State == Overdue && vanished && !e.Vanished) {
-		r := e.Registration
-		r.State, r.Since, r.Vanished = Overdue, time.Now().UTC(), vanished
-		s.update(time.Now(), r)
-	}
 }
 
 // ExpelUnreachableAgents ends the registrations of agents that are not connected. It is called after a gossip key was
@@ -127,10 +109,7 @@ func (s *Store) ExpelUnreachableAgents() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := range s.entries.Values() {
-		// A registration that another live server wrote is left to that server.
-		if e.ViaAgent && e.State == Overdue && (e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
-			s.setState(time.Now(), e, Refused)
-		}
+		s.apply(time.Now(), e, agentLockedOut)
 	}
 }
 

@@ -47,13 +47,13 @@ func TestOnlyAgentsThatAreNotBackAreExpelled(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		endpoint := probe.Key{ID: put(t, s, agentRequest()), Addr: addr}
 		release := s.Hold(endpoint)
-		s.MarkAgentUnreachable(endpoint, false)
+		s.Observe(endpoint, AnyRevision, AgentAbsent)
 		s.ExpelUnreachableAgents()
 		if stands, _ := s.Status(endpoint); !stands {
 			t.Error("what an agent has registered that is heard has ended")
 		}
 		release()
-		s.MarkAgentUnreachable(endpoint, false)
+		s.Observe(endpoint, AnyRevision, AgentAbsent)
 		s.ExpelUnreachableAgents()
 		if stands, _ := s.Status(endpoint); stands {
 			t.Error("what an agent has registered that is silent stands")
@@ -66,13 +66,13 @@ func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
 		endpoint := probe.Key{ID: put(t, a, agentRequest()), Addr: addr}
 		defer a.Hold(endpoint)()
 		send()
-		b.MarkLost(endpoint)
+		b.Observe(endpoint, AnyRevision, LongUnreachable)
 		if stands, _ := b.Status(endpoint); !stands {
 			t.Error("it is not even late, and forgotten")
 		}
 		b.SetLiveServers(map[uuid.UUID]bool{{2}: true}) // b is cut off
 		time.Sleep(time.Hour)
-		b.MarkLost(endpoint)
+		b.Observe(endpoint, AnyRevision, LongUnreachable)
 		if m := onlyMember(t, b); m.Liveness != fleet.Dead || !m.Registered.Refused {
 			t.Errorf("nothing is heard of it, and it is %+v", m)
 		}
@@ -129,7 +129,7 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 			t.Error("another session makes another program of it")
 		}
 		defer b.Hold(endpoint)()
-		a.MarkRefused(endpoint) // before it hears of that
+		a.Observe(endpoint, AnyRevision, PortRefused) // before it hears of that
 		for _, way := range [][2]*Store{{a, b}, {b, a}} {
 			if _, err := way[1].Merge(way[0].DrainOutbox()); err != nil {
 				t.Fatal(err)
@@ -173,7 +173,7 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 			c.Instance = strconv.Itoa(random.IntN(3))
 			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
 			if random.IntN(2) == 0 {
-				s.MarkRefused(endpoint)
+				s.Observe(endpoint, AnyRevision, PortRefused)
 			}
 			if random.IntN(3) > 0 {
 				continue

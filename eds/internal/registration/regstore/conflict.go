@@ -110,5 +110,5 @@ func (v version) wasObservedAfter(other version) bool {
 // finality ranks the states from which a registration never becomes active again. Lost is not one of them, because the
 // server that receives the renewals can restore a lost registration.
 func (s State) finality() int {
-	return slices.Index([]State{Refused, Leaving, Left}, s)
+	return slices.Index([]State{Gone, Leaving, Left}, s)
 }

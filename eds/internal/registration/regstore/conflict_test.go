@@ -96,7 +96,7 @@ func TestRefusalAppliesAlthoughItsServerHasNotSeenTheRenewals(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		put(t, a, newRequest("shop", "alice", ""))
 		time.Sleep(time.Second)
-		b.MarkRefused(endpoint)
+		b.Observe(endpoint, AnyRevision, PortRefused)
 		send()
 		wantActive(t, a, b, "")
 	})
@@ -104,28 +104,30 @@ func TestRefusalAppliesAlthoughItsServerHasNotSeenTheRenewals(t *testing.T) {
 
 func TestUnconfirmedRefusalStaysAtItsServer(t *testing.T) {
 	for name, tt := range map[string]struct {
-		later SecondOpinion
+		later Observation
 		want  string
 	}{"another server reaches it": {Reached, "shop"}, "another server confirms it": {NotReached, ""}} {
 		t.Run(name, func(t *testing.T) {
 			withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
 				endpoint := probe.Key{ID: put(t, a, newRequest("shop", "alice", "")), Addr: addr}
 				send()
-				b.RecordSecondOpinion(endpoint, Unanswered)
-				b.MarkRefused(endpoint)
+				b.Observe(endpoint, AnyRevision, Unanswered)
+				b.Observe(endpoint, AnyRevision, PortRefused)
 				time.Sleep(time.Minute)
 				if send(); !a.IsActive("shop", addr) || !onlyMember(t, b).Registered.Refused {
 					t.Fatalf("the servers have %+v and %+v", onlyMember(t, a), onlyMember(t, b))
 				}
 				for range denialsToConfirm {
-					for _, suspect := range b.Suspects() {
-						b.RecordSecondOpinion(suspect, tt.later)
+					suspects, revision := b.Suspects()
+					for _, suspect := range suspects {
+						b.Observe(suspect, revision, tt.later)
 					}
 				}
 				send()
 				wantActive(t, a, b, tt.want)
-				if refused := onlyMember(t, b).Registered.Refused; refused != (tt.want == "") || len(b.Suspects()) > 0 {
-					t.Errorf("refused is %t, and the suspects are %v", refused, b.Suspects())
+				suspects, _ := b.Suspects()
+				if refused := onlyMember(t, b).Registered.Refused; refused != (tt.want == "") || len(suspects) > 0 {
+					t.Errorf("refused is %t, and the suspects are %v", refused, suspects)
 				}
 			})
 		})
@@ -140,7 +142,7 @@ func TestEndpointThatAnotherServerServesIsNotLost(t *testing.T) {
 			time.Sleep(time.Minute)
 			send()
 			b.SetLiveServers(nil)
-			b.MarkLost(endpoint)
+			b.Observe(endpoint, AnyRevision, LongUnreachable)
 			send()
 			wantActive(t, a, b, want)
 		})

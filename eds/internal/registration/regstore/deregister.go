@@ -3,8 +3,6 @@ package regstore
 import (
 	"net/netip"
 	"time"
-
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
 // Deregistration is a request to end a registration.
@@ -26,7 +24,7 @@ const (
 	Kept                         // Another instance holds the address, so the endpoint is not affected.
 )
 
-// End starts draining a registration, and MarkLeft completes the drain. It returns the registration that the request
+// End starts draining a registration, and the observation Drained completes the drain. It returns the registration that the request
 // applied to. The request is recorded even if it has no effect here, because another server may have a later
 // registration to which it applies.
 func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
@@ -60,7 +58,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		s.republish(now, next)
 		return next, Kept, nil
 	}
-	s.setState(now, e, Leaving)
+	s.apply(now, e, deregistered)
 	prev := e.Registration
 	prev.LastRequest = e.lastRequest.UTC()
 	return prev, Ended, nil
@@ -75,7 +73,7 @@ func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (p
 
 // recordEnd adds d to the History of e. The caller holds mu.
 func (s *Store) recordEnd(now time.Time, e *entry, d Deregistration) {
-	s.observe(e.Registration)
+	s.advanceClock(e.Registration)
 	end := End{Service: d.Service, Instance: d.Instance, At: s.clock.Next(now)}
 	if d.Instance == "" {
 		end.All, end.Instance = true, e.Instance
@@ -90,28 +88,9 @@ func (s *Store) Drains() (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := range s.draining {
-		if e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server] {
+		if s.writerOf(e) != livePeer {
 			list = append(list, e.Registration)
 		}
 	}
 	return list
-}
-
-// MarkLeft completes a deregistration, once no client has a request in flight to the endpoint.
-func (s *Store) MarkLeft(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && e.State == Leaving {
-		s.setState(time.Now(), e, Left)
-	}
-}
-
-// Reap deregisters an endpoint that has been out of service for too long. This is an observation and not a request, so
-// unlike Deregister it loses against a registration that this server has not received yet.
-func (s *Store) Reap(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e.isRegistered() {
-		s.setState(time.Now(), e, Left)
-	}
 }

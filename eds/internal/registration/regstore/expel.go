@@ -14,7 +14,7 @@ func (s *Store) Expel(isBanned func(r *Registration, started time.Time) bool) (e
 	for e := range s.entries.Values() {
 		if e.isRegistered() && isBanned(&e.Registration, e.member.Started) {
 			ended = append(ended, e.member)
-			s.setState(time.Now(), e, Left)
+			s.apply(time.Now(), e, Evicted)
 		}
 	}
 	return ended

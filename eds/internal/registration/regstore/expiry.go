@@ -61,7 +61,7 @@ func New(opts Options) (*Store, error) {
 			if err := s.put(now, r); err != nil {
 				return err
 			}
-			s.observe(r)
+			s.advanceClock(r)
 			return nil
 		}, func(err error) {
 			opts.Logger.Error("ignoring a registration that cannot be read from disk: it will be restored when the "+
@@ -122,11 +122,11 @@ func (s *Store) sweep(now time.Time) {
 	changes := make(map[netip.AddrPort]func())
 	for addr, e := range s.entries.All() {
 		e.leaseStart = e.leaseStart.Add(paused)
-		elsewhere := e.Stamp.Server != s.opts.Self && s.liveServers[e.Stamp.Server] // That server tracks the lease.
+		elsewhere := s.writerOf(e) == livePeer // That server tracks the lease.
 		switch {
 		case e.State == Leaving && now.Sub(e.Since) > maxDrainTime && !elsewhere:
 			// Some client has not finished its requests in all that time.
-			changes[addr] = func() { s.setState(now, e, Left) }
+			changes[addr] = func() { s.apply(now, e, Drained) }
 		case e.State.isEnded():
 			if ago := now.Sub(e.Since); ago > tombstoneRetention {
 				s.remove(addr)
@@ -139,17 +139,17 @@ func (s *Store) sweep(now time.Time) {
 			if e.leaseStart = now; e.TTL != Unlimited && now.Sub(e.refusedAt) > e.ttl(ttl) {
 				e.refusedAt = time.Time{} // The application must have renewed at the other server since.
 			}
-		case s.openRequests[probe.Key{ID: e.ID, Addr: addr}] > 0:
+		case s.isHeld(e):
 			// The stamp is from a server that served another process of the application and is gone, so take over.
 			if e.Stamp.Server != s.opts.Self {
 				changes[addr] = func() { s.update(now, e.Registration) }
 			}
 		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl): // The lease has not expired.
-		case e.refusedSinceRenewal(): // Another process may have the port by now.
-			changes[addr] = func() { s.presumeDead(now, e) }
 		default:
-			changes[addr] = func() { s.setState(now, e, Overdue) }
-			overdue++
+			changes[addr] = func() { s.apply(now, e, leaseExpired) }
+			if !e.refusedSinceRenewal() {
+				overdue++
+			}
 		}
 	}
 	for _, addr := range slices.SortedFunc(maps.Keys(changes), netip.AddrPort.Compare) {
@@ -189,31 +189,4 @@ func (s *Store) remove(addr netip.AddrPort) {
 	s.unindexNames(e)
 	s.setListed(e, false)
 	s.markUnsaved(addr)
-}
-
-// MarkRefused ends a registration whose port refused a connection, because another process may be listening there by
-// now. If the application is alive, its next renewal registers it again. A renewed registration with its own TTL ends
-// only when that TTL expires. If the other servers could not be asked, the endpoint is only suspected (see
-// RecordSecondOpinion).
-func (s *Store) MarkRefused(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch e := s.entryOf(endpoint); {
-	case !e.isActive():
-	case e.TTL != 0 && e.State == Renewed:
-		e.refusedAt = time.Now()
-	default:
-		s.presumeDead(time.Now(), e)
-	}
-}
-
-// MarkLost ends an overdue registration whose endpoint has been unreachable for a long time, because its machine may be
-// gone. An EDS server that still receives its renewals or still serves it will restore it.
-func (s *Store) MarkLost(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && e.State == Overdue &&
-		(e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
-		s.setState(time.Now(), e, Lost)
-	}
 }

@@ -99,8 +99,8 @@ func (h History) length() int {
 	return n
 }
 
-// observe advances the clock past all stamps in r, so that the next request here outranks them. The caller holds mu.
-func (s *Store) observe(r Registration) {
+// advanceClock moves the clock past all stamps in r, so that the next request here outranks them. The caller holds mu.
+func (s *Store) advanceClock(r Registration) {
 	s.clock.Observe(r.Stamp)
 	s.clock.Observe(r.Claimed)
 	s.clock.Observe(r.Stated)
@@ -121,7 +121,7 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 		r.History = History{Claimed: stamp, Stated: stamp, Parts: req.partsAfter(nil, stamp)}
 		return
 	}
-	s.observe(prev.Registration)
+	s.advanceClock(prev.Registration)
 	stamp, sameProcess := s.clock.Next(now), prev.ID == r.ID
 	if sameProcess || req.Amends {
 		r.History = prev.History

@@ -109,7 +109,7 @@ func (e *entry) namePriority() int {
 	switch e.State {
 	case Leaving, Left:
 		return 0
-	case Refused, Lost:
+	case Gone, Lost:
 		return 1
 	default:
 		return 2

@@ -14,7 +14,7 @@ import (
 // rebooted, or only its container engine, and the ports on disk may belong to other containers by now. Neither a boot ID
 // nor a mark of a clean stop rules that out. After every start the server therefore answers no client, so that Envoys
 // keep their endpoints, until these registrations are confirmed. Those that are not end as after any other reboot (see
-// unconfirmed.go). Other machines are not waited for, because they do not go down together with this server.
+// doubts). Other machines are not waited for, because they do not go down together with this server.
 
 const (
 	ownAgentWait     = 10 * time.Second // How long the agent has to appear, if no other server confirms its containers.
@@ -122,7 +122,7 @@ func (s *Store) endUnconfirmedOnOwnMachine() {
 	for _, sessions := range s.start.sessions {
 		s.pruneConfirmed(sessions)
 		for endpoint := range sessions {
-			s.endUnconfirmed(s.entryOf(endpoint))
+			s.apply(time.Now(), s.entryOf(endpoint), agentNeverCame)
 			ended++
 		}
 	}

@@ -9,7 +9,8 @@
 // it passes its health check.
 //
 // A record keeps what requests have stated (History) apart from what servers have observed (State), so that a server
-// that was cut off cannot overwrite a request that it has missed. conflict.go has the rules.
+// that was cut off cannot overwrite a request that it has missed. conflict.go has the rules for that,
+// and liveness.go has the table of states and what changes them.
 package regstore
 
 import (
@@ -34,8 +35,8 @@ type State string
 const (
 	Renewed State = ""     // The lease is renewed in time.
 	Overdue State = "late" // The lease was not renewed in time, but the process may be alive.
-	// The port refused connections. Whatever listens there later counts as another process.
-	Refused State = "refused"
+	// The process has exited or its port has refused connections. Whatever listens there later counts as another process.
+	Gone    State = "refused"
 	Lost    State = "lost"    // The endpoint has been unreachable for a long time.
 	Leaving State = "leaving" // Deregistered. Clients send no new requests and finish those in flight.
 	Left    State = "left"    // Deregistered, and clients have finished their requests.
@@ -49,7 +50,7 @@ func (s State) isDeregistered() bool { return s == Leaving || s == Left }
 
 // isPresumedDead reports whether an EDS server ended the registration because of what it observed. The application may
 // still be alive.
-func (s State) isPresumedDead() bool { return s == Refused || s == Lost }
+func (s State) isPresumedDead() bool { return s == Gone || s == Lost }
 
 // Registration is the replicated record of a registered endpoint. It is immutable.
 type Registration struct {
@@ -157,7 +158,7 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	switch r.State {
 	case Renewed:
 		m.Liveness = fleet.Alive
-	case Overdue, Refused, Lost:
+	case Overdue, Gone, Lost:
 		// This is like a member that gossip has declared dead. An overdue endpoint is still served while it passes its
 		// health check.
 		m.Liveness = fleet.Dead

@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
@@ -77,7 +76,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	case prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
 		return false, nil
 	case prev == nil:
-		s.observe(r)
+		s.advanceClock(r)
 		return true, s.put(now, r)
 	case prev.Stamp == r.Stamp:
 		return false, nil
@@ -86,7 +85,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s.observe(r)
+	s.advanceClock(r)
 	ours := prev.Registration
 	if prev.postdatesLegacyEnd(r) {
 		ours.Claimed = s.clock.Next(now)
@@ -109,17 +108,17 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		if next, ok := s.handOver(now, e.Registration, winner.service); ok {
 			s.republish(now, next)
 		} else {
-			s.setState(now, e, Leaving)
+			s.apply(now, e, deregistered)
 		}
 	case e.isRegistered() && (ours.retiresID(e.ID) || r.retiresID(e.ID)):
 		next := e.Registration
 		next.ID = uuid.New()
 		s.update(now, next)
 	case won && (r.State == Overdue || r.State == Lost) && prev.ID == r.ID && s.receivesRenewals(prev):
-		s.setState(now, e, Renewed) // The sender is wrong: the renewals arrive here.
+		s.apply(now, e, renewedHere)
 		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
 	case won && r.State == Lost && prev.ID == r.ID && prev.isActive() && s.opts.IsServed(r.ID):
-		s.setState(now, e, Overdue) // Only the sender cannot reach the endpoint.
+		s.apply(now, e, servedHere)
 	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.defersToReceiver(now, e):
 		s.republish(now, e.Registration)
 	}
@@ -144,7 +143,7 @@ func (e *entry) postdatesLegacyEnd(r Registration) bool {
 // this server would imply that they arrive here. The wait is limited, because that server may run an earlier release.
 // Anti-entropy delivers the losing version again until somebody has republished. The caller holds mu.
 func (s *Store) defersToReceiver(now time.Time, e *entry) bool {
-	if e.State != Renewed || e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server] {
+	if e.State != Renewed || s.writerOf(e) != livePeer {
 		return false
 	}
 	if e.contestedAt.IsZero() {
@@ -155,7 +154,7 @@ func (s *Store) defersToReceiver(now time.Time, e *entry) bool {
 
 // receivesRenewals reports whether the application of e renews in time at this server. The caller holds mu.
 func (s *Store) receivesRenewals(e *entry) bool {
-	return e.State == Renewed && (e.Stamp.Server == s.opts.Self || s.openRequests[probe.Key{ID: e.ID, Addr: e.Addr}] > 0)
+	return e.State == Renewed && (s.writerOf(e) == thisServer || s.isHeld(e))
 }
 
 // OutboxReady is signaled after this server has changed a registration.

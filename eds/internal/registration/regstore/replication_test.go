@@ -187,7 +187,7 @@ func TestRefusedAddressYieldsAtEachServer(t *testing.T) {
 		id := put(t, a, first)
 		send()
 		for _, s := range []*Store{a, b} {
-			s.MarkRefused(probe.Key{ID: id, Addr: addr})
+			s.Observe(probe.Key{ID: id, Addr: addr}, AnyRevision, PortRefused)
 		}
 		time.Sleep(time.Minute)
 		put(t, b, leasedRequest("bob"))
@@ -201,7 +201,7 @@ func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
 	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
 		id := put(t, a, leasedRequest("alice"))
 		send()
-		b.MarkRefused(probe.Key{ID: id, Addr: addr})
+		b.Observe(probe.Key{ID: id, Addr: addr}, AnyRevision, PortRefused)
 		for range 4 {
 			time.Sleep(5 * time.Second)
 			put(t, a, leasedRequest("alice"))
@@ -215,7 +215,7 @@ func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
 func TestEndOfARefusedProgramIsKnown(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		key := probe.Key{ID: put(t, s, newRequest("shop", "alice", "start-1")), Addr: addr}
-		s.MarkRefused(key) // it has closed its port before it says that it leaves
+		s.Observe(key, AnyRevision, PortRefused) // it has closed its port before it says that it leaves
 		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || onlyMember(t, s).Endpoint.Health != fleet.Draining {
 			t.Errorf("after its end it is %+v, %v", onlyMember(t, s), err)
 		}
@@ -270,7 +270,7 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 
 func TestWhoTakesARefusedAddressOwnsIt(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
-		s.MarkRefused(probe.Key{ID: put(t, s, leasedRequest("alice")), Addr: addr})
+		s.Observe(probe.Key{ID: put(t, s, leasedRequest("alice")), Addr: addr}, AnyRevision, PortRefused)
 		put(t, s, leasedRequest("bob"))
 		if by := onlyMember(t, s).Registered.By; by != "bob" {
 			t.Errorf("it is registered by %s", by)

@@ -17,7 +17,7 @@ import (
 // time of the backup may therefore belong to another service by now, and still pass the health check. Dropping these
 // registrations would take the containers away from clients until their agents are back. So a restored server keeps
 // them, but answers no client until each is either confirmed by its agent or no longer active. Registrations that are
-// still unconfirmed after Options.RestoreWait are taken out of service, as after a reboot (see unconfirmed.go).
+// still unconfirmed after Options.RestoreWait are taken out of service, as after a reboot (see doubts).
 
 const (
 	restorePollInterval = 100 * time.Millisecond
@@ -129,7 +129,7 @@ func (s *Store) endRestored() {
 	defer s.mu.Unlock()
 	s.pruneConfirmed(s.restore.sessions)
 	for endpoint := range s.restore.sessions {
-		s.endUnconfirmed(s.entryOf(endpoint))
+		s.apply(time.Now(), s.entryOf(endpoint), agentNeverCame)
 	}
 	s.opts.Logger.Warn("agents have not returned after the restore; their endpoints stay out of service until they do",
 		"endpoints", len(s.restore.sessions))

@@ -130,7 +130,7 @@ func TestRestartWaitsForAgentsOnlyIfTheRestoreWasNotChecked(t *testing.T) {
 func TestRestoredStoreDoesNotWaitForAClosedPort(t *testing.T) {
 	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, endpoint probe.Key) {
 		s, _ := startStore(t, db)
-		s.MarkRefused(endpoint)
+		s.Observe(endpoint, AnyRevision, PortRefused)
 		time.Sleep(2 * restoreGracePeriod)
 		if awaitsAgents(s) {
 			t.Error("the store waits for a registration that has ended")

@@ -76,12 +76,13 @@ type Store struct {
 	activeByMachine map[netip.Addr]int // activeDirect, broken down by the endpoint's IP address.
 	sessions        map[agentKey]*session
 	members         memberList          // Active and recently ended registrations.
+	revision        uint64              // Increases whenever members changes.
 	unsaved         pendingWrite        // The next disk write.
 	saving          pendingWrite        // The disk write in progress, if any.
 	isSaveFailing   bool                // The last disk write failed.
 	openRequests    map[probe.Key]int   // Number of long-lived requests to this server, by endpoint. See Hold.
 	openInstances   map[instanceKey]int // The same, by instance. See HoldInstance.
-	suspects        map[*entry]bool     // The entries that are suspected. See suspicion.go.
+	suspects        map[*entry]bool     // The entries that are suspected. See doubts.
 	draining        map[*entry]bool     // The entries in the state Leaving.
 	refused         []probe.Key         // Endpoints that DrainRefusals has not returned yet.
 	lastSweep       time.Time
@@ -94,9 +95,10 @@ type entry struct {
 	Registration
 	member *fleet.Member
 	listed bool // Whether member is in Store.members.
+	// The revision of the Store when member last changed. A renewal, or a new stamp for the same contents, keeps it.
+	revision uint64
 	leaseClock
-	suspicion
-	outage
+	doubts
 	// When this server began to wait for another server to republish this version. See Store.defersToReceiver.
 	contestedAt time.Time
 }
@@ -225,9 +227,7 @@ func (s *Store) Renew(endpoint probe.Key) (LeaseTerms, bool) {
 	}
 	terms := s.leaseTerms()
 	e.markRenewed(time.Now(), terms)
-	if e.State != Renewed {
-		s.setState(time.Now(), e, Renewed)
-	}
+	s.apply(time.Now(), e, renewalArrived)
 	return terms, true
 }
 
@@ -240,15 +240,15 @@ func (s *Store) Status(endpoint probe.Key) (active, held bool) {
 	return e.isActive(), s.openRequests[endpoint] > 0 && !(e != nil && e.ViaAgent)
 }
 
-// ChangedAt returns when an endpoint's registration last changed, which equals the Since field of its member. It
-// reports false if there is no registration.
-func (s *Store) ChangedAt(endpoint probe.Key) (time.Time, bool) {
+// RevisionAt returns the revision with which the registration at addr last changed, or 0 if there is none. A Snapshot
+// has the decision about that registration if its RegistrationRevision is at least as high.
+func (s *Store) RevisionAt(addr netip.AddrPort) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil {
-		return e.member.Since, true
+	if e := s.entries.Get(addr); e != nil {
+		return e.revision
 	}
-	return time.Time{}, false
+	return 0
 }
 
 // ServiceOf returns the service of an endpoint, or "" if there is no registration.
@@ -267,16 +267,6 @@ func (s *Store) IsActive(service string, addr netip.AddrPort) bool {
 	defer s.mu.Unlock()
 	e := s.entries.Get(addr)
 	return e.isActive() && e.member.Service == service
-}
-
-// setState moves a registration to another state. The caller holds mu.
-func (s *Store) setState(now time.Time, e *entry, state State) {
-	r := e.Registration
-	r.State, r.Since, r.Vanished = state, now.UTC(), false
-	if state == Refused && e.refusedSinceRenewal() {
-		r.Since = e.refusedAt.UTC() // Anything that answered after the refusal may be another process.
-	}
-	s.update(now, r)
 }
 
 // update stores a modified copy of a registration. The original was valid, so this cannot fail. The caller holds mu.
@@ -319,13 +309,14 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 func (s *Store) put(now time.Time, r Registration) error {
 	r = r.withHistory()
 	prev := s.entries.Get(r.Addr)
-	suspected, outage := prev.suspicionOf(r), prev.outageOf(r)
-	seen := outage.view(suspected.view(r))
+	doubts := prev.doubtsAbout(r)
+	seen := doubts.view(r)
 	m, err := seen.Member()
 	if err != nil {
 		return err
 	}
-	m.Registered.Unconfirmed = outage.awaitsAgent || r.endedUnconfirmed()
+	hasEndedUnconfirmed := liveness{state: r.State, vanished: r.Vanished}.hasEndedUnconfirmed()
+	m.Registered.Unconfirmed = doubts.outage != noOutage || hasEndedUnconfirmed
 	if m.Endpoint.Health == fleet.Unhealthy && s.opts.Maintenance != nil {
 		m.Registered.MaintenanceReason, m.Registered.InMaintenance = s.opts.Maintenance(r)
 	}
@@ -339,8 +330,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		Registration: r,
 		member:       m,
 		leaseClock:   leaseClock{leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL},
-		suspicion:    suspected,
-		outage:       outage,
+		doubts:       doubts,
 	}
 	s.entries.Put(r.Addr, e)
 	s.indexNames(e)
@@ -352,8 +342,10 @@ func (s *Store) put(now time.Time, r Registration) error {
 	s.queueRefusal(seen)
 	if prev != nil && prev.member == m {
 		e.listed = prev.listed
+		e.revision = prev.revision
 	} else if prev != nil {
 		s.setListed(prev, false)
+		e.revision = s.revision
 	}
 	s.setListed(e, !e.State.isEnded() || now.Sub(e.Since) < s.opts.ListEndedFor)
 	return nil
@@ -369,6 +361,8 @@ func (s *Store) setListed(e *entry, listed bool) {
 	default:
 		s.members.remove(e.member)
 	}
+	s.revision++
+	e.revision = s.revision
 	e.listed = listed
 	s.changed.Set()
 }
@@ -427,9 +421,15 @@ const (
 // Members returns the registered endpoints as members, sorted by ID. The slice stays the same until something changes,
 // and callers must not modify it.
 func (s *Store) Members() []*fleet.Member {
+	members, _ := s.MembersAndRevision()
+	return members
+}
+
+// MembersAndRevision returns the result of Members, and the revision of the Store that it belongs to.
+func (s *Store) MembersAndRevision() ([]*fleet.Member, uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.members.members()
+	return s.members.members(), s.revision
 }
 
 // Changed is signaled when the result of Members has changed.

@@ -160,11 +160,11 @@ func TestAfterARefusalAnotherRequestBringsItBack(t *testing.T) {
 	for _, instance := range []string{"", "start-1"} {
 		withStore(t, func(t *testing.T, s *Store) {
 			id := put(t, s, newRequest("shop", "alice", instance))
-			s.MarkRefused(probe.Key{ID: uuid.New(), Addr: addr}) // of an earlier process
+			s.Observe(probe.Key{ID: uuid.New(), Addr: addr}, AnyRevision, PortRefused) // of an earlier process
 			if onlyMember(t, s).Liveness != fleet.Alive {
 				t.Error("the refusal of another process counts")
 			}
-			s.MarkRefused(probe.Key{ID: id, Addr: addr})
+			s.Observe(probe.Key{ID: id, Addr: addr}, AnyRevision, PortRefused)
 			if onlyMember(t, s).Liveness != fleet.Dead {
 				t.Error("it stands after its port has refused")
 			}
@@ -255,7 +255,7 @@ func TestServersAgree(t *testing.T) {
 				_, _, _ = s.Deregister(c.Member.Service, c.Member.Endpoint.Addr, "")
 			case 1:
 				for _, m := range s.Members() {
-					s.MarkRefused(probe.KeyOf(m))
+					s.Observe(probe.KeyOf(m), AnyRevision, PortRefused)
 					break
 				}
 			default:
@@ -338,7 +338,7 @@ func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		id := put(t, s, leasedRequest("alice"))
 		time.Sleep(5 * time.Second)
-		s.MarkRefused(probe.Key{ID: id, Addr: addr})
+		s.Observe(probe.Key{ID: id, Addr: addr}, AnyRevision, PortRefused)
 		if onlyMember(t, s).Liveness != fleet.Alive {
 			t.Error("a refusal ends it at once")
 		}
@@ -349,10 +349,10 @@ func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
 		}
 		put(t, s, leasedRequest("alice"))
 		time.Sleep(time.Second)
-		s.MarkRefused(probe.Key{ID: id, Addr: addr})
+		s.Observe(probe.Key{ID: id, Addr: addr}, AnyRevision, PortRefused)
 		refused := time.Now()
 		time.Sleep(12 * time.Second)
-		if r := s.List("")[0]; r.State != Refused || !r.Since.Equal(refused) { // who answers there since then may be another program
+		if r := s.List("")[0]; r.State != Gone || !r.Since.Equal(refused) { // who answers there since then may be another program
 			t.Errorf("after a refusal and a silence it is %q since %s, want %s", r.State, r.Since, refused)
 		}
 		put(t, s, leasedRequest("alice"))
