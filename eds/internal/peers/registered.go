@@ -16,8 +16,9 @@ import (
 
 const (
 	reachTimeout = 500 * time.Millisecond // Time allowed for another server to connect to an endpoint.
-	// Time allowed for one round of asking whether clients have stopped using an endpoint.
-	drainQueryTimeout = 2 * time.Second
+	// Time allowed for one round of asking whether clients have stopped using an endpoint. It must exceed the time
+	// for which the other server may hold the query, or a slow drain would look like a server that does not answer.
+	drainQueryTimeout = lifecycle.LocalDrainTimeout + time.Second
 
 	// maxConcurrentDrainQueries limits the calls of DrainStatusAt that run at once. The other server may hold each
 	// query for a second while it waits for its clients, and it handles only 256 concurrent requests of all kinds.

@@ -60,7 +60,8 @@ func NewIncidents(logger *slog.Logger) *Incidents {
 // minute. The reason must not contain secrets.
 func (in *Incidents) RecordRejection(service string, machine netip.Addr, reason string) {
 	now := time.Now()
-	service, reason = sanitize.Clip(service, fleet.MaxServiceName), sanitize.Clip(reason, maxReasonBytes)
+	service = sanitize.Clip(service, fleet.MaxServiceName)
+	reason = sanitize.Clip(reason, maxReasonBytes)
 	key := incidentKey{machine, service}
 	in.mu.Lock()
 	in.forgetOld(now)
@@ -109,7 +110,8 @@ func (in *Incidents) RecordReplacement(service, replacement string, addr netip.A
 	now, key := time.Now(), incidentKey{addr.Addr(), service}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.forgetOld(now); hasRoom(in.replaced, key) {
+	in.forgetOld(now)
+	if hasRoom(in.replaced, key) {
 		in.replaced[key] = status.ReplacedService{Addr: addr, Service: service, Replacement: replacement, Since: now}
 	}
 }

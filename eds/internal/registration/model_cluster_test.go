@@ -257,7 +257,7 @@ func (c *cluster) probe(s *server) {
 	slices.SortFunc(members, func(a, b *fleet.Member) int { return a.Endpoint.Addr.Compare(b.Endpoint.Addr) })
 	for _, m := range members {
 		key := probe.KeyOf(m)
-		if m.Registered.Refused || m.Liveness == fleet.Left || c.listening(key.Addr) && !s.rejecting {
+		if m.Registered.Refused || m.Liveness == fleet.Left || (c.listening(key.Addr) && !s.rejecting) {
 			continue
 		}
 		opinion := c.askPeers(s, key)

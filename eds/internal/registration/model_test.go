@@ -83,7 +83,7 @@ func (d *durability) add(s *server, before, after replica.Stamp, independent boo
 // noteCopy records that the server has the given version on disk.
 func (d *durability) noteCopy(s *server, stamp replica.Stamp) {
 	for _, w := range d.writes {
-		w.holders[s.index] = w.holders[s.index] || !stamp.IsZero() && w.stamp == stamp
+		w.holders[s.index] = w.holders[s.index] || (!stamp.IsZero() && w.stamp == stamp)
 	}
 }
 

@@ -60,7 +60,8 @@ func (e UnreadyError) Unwrap() error { return e.Cause }
 // UnreadyError or comes from the Store.
 func (s *Service) Register(ctx context.Context, req regstore.Request) (result Result, isNew bool, err error) {
 	service, addr := req.Member.Service, req.Member.Endpoint.Addr
-	if isNew = !s.Store.IsActive(service, addr); isNew {
+	isNew = !s.Store.IsActive(service, addr)
+	if isNew {
 		// Validate first, so that a request that will be rejected cannot make this server probe somebody else's port.
 		if err := s.Store.Check(req); err != nil {
 			return Result{}, false, err

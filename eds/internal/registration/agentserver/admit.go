@@ -81,7 +81,8 @@ func (a *agent) retryCandidate(cand candidate) {
 		if a.agentRetrySlots.Acquire(cand.ctx, 1) != nil {
 			return
 		}
-		if retry = a.retrySlots.Acquire(cand.ctx, 1) == nil; retry {
+		retry = a.retrySlots.Acquire(cand.ctx, 1) == nil
+		if retry {
 			retry = a.tryAdmit(&cand)
 			a.retrySlots.Release(1)
 		}

@@ -144,7 +144,8 @@ func (a *agent) onStarting(e agentproto.Entry) {
 	}
 	ep.release()
 	a.observe(ep.key, regstore.AgentAbsent)
-	ep.key, ep.release = probe.Key{}, nil
+	ep.key = probe.Key{}
+	ep.release = nil
 	delete(a.undecided, e.Addr)
 }
 
@@ -202,7 +203,8 @@ func (a *agent) hold(ep *endpoint, key probe.Key) {
 	if ep.release != nil {
 		ep.release()
 	}
-	ep.key, ep.release = key, a.Store.Hold(key)
+	ep.key = key
+	ep.release = a.Store.Hold(key)
 }
 
 // onExited removes an endpoint whose process has exited.

@@ -23,7 +23,9 @@ const (
 	extendedAgentTimeout = 5 * time.Second
 	machineProbeTimeout  = 400 * time.Millisecond // How long to wait for any other response from an agent's machine.
 	machineProbePorts    = 3                      // How many of the machine's ports are tried.
-	reauthTimeout        = 30 * time.Second       // Time for agents to reconnect after a gossip key was removed.
+	// reauthTimeout is the time for agents to reconnect after a gossip key was removed. It must exceed AgentTTL, because
+	// only overdue registrations are ended then.
+	reauthTimeout = 3 * regstore.AgentTTL
 )
 
 // NetworkState is the result of Options.CheckOwnNetwork.
@@ -123,7 +125,8 @@ func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (time
 			}
 		}
 	}
-	if quiet > max(1, len(s.agents)/4) || !knowledge.MayConcludeDeath() || s.WasPaused(now.Add(-agentTimeout)) {
+	manyAreQuiet := quiet > max(1, len(s.agents)/4)
+	if manyAreQuiet || !knowledge.MayConcludeDeath() || s.WasPaused(now.Add(-agentTimeout)) {
 		kept := timedOut[:0]
 		for _, a := range timedOut {
 			if now.Sub(a.lastReceived()) > extendedAgentTimeout {
@@ -186,10 +189,14 @@ func (a *agent) handleTimeout(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, machineProbeTimeout)
 	defer cancel()
 	vanished := a.hasMachineVanished(ctx)
-	if ago := time.Since(a.lastReceived()); ago <= agentTimeout || (!vanished && ago <= extendedAgentTimeout) {
+	ago := time.Since(a.lastReceived())
+	hasResponded := ago <= agentTimeout
+	mayBeBusy := !vanished && ago <= extendedAgentTimeout
+	if hasResponded || mayBeBusy {
 		a.Server.mu.Lock()
 		defer a.Server.mu.Unlock()
-		a.unreachable, a.machineSeenAt = false, time.Now()
+		a.unreachable = false
+		a.machineSeenAt = time.Now()
 		return
 	}
 	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints",

@@ -139,8 +139,10 @@ func (w *OutageWatcher) setWatching(id agentID, watching bool) (changed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	changed = w.watching[id] != watching
-	if delete(w.watching, id); watching {
+	if watching {
 		w.watching[id] = true
+	} else {
+		delete(w.watching, id)
 	}
 	return changed
 }
@@ -150,7 +152,8 @@ func (w *OutageWatcher) overdue(id agentID) (keys []probe.Key, session time.Time
 	var latestSession int64
 	for _, r := range w.Store.AgentRegistrations(id.machine, json.RawMessage(id.engine)) {
 		if r.State == regstore.Overdue {
-			keys, latestSession = append(keys, probe.Key{ID: r.ID, Addr: r.Addr}), max(latestSession, r.Session)
+			keys = append(keys, probe.Key{ID: r.ID, Addr: r.Addr})
+			latestSession = max(latestSession, r.Session)
 		}
 	}
 	return keys, time.Unix(0, latestSession) // An agent numbers its sessions with its clock.
@@ -318,7 +321,8 @@ func (w *OutageWatcher) askForProof(
 	}
 	for _, endpoint := range sample {
 		// While some server does not answer, asking about further endpoints would only take longer.
-		if proven, complete = w.PeerReached(ctx, endpoint, time.Since(began)); proven || !complete {
+		proven, complete = w.PeerReached(ctx, endpoint, time.Since(began))
+		if proven || !complete {
 			break
 		}
 	}
@@ -330,8 +334,11 @@ func (w *OutageWatcher) askForProof(
 func AgentAnswers(ctx context.Context, pool Pool, machine string, runningAt time.Time) bool {
 	var agent *fleet.Member
 	for _, m := range pool.Members() {
-		if m.Role == fleet.RoleAgent && m.Gossip.Addr().String() == machine && !m.Started.After(runningAt) &&
-			(agent == nil || m.Started.After(agent.Started)) {
+		wasRunningThere := m.Role == fleet.RoleAgent && m.Gossip.Addr().String() == machine && !m.Started.After(runningAt)
+		if !wasRunningThere {
+			continue
+		}
+		if agent == nil || m.Started.After(agent.Started) {
 			agent = m
 		}
 	}

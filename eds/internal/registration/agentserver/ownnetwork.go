@@ -44,8 +44,9 @@ func OwnNetworkCheck(pool Pool) func(ctx context.Context, machine netip.Addr) Ne
 func chooseWitnesses(members []*fleet.Member, self fleet.Member, suspected netip.Addr) []*fleet.Member {
 	var remote, local []*fleet.Member
 	for _, m := range members {
+		isOtherLiveMember := m.ID != self.ID && m.Liveness == fleet.Alive && m.Quarantine == ""
 		switch {
-		case m.ID == self.ID || m.Liveness != fleet.Alive || m.Quarantine != "" || m.Gossip.Addr() == suspected:
+		case !isOtherLiveMember || m.Gossip.Addr() == suspected:
 		case m.Gossip.Addr() == self.Gossip.Addr():
 			local = append(local, m)
 		default:

@@ -122,9 +122,13 @@ func (w *PresenceWatcher) gather(ctx context.Context) status.AgentEvidence {
 			break
 		}
 	}
-	in.AnyPeerAnswered, in.AllPeersAnswered = answered > 0, answered == len(peers)
-	in.Now, in.RevokedAt = time.Now(), w.RevokedAt()
-	in.Members, in.Snapshot, in.Dismissed = w.Members(), w.Snapshot(), w.Dismissed()
+	in.AnyPeerAnswered = answered > 0
+	in.AllPeersAnswered = answered == len(peers)
+	in.Now = time.Now()
+	in.RevokedAt = w.RevokedAt()
+	in.Members = w.Members()
+	in.Snapshot = w.Snapshot()
+	in.Dismissed = w.Dismissed()
 	return in
 }
 

@@ -44,7 +44,9 @@ func (a *agent) writeReplies() {
 		a.replyMu.Lock()
 		if len(a.order) == 0 {
 			// Replace the map, because maps never shrink.
-			a.writing, a.order, a.pending = false, nil, make(map[netip.AddrPort]agentproto.Reply)
+			a.writing = false
+			a.order = nil
+			a.pending = make(map[netip.AddrPort]agentproto.Reply)
 			a.replyMu.Unlock()
 			return
 		}

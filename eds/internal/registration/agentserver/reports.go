@@ -22,7 +22,8 @@ func (a *agent) onReport(sent *agentproto.MachineReport) {
 	report.Unserved = slices.Clone(sent.Unserved[:min(len(sent.Unserved), agentproto.MaxUnserved)])
 	for i := range report.Unserved {
 		c := &report.Unserved[i]
-		c.Container, c.Service = clean(c.Container, agentproto.MaxNameBytes), clean(c.Service, agentproto.MaxNameBytes)
+		c.Container = clean(c.Container, agentproto.MaxNameBytes)
+		c.Service = clean(c.Service, agentproto.MaxNameBytes)
 		c.Reason = clean(c.Reason, agentproto.MaxReasonBytes)
 	}
 	a.report.Store(&report)

@@ -97,7 +97,8 @@ func (s *Server) decisionAbout(service string, addr netip.AddrPort) (rollout age
 	svc, _ := snap.Find(service)
 	if atAddr := svc.EndpointsAt(addr); len(atAddr) > 0 {
 		// An endpoint that is down can still be in service, if the guard keeps it.
-		if rollout.Served = atAddr[0].Served && !atAddr[0].IsDown(); !rollout.Served {
+		rollout.Served = atAddr[0].Served && !atAddr[0].IsDown()
+		if !rollout.Served {
 			rollout.Cause = svc.Cause(atAddr[0])
 		}
 		rollout.Failing = describeFailingRequests(atAddr[0])

@@ -54,9 +54,11 @@ func (a *Agent) lookUpHost(ctx context.Context, name string, machine netip.Addr)
 	var addrs []netip.Addr
 	for _, ip := range found {
 		// A loopback address in DNS or in this server's hosts file says nothing about the caller's machine.
-		if ip = ip.Unmap(); ip == machine {
+		ip = ip.Unmap()
+		if ip == machine {
 			return []netip.Addr{machine}
-		} else if !ip.IsLoopback() {
+		}
+		if !ip.IsLoopback() {
 			addrs = append(addrs, ip)
 		}
 	}

@@ -20,7 +20,11 @@ func (a *Agent) awaitName(ctx context.Context, name string) {
 		_, _, known := a.opts.Store.Find(name)
 		return known
 	}
-	if isKnown() || a.turn.Load().Count == 1 && a.opts.Snapshot().Knowledge.MayDenyExistence() || !a.waiters.TryAcquire(1) {
+	if isKnown() {
+		return
+	}
+	knowsAllNames := a.turn.Load().Count == 1 && a.opts.Snapshot().Knowledge.MayDenyExistence()
+	if knowsAllNames || !a.waiters.TryAcquire(1) {
 		return
 	}
 	defer a.waiters.Release(1)

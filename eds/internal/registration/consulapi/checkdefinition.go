@@ -57,7 +57,8 @@ type checkDefinition struct {
 func (c *checkDefinition) isProbed() bool { return c.HTTP != "" || c.TCP != "" || c.GRPC != "" }
 
 func (c *checkDefinition) isEmpty() bool {
-	return c.TTL == 0 && c.Interval == 0 && !c.isProbed() && firstUnsupported(c.Other) == ""
+	hasTiming := c.TTL != 0 || c.Interval != 0
+	return !hasTiming && !c.isProbed() && firstUnsupported(c.Other) == ""
 }
 
 // toCheck validates c and converts it to its stored form. id and name are defaults.
@@ -89,7 +90,8 @@ func (c *checkDefinition) toCheck(id, name string) (check, error) {
 		return chk, nil
 	}
 	spec, err := c.toSpec()
-	chk.Type, chk.TTL = string(spec.Protocol), 0
+	chk.Type = string(spec.Protocol)
+	chk.TTL = 0
 	chk.Run = &checkRun{
 		Spec:                   spec,
 		SuccessBeforePassing:   max(c.SuccessBeforePassing, 0),
@@ -120,12 +122,16 @@ func (c *checkDefinition) toSpec() (spec healthcheck.Spec, err error) {
 	}
 	switch {
 	case c.HTTP != "":
-		spec.Protocol, spec.URL, spec.Method = healthcheck.HTTP, c.HTTP, strings.ToUpper(c.Method)
-		spec.Body, spec.NoRedirects = c.Body, c.DisableRedirects
+		spec.Protocol = healthcheck.HTTP
+		spec.URL = c.HTTP
+		spec.Method = strings.ToUpper(c.Method)
+		spec.Body = c.Body
+		spec.NoRedirects = c.DisableRedirects
 		if len(c.Header) > 0 {
 			spec.Header = c.Header
 		}
-		if spec.Host, spec.Port, err = parseCheckURL(c.HTTP); err == nil {
+		spec.Host, spec.Port, err = parseCheckURL(c.HTTP)
+		if err == nil {
 			err = validateRequest(spec.Method, spec.Header)
 		}
 	case c.TCP != "":
@@ -133,7 +139,9 @@ func (c *checkDefinition) toSpec() (spec healthcheck.Spec, err error) {
 		spec.Host, spec.Port, err = parseHostPort("TCP", c.TCP)
 	default:
 		address, service, _ := strings.Cut(c.GRPC, "/")
-		spec.Protocol, spec.GRPCService, spec.GRPCUseTLS = healthcheck.GRPC, service, c.GRPCUseTLS
+		spec.Protocol = healthcheck.GRPC
+		spec.GRPCService = service
+		spec.GRPCUseTLS = c.GRPCUseTLS
 		spec.Host, spec.Port, err = parseHostPort("GRPC", address)
 	}
 	return spec, err

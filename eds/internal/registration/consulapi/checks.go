@@ -29,7 +29,8 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 	}
 	var d checkDefinition
 	var partial struct{ ServiceID string }
-	if err = readBody(r, &d, &partial); err == nil {
+	err = readBody(r, &d, &partial)
+	if err == nil {
 		err = a.addCheck(r, machine, d)
 	}
 	// A check without a known service is not a rejected registration of any service.
@@ -64,7 +65,8 @@ func (a *Agent) addCheck(r *http.Request, machine netip.Addr, d checkDefinition)
 		} else {
 			e.Checks = append(e.Checks, chk)
 		}
-		e.renewed, e.stated = []check{chk}, append(e.stated, partChecks)
+		e.renewed = []check{chk}
+		e.stated = append(e.stated, partChecks)
 		return nil
 	})
 }
@@ -120,9 +122,11 @@ func (a *Agent) setCheckStatus(r *http.Request, status, output string) error {
 			return problem.Errorf(http.StatusInternalServerError, "CheckID %.200q does not have associated TTL", id)
 		}
 		if c.Status != status {
-			c.Status, c.Output = status, sanitize.Clip(output, maxOutputBytes)
+			c.Status = status
+			c.Output = sanitize.Clip(output, maxOutputBytes)
 		}
-		e.renewed, e.stated = []check{*c}, append(e.stated, statusPart(id))
+		e.renewed = []check{*c}
+		e.stated = append(e.stated, statusPart(id))
 		return nil
 	})
 	return err

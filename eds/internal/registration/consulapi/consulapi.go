@@ -214,9 +214,11 @@ func writeError(w http.ResponseWriter, err error) {
 
 // describeError returns the status and text of the response for err.
 func describeError(err error) (status int, text string) {
-	status, text = http.StatusBadRequest, err.Error()
+	status = http.StatusBadRequest
+	text = err.Error()
 	if p, ok := errors.AsType[*problem.Problem](err); ok {
-		status, text = p.Status, p.Detail
+		status = p.Status
+		text = p.Detail
 	}
 	if status == http.StatusForbidden {
 		text = "Permission denied: " + text

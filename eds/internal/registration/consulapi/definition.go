@@ -116,9 +116,9 @@ func isSet(name string, value any) bool {
 	case []any:
 		return len(v) > 0
 	case string:
-		isDefault := name == "kind" && strings.EqualFold(v, "typical") ||
-			(name == "namespace" || name == "partition") && strings.EqualFold(v, "default")
-		return v != "" && !isDefault
+		isDefaultKind := name == "kind" && strings.EqualFold(v, "typical")
+		isDefaultScope := (name == "namespace" || name == "partition") && strings.EqualFold(v, "default")
+		return v != "" && !isDefaultKind && !isDefaultScope
 	case map[string]any:
 		for field, inner := range v {
 			if isSet(field, inner) {

@@ -133,7 +133,8 @@ func (a *Agent) updateDurably(
 // Consul's API.
 func (a *Agent) recordAt(key probe.Key) (reg regstore.Registration, member *fleet.Member, rec record, ok bool) {
 	reg, member, known := a.opts.Store.Lookup(key.Addr)
-	if !known || reg.ID != key.ID || reg.ViaAgent || len(reg.Note) == 0 {
+	isFromConsul := !reg.ViaAgent && len(reg.Note) > 0
+	if !known || reg.ID != key.ID || !isFromConsul {
 		return reg, nil, record{}, false
 	}
 	rec, err := recordOf(reg)

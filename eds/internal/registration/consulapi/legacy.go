@@ -31,9 +31,11 @@ func (r *record) upgradeLegacyChecks(addr netip.AddrPort, ep *registry.Endpoint)
 			Timeout:  timeoutOrDefault(c.Timeout),
 		}
 		if c.Path != "" {
-			spec.Protocol, spec.URL = healthcheck.HTTP, "http://"+netip.AddrPortFrom(addr.Addr(), c.Port).String()+c.Path
+			spec.Protocol = healthcheck.HTTP
+			spec.URL = "http://" + netip.AddrPortFrom(addr.Addr(), c.Port).String() + c.Path
 		}
-		c.Run, c.Status = &checkRun{Spec: spec}, passing
+		c.Run = &checkRun{Spec: spec}
+		c.Status = passing
 		if ep != nil && !ep.Served && ep.IsDown() {
 			c.Status = critical
 		}
@@ -49,7 +51,8 @@ func (r *record) setLegacyFields(servicePort uint16) {
 		if c.Run == nil {
 			continue
 		}
-		c.Port, c.Path = port, ""
+		c.Port = port
+		c.Path = ""
 		if !hasPath && c.Run.Spec.Port == port {
 			c.Path = plainGetPath(c.Run.Spec)
 			hasPath = c.Path != ""
@@ -60,8 +63,12 @@ func (r *record) setLegacyFields(servicePort uint16) {
 // plainGetPath returns the path of an HTTP check that needs nothing but a GET request without TLS, and otherwise "".
 func plainGetPath(spec healthcheck.Spec) string {
 	u, err := url.Parse(spec.URL)
-	if err != nil || u.Scheme != "http" || u.User != nil || len(spec.Header) > 0 ||
-		spec.Method != "" && spec.Method != http.MethodGet {
+	if err != nil {
+		return ""
+	}
+	isGet := spec.Method == "" || spec.Method == http.MethodGet
+	needsHeaders := u.User != nil || len(spec.Header) > 0
+	if u.Scheme != "http" || needsHeaders || !isGet {
 		return ""
 	}
 	return u.RequestURI()

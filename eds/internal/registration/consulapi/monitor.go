@@ -64,14 +64,16 @@ func (m *monitor) updateEndpoint(ctx context.Context, prev, ep *registry.Endpoin
 		for i, c := range checks {
 			// When another server has made the check critical, run it at once, so that a failure which only that server
 			// sees is corrected without delay.
-			if hasDied || c.Status == critical && current.checks[i].Status != critical {
+			hasTurnedCritical := c.Status == critical && current.checks[i].Status != critical
+			if hasDied || hasTurnedCritical {
 				current.wake[i].Set()
 			}
 		}
 		current.checks = checks
 		return
 	}
-	if m.stop(key); len(checks) == 0 {
+	m.stop(key)
+	if len(checks) == 0 {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -155,7 +157,9 @@ func (r *checkRunner) untilTurn(took time.Duration) time.Duration {
 
 // attempt runs the check once. If it cannot connect, it gathers evidence on whether the application is the cause.
 func (r *checkRunner) attempt(ctx context.Context) checkAttempt {
-	a, run, machine := r.agent, r.check.Run, r.endpoint.Addr.Addr()
+	a := r.agent
+	run := r.check.Run
+	machine := r.endpoint.Addr.Addr()
 	attempt := checkAttempt{Result: healthcheck.Result{Outcome: healthcheck.Skipped}, at: time.Now()}
 	if run.OnLoopback {
 		attempt.Result = a.checkOnLoopback(ctx, machine, run.Spec)

@@ -36,7 +36,8 @@ func (r *record) parts(stated []string) map[string]bool {
 func changedStatuses(before, after []check) (parts []string) {
 	for _, c := range after {
 		if !slices.ContainsFunc(before, func(old check) bool {
-			return old.ID == c.ID && old.Status == c.Status && old.Output == c.Output && old.Hanging == c.Hanging
+			hasSameResult := old.Status == c.Status && old.Output == c.Output && old.Hanging == c.Hanging
+			return old.ID == c.ID && hasSameResult
 		}) {
 			parts = append(parts, statusPart(c.ID))
 		}
@@ -60,7 +61,8 @@ func Combine(base, other regstore.Registration, parts []string) (req regstore.Re
 		return req, err
 	}
 	rec.takeParts(donor, parts)
-	req.Member, req.Parts = rec.toMember(base.Addr), rec.parts(nil)
+	req.Member = rec.toMember(base.Addr)
+	req.Parts = rec.parts(nil)
 	req.Lease, err = rec.lease(machine)
 	return req, err
 }

@@ -29,7 +29,9 @@ type downtime struct {
 // reap deregisters the services that have been down for too long, which Consul calls reaping. It takes and returns the
 // downtime of each endpoint.
 func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]downtime {
-	snap, evidence, next := a.opts.Snapshot(), a.opts.Evidence(), make(map[probe.Key]downtime)
+	snap := a.opts.Snapshot()
+	evidence := a.opts.Evidence()
+	next := make(map[probe.Key]downtime)
 	cannotJudge := !snap.Knowledge.MayConcludeDeath() || a.opts.WasPaused(now.Add(-reapInterval))
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
@@ -42,12 +44,15 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 			if !known {
 				down = downtime{since: now, failingSince: now}
 			}
-			if e := evidence[key]; cannotJudge || e.TimedOut || e.Verdict == probe.Silent ||
-				ep.State == registry.StateSilent || reg.State == regstore.Lost {
+			probeTimesOut := evidence[key].TimedOut || evidence[key].Verdict == probe.Silent
+			mayBeCutOff := probeTimesOut || ep.State == registry.StateSilent || reg.State == regstore.Lost
+			if cannotJudge || mayBeCutOff {
 				down.failingSince = now
 			}
 			next[key] = down
-			if now.Sub(down.failingSince) >= rec.reapDelay() || now.Sub(down.since) >= maxReapDelay && !cannotJudge {
+			hasFailedTooLong := now.Sub(down.failingSince) >= rec.reapDelay()
+			isAbandoned := now.Sub(down.since) >= maxReapDelay && !cannotJudge
+			if hasFailedTooLong || isAbandoned {
 				a.remove(s.Name, rec.Service.ID, key, snap.RegistrationRevision, now.Sub(down.since))
 			}
 		}

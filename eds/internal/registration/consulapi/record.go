@@ -101,7 +101,8 @@ func (c check) isProbed() bool { return c.TTL == 0 }
 
 // recordOf decodes the record in a registration.
 func recordOf(r regstore.Registration) (rec record, err error) {
-	if err = json.Unmarshal(r.Note, &rec); err == nil && len(r.Extra) > 0 {
+	err = json.Unmarshal(r.Note, &rec)
+	if err == nil && len(r.Extra) > 0 {
 		err = json.Unmarshal(r.Extra, &rec.Service.Tags)
 	}
 	if rec.Service.Meta == nil {
@@ -213,8 +214,8 @@ func (r *record) toMember(addr netip.AddrPort) fleet.Member {
 		delete(tags, key)
 	}
 	canary, hasCanaryTag := tags["canary"]
-	m.Endpoint.Canary, m.Endpoint.Locality = hasCanaryTag &&
-		canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
+	m.Endpoint.Canary = hasCanaryTag && canary != "false"
+	m.Endpoint.Locality = fleet.Locality{Region: tags["region"], Zone: tags["az"]}
 	for _, reserved := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
 		delete(tags, reserved)
 	}
@@ -244,7 +245,9 @@ func tagsOf(s service) map[string]string {
 	maps.Copy(tags, s.Meta)
 	for _, tag := range s.Tags {
 		key, value, pair := strings.Cut(tag, "=")
-		if other, taken := tags[key]; !pair || key == "" || taken && other != value {
+		other, taken := tags[key]
+		conflicts := taken && other != value
+		if !pair || key == "" || conflicts {
 			key, value = tag, "" // Keep the tag whole, so that it can be found by its original text.
 		}
 		if key != "" {
@@ -259,7 +262,8 @@ func tagsOf(s service) map[string]string {
 func (r *record) probe(servicePort uint16) fleet.Probe {
 	p := fleet.Probe{Kind: fleet.ProbeTCP}
 	if i := slices.IndexFunc(r.Checks, check.isProbed); i >= 0 {
-		p.Interval, p.Timeout = clampDuration(r.Checks[i].Interval, fleet.MinInterval), clampDuration(r.Checks[i].Timeout, 0)
+		p.Interval = clampDuration(r.Checks[i].Interval, fleet.MinInterval)
+		p.Timeout = clampDuration(r.Checks[i].Timeout, 0)
 	}
 	if port := r.probePort(servicePort); port != servicePort {
 		p.Port = port // Zero stands for the endpoint's own port.

@@ -18,7 +18,8 @@ import (
 )
 
 // drainTimeout is how long a deregistration waits for requests in flight before it responds. Consul clients exit as
-// soon as they have the response.
+// soon as they have the response. It need not exceed lifecycle.UnobservedGracePeriod, because the server completes a
+// drain that the request has given up on.
 const drainTimeout = 5 * time.Second
 
 // registerService registers or updates a service.
@@ -29,7 +30,8 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 	}
 	var d serviceDefinition
 	var partial struct{ Name string }
-	if err = readBody(r, &d, &partial); err == nil {
+	err = readBody(r, &d, &partial)
+	if err == nil {
 		err = a.addService(r, machine, d)
 	}
 	a.recordOutcome(cmp.Or(d.Name, partial.Name), machine, err)
@@ -105,7 +107,9 @@ func (a *Agent) register(
 			return key, err
 		}
 		a.expireOverdue(machine, &reg, old.Checks)
-		e.prev, e.before, e.stated = &reg, old.before, old.stated
+		e.prev = &reg
+		e.before = old.before
+		e.stated = old.stated
 		rec.carryOver(*old.record, replaceChecks, reg.Addr != addr)
 	}
 	if err := a.authorizeChecks(r, addr, rec.Checks); err != nil { // This includes the checks that were carried over.
@@ -137,8 +141,11 @@ func (a *Agent) register(
 func (a *Agent) expireOverdue(machine netip.Addr, prev *regstore.Registration, checks []check) {
 	isTrackedHere := a.receivesUpdates(probe.Key{ID: prev.ID, Addr: prev.Addr})
 	for i, c := range checks {
-		if !c.isProbed() && c.Status != critical &&
-			(prev.State != regstore.Renewed || isTrackedHere && a.ttls.isOverdue(machine, c.ID, time.Now())) {
+		if c.isProbed() || c.Status == critical {
+			continue
+		}
+		isLeaseOver := prev.State != regstore.Renewed
+		if isLeaseOver || (isTrackedHere && a.ttls.isOverdue(machine, c.ID, time.Now())) {
 			checks[i].expire()
 		}
 	}
@@ -151,18 +158,21 @@ func (r *record) carryOver(old record, replace, moved bool) {
 	r.Maintenance = old.Maintenance
 	hasProbed := slices.ContainsFunc(r.Checks, check.isProbed)
 	for _, c := range old.Checks {
+		isSuperseded := hasProbed && c.isProbed() && !c.Separate
 		switch i := r.checkIndex(c.ID); {
 		case i >= 0 && moved && c.isProbed():
 		case i >= 0:
 			r.Checks[i].inheritStatus(c)
-		case !replace && (c.Separate || !hasProbed || !c.isProbed()):
+		case !replace && !isSuperseded:
 			r.Checks = append(r.Checks, c)
 		}
 	}
 }
 
 func (c *check) inheritStatus(old check) {
-	c.Status, c.Output, c.Hanging = old.Status, old.Output, old.Hanging && c.isProbed()
+	c.Status = old.Status
+	c.Output = old.Output
+	c.Hanging = old.Hanging && c.isProbed()
 }
 
 // checkAdmitted waits for the disk and the registry's decision, and returns an error if the endpoint was rejected.
@@ -254,7 +264,8 @@ func (a *Agent) setMaintenance(r *http.Request) (any, error) {
 	}
 	errNotFound := problem.Errorf(http.StatusNotFound, "No service registered with ID %.200q", id)
 	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, id), errNotFound, func(e *edit) error {
-		e.Maintenance, e.stated = nil, append(e.stated, partMaintenance)
+		e.Maintenance = nil
+		e.stated = append(e.stated, partMaintenance)
 		if enable {
 			e.Maintenance = new(sanitize.Clip(query.Get("reason"), maxOutputBytes))
 		}

@@ -52,10 +52,12 @@ func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 		return
 	}
 	if h.reportedNoConnection && c.Status != critical {
-		h.reportedNoConnection, h.distrustUntil = false, attempt.at.Add(contradictionHold)
+		h.reportedNoConnection = false
+		h.distrustUntil = attempt.at.Add(contradictionHold)
 	}
 	if attempt.Outcome.Connected() {
-		h.reportedNoConnection, h.distrustUntil = false, time.Time{}
+		h.reportedNoConnection = false
+		h.distrustUntil = time.Time{}
 	}
 	before := c.Status
 	switch {
@@ -66,8 +68,10 @@ func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 	case attempt.at.Before(h.distrustUntil):
 	case attempt.endpointIsDead:
 		// Whatever listens on the port next is another process, which has to pass the check first.
-		h.successes, h.reportedNoConnection = 0, true
-		c.Status, c.Hanging = critical, false
+		h.successes = 0
+		h.reportedNoConnection = true
+		c.Status = critical
+		c.Hanging = false
 	case attempt.machineAnswers:
 		h.applyFailure(c, attempt.Outcome)
 		h.reportedNoConnection = c.Status == critical
@@ -76,21 +80,25 @@ func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 	// its own output has changed. A failure that has not affected the status is not shown.
 	output := sanitize.Clip(sanitize.Clean(attempt.Output), maxOutputBytes)
 	explainsStatus := c.Status == statusOf(attempt.Outcome)
-	if c.Status != before || explainsStatus && (output != h.lastOutput || c.Output == "") {
+	isNewOutput := output != h.lastOutput || c.Output == ""
+	if c.Status != before || (explainsStatus && isNewOutput) {
 		c.Output = output
 	}
 	h.lastOutput = output
 }
 
 func (h *checkHistory) applySuccess(c *check, outcome healthcheck.Outcome) {
-	h.successes, h.failures = h.successes+1, 0
+	h.successes++
+	h.failures = 0
 	if c.Status != critical || h.successes >= c.Run.SuccessBeforePassing {
-		c.Status, c.Hanging = statusOf(outcome), false
+		c.Status = statusOf(outcome)
+		c.Hanging = false
 	}
 }
 
 func (h *checkHistory) applyFailure(c *check, outcome healthcheck.Outcome) {
-	h.successes, h.failures = 0, h.failures+1
+	h.successes = 0
+	h.failures++
 	switch {
 	case h.failures >= cmp.Or(c.Run.FailuresBeforeCritical, defaultThreshold(outcome)):
 		// A check that was critical for another reason, or has never passed, does not improve by timing out.

@@ -114,7 +114,8 @@ func (t *ttlTable) recordContact(
 		return nil
 	}
 	silentSince := m.lastHeard
-	if m.lastHeard = now; now.Sub(m.lastScan) < ttlScanInterval {
+	m.lastHeard = now
+	if now.Sub(m.lastScan) < ttlScanInterval {
 		return nil
 	}
 	m.lastScan = now
@@ -198,8 +199,9 @@ func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
 		}
 		a.amend(key, func(rec *record) bool {
 			i := rec.checkIndex(id)
+			canExpire := i >= 0 && !rec.Checks[i].isProbed() && rec.Checks[i].Status != critical
 			// A new countdown means that an update has just arrived.
-			if i < 0 || rec.Checks[i].isProbed() || rec.Checks[i].Status == critical || a.ttls.isRunning(machine, id) {
+			if !canExpire || a.ttls.isRunning(machine, id) {
 				return false
 			}
 			rec.Checks[i].expire()
@@ -208,4 +210,7 @@ func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
 	}
 }
 
-func (c *check) expire() { c.Status, c.Output = critical, "TTL expired" }
+func (c *check) expire() {
+	c.Status = critical
+	c.Output = "TTL expired"
+}

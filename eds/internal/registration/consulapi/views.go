@@ -142,7 +142,8 @@ func (a *Agent) healthByID(r *http.Request) (any, error) {
 // healthOf returns the matching services on the caller's machine, and their worst status. If there are none, that is
 // critical.
 func (a *Agent) healthOf(r *http.Request, matches func(service) bool) (list []serviceHealth, worst string, err error) {
-	list, worst = []serviceHealth{}, passing
+	list = []serviceHealth{}
+	worst = passing
 	err = a.forEachService(r, func(rec record, ep *registry.Endpoint) {
 		if !matches(rec.Service) {
 			return
@@ -157,7 +158,8 @@ func (a *Agent) healthOf(r *http.Request, matches func(service) bool) (list []se
 		if rec.Maintenance != nil {
 			health.AggregatedStatus = maintenance
 		}
-		list, worst = append(list, health), worseOf(worst, health.AggregatedStatus)
+		list = append(list, health)
+		worst = worseOf(worst, health.AggregatedStatus)
 	})
 	if len(list) == 0 {
 		worst = critical
@@ -189,7 +191,8 @@ func (r *record) checkResponses(ep *registry.Endpoint) []checkResponse {
 			Timeout:  c.Timeout.String(),
 		}
 		// A check that cannot connect leaves the decision to the prober.
-		if c.isLegacy() || c.isProbed() && ep != nil && isUnreachable(ep) {
+		cannotConnect := c.isProbed() && ep != nil && isUnreachable(ep)
+		if c.isLegacy() || cannotConnect {
 			v.Status, v.Output = probeStatus(ep)
 		}
 		list = append(list, v)
@@ -204,7 +207,9 @@ func (r *record) checkResponses(ep *registry.Endpoint) []checkResponse {
 		})
 	}
 	for i := range list {
-		list[i].ServiceID, list[i].ServiceName, list[i].ServiceTags = r.Service.ID, r.Service.Service, r.Service.Tags
+		list[i].ServiceID = r.Service.ID
+		list[i].ServiceName = r.Service.Service
+		list[i].ServiceTags = r.Service.Tags
 		if ep != nil {
 			list[i].Node = ep.Addr.Addr().String()
 		}
@@ -214,8 +219,12 @@ func (r *record) checkResponses(ep *registry.Endpoint) []checkResponse {
 
 // isUnreachable reports whether an endpoint is out of service because the prober cannot connect to it.
 func isUnreachable(ep *registry.Endpoint) bool {
-	return !ep.Served &&
-		(ep.State == registry.StateDead || ep.State == registry.StateRefusing || ep.State == registry.StateSilent)
+	switch ep.State {
+	case registry.StateDead, registry.StateRefusing, registry.StateSilent:
+		return !ep.Served
+	default:
+		return false
+	}
 }
 
 // probeStatus translates an endpoint's health, as the EDS server sees it, to a Consul status and output.

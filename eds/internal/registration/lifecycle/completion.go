@@ -22,7 +22,7 @@ const (
 	completionInterval       = time.Second
 	maxConcurrentCompletions = 32
 	// untilCanceled is the timeout of a wait that only its context limits. The store ends every drain long before.
-	untilCanceled = time.Hour
+	untilCanceled = 6 * regstore.MaxDrainTime
 )
 
 // drain is what one observer remembers about a draining endpoint from one check to the next.

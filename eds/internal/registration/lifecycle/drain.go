@@ -84,10 +84,10 @@ type DrainStatus struct {
 // connections show whether any are in flight. Longer requests may be cut off.
 const UnobservedGracePeriod = 5 * time.Second
 
-const (
-	localDrainTimeout = time.Second // How long LocalDrainStatus waits for the drain to finish.
-	maxReceipts       = 10_000      // Above this number, the receipts of departed endpoints are deleted.
-)
+// LocalDrainTimeout is how long LocalDrainStatus waits for the drain to finish.
+const LocalDrainTimeout = time.Second
+
+const maxReceipts = 10_000 // Above this number, the receipts of departed endpoints are deleted.
 
 // RecordReceipt stores a drain receipt, which says whether this server's clients have stopped using m. Members of the
 // gossip pool are sent their receipts, but registered endpoints have to query them with LocalDrainStatus.
@@ -114,9 +114,9 @@ func (t *Tracker) pruneReceipts() {
 }
 
 // LocalDrainStatus reports whether this server's clients have finished with a draining endpoint. It waits up to
-// localDrainTimeout for them.
+// LocalDrainTimeout for them.
 func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) DrainStatus {
-	ctx, cancel := context.WithTimeout(ctx, localDrainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, LocalDrainTimeout)
 	defer cancel()
 	for {
 		t.mu.Lock()
@@ -146,8 +146,10 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 // server. Another receipt follows once that client has finished too.
 func (t *Tracker) statusFromFinalReceipt(endpoint probe.Key, r fleet.Receipt) DrainStatus {
 	acks := t.ServiceAcks(t.serviceOf(endpoint)).StatusAt(endpoint.Addr)
+	hasNewClients := acks.Total > r.Clients
+	removalIsPending := !acks.InService && !acks.Acked()
 	switch {
-	case acks.Total > r.Clients || (!acks.InService && !acks.Acked()):
+	case hasNewClients || removalIsPending:
 		return DrainStatus{Behind: cmp.Or(strings.Join(acks.Behind, ", "), "a client that has just connected")}
 	case r.Behind != "": // In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
 		unconfirmed := openconns.Clients{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}

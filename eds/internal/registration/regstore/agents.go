@@ -49,7 +49,10 @@ func (s *Store) HasAgent(endpoint probe.Key) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	return e != nil && e.ViaAgent && e.State == Renewed && s.openRequests[endpoint] > 0
+	if e == nil || !e.ViaAgent {
+		return false
+	}
+	return e.State == Renewed && s.isHeld(e)
 }
 
 // AgentOf returns the agent that has registered an endpoint. It reports false unless that registration is overdue.
@@ -84,8 +87,12 @@ func (s *Store) indexSession(e *entry, delta int) {
 		s.sessions[e.agentKey()] = last
 	}
 	if delta > 0 {
-		last.number, last.registrations[e] = max(last.number, e.Session), true
-	} else if delete(last.registrations, e); len(last.registrations) == 0 {
+		last.number = max(last.number, e.Session)
+		last.registrations[e] = true
+		return
+	}
+	delete(last.registrations, e)
+	if len(last.registrations) == 0 {
 		delete(s.sessions, e.agentKey())
 	}
 }
@@ -96,7 +103,11 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entries.Get(req.Member.Endpoint.Addr)
-	if e == nil || e.By != req.By.By || e.Instance != req.Instance || e.member.Service != req.Member.Service {
+	if e == nil {
+		return id, false
+	}
+	isSameInstance := e.By == req.By.By && e.Instance == req.Instance && e.member.Service == req.Member.Service
+	if !isSameInstance {
 		return id, false
 	}
 	s.apply(time.Now(), e, deregistered)
@@ -143,11 +154,13 @@ func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	if e == nil || !e.State.isPresumedDead() && !e.isSuspected() {
+	seemsDead := e != nil && (e.State.isPresumedDead() || e.isSuspected())
+	if !seemsDead {
 		return req, false
 	}
 	m, err := fleet.Decode(e.Metadata)
-	m.Endpoint.Tags, m.Probe.Port = e.Tags, e.ProbePort
+	m.Endpoint.Tags = e.Tags
+	m.Probe.Port = e.ProbePort
 	return Request{
 		Member:   m,
 		By:       fleet.Registered{By: e.By, Named: e.Named},

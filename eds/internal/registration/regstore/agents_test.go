@@ -32,11 +32,11 @@ func TestEndpointsOfAnAgentThatEndsWithItsServerAreLookedAtSoon(t *testing.T) {
 		send()
 		time.Sleep(time.Minute)
 		b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
-		time.Sleep(agentTTL / 2)
+		time.Sleep(AgentTTL / 2)
 		if m := onlyMember(t, b); m.Liveness != fleet.Alive {
 			t.Error("its agent has no time to find another server")
 		}
-		time.Sleep(agentTTL)
+		time.Sleep(AgentTTL)
 		if m := onlyMember(t, b); m.Liveness != fleet.Dead || m.Probe.Interval != 0 {
 			t.Errorf("no server hears its agent, and it is %+v", m)
 		}

@@ -49,7 +49,10 @@ func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease, parts
 func (e *entry) withContents(now time.Time, member fleet.Member, lease Lease) (Registration, error) {
 	contents, err := Request{Member: member}.toRegistration(e.member.Started, nil)
 	r := e.Registration
-	r.Metadata, r.Tags, r.ProbePort, r.Lease = contents.Metadata, contents.Tags, contents.ProbePort, lease
+	r.Metadata = contents.Metadata
+	r.Tags = contents.Tags
+	r.ProbePort = contents.ProbePort
+	r.Lease = lease
 	if !r.State.isEnded() { // Otherwise Since is the time of the end.
 		r.Since = now.UTC()
 	}

@@ -41,7 +41,8 @@ func resolve(a, b version) version {
 	b.Ends = a.Ends
 	winner, loser := a, b
 	if compareVersions(a, b) < 0 {
-		winner, loser = b, a
+		winner = b
+		loser = a
 	}
 	// Rules 1 and 2 can let the version with the earlier stamps win. The winner inherits the later stamps, so that it
 	// also wins against every version that the loser would have beaten at another server.
@@ -65,17 +66,18 @@ func compareVersions(a, b version) int {
 	// A check update counts as a statement only if the parts are merged afterwards. Otherwise it would make all the
 	// other contents of its version win too, although they may be outdated.
 	if a.sharesPartsWith(b) {
-		a.Stated, b.Stated = a.lastStatement(), b.lastStatement()
+		a.Stated = a.lastStatement()
+		b.Stated = b.lastStatement()
 	}
 	byClaim, byStatement := a.Claimed.Compare(b.Claimed), a.Stated.Compare(b.Stated)
 	switch {
-	case !a.hasSameHolder(b):
-	case a.deregisters(b), b.deregisters(a):
+	case !a.hasSameHolder(b): // Rules 3 to 5 apply.
+	case a.deregisters(b), b.deregisters(a): // Rule 2: the deregistration wins by its finality.
 		byClaim, byStatement = 0, 0
-	case a.State.isDeregistered() || b.State.isDeregistered():
-	case a.wasObservedAfter(b), b.wasObservedAfter(a):
+	case a.State.isDeregistered() || b.State.isDeregistered(): // The holder may have registered again.
+	case a.wasObservedAfter(b), b.wasObservedAfter(a): // Rule 5: the observation applies to both versions.
 		byClaim, byStatement = 0, 0
-	default:
+	default: // Rule 4: a holder does not compete with itself for the address.
 		byClaim = 0
 	}
 	return cmp.Or(byClaim, byStatement, cmp.Compare(a.State.finality(), b.State.finality()), a.Stamp.Compare(b.Stamp))
@@ -84,27 +86,43 @@ func compareVersions(a, b version) int {
 // hasSameHolder reports whether both versions describe the same run of an application. A named instance may have two
 // IDs, if it has registered at two servers that could not reach each other.
 func (v version) hasSameHolder(other version) bool {
-	return v.Instance == other.Instance && v.service == other.service && (v.ID == other.ID || v.Instance != "")
+	if v.Instance != other.Instance || v.service != other.service {
+		return false
+	}
+	return v.ID == other.ID || v.Instance != ""
 }
 
 // isOtherSessionOf reports whether the versions come from different sessions of the same agent.
 func (v version) isOtherSessionOf(other version) bool {
-	return v.ViaAgent && other.ViaAgent && v.Session != other.Session && v.agentKey() == other.agentKey()
+	bothViaAgent := v.ViaAgent && other.ViaAgent
+	return bothViaAgent && v.Session != other.Session && v.agentKey() == other.agentKey()
 }
 
 // deregisters reports whether v is the deregistration of other, which has the same holder. An instance never registers
 // again, so its renewals do not undo that, however late they are.
 func (v version) deregisters(other version) bool {
-	return v.State.isDeregistered() &&
-		(other.isDeleted() || v.ID == other.ID && (other.State.isDeregistered() || v.Instance != ""))
+	switch {
+	case !v.State.isDeregistered():
+		return false
+	case other.isDeleted():
+		return true
+	case v.ID != other.ID:
+		return false
+	default:
+		return other.State.isDeregistered() || v.Instance != ""
+	}
 }
 
 // wasObservedAfter reports whether v is an observation about the same contents as other, made after the last request
 // for other. Both versions must have the same holder. Such an observation applies to other too. The server that made it
 // only lacks that request because renewals are not replicated.
 func (v version) wasObservedAfter(other version) bool {
-	return v.State != Renewed && v.Stated.Compare(other.Stated) < 0 && v.Since.UnixMilli() > other.Stated.Wall &&
-		v.hasSameContent(other.Registration)
+	if v.State == Renewed {
+		return false
+	}
+	lacksRequest := v.Stated.Compare(other.Stated) < 0
+	isLaterThanRequest := v.Since.UnixMilli() > other.Stated.Wall
+	return lacksRequest && isLaterThanRequest && v.hasSameContent(other.Registration)
 }
 
 // finality ranks the states from which a registration never becomes active again. Lost is not one of them, because the

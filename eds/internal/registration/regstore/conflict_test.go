@@ -15,7 +15,7 @@ import (
 func wantActive(t *testing.T, a, b *Store, service string) {
 	t.Helper()
 	for _, s := range []*Store{a, b} {
-		if m := onlyMember(t, s); s.IsActive(m.Service, addr) != (service != "") || service != "" && m.Service != service {
+		if m := onlyMember(t, s); s.IsActive(m.Service, addr) != (service != "") || (service != "" && m.Service != service) {
 			t.Errorf("server %d has %+v, want the active service %q", s.opts.Self[0], m, service)
 		}
 	}

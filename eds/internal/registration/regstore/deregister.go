@@ -27,29 +27,47 @@ const (
 // End starts draining a registration, and the observation Drained completes the drain. It returns the registration that the request
 // applied to. The request is recorded even if it has no effect here, because another server may have a later
 // registration to which it applies.
+//
+// A request is for the holder unless it names another instance. The first row that matches applies:
+//
+//	The request is for  Condition                                         Recorded  Outcome
+//	anybody             the address is unknown                            no        NotRegistered
+//	the holder          the address belongs to another service            no        NotRegistered
+//	the holder          another registrar still renews the registration   no        an error
+//	another instance    another registrar still renews the registration   no        Kept
+//	another instance    the holder is registered, or of another service   (*)       Kept
+//	anybody             the holder has already deregistered               (*)       AlreadyEnded
+//	the holder          a live worker can take over                       yes       Kept
+//	the holder                                                            yes       Ended
+//
+// (*) Only if the request comes from an operator or the registrar, so that other senders cannot add entries to the
+// registration's history.
 func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entries.Get(d.Addr)
-	if e == nil || e.member.Service != d.Service && (d.Instance == "" || d.Instance == e.Instance) {
+	if e == nil {
 		return Registration{}, NotRegistered, nil
 	}
 	isHolder := d.Instance == "" || d.Instance == e.Instance
-	if err := e.CheckDeregister(d.Actor); err != nil {
-		if isHolder {
-			return Registration{}, NotRegistered, err
-		}
+	isOtherService := e.member.Service != d.Service
+	mayBeRecorded := d.Actor == "" || d.Actor == e.By
+	switch denied := e.CheckDeregister(d.Actor); {
+	case isHolder && isOtherService:
+		return Registration{}, NotRegistered, nil
+	case isHolder && denied != nil:
+		return Registration{}, NotRegistered, denied
+	case denied != nil:
 		return e.Registration, Kept, nil
-	}
-	// The request ends nothing here, but may matter when replicas merge. It is recorded only if it comes from an
-	// operator or the registrar, so that other senders cannot add entries to the registration's history.
-	if !isHolder || !e.isRegistered() {
-		if d.Actor == "" || d.Actor == e.By {
+	case !isHolder && (e.isRegistered() || isOtherService):
+		if mayBeRecorded {
 			s.recordEnd(now, e, d)
 		}
-		if !isHolder && (e.isRegistered() || e.member.Service != d.Service) {
-			return e.Registration, Kept, nil
+		return e.Registration, Kept, nil
+	case !e.isRegistered():
+		if mayBeRecorded {
+			s.recordEnd(now, e, d)
 		}
 		return e.Registration, AlreadyEnded, nil
 	}
@@ -76,9 +94,11 @@ func (s *Store) recordEnd(now time.Time, e *entry, d Deregistration) {
 	s.advanceClock(e.Registration)
 	end := End{Service: d.Service, Instance: d.Instance, At: s.clock.Next(now)}
 	if d.Instance == "" {
-		end.All, end.Instance = true, e.Instance
+		end.All = true
+		end.Instance = e.Instance
 	}
-	e.Ends, e.Workers = mergeEnds(e.Ends, []End{end}), e.workersWithout(d.Instance)
+	e.Ends = mergeEnds(e.Ends, []End{end})
+	e.Workers = e.workersWithout(d.Instance)
 	s.markUnsaved(e.Addr)
 }
 

@@ -21,9 +21,9 @@ import (
 const (
 	sweepInterval = time.Second // How often the store checks for overdue registrations.
 
-	// maxDrainTime is how long an endpoint may stay in the Leaving state, even if clients still have requests in
+	// MaxDrainTime is how long an endpoint may stay in the Leaving state, even if clients still have requests in
 	// flight.
-	maxDrainTime = 10 * time.Minute
+	MaxDrainTime = 10 * time.Minute
 )
 
 // New returns a Store with the registrations that are on disk. Each gets a full TTL, starting now.
@@ -124,7 +124,7 @@ func (s *Store) sweep(now time.Time) {
 		e.leaseStart = e.leaseStart.Add(paused)
 		elsewhere := s.writerOf(e) == livePeer // That server tracks the lease.
 		switch {
-		case e.State == Leaving && now.Sub(e.Since) > maxDrainTime && !elsewhere:
+		case e.State == Leaving && now.Sub(e.Since) > MaxDrainTime && !elsewhere:
 			// Some client has not finished its requests in all that time.
 			changes[addr] = func() { s.apply(now, e, Drained) }
 		case e.State.isEnded():
@@ -136,7 +136,8 @@ func (s *Store) sweep(now time.Time) {
 		case e.State != Renewed: // The registration is already overdue.
 		case elsewhere:
 			// Keep restarting the lease, so that it has a full TTL left if the other server dies.
-			if e.leaseStart = now; e.TTL != Unlimited && now.Sub(e.refusedAt) > e.ttl(ttl) {
+			e.leaseStart = now
+			if e.TTL != Unlimited && now.Sub(e.refusedAt) > e.ttl(ttl) {
 				e.refusedAt = time.Time{} // The application must have renewed at the other server since.
 			}
 		case s.isHeld(e):

@@ -54,8 +54,12 @@ func (end End) appliesTo(service, instance string, claimed replica.Stamp) bool {
 	if end.Service != service {
 		return false
 	}
-	return end.All && claimed.Compare(end.At) < 0 ||
-		instance != "" && instance == end.Instance && claimed.Wall < end.At.Wall+maxRequestDelay.Milliseconds()
+	if end.All && claimed.Compare(end.At) < 0 {
+		return true
+	}
+	isSameInstance := instance != "" && instance == end.Instance
+	mayBeDelayedRequest := claimed.Wall < end.At.Wall+maxRequestDelay.Milliseconds()
+	return isSameInstance && mayBeDelayedRequest
 }
 
 // hasEnded reports whether one of the Ends deregisters the given holder of the address.
@@ -80,7 +84,8 @@ func mergeEnds(a, b []End) (merged []End) {
 
 // withHistory returns r with the stamps that a record of an earlier release lacks.
 func (r Registration) withHistory() Registration {
-	r.Claimed, r.Stated = cmp.Or(r.Claimed, r.Stamp), cmp.Or(r.Stated, r.Stamp)
+	r.Claimed = cmp.Or(r.Claimed, r.Stamp)
+	r.Stated = cmp.Or(r.Stated, r.Stamp)
 	return r
 }
 
@@ -135,9 +140,11 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 	case !sameProcess:
 		r.Claimed = stamp
 	case prev.hasWorker(req.Instance):
-		r.Instance, r.Workers = prev.Instance, prev.workersAfterRenewal(req.Instance, now)
+		r.Instance = prev.Instance
+		r.Workers = prev.workersAfterRenewal(req.Instance, now)
 	case req.Instance != prev.Instance:
-		r.Claimed, r.Workers = stamp, prev.workersAfterTakeover()
+		r.Claimed = stamp
+		r.Workers = prev.workersAfterTakeover()
 	case req.Instance == "":
 		r.Claimed = stamp
 	}

@@ -39,7 +39,8 @@ type Lease struct {
 }
 
 func (l Lease) equal(o Lease) bool {
-	return l.TTL == o.TTL && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note) && bytes.Equal(l.Extra, o.Extra)
+	hasSameData := bytes.Equal(l.Note, o.Note) && bytes.Equal(l.Extra, o.Extra)
+	return l.TTL == o.TTL && slices.Equal(l.Names, o.Names) && hasSameData
 }
 
 // name returns the application's own name for the endpoint, or "" if it has none.
@@ -70,7 +71,10 @@ func (l Lease) length() int {
 
 // markRenewed records a renewal request, which restarts the lease.
 func (e *entry) markRenewed(now time.Time, terms LeaseTerms) {
-	e.leaseStart, e.lastRequest, e.grantedTTL, e.refusedAt = now, now, terms.TTL, time.Time{}
+	e.leaseStart = now
+	e.lastRequest = now
+	e.grantedTTL = terms.TTL
+	e.refusedAt = time.Time{}
 }
 
 // ttl returns how long e may go without a renewal before it is overdue. A TTL that was granted earlier still applies
@@ -78,13 +82,13 @@ func (e *entry) markRenewed(now time.Time, terms LeaseTerms) {
 // a running agent reconnects at once when it loses its EDS server.
 func (e *entry) ttl(defaultTTL time.Duration) time.Duration {
 	if e.ViaAgent {
-		return agentTTL
+		return AgentTTL
 	}
 	return cmp.Or(e.TTL, max(defaultTTL, e.grantedTTL))
 }
 
-// agentTTL is how long an agent's registrations last when the agent is not connected to any EDS server.
-const agentTTL = 10 * time.Second
+// AgentTTL is how long an agent's registrations last when the agent is not connected to any EDS server.
+const AgentTTL = 10 * time.Second
 
 // refusedSinceRenewal reports whether the port has refused a connection since the last renewal.
 func (e *entry) refusedSinceRenewal() bool { return !e.refusedAt.IsZero() }
@@ -96,11 +100,14 @@ func (s *Store) indexNames(e *entry) {
 		return
 	}
 	for _, name := range e.Names {
-		if other := s.byName[name]; other == nil ||
-			cmp.Or(cmp.Compare(e.namePriority(), other.namePriority()), e.Stamp.Compare(other.Stamp)) > 0 {
+		if other := s.byName[name]; other == nil || e.hasStrongerClaimToNames(other) {
 			s.byName[name] = e
 		}
 	}
+}
+
+func (e *entry) hasStrongerClaimToNames(other *entry) bool {
+	return cmp.Or(cmp.Compare(e.namePriority(), other.namePriority()), e.Stamp.Compare(other.Stamp)) > 0
 }
 
 // namePriority ranks entries that have the same name. An application that moved to a new address keeps its names,
@@ -144,7 +151,11 @@ func (s *Store) List(prefix string) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := range s.entries.Values() {
-		if name := e.name(); name != "" && strings.HasPrefix(name, prefix) && s.byName[name] == e && e.isRegistered() {
+		name := e.name()
+		if name == "" || !strings.HasPrefix(name, prefix) {
+			continue
+		}
+		if s.byName[name] == e && e.isRegistered() {
 			list = append(list, e.Registration)
 		}
 	}

@@ -41,6 +41,7 @@ func (l *memberList) members() []*fleet.Member {
 	if len(l.added) > 0 {
 		l.sorted = slicediff.Merge(l.sorted, slices.SortedFunc(maps.Keys(l.added), fleet.CompareIDs), fleet.CompareIDs)
 	}
-	l.added, l.removed = nil, nil
+	l.added = nil
+	l.removed = nil
 	return l.sorted
 }

@@ -79,8 +79,10 @@ func (h History) lastStatement() replica.Stamp {
 // sharesPartsWith reports whether the versions can be combined part by part, because one registrar has made both under
 // the same name. Their IDs may differ, since a check update revives a refused registration with a new ID.
 func (v version) sharesPartsWith(other version) bool {
-	return len(v.Parts) > 0 && len(other.Parts) > 0 && v.service == other.service && v.name() == other.name() &&
-		v.By == other.By
+	if len(v.Parts) == 0 || len(other.Parts) == 0 {
+		return false
+	}
+	return v.service == other.service && v.name() == other.name() && v.By == other.By
 }
 
 // laterPartsOf returns the names of the parts that v, the winner of a conflict, should take over from loser.
@@ -133,7 +135,8 @@ func (s *Store) mergeParts(now time.Time, loser version) {
 func latestParts(names map[string]bool, a, b map[string]Part) map[string]Part {
 	parts := make(map[string]Part, len(names))
 	for name := range names {
-		if parts[name] = a[name]; b[name].compare(a[name]) > 0 {
+		parts[name] = a[name]
+		if b[name].compare(a[name]) > 0 {
 			parts[name] = b[name]
 		}
 	}

@@ -66,7 +66,8 @@ type Registration struct {
 	Tags      map[string]string `json:"Tags,omitempty"`
 	ProbePort uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
 	By        string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
-	Named     bool              `json:"Named,omitempty"`
+	// The registrar is authorised for this service by name, rather than for all services.
+	Named bool `json:"Named,omitempty"`
 	// The ID that the application chose for the process that holds the address. May be empty.
 	Instance string `json:"Instance,omitempty"`
 	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
@@ -127,11 +128,14 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	if err == nil {
 		err = errors.Join(fleet.CheckTags(r.Tags), r.check(), CheckInstance(r.Instance))
 	}
-	switch health := m.Endpoint.Health; {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf ||
-		health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
+	}
+	health := m.Endpoint.Health
+	describesEndpoint := m.Role == fleet.RoleUpstream && m.Endpoint.Addr == r.Addr && m.Probe.OnBehalf
+	hasValidHealth := health == fleet.Healthy || health == fleet.Unhealthy || health == fleet.Hanging
+	switch {
+	case !describesEndpoint || !hasValidHealth:
 		return nil, fmt.Errorf("its metadata does not describe a registered endpoint at %s", r.Addr)
 	case len(r.Ends) > maxEnds || len(r.Workers) > maxWorkers || len(r.Parts) > maxParts:
 		return nil, errors.New("it lists too many deregistrations, workers or parts")
@@ -139,7 +143,9 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 		return nil, errors.New("it has no id or no registrar")
 	}
 	m.Probe.Port = r.ProbePort
-	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{
+	m.ID = r.ID
+	m.Since = r.Since
+	m.Registered = fleet.Registered{
 		By:       r.By,
 		Named:    r.Named,
 		Refused:  r.State.isPresumedDead(),
@@ -163,9 +169,11 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 		// health check.
 		m.Liveness = fleet.Dead
 	case Leaving:
-		m.Liveness, m.Endpoint.Health = fleet.Alive, fleet.Draining
+		m.Liveness = fleet.Alive
+		m.Endpoint.Health = fleet.Draining
 	case Left:
-		m.Liveness, m.Endpoint.Health = fleet.Left, fleet.Draining
+		m.Liveness = fleet.Left
+		m.Endpoint.Health = fleet.Draining
 	default:
 		return nil, fmt.Errorf("its state %.20q is unknown", string(r.State))
 	}

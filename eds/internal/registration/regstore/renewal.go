@@ -69,7 +69,8 @@ func (s *Store) countOverdue(now time.Time) (renewed, overdue int, longest map[r
 		if e.State != Overdue {
 			continue
 		}
-		if overdue++; e.ViaAgent {
+		overdue++
+		if e.ViaAgent {
 			continue
 		}
 		key, last := registrar{e.member.Service, e.By}, e.lastRequest

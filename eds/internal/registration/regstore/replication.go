@@ -70,15 +70,26 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 }
 
 // merge applies one registration from another server, and reports whether it won. The caller holds mu.
+//
+// resolve chooses the winner. The first of these cases then corrects it, with a new version that the sender receives:
+//
+//	The winner                                              Correction
+//	was deregistered by a request that only the loser knew  a live worker takes over, or else the drain begins
+//	has an ID that an earlier release would reject          a new ID
+//	is overdue or lost, but its renewals arrive here        Renewed
+//	is lost, but this server serves its endpoint            Overdue
+//	is this server's, but has the lower stamp               a new stamp, so that it wins at the other servers too
 func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	prev := s.entries.Get(r.Addr)
-	switch {
-	case prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
-		return false, nil
-	case prev == nil:
+	if prev == nil {
+		isExpiredTombstone := r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention
+		if isExpiredTombstone || !s.makeRoom() {
+			return false, nil
+		}
 		s.advanceClock(r)
 		return true, s.put(now, r)
-	case prev.Stamp == r.Stamp:
+	}
+	if prev.Stamp == r.Stamp {
 		return false, nil
 	}
 	m, err := r.Member()
@@ -92,7 +103,8 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	}
 	loser := version{r.withHistory(), m.Service}
 	winner := resolve(version{ours, prev.member.Service}, loser)
-	if won = winner.Stamp == r.Stamp; won {
+	won = winner.Stamp == r.Stamp
+	if won {
 		loser = version{ours, prev.member.Service}
 		err = s.put(now, winner.Registration)
 	} else if !slices.Equal(prev.Ends, winner.Ends) || prev.Claimed != winner.Claimed || prev.Stated != winner.Stated {
@@ -103,6 +115,8 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		return false, err
 	}
 	s.mergeParts(now, loser)
+	replacesSameProcess := won && prev.ID == r.ID
+	saysNotRenewed := r.State == Overdue || r.State == Lost
 	switch e := s.entries.Get(r.Addr); {
 	case e.isRegistered() && winner.isDeleted():
 		if next, ok := s.handOver(now, e.Registration, winner.service); ok {
@@ -114,10 +128,10 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		next := e.Registration
 		next.ID = uuid.New()
 		s.update(now, next)
-	case won && (r.State == Overdue || r.State == Lost) && prev.ID == r.ID && s.receivesRenewals(prev):
+	case replacesSameProcess && saysNotRenewed && s.receivesRenewals(prev):
 		s.apply(now, e, renewedHere)
 		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
-	case won && r.State == Lost && prev.ID == r.ID && prev.isActive() && s.opts.IsServed(r.ID):
+	case replacesSameProcess && r.State == Lost && s.serves(prev):
 		s.apply(now, e, servedHere)
 	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.defersToReceiver(now, e):
 		s.republish(now, e.Registration)
@@ -135,8 +149,13 @@ func (r Registration) retiresID(id uuid.UUID) bool {
 // where r comes from a server of an earlier release. The stamp of r does not show that order, because such a server
 // gives r a new stamp whenever it rejects a version (see retiresID).
 func (e *entry) postdatesLegacyEnd(r Registration) bool {
-	return r.Claimed.IsZero() && r.retiresID(r.ID) && r.Instance != e.Instance && e.isRegistered() &&
-		r.Since.UnixMilli() < e.Claimed.Wall && r.Stamp.Compare(e.Claimed) > 0
+	isLegacyEndOfOther := r.Claimed.IsZero() && r.retiresID(r.ID) && r.Instance != e.Instance
+	if !isLegacyEndOfOther || !e.isRegistered() {
+		return false
+	}
+	endedEarlier := r.Since.UnixMilli() < e.Claimed.Wall
+	hasLaterStamp := r.Stamp.Compare(e.Claimed) > 0
+	return endedEarlier && hasLaterStamp
 }
 
 // defersToReceiver reports whether the server that receives the renewals should republish e, because a new stamp from
@@ -156,6 +175,9 @@ func (s *Store) defersToReceiver(now time.Time, e *entry) bool {
 func (s *Store) receivesRenewals(e *entry) bool {
 	return e.State == Renewed && (s.writerOf(e) == thisServer || s.isHeld(e))
 }
+
+// serves reports whether this server gives traffic to the endpoint of e. The caller holds mu.
+func (s *Store) serves(e *entry) bool { return e.isActive() && s.opts.IsServed(e.ID) }
 
 // OutboxReady is signaled after this server has changed a registration.
 func (s *Store) OutboxReady() <-chan struct{} { return s.outbox.Ready() }

@@ -75,7 +75,7 @@ func TestNameStaysWithTheProgramThatHasMoved(t *testing.T) {
 		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(maxDrainTime + time.Minute) // the other one is taken from clients
+		time.Sleep(MaxDrainTime + time.Minute) // the other one is taken from clients
 		if r, _, known := s.Find("shop-1"); !known || r.ID != moved {
 			t.Errorf("its name is of %+v", r)
 		}

@@ -69,7 +69,9 @@ func (r Registration) registrarName() string {
 // CheckDeregister returns an error if actor may not deregister r, because somebody else registered it and still renews
 // it. An empty actor means an operator, who may deregister anything.
 func (r Registration) CheckDeregister(actor string) error {
-	if actor != "" && (actor != r.By || r.ViaAgent) && r.State == Renewed {
+	isOperator := actor == ""
+	isRegistrar := actor == r.By && !r.ViaAgent
+	if r.State == Renewed && !isOperator && !isRegistrar {
 		return TakenError{Addr: r.Addr, By: r.registrarName()}
 	}
 	return nil
@@ -77,7 +79,10 @@ func (r Registration) CheckDeregister(actor string) error {
 
 // ownsAddress reports whether e is renewed in time and its port has not refused a connection since. e may be nil.
 func (e *entry) ownsAddress() bool {
-	return e != nil && e.State == Renewed && !e.refusedSinceRenewal() && !e.isSuspected()
+	if e == nil || e.State != Renewed {
+		return false
+	}
+	return !e.refusedSinceRenewal() && !e.isSuspected()
 }
 
 // checkConflict returns an error if req may not take over the address of e. e may be nil.
@@ -111,15 +116,19 @@ func (e *entry) hasDeregistered(now time.Time, req Request) bool {
 // competesWith reports whether req is for another service whose process may be running alongside that of e. If both
 // were accepted, each renewal would replace the other registration.
 func (e *entry) competesWith(req Request) bool {
-	return e.member.Service != req.Member.Service && e.Instance == req.Instance && e.name() == "" && req.name() == ""
+	bothAreUnnamed := e.name() == "" && req.name() == ""
+	return e.member.Service != req.Member.Service && e.Instance == req.Instance && bothAreUnnamed
 }
 
 // isSameProcess reports whether req comes from the process that registered e, or from one of its workers. After a
 // registration has ended, the next one counts as a new process even if the old one survived, so that earlier
 // observations do not apply to it.
 func (e *entry) isSameProcess(req Request) bool {
-	return e.member.Service == req.Member.Service && (e.Instance == req.Instance || e.acceptsWorker(req)) &&
-		e.name() == req.name() && e.isActive()
+	if e.member.Service != req.Member.Service {
+		return false
+	}
+	isHolderOrWorker := e.Instance == req.Instance || e.acceptsWorker(req)
+	return isHolderOrWorker && e.name() == req.name() && e.isActive()
 }
 
 // toRegistration converts the request to its stored form. A process that is already registered at the address keeps its
@@ -138,13 +147,18 @@ func (req Request) toRegistration(now time.Time, prev *entry) (Registration, err
 		Session:   req.Session,
 		Lease:     req.Lease,
 	}
-	m.Role, m.Started, m.Revision = fleet.RoleUpstream, now, 0
-	m.Probe.OnBehalf, m.Probe.Port, m.Endpoint.Tags = true, 0, nil
+	m.Role = fleet.RoleUpstream
+	m.Started = now
+	m.Revision = 0
+	m.Probe.OnBehalf = true
+	m.Probe.Port = 0
+	m.Endpoint.Tags = nil
 	if h := m.Endpoint.Health; h != fleet.Unhealthy && h != fleet.Hanging {
 		m.Endpoint.Health = fleet.Healthy
 	}
 	if prev != nil && prev.isSameProcess(req) {
-		r.ID, m.Started = prev.ID, prev.member.Started
+		r.ID = prev.ID
+		m.Started = prev.member.Started
 		if prev.hasSameMetadata(m) {
 			r.Metadata = prev.Metadata
 			return r, nil
@@ -159,18 +173,23 @@ func (req Request) toRegistration(now time.Time, prev *entry) (Registration, err
 
 // hasSameContent reports whether r and o describe the endpoint in the same way.
 func (r Registration) hasSameContent(o Registration) bool {
-	return string(r.Metadata) == string(o.Metadata) && maps.Equal(r.Tags, o.Tags) && r.ProbePort == o.ProbePort &&
-		r.By == o.By && r.Named == o.Named && r.ViaAgent == o.ViaAgent && r.equal(o.Lease)
+	hasSameEndpoint := string(r.Metadata) == string(o.Metadata) && maps.Equal(r.Tags, o.Tags) && r.ProbePort == o.ProbePort
+	hasSameRegistrar := r.By == o.By && r.Named == o.Named && r.ViaAgent == o.ViaAgent
+	return hasSameEndpoint && hasSameRegistrar && r.equal(o.Lease)
 }
 
 // hasSameMetadata reports whether m equals the metadata of e. It saves encoding m again, which would double the cost of
 // a renewal.
 func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next := *e.member
-	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint,
-		m.Probe, m.Routes, m.Protocol, m.Signature
+	next.Endpoint = m.Endpoint
+	next.Probe = m.Probe
+	next.Routes = m.Routes
+	next.Protocol = m.Protocol
+	next.Signature = m.Signature
 	next.Settings = m.Settings
 	// The encoded metadata omits these fields.
-	next.Endpoint.Tags, next.Probe.Port = e.member.Endpoint.Tags, e.member.Probe.Port
+	next.Endpoint.Tags = e.member.Endpoint.Tags
+	next.Probe.Port = e.member.Probe.Port
 	return next.Equal(e.member)
 }

@@ -128,7 +128,7 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 	if err := prev.checkConflict(now, req); err != nil {
 		return uuid.Nil, LeaseTerms{}, err
 	}
-	if (prev == nil || prev.State.isEnded()) && s.isFull(req) || prev == nil && !s.makeRoom() {
+	if !s.reserveRoom(prev, req) {
 		return uuid.Nil, LeaseTerms{}, fmt.Errorf("%w: %d are active, %d of them at %s",
 			ErrFull, s.activeDirect+s.activeViaAgent, s.activeByMachine[addr.Addr()], addr.Addr())
 	}
@@ -146,8 +146,8 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 		// This is a plain renewal. It is not replicated, unless the application has moved to this server, a new worker
 		// has joined or the agent has started a new session.
 		prev.markRenewed(now, s.leaseTerms())
-		if prev.Stamp.Server == s.clock.Server && prev.Session == r.Session &&
-			(prev.Instance == r.Instance || prev.hasWorker(r.Instance)) {
+		isKnownInstance := prev.Instance == r.Instance || prev.hasWorker(r.Instance)
+		if s.writerOf(prev) == thisServer && prev.Session == r.Session && isKnownInstance {
 			s.recordRenewal(now, prev, req)
 			return r.ID, s.leaseTerms(), nil
 		}
@@ -176,6 +176,19 @@ func (s *Store) Check(req Request) error {
 }
 
 func (s *Store) maxActive() int { return cmp.Or(s.opts.MaxActive, DefaultMaxActive) }
+
+// reserveRoom reports whether req may replace prev, which may be nil, without exceeding a limit. It may delete ended
+// registrations. The caller holds mu.
+func (s *Store) reserveRoom(prev *entry, req Request) bool {
+	switch {
+	case prev == nil:
+		return !s.isFull(req) && s.makeRoom()
+	case prev.State.isEnded():
+		return !s.isFull(req)
+	default:
+		return true
+	}
+}
 
 // isFull reports whether accepting req would exceed a limit on active registrations. Any user of a machine can register
 // endpoints, so one machine may use only a quarter of the capacity. The caller holds mu.
@@ -207,11 +220,13 @@ func (s *Store) Hold(endpoint probe.Key) (release func()) {
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.openRequests[endpoint]--; s.openRequests[endpoint] == 0 {
+		s.openRequests[endpoint]--
+		if s.openRequests[endpoint] == 0 {
 			delete(s.openRequests, endpoint)
 		}
 		if e := s.entryOf(endpoint); e != nil {
-			e.leaseStart, e.lastRequest = time.Now(), time.Now()
+			e.leaseStart = time.Now()
+			e.lastRequest = time.Now()
 		}
 	}
 }
@@ -237,7 +252,8 @@ func (s *Store) Status(endpoint probe.Key) (active, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	return e.isActive(), s.openRequests[endpoint] > 0 && !(e != nil && e.ViaAgent)
+	viaAgent := e != nil && e.ViaAgent
+	return e.isActive(), s.openRequests[endpoint] > 0 && !viaAgent
 }
 
 // RevisionAt returns the revision with which the registration at addr last changed, or 0 if there is none. A Snapshot
@@ -293,7 +309,8 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 	if prev := s.entryOf(probe.Key{ID: r.ID, Addr: r.Addr}); prev != nil {
 		lastRequest = prev.lastRequest
 	}
-	r.Stamp, r.LastRequest = s.clock.Next(now), time.Time{}
+	r.Stamp = s.clock.Next(now)
+	r.LastRequest = time.Time{}
 	if r.State != Renewed { // Otherwise every renewal would have to be replicated.
 		r.LastRequest = lastRequest.UTC()
 	}
@@ -389,7 +406,8 @@ func (s *Store) updateTotals(e *entry, delta int) {
 		s.activeViaAgent += delta
 	default:
 		s.activeDirect += delta
-		if s.activeByMachine[e.Addr.Addr()] += delta; s.activeByMachine[e.Addr.Addr()] == 0 {
+		s.activeByMachine[e.Addr.Addr()] += delta
+		if s.activeByMachine[e.Addr.Addr()] == 0 {
 			delete(s.activeByMachine, e.Addr.Addr())
 		}
 	}

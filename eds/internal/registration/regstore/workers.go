@@ -38,7 +38,8 @@ func (s *Store) HoldInstance(addr netip.AddrPort, instance string) (release func
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.openInstances[key]--; s.openInstances[key] == 0 {
+		s.openInstances[key]--
+		if s.openInstances[key] == 0 {
 			delete(s.openInstances, key)
 		}
 	}
@@ -47,7 +48,10 @@ func (s *Store) HoldInstance(addr netip.AddrPort, instance string) (release func
 // acceptsWorker reports whether req, which is for a different instance than e, may share the registration of e. A new
 // instance only joins an application that is evidently still running. An agent's instances are separate containers.
 func (e *entry) acceptsWorker(req Request) bool {
-	return !e.ViaAgent && !req.ViaAgent && e.By == req.By.By && (e.ownsAddress() || e.hasWorker(req.Instance))
+	if e.ViaAgent || req.ViaAgent || e.By != req.By.By {
+		return false
+	}
+	return e.ownsAddress() || e.hasWorker(req.Instance)
 }
 
 func (h History) hasWorker(instance string) bool {
@@ -84,7 +88,8 @@ func (s *Store) handOver(now time.Time, r Registration, service string) (Registr
 	for _, w := range slices.Backward(r.Workers) {
 		alive := s.openInstances[instanceKey{r.Addr, w.Instance}] > 0 || now.Sub(w.Seen) <= s.leaseTerms().TTL
 		if alive && !r.hasEnded(service, w.Instance, r.Claimed) {
-			r.Instance, r.Workers = w.Instance, r.workersWithout(w.Instance)
+			r.Instance = w.Instance
+			r.Workers = r.workersWithout(w.Instance)
 			return r, true
 		}
 	}
