@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 const (
@@ -19,21 +20,20 @@ const (
 	drainPollInterval = 50 * time.Millisecond
 
 	// fastFailoverTime is how long an Envoy may take to connect to another EDS server after the pool has detected the
-	// loss of its own. It covers the longest backoff in rollcall's bootstrap, the rest of the keepalive timeout if a
-	// whole machine was lost, and a margin. Until then, no EDS server's receipt covers that Envoy.
-	fastFailoverTime = 4 * time.Second
+	// loss of its own. Until then, no EDS server's receipt covers that Envoy.
+	fastFailoverTime = draintime.FastFailover
 
 	// slowFailoverTime limits the wait for all of a crashed EDS server's clients to appear at the other servers. An
 	// Envoy with a slow keepalive, or none, takes longer than fastFailoverTime.
-	slowFailoverTime = 20 * time.Second
+	slowFailoverTime = draintime.SlowFailover
 
 	// joinGracePeriod is how long a drain right after startup waits for the first join. An EDS server that is still
 	// being joined may already be sending this endpoint to Envoys.
 	joinGracePeriod = 500 * time.Millisecond
 
 	// workerApplyDelay is how long Envoy's worker threads may take to apply an update that its main thread has
-	// acknowledged. Measured times are a fraction of this.
-	workerApplyDelay = 25 * time.Millisecond
+	// acknowledged.
+	workerApplyDelay = draintime.EnvoyWorkerDelay
 
 	// denialLogInterval rate-limits the warnings about EDS servers that reject this upstream. Every server reports the
 	// same rejection, and without EDS keys any member can send one.

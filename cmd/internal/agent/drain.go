@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // containerDrain tracks a container that `rollcall stop` is about to stop. While the drain exists, the agent reports
@@ -133,8 +134,8 @@ type drainingEndpoint struct {
 }
 
 // firstDrainReportTimeout is how long a healthy EDS server may take to report on a drain. While requests are in flight,
-// it sends its first report only after two seconds.
-const firstDrainReportTimeout = 4 * time.Second
+// it sends its first report only after two progress intervals, so the timeout must be well above that.
+const firstDrainReportTimeout = 4 * draintime.ProgressInterval
 
 // drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was
 // cancelled.

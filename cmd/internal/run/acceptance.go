@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -12,8 +13,9 @@ const (
 	acceptanceInterval = 50 * time.Millisecond
 
 	// rejectionGracePeriod is how long to wait for the other EDS servers once the first has accepted the endpoint. A
-	// server reports a rejection only after 3 seconds, and one that cannot connect to this process reports nothing.
-	rejectionGracePeriod = 5 * time.Second
+	// server reports a rejection only after RejectionDelay, so this must be longer. It is limited because a server that
+	// cannot connect to this process reports nothing.
+	rejectionGracePeriod = draintime.RejectionDelay + 2*time.Second
 )
 
 // acceptance follows whether the EDS servers accept a new endpoint, which rolling-restart waits for. A server shows

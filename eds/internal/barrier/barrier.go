@@ -17,13 +17,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 const (
-	// envoyWorkerDelay is how long Envoy's worker threads may keep using an endpoint after its main thread has
-	// acknowledged the removal.
-	envoyWorkerDelay = 25 * time.Millisecond
-
 	longPollTimeout = 500 * time.Millisecond // How long a server is asked to wait for its clients before it answers no.
 	minPollInterval = 100 * time.Millisecond // Minimum time between two rounds of questions.
 	maxBehind       = 20                     // The most clients that a Result lists.
@@ -103,7 +100,7 @@ func (b Barrier) Wait(ctx context.Context, q Query, timeout time.Duration) Resul
 		case result.Outcome != Pending && isConfirming:
 			return result
 		case result.Outcome != Pending:
-			if backoff.Sleep(ctx, envoyWorkerDelay) != nil {
+			if backoff.Sleep(ctx, draintime.EnvoyWorkerDelay) != nil {
 				result.Outcome = Pending
 				result.Reasons = []string{"there was no time to confirm the acknowledgements"}
 				return result

@@ -12,16 +12,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // These times equal those for which a draining gossip member waits. See package upstream.
 const (
 	// reconnectTime is how long the clients of a stopped EDS server may take to connect to another one. Until then, no
 	// server knows which endpoints they have.
-	reconnectTime = 4 * time.Second
+	reconnectTime = draintime.FastFailover
 	// slowFailoverTime limits a drain's wait for the Envoys of a lost server. An Envoy with a slow keepalive, or none,
 	// takes longer than reconnectTime.
-	slowFailoverTime = 20 * time.Second
+	slowFailoverTime = draintime.SlowFailover
 )
 
 // maxListed limits the entries that Gaps.Phrases lists individually.

@@ -25,17 +25,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 const (
-	debounceDelay      = 2 * time.Millisecond // Acknowledgements are coalesced for this long.
-	pendingInterval    = time.Second          // How often a draining member is told which clients are still behind.
-	maxConcurrentSends = 64                   // Each send is limited by the gossip profile's TCP timeout.
+	debounceDelay      = 2 * time.Millisecond       // Acknowledgements are coalesced for this long.
+	pendingInterval    = draintime.ProgressInterval // How often a draining member is told which clients are still behind.
+	maxConcurrentSends = 64                         // Each send is limited by the gossip profile's TCP timeout.
 	// A separate limit for sends to rejected members, which may not exist at all.
 	maxConcurrentDenials = 4
 	// Time for a new member to prove its address before it is told of a rejection.
-	denialDelay      = 3 * time.Second
+	denialDelay      = draintime.RejectionDelay
 	denialRetryDelay = time.Minute // Delay after a failed send to a rejected member.
 )
 
@@ -117,10 +118,6 @@ type drainState struct {
 }
 
 func (state *receiptState) isRemoval() bool { return state.drainState != nil }
-
-// workerLag is how long Envoy's worker threads may keep sending requests to an endpoint after its main thread has
-// acknowledged the removal.
-const workerLag = 25 * time.Millisecond
 
 func NewReceipts(serviceAcks func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(
 	*fleet.Member,
@@ -403,7 +400,7 @@ func (r *Receipts) advanceDrain(
 		return false, false
 	}
 	if state.quietSince.IsZero() {
-		state.quietSince = now.Add(workerLag)
+		state.quietSince = now.Add(draintime.EnvoyWorkerDelay)
 		e.QuietSince = state.quietSince
 	}
 	// Wait for this even if it is inconclusive, because older members do not watch connections.
