@@ -8,17 +8,19 @@ import (
 	"time"
 )
 
-// StateChange is a change in the state of an endpoint, a service or a guard, as seen by the responding server.
+// StateChange is a change in the state of an endpoint, a service, a guard or an Envoy, as seen by the responding
+// server.
 type StateChange struct {
 	At       time.Time      `json:"at"`
-	Service  string         `json:"service,omitempty"` // Empty for a guard that covers all services.
+	Service  string         `json:"service,omitempty"` // Empty for an Envoy, and for a guard that covers all services.
 	Host     netip.AddrPort `json:"host,omitzero"`     // Set only for an endpoint.
 	ID       string         `json:"id,omitempty"`      // The process id. Empty for a manually listed host.
-	Kind     string         `json:"kind"`              // One of endpoint, service or guard.
+	Kind     string         `json:"kind"`              // One of endpoint, service, guard or envoy.
 	State    string         `json:"state"`             // The state after the change.
 	Served   bool           `json:"served"`
 	Cause    string         `json:"cause"`
 	Exposure *Exposure      `json:"exposure,omitempty"` // Set for a host that was removed.
+	Envoy    string         `json:"envoy,omitempty"`    // Set only for an Envoy, as in edge@10.0.0.7:443.
 }
 
 // Exposure describes how long xDS clients could still use a host after its removal, until they acknowledged it.

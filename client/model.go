@@ -233,6 +233,9 @@ type Follower struct {
 // FollowerList is the response to GET /clients.
 type FollowerList struct {
 	Clients []Follower `json:"clients"`
+	// The Envoys of the whole fleet on which `rollcall envoy run` reports, whether or not they are connected. It is empty
+	// with FollowerQuery.Service.
+	Envoys []ReportedEnvoy `json:"envoys,omitempty"`
 	// Without FollowerQuery.All: the number of clients of the other EDS servers, regardless of the query.
 	Elsewhere int `json:"elsewhere,omitzero"`
 	// With FollowerQuery.All: the gossip addresses of the EDS servers whose clients are missing from the list.

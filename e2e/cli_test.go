@@ -193,7 +193,8 @@ while :; do sleep 0.01; done
 	}
 	no(writeScript(filepath.Join(dir, "envoy"), []byte(script)))
 	ctx := testContext(t, waitTimeout)
-	cmd := exec.CommandContext(ctx, binary, "envoy", "run", "--envoy", filepath.Join(dir, "envoy"))
+	cmd := exec.CommandContext(ctx, binary, "envoy", "run", "--eds", localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t)),
+		"--envoy", filepath.Join(dir, "envoy"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	no(cmd.Start())
 	for _, name := range []string{"up", "signalled"} {

@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -19,6 +20,7 @@ type fleetClients struct {
 	ownFlags   status.ServerFlags
 	local      *ledger.Ledger
 	others     *peers.Peers
+	reports    *envoyreports.Table
 	components []component
 }
 
@@ -48,16 +50,19 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 		Logger:      base.opts.Logger,
 	})
 	polls := peers.PollSync{Peers: cluster.otherServers, Ledger: clients}
+	finder := peers.EnvoyFinder{Peers: cluster.otherServers, Ledger: clients}
 	components := []component{
 		{name: "missing clients on disk", run: store.Run},
 		{name: "missing clients", run: tracker.Run, onPeerQuery: tracker.Answer},
 		{name: "shared polls", run: polls.Run, onPeerQuery: polls.Answer},
+		{onPeerQuery: finder.Answer},
 	}
 	return &fleetClients{
 		Tracker:    tracker,
 		ownFlags:   flags,
 		local:      clients,
 		others:     cluster.otherServers,
+		reports:    envoyreports.New(finder.Find),
 		components: components,
 	}, nil
 }
@@ -74,6 +79,9 @@ func (c *fleetClients) HostName(node string, machine netip.Addr) string {
 
 // GossipAddr implements api.FleetClients.
 func (c *fleetClients) GossipAddr() string { return c.ownFlags.Address }
+
+// EnvoyReports implements api.FleetClients.
+func (c *fleetClients) EnvoyReports() *envoyreports.Table { return c.reports }
 
 // allFlags returns the flags of all EDS servers, starting with this one.
 func (c *fleetClients) allFlags() []status.ServerFlags {

@@ -48,10 +48,11 @@ func openReaders(
 	}
 	tracer := openTracer(base.opts, base.self.ID, evidence.clients)
 	stateHistory, err := history.New(history.Options{
-		DB:         base.db,
-		Unreadable: base.unreadableRecords.Add,
-		Logger:     base.opts.Logger,
-		Removals:   evidence.clients.TakeRemovals,
+		DB:           base.db,
+		Unreadable:   base.unreadableRecords.Add,
+		Logger:       base.opts.Logger,
+		Removals:     evidence.clients.TakeRemovals,
+		EnvoyChanges: evidence.fleetClients.reports.TakeChanges,
 	})
 	if err != nil {
 		return nil, err

@@ -59,6 +59,7 @@ func openStatus(
 			Servers:          cluster.otherServers.Servers(),
 			CutOff:           evidence.fleetClients.CutOff(),
 			Flags:            evidence.fleetClients.allFlags(),
+			ReportedEnvoys:   evidence.fleetClients.reports.List(now),
 			DiskError:        base.db.Failure(),
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),

@@ -49,6 +49,8 @@ type RunOptions struct {
 	// SkipDrain ends the drain early when it is closed. It may be nil.
 	SkipDrain <-chan struct{}
 
+	// Started is called with Envoy's process ID once the process exists. It must not block, and it may be nil.
+	Started func(pid int)
 	// Ready is called once, with the admin interface's address, if Envoy starts accepting requests within a minute. It
 	// may be nil.
 	Ready func(admin string)
@@ -119,9 +121,15 @@ func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 		return cmd.Process.Signal(syscall.SIGTERM)
 	}
 	cmd.WaitDelay = o.StopTimeout // This delay starts when Cancel returns.
-	err := subprocess.Run(cmd)
-	if cmd.ProcessState == nil {
+	if err := subprocess.Start(cmd); err != nil {
 		return fmt.Errorf("start envoy: %w", err)
+	}
+	if o.Started != nil {
+		o.Started(cmd.Process.Pid)
+	}
+	err := subprocess.Wait(cmd)
+	if cmd.ProcessState == nil {
+		return fmt.Errorf("wait for envoy: %w", err)
 	}
 	return o.exitError(ctx, cmd.ProcessState, err)
 }

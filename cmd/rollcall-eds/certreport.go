@@ -8,11 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
-
-const reportTimeout = 3 * time.Second
 
 // certProblemReporter sends an Envoy's certificate problems to an EDS server, so that rollcall status can show them. It
 // sends nothing while there are no problems.
@@ -55,20 +51,13 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 	}
 }
 
-// send reports problems to an EDS server. It rereads the TLS files on each call, because they may have been renewed.
+// send reports problems to an EDS server.
 func (r *certProblemReporter) send(ctx context.Context, problems []client.CertificateProblem) error {
 	servers := r.servers()
 	if len(servers) == 0 {
 		return fmt.Errorf("cannot derive an API address from --eds %s", r.envoy.EDS[0])
 	}
-	config, err := certs.Client(certs.Files{PeerCA: r.envoy.TLS.CA, Cert: r.envoy.TLS.Cert, Key: r.envoy.TLS.Key})
-	if !reload.Usable(err) {
-		return err
-	}
-	if config != nil {
-		config.ServerName = r.envoy.TLS.Name
-	}
-	api, err := client.New(client.Options{Servers: servers, TLS: config, Timeout: reportTimeout})
+	api, err := newReportClient(r.envoy.TLS, servers)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyreport"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/exposure"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -102,6 +103,9 @@ func newEnvoyRun() *cobra.Command {
 Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, and the cache that make
 envoy fills.
 
+Every 10 seconds, it reports Envoy's requests and open files to the EDS servers' APIs, and
+it reports how Envoy exits. rollcall clients and rollcall status show the result.
+
 On SIGTERM or SIGINT, Envoy refuses new connections and exits once the requests in flight
 have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 		Example: `  rollcall envoy run
@@ -122,7 +126,7 @@ have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 	c.Flags().StringVar(&r.envoyPath, "envoy", "", "path to the Envoy binary")
 	cli.MarkPathFlag(c.Flags(), "envoy")
 	c.Flags().StringSliceVar(&r.apiServers, "server", nil,
-		"EDS server APIs to fetch certificates from and to report their problems to (default: those of the joined "+
+		"EDS server APIs to report on Envoy to, and to fetch certificates from (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
 	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.DrainTimeout, defaultEnvoyDrainTimeout,
@@ -154,7 +158,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	if err := flags.https.applyAuto(c.Flags(), &flags.opts); err != nil {
 		return err
 	}
-	apis := func() []string { return apiAddresses(flags.opts, r.apiServers, c.Flags().Changed("server")) }
+	apis := func() []string { return r.apis(c) }
 	remove, err := flags.normalizePEMFiles(r.check, warn)
 	defer remove()
 	if err != nil {
@@ -180,6 +184,11 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	return r.start(c, watcher)
 }
 
+// apis returns the addresses of the EDS servers' APIs, or nil if they are unknown.
+func (r *envoyRunCommand) apis(c *cobra.Command) []string {
+	return apiAddresses(r.flags.opts, r.apiServers, c.Flags().Changed("server"))
+}
+
 // start runs Envoy, or only validates the bootstrap if --check is set.
 func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err error) {
 	r.flags.warnAboutSubsets(c.ErrOrStderr())
@@ -196,10 +205,11 @@ func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err err
 	}
 	// cli.Stderr never blocks for long. A blocked log would stall Envoy's main thread.
 	opts.Stdout, opts.Stderr = os.Stdout, cli.Stderr
-	if opts.BootstrapFile == "" {
-		return runGeneratedBootstrap(c.Context(), opts, r.flags.opts, watcher, c.ErrOrStderr())
+	if opts.BootstrapFile != "" { // There are no reports, because only the file has Envoy's node ID and credentials.
+		return runEnvoy(c.Context(), opts)
 	}
-	return runEnvoy(c.Context(), opts)
+	reports := reportOptions(r.flags.opts, func() []string { return r.apis(c) }, c.ErrOrStderr())
+	return runGeneratedBootstrap(c.Context(), opts, r.flags.opts, reports, watcher, c.ErrOrStderr())
 }
 
 // validateBootstrap runs Envoy in validation mode, which only reads the bootstrap and the files that it refers to.
@@ -221,6 +231,7 @@ func runGeneratedBootstrap(
 	ctx context.Context,
 	opts envoy.RunOptions,
 	o envoy.Options,
+	reports envoyreport.Options,
 	watcher *certWatcher,
 	out io.Writer,
 ) error {
@@ -245,7 +256,7 @@ func runGeneratedBootstrap(
 		}
 		fmt.Fprintf(out, "rollcall: Envoy takes requests at %s, its admin interface is at http://%s/\n", address, admin)
 	}
-	err := runEnvoy(runCtx, opts)
+	err := envoyreport.Run(runCtx, reports, opts, runEnvoy)
 	switch {
 	case ctx.Err() != nil:
 		return err
@@ -425,7 +436,7 @@ func (b *bootstrapFlags) warnAboutIgnoredFlags(fs *pflag.FlagSet, out io.Writer)
 		{"grpc-web", !b.opts.Dynamic, "has no effect without --dynamic, because Envoy then speaks only HTTP/1.1 to endpoints"},
 		{"refresh-delay", b.opts.API != envoy.REST, "has no effect without --api rest"},
 		{"acme", !b.https.https.Redirect.IsValid(), "has no effect without --redirect"},
-		{"server", !b.https.isEnabled(), "has no effect without --tls-dir: use --eds to choose the EDS servers"},
+		{"server", fs.Changed("bootstrap"), "has no effect with --bootstrap, whose Envoy is not reported on"},
 		{"insecure", fs.Changed("bootstrap"), "has no effect with --bootstrap, whose admin address is not checked"},
 	} {
 		if f.isIgnored && fs.Changed(f.name) {

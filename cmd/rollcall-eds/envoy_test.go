@@ -12,7 +12,7 @@ func TestEnvoyFlagsWithoutAnEffectGetAWarning(t *testing.T) {
 		"--dynamic --connect-timeout 3s":              "--connect-timeout has no effect on endpoints with --dynamic",
 		"--grpc-web":                                  "--grpc-web has no effect without --dynamic",
 		"--refresh-delay 2s":                          "--refresh-delay has no effect without --api rest",
-		"--server 127.0.0.1:1":                        "--server has no effect without --tls-dir",
+		"--server 127.0.0.1:1":                        "",
 		"--acme 127.0.0.1:1 --tls-dir " + t.TempDir(): "--acme has no effect without --redirect",
 		"--connect-timeout 3s":                        "",
 		"--api rest --refresh-delay 2s":               "",

@@ -244,7 +244,7 @@ func TestEnvoyIsRunQuietlyAndWhereItListensIsToldOnceItIsReady(t *testing.T) {
 	defer cancel()
 	said, say := io.Pipe()
 	root := newRoot()
-	root.SetArgs([]string{"envoy", "run", "--envoy", fakeEnvoy(t, dir, address, "exec sleep 60")})
+	root.SetArgs([]string{"envoy", "run", "--eds", address, "--envoy", fakeEnvoy(t, dir, address, "exec sleep 60")})
 	root.SetErr(say)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -275,7 +275,7 @@ func TestEnvoyIsRunQuietlyAndWhereItListensIsToldOnceItIsReady(t *testing.T) {
 func TestNothingIsToldOfAnEnvoyThatEnds(t *testing.T) {
 	var said bytes.Buffer
 	root := newRoot()
-	root.SetArgs([]string{"envoy", "run", "--envoy", fakeEnvoy(t, t.TempDir(), "127.0.0.1:1", "sleep 0.3; exit 1")})
+	root.SetArgs([]string{"envoy", "run", "--eds", "127.0.0.1:1", "--envoy", fakeEnvoy(t, t.TempDir(), "127.0.0.1:1", "sleep 0.3; exit 1")})
 	root.SetErr(&said)
 	if err := root.ExecuteContext(t.Context()); err == nil || said.Len() > 0 {
 		t.Errorf("it says %q, %v", &said, err)

@@ -21,6 +21,9 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 			subject = c.Host.String()
 			state, _ = DisplayStatus(client.Host{State: c.State, Served: c.Served, Cause: c.Cause})
 		}
+		if c.Envoy != "" {
+			subject = "(Envoy " + c.Envoy + ")"
+		}
 		if c.Served {
 			served = "yes"
 		}

@@ -55,7 +55,10 @@ func newClients() *cobra.Command {
 					return fmt.Errorf("read the response: %w", err)
 				}
 				defer warnAboutUnlistedClients(list, flags.warn)
-				return show.Clients(w, now, list.Clients)
+				if err := show.Clients(w, now, list.Clients); err != nil {
+					return err
+				}
+				return show.ReportedEnvoys(w, now, list.Envoys)
 			}, err
 		})
 	flags.addAtFlag(c)

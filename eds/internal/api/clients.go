@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -25,6 +26,8 @@ type FleetClients interface {
 	HostName(node string, machine netip.Addr) string
 	// GossipAddr returns this server's gossip address.
 	GossipAddr() string
+	// EnvoyReports returns what `rollcall envoy run` has reported about the Envoys of the whole fleet.
+	EnvoyReports() *envoyreports.Table
 }
 
 func viewClient(c ledger.Envoy) client.Follower {
@@ -90,7 +93,7 @@ func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 		}
 		views = append(views, viewClient(e))
 	}
-	list := client.FollowerList{Clients: views}
+	list := client.FollowerList{Clients: views, Envoys: a.reportedEnvoys(query)}
 	switch {
 	case a.FleetClients == nil:
 	case all:

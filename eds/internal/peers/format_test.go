@@ -13,5 +13,6 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Marshal:   func(v any) ([]byte, error) { return encode(v), nil },
 		Unmarshal: json.Unmarshal,
 	}
-	golden.Formats(t, "testdata/structs.golden", codec, Acks{}, ServiceAcks{}, Ack{}, peerState{}, request{}, Response{})
+	golden.Formats(t, "testdata/structs.golden", codec, Acks{}, ServiceAcks{}, Ack{}, peerState{}, request{}, Response{},
+		envoyQuery{}, envoyAnswer{})
 }

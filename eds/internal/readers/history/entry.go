@@ -1,6 +1,6 @@
-// Package history records the state changes of endpoints, services and guards, and persists them across restarts. A
-// guard keeps endpoints in service when too many stop responding at once. The package reads Snapshots and client
-// acknowledgements, and has no effect on which endpoints are served.
+// Package history records the state changes of endpoints, services, guards and Envoys, and persists them across
+// restarts. A guard keeps endpoints in service when too many stop responding at once. The package reads Snapshots, client
+// acknowledgements and the reports about Envoys, and has no effect on which endpoints are served.
 //
 // An entry is a client.StateChange, both on disk and in API responses, because both JSON formats must stay compatible.
 package history
@@ -16,6 +16,7 @@ const (
 	KindEndpoint = "endpoint"
 	KindService  = "service"
 	KindGuard    = "guard" // The guard of a service. An entry without a service means that this server is isolated.
+	KindEnvoy    = "envoy"
 )
 
 // The states of services and guards. Endpoint entries use the registry's states.
@@ -26,6 +27,13 @@ const (
 	Released = "released"
 )
 
+// The states of Envoys.
+const (
+	Exited    = "exited"  // It exited without being told to.
+	Failing   = "failing" // It became a problem in the status.
+	Recovered = "up"      // It is no longer a problem.
+)
+
 // processKey identifies what an entry is about. For an endpoint, that is its address and the process behind it.
 type processKey struct {
 	subject
@@ -34,5 +42,5 @@ type processKey struct {
 
 func processKeyOf(e *client.StateChange) processKey {
 	id, _ := uuid.Parse(e.ID) // The ID is either a valid UUID or empty.
-	return processKey{subject{e.Service, e.Host, e.Kind == KindGuard}, id}
+	return processKey{subject{service: e.Service, endpoint: e.Host, guard: e.Kind == KindGuard, envoy: e.Envoy}, id}
 }

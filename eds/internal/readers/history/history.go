@@ -25,9 +25,11 @@ const (
 type Options struct {
 	DB database.Transactor
 	// Returns the removals that clients have acknowledged since the last call. Optional.
-	Removals   func(now time.Time) []ledger.Removal
-	Unreadable func(kind string) // Called for each stored entry that cannot be read.
-	Logger     *slog.Logger
+	Removals func(now time.Time) []ledger.Removal
+	// Returns the entries about Envoys since the last call. Optional.
+	EnvoyChanges func() []client.StateChange
+	Unreadable   func(kind string) // Called for each stored entry that cannot be read.
+	Logger       *slog.Logger
 }
 
 // History records the differences between successive Snapshots as entries. It keeps them in a bounded buffer in memory,
@@ -87,6 +89,7 @@ func (h *History) Run(ctx context.Context) {
 				h.finishWrite(<-h.writeDone)
 			}
 			// Save the remaining entries before shutting down.
+			h.recordEnvoyChanges()
 			if h.startWrite(); h.writeDone != nil {
 				h.finishWrite(<-h.writeDone)
 			}
@@ -99,6 +102,7 @@ func (h *History) Run(ctx context.Context) {
 			h.finishWrite(err)
 		case now := <-tick.C:
 			h.recordExposures(now)
+			h.recordEnvoyChanges()
 			if h.writeDone == nil && !now.Before(h.retryAt) {
 				h.startWrite()
 			}
@@ -119,6 +123,19 @@ func (h *History) Record(snap *registry.Snapshot, now time.Time) {
 	for i := range list {
 		list[i].At = now.UTC().Truncate(time.Millisecond)
 		h.ring.add(&list[i])
+	}
+}
+
+func (h *History) recordEnvoyChanges() {
+	if h.EnvoyChanges == nil {
+		return
+	}
+	changes := h.EnvoyChanges()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, change := range changes {
+		change.At = change.At.UTC().Truncate(time.Millisecond)
+		h.ring.add(&change)
 	}
 }
 

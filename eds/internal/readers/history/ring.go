@@ -22,16 +22,20 @@ const (
 // The bytes that a record and a subject use in addition to their text, including spare capacity in slices and maps.
 const (
 	recordOverhead  = 128
-	subjectOverhead = 272
+	subjectOverhead = 304
 )
 
-// subject is what an entry is about: an endpoint address, a service, or a service's guard. maxEntriesPerSubject applies
-// to each subject. It excludes the process ID, because a process in a crash loop has a new ID each time.
+// subject is what an entry is about: an endpoint address, a service, a service's guard, or an Envoy.
+// maxEntriesPerSubject applies to each subject. It excludes the process ID, because a process in a crash loop has a new
+// ID each time.
 type subject struct {
 	service  string
 	endpoint netip.AddrPort // The zero value for a service or its guard.
 	guard    bool
+	envoy    string // The name of an Envoy, in which case the other fields are zero.
 }
+
+func (s subject) size() int { return subjectOverhead + len(s.service) + len(s.envoy) }
 
 // record is an encoded entry with the fields needed to search for it.
 type record struct {
@@ -81,7 +85,7 @@ func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 	s := key.subject
 	records, known := r.subjects[s]
 	if !known {
-		r.size += subjectOverhead + len(s.service)
+		r.size += s.size()
 	}
 	if len(records) == maxEntriesPerSubject {
 		r.drop(records[0])
@@ -150,7 +154,7 @@ func (r *ring) evictOldest() {
 			r.drop(old)
 		}
 		if n == len(records) {
-			r.size -= subjectOverhead + len(s.service)
+			r.size -= s.size()
 			delete(r.subjects, s)
 		} else if n > 0 {
 			r.subjects[s] = slices.Clone(records[n:])

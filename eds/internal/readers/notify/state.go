@@ -61,6 +61,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindRouteConflict:     {"RollcallRouteConflict", "warning", 2 * time.Minute},
 	status.KindClientBehind:      {"RollcallEnvoyBehind", "warning", time.Minute},
 	status.KindClientCutOff:      {"RollcallEnvoyCutOff", "warning", time.Minute},
+	status.KindEnvoyFailing:      {"RollcallEnvoyFailing", "critical", 2 * time.Minute},
 	status.KindClientNACK:        {"RollcallEnvoyRefuses", "critical", time.Minute},
 	status.KindClientDenied:      {"RollcallEnvoyDenied", "warning", 2 * time.Minute},
 	status.KindClonedMachine:     {"RollcallMachineCloned", "warning", time.Minute},

@@ -58,6 +58,7 @@ func findAll(in Input) statusBuilder {
 	s.checkUnreadableMembers(in)
 	s.checkClients(in)
 	s.checkCutOffClients(in)
+	s.checkReportedEnvoys(in.ReportedEnvoys)
 	s.checkDeniedClients(in.Envoys)
 	s.checkExposure(in)
 	s.checkEdgeCertificates(in.EdgeCertProblems)

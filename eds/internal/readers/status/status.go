@@ -51,6 +51,8 @@ type Input struct {
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	SiteCerts        []sitecerts.Finding // The hosts whose automatic certificate is missing or overdue.
+	// What `rollcall envoy run` has reported about the Envoys of the whole fleet.
+	ReportedEnvoys []client.ReportedEnvoy
 	// The machine keys that are in use on several machines at once.
 	Clones []Clone
 	// Why the last notification could not be sent. Empty if it was sent.
@@ -163,6 +165,8 @@ const (
 
 	// An Envoy timed out and has not reconnected, so it may be serving outdated endpoints. It later becomes a note.
 	KindClientCutOff Kind = "cut_off"
+	// An Envoy keeps exiting, or cannot accept connections.
+	KindEnvoyFailing Kind = "envoy"
 	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.
 	KindFlagsDiffer Kind = "flags"
 

@@ -22,6 +22,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindVersionDown:       {"versions have all their endpoints down", "rollcall hosts"},
 	KindDrained:           {"drains leave services without endpoints", "rollcall overrides"},
 	KindRampStopped:       {"ramps were rolled back or paused", "rollcall services"},
+	KindEnvoyFailing:      {"Envoys keep exiting or cannot accept connections", "rollcall clients"},
 	KindClientCutOff:      {"Envoys are cut off", ""},
 	KindMachineExpiring:   {"machines in use have a certificate that expires soon or has expired", "rollcall machines"},
 	KindClientNACK:        {"Envoys rejected an update", "rollcall clients"},

@@ -1,0 +1,193 @@
+// Package envoyreport tells the EDS servers what an Envoy does for its callers, how many files it has open, and how it
+// exits. It only observes: Envoy runs the same whether or not a report arrives.
+package envoyreport
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"os/exec"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+const (
+	// sendTimeout limits a regular report. Together with statsTimeout, it is short enough that no report is late.
+	sendTimeout = 3 * time.Second
+	// exitTimeout limits the last report, because Envoy's supervisor cannot restart it until the command has exited.
+	exitTimeout = time.Second
+	// failuresBeforeWarning is how many reports in a row must reach no server before the user is told. A few failures are
+	// normal while the servers start.
+	failuresBeforeWarning = 6
+	// deniedPause is how long a server that has rejected the credentials gets no report, because it logs a warning for each
+	// attempt.
+	deniedPause = 10 * time.Minute
+)
+
+// Options describe an Envoy, and how to reach its EDS servers.
+type Options struct {
+	Node, Listener string
+	// Servers returns the API addresses of the EDS servers. Nothing is reported while it returns none.
+	Servers func() []string
+	// Send delivers a report to one server. It must be safe for concurrent use, and return when ctx is done.
+	Send func(ctx context.Context, server string, r client.EnvoyReport) error
+	// Warn is called once each time that reports begin to fail persistently.
+	Warn func(error)
+}
+
+// Run calls run, which runs an Envoy with the options that it is given, and reports on that Envoy in the meantime. It
+// returns the result of run, at most a second after it. An exit is unexpected unless ctx was done before it.
+func Run(
+	ctx context.Context,
+	o Options,
+	runOptions envoy.RunOptions,
+	run func(context.Context, envoy.RunOptions) error,
+) error {
+	// Envoy keeps working while it drains, so the reports outlast ctx.
+	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopReporting()
+	r := &reporter{Options: o, process: rand.Text(), samples: window{{at: time.Now()}}, denials: make(map[string]denial)}
+	var (
+		ready      = make(chan string, 1)
+		reporting  sync.WaitGroup
+		hasStarted bool
+	)
+	runOptions.Started = func(pid int) {
+		hasStarted = true
+		reporting.Go(func() { r.reportRegularly(reportCtx, pid, ready) })
+	}
+	onReady := runOptions.Ready
+	runOptions.Ready = func(admin string) {
+		ready <- admin
+		if onReady != nil {
+			onReady(admin)
+		}
+	}
+
+	err := run(ctx, runOptions)
+	exit := &client.EnvoyExit{Requested: ctx.Err() != nil, Cause: describeExit(err)}
+	stopReporting()
+	reporting.Wait()
+	if hasStarted {
+		// If this fails, the servers infer the exit once the next Envoy reports.
+		_ = r.sendToAll(context.WithoutCancel(ctx), exitTimeout, exit)
+	}
+	return err
+}
+
+// describeExit returns the cause of an exit, given the result of envoy.Run.
+func describeExit(err error) string {
+	if exit, failed := errors.AsType[*exec.ExitError](err); failed {
+		return exit.String()
+	}
+	return "exit status 0"
+}
+
+// reporter reports on one process. Only one goroutine uses it at a time.
+type reporter struct {
+	Options
+	process string
+	samples window
+	denials map[string]denial // The latest one from each server.
+}
+
+// denial is a server's rejection of the reporter's credentials.
+type denial struct {
+	at  time.Time
+	err error
+}
+
+func isDenial(err error) bool {
+	problem, ok := errors.AsType[*client.Problem](err)
+	return ok && (problem.Status == http.StatusUnauthorized || problem.Status == http.StatusForbidden)
+}
+
+// reportRegularly sends a report as soon as ready yields the address of Envoy's admin interface, and at every interval
+// until ctx is done.
+func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan string) {
+	// This keeps its connection open, because an Envoy at its limit of files or connections could not accept a new one.
+	transport := &http.Transport{}
+	defer transport.CloseIdleConnections()
+	tick := time.NewTicker(client.EnvoyReportEvery)
+	defer tick.Stop()
+	admin := ""
+	failures := 0
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case admin = <-ready:
+		case <-tick.C:
+		}
+		if len(r.Servers()) == 0 {
+			continue
+		}
+		r.takeSample(ctx, transport, admin, pid)
+		err := r.sendToAll(ctx, sendTimeout, nil)
+		if err == nil || ctx.Err() != nil {
+			failures = 0
+			continue
+		}
+		failures++
+		if failures == failuresBeforeWarning {
+			r.Warn(err)
+		}
+	}
+}
+
+// takeSample adds a sample to the window. It repeats the previous counts if Envoy does not provide them, because the
+// open files matter most when Envoy cannot answer. admin is empty until Envoy is ready.
+func (r *reporter) takeSample(ctx context.Context, transport http.RoundTripper, admin string, pid int) {
+	s := sample{at: time.Now(), counts: r.samples.latest().counts}
+	s.openFiles, s.fileLimit = readOpenFiles(pid)
+	if admin != "" {
+		if counts, err := readCounts(ctx, transport, admin); err == nil {
+			s.counts = counts
+		}
+	}
+	r.samples = r.samples.add(s)
+}
+
+func (r *reporter) isPaused(server string) bool {
+	last, wasDenied := r.denials[server]
+	return wasDenied && time.Since(last.at) < deniedPause
+}
+
+// sendToAll sends a report to every server in parallel, so that each has the whole fleet's figures and history. It
+// returns an error only if no server accepted the report.
+func (r *reporter) sendToAll(ctx context.Context, timeout time.Duration, exit *client.EnvoyExit) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	report := client.EnvoyReport{
+		Node:     r.Node,
+		Listener: r.Listener,
+		Process:  r.process,
+		Usage:    r.samples.usage(),
+		Exit:     exit,
+	}
+	servers := r.Servers()
+	errs := make([]error, len(servers))
+	var sending sync.WaitGroup
+	for i, server := range servers {
+		if r.isPaused(server) {
+			errs[i] = r.denials[server].err
+			continue
+		}
+		sending.Go(func() { errs[i] = r.Send(ctx, server, report) })
+	}
+	sending.Wait()
+	for i, server := range servers {
+		if isDenial(errs[i]) && !r.isPaused(server) {
+			r.denials[server] = denial{at: time.Now(), err: errs[i]}
+		}
+	}
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return errors.Join(errs...)
+}

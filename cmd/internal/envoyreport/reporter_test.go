@@ -1,0 +1,138 @@
+package envoyreport
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+// runFor stands in for an Envoy that never becomes ready, and exits with err after d or when it is told to.
+func runFor(d time.Duration, err error) func(context.Context, envoy.RunOptions) error {
+	return func(ctx context.Context, o envoy.RunOptions) error {
+		o.Started(os.Getpid())
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+		return err
+	}
+}
+
+func TestAServerThatHangsDelaysTheExitByASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var exit *client.EnvoyExit
+		o := Options{
+			Servers: func() []string { return []string{"hangs", "hangs", "works"} },
+			Send: func(ctx context.Context, server string, r client.EnvoyReport) error {
+				if server == "works" {
+					exit = r.Exit
+					return nil
+				}
+				<-ctx.Done()
+				return ctx.Err()
+			},
+		}
+		const lifetime = client.EnvoyReportEvery + time.Second // A regular report is still under way by then.
+		failure := errors.New("envoy failed")
+		began := time.Now()
+		err := Run(t.Context(), o, envoy.RunOptions{}, runFor(lifetime, failure))
+		if delay := time.Since(began) - lifetime; !errors.Is(err, failure) || delay != time.Second {
+			t.Errorf("Run returned %v, %s after Envoy", err, delay)
+		}
+		if exit == nil || exit.Requested {
+			t.Errorf("the working server got the exit %+v", exit)
+		}
+	})
+}
+
+func TestPersistentFailuresGetOneWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		warnings := 0
+		var exit *client.EnvoyExit
+		o := Options{
+			Servers: func() []string { return []string{"refuses"} },
+			Send: func(_ context.Context, _ string, r client.EnvoyReport) error {
+				exit = r.Exit
+				return errors.New("refused")
+			},
+			Warn: func(error) { warnings++ },
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		if err := Run(ctx, o, envoy.RunOptions{}, runFor(time.Hour, nil)); err != nil || warnings != 1 {
+			t.Errorf("Run returned %v after %d warnings", err, warnings)
+		}
+		if exit == nil || !exit.Requested {
+			t.Errorf("the exit is %+v, want a requested one", exit)
+		}
+	})
+}
+
+func TestAServerThatDeniesAccessIsRarelyAskedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		attempts := 0
+		var warning error
+		o := Options{
+			Servers: func() []string { return []string{"denies"} },
+			Send: func(context.Context, string, client.EnvoyReport) error {
+				attempts++
+				return &client.Problem{Status: http.StatusForbidden}
+			},
+			Warn: func(err error) { warning = err },
+		}
+		if err := Run(t.Context(), o, envoy.RunOptions{}, runFor(25*time.Minute, nil)); err != nil {
+			t.Fatal(err)
+		}
+		if attempts != 3 || !isDenial(warning) {
+			t.Errorf("there were %d attempts in 25 minutes, and the warning is %v", attempts, warning)
+		}
+	})
+}
+
+func TestOnlyCallersAreCounted(t *testing.T) {
+	got, err := parseCounts(strings.NewReader(`http.admin.downstream_rq_5xx: 100
+http.admin.downstream_rq_total: 100
+http.async-client.no_route: 100
+http.http.downstream_rq_5xx: 2
+http.http.downstream_rq_total: 40
+http.http.no_route: 3
+http.http.rbac.denied: 4
+listener.0.0.0.0_443.downstream_global_cx_overflow: 5
+listener.admin.downstream_global_cx_overflow: 100
+listener.tcp_6379.downstream_global_cx_overflow: 1
+`))
+	want := client.EnvoyCounts{Requests: 40, ServerErrors: 2, NoRoute: 7, RefusedConnections: 6}
+	if err != nil || got != want {
+		t.Errorf("the counts are %+v, %v, want %+v", got, err, want)
+	}
+}
+
+func TestUsageCoversTheLastMinute(t *testing.T) {
+	at := time.Now()
+	w := window{{at: at}}
+	add := func(requests, files uint64) client.EnvoyUsage {
+		at = at.Add(client.EnvoyReportEvery)
+		w = w.add(sample{at: at, counts: client.EnvoyCounts{Requests: requests}, openFiles: files, fileLimit: 64})
+		return w.usage()
+	}
+	add(100, 64)
+	for range 5 {
+		if u := add(110, 20); u.LastMinute.Requests != 110 || u.OpenFiles != 64 {
+			t.Fatalf("within the minute, the usage is %+v", u)
+		}
+	}
+	if u := add(110, 20); u.Total.Requests != 110 || u.LastMinute.Requests != 10 || u.OpenFiles != 20 {
+		t.Errorf("after the minute, the usage is %+v", u)
+	}
+	if u := add(3, 20); u.LastMinute.Requests != 3 {
+		t.Errorf("after a reset of the counters, the usage is %+v", u)
+	}
+}

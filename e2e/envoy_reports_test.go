@@ -1,0 +1,160 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// incidentLimit is how soon after an incident the status must point at its cause. An Envoy reports every 10 seconds.
+const incidentLimit = 30 * time.Second
+
+func requireNoticedInTime(t *testing.T, began time.Time) {
+	t.Helper()
+	if took := time.Since(began); took > incidentLimit {
+		t.Errorf("the cause was shown after %s, want at most %s", took, incidentLimit)
+	}
+}
+
+func TestStatusNamesAnEnvoyThatKeepsBeingKilled(t *testing.T) {
+	t.Parallel()
+	p := newServerPair(t)
+	p.upstream()
+	// The Envoy is a client of the first server only, so the second has to ask before it accepts a report.
+	start := func() *localfleet.Process {
+		return p.dynamicEnvoy(envoy.DeltaADS, "--node-id", "edge", "--server", p.at[0].HTTP+","+p.at[1].HTTP)
+	}
+	const restarts = 3
+	for range restarts {
+		must(t, 0, start().Stop(testContext(t, waitTimeout)))
+	}
+	p.awaitVerdictAt("all is well", 0, 1)
+	if history := p.awaitCommandAt(1, 0, "history"); strings.Contains(history, "Envoy edge") {
+		t.Errorf("clean restarts are in the history:\n%s", history)
+	}
+
+	var lastKill time.Time
+	for range restarts {
+		command := start()
+		lastKill = time.Now()
+		must(t, 0, syscall.Kill(childOf(t, command.PID()), syscall.SIGKILL))
+		_ = command.Wait(testContext(t, waitTimeout)) // It fails because Envoy was killed.
+		if code := command.ExitCode(); code != 1 {
+			t.Fatalf("the command's exit code is %d, want 1", code)
+		}
+	}
+	for i := range p.at {
+		p.awaitCommandAt(i, 5, "status", "Envoy edge on ", "keeps exiting: 3 times", "signal: killed")
+		p.awaitCommandAt(i, 0, "history", "(Envoy edge@"+p.Addresses.Listener+")", "failing", "keeps exiting")
+	}
+	requireNoticedInTime(t, lastKill)
+
+	p.awaitCommandAt(1, 0, "dismiss envoy edge@"+p.Addresses.Listener, "dismissed: Envoy edge")
+	p.awaitVerdictAt("all is well", 0, 1)
+}
+
+func TestStatusNamesAnEnvoyThatIsOutOfFileDescriptors(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	command := h.dynamicEnvoy(envoy.DeltaADS, "--node-id", "edge", "--server", h.Addresses.HTTP)
+	h.awaitServiceUpstreams(h.Service, h.upstream())
+	h.awaitOutput(0, []string{"OPEN FILES"}, "clients")
+	h.awaitOutput(0, []string{"all is well"}, "status")
+
+	const spare = 20
+	pid := childOf(t, command.PID())
+	limit := uint64(len(mustFunc(os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)))(t)) + spare)
+	must(t, 0, unix.Prlimit(pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil))
+	began := time.Now()
+	// Envoy accepts a waiting connection whenever it has closed one that sent no request in time.
+	for range 5 * spare {
+		conn := mustFunc(net.Dial("tcp", h.Addresses.Listener))(t)
+		t.Cleanup(func() { _ = conn.Close() })
+	}
+	h.awaitOutput(5, []string{"Envoy edge on ", "running out of file descriptors", fmt.Sprintf("of %d open", limit)}, "status")
+	requireNoticedInTime(t, began)
+	h.awaitOutput(0, []string{"(Envoy edge@", "running out of file descriptors"}, "history")
+}
+
+func TestClientsShowsAnEnvoyThatGetsRequestsForAnotherHost(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	callers := h.https()
+	callers.issue("shop.test")
+	h.dynamicEnvoy(envoy.DeltaADS, "--node-id", "edge", "--server", h.Addresses.HTTP, "--tls-dir", callers.live())
+	callers.awaitCertificate("shop.test", "shop.test", nil)
+
+	// Envoy has no certificate for blog.test, and no route for shop.test.
+	began := time.Now()
+	const each = 5
+	for host, want := range map[string]int{"blog.test": http.StatusMisdirectedRequest, "shop.test": http.StatusNotFound} {
+		caller := callers.asks("shop.test").WithHost(host)
+		for range each {
+			if a := caller.Get(testContext(t, waitTimeout)); a.Status != want {
+				t.Fatalf("%s: status %d, error %v, want %d", host, a.Status, a.Err, want)
+			}
+		}
+	}
+	api := mustFunc(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(t)
+	defer api.Close()
+	h.eventually("the requests are counted, and those to the admin interface are not", func(ctx context.Context) error {
+		answer, err := api.Clients(ctx, client.FollowerQuery{})
+		if err != nil {
+			return err
+		}
+		var list client.FollowerList
+		if err := json.Unmarshal(answer.JSON, &list); err != nil {
+			return err
+		}
+		want := client.EnvoyCounts{Requests: 2 * each, NoRoute: 2 * each}
+		if len(list.Envoys) != 1 || list.Envoys[0].Usage.Total != want {
+			return fmt.Errorf("the Envoys are %+v, want one with %+v", list.Envoys, want)
+		}
+		return nil
+	})
+	h.awaitOutput(0, []string{"NO ROUTE", "most requests were for a host or path that it does not serve"}, "clients")
+	requireNoticedInTime(t, began)
+	h.awaitOutput(0, []string{"all is well"}, "status")
+}
+
+func TestAReportAboutAnUnknownEnvoyIsRefusedOrIgnored(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		server  string
+		refusal string
+	}{
+		"this release refuses it": {binary, "has recently been a client"},
+		"0.3.0 ignores it":        {mustFunc(latestRelease())(t), ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.Binary = tt.server
+			h.eds()
+			api := mustFunc(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(t)
+			defer api.Close()
+			err := api.ReportEnvoy(testContext(t, waitTimeout), client.EnvoyReport{
+				Node: "edge", Listener: "0.0.0.0:443", Process: "1", Usage: client.EnvoyUsage{OpenFiles: 64, FileLimit: 64},
+			})
+			if (err == nil) != (tt.refusal == "") || !strings.Contains(fmt.Sprint(err), tt.refusal) {
+				t.Errorf("the error is %v, want %q", err, tt.refusal)
+			}
+			h.awaitOutput(0, []string{"all is well"}, "status")
+		})
+	}
+}
