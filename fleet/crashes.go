@@ -2,6 +2,9 @@ package fleet
 
 import "time"
 
+// MaxLastCheck limits Crashes.LastCheck, in bytes.
+const MaxLastCheck = 400
+
 // Crashes describes the recent crashes of an application that a member supervises, as "rollcall run" does. It is not
 // part of the member's metadata, which may have no room for it. The member sends it directly to the EDS servers.
 type Crashes struct {
@@ -12,6 +15,8 @@ type Crashes struct {
 
 	// StartTimedOut is true if the supervisor stopped the application because it did not become healthy in time.
 	StartTimedOut bool `json:"StartTimedOut,omitempty"`
+	// LastCheck says why the last health check failed. It is set only with StartTimedOut.
+	LastCheck string `json:"LastCheck,omitempty"`
 	// NeverHealthy is true if the application has not passed a single health check.
 	NeverHealthy bool `json:"NeverHealthy,omitempty"`
 	// Final is true if the application will not be restarted. The member then leaves the pool, but its endpoint counts
@@ -25,8 +30,13 @@ func (c *Crashes) Equal(o *Crashes) bool {
 		return c == o
 	}
 	return c.ExitCode == o.ExitCode && c.Restarts == o.Restarts && c.Since.Equal(o.Since) &&
-		c.StartTimedOut == o.StartTimedOut && c.NeverHealthy == o.NeverHealthy && c.Final == o.Final
+		c.StartTimedOut == o.StartTimedOut && c.LastCheck == o.LastCheck &&
+		c.NeverHealthy == o.NeverHealthy && c.Final == o.Final
 }
 
 // IsFinal reports whether the application has crashed and will not be restarted. c may be nil.
 func (c *Crashes) IsFinal() bool { return c != nil && c.Final }
+
+// IsFailedStart reports whether the supervisor has given up on an application that never became healthy within its
+// start timeout. c may be nil.
+func (c *Crashes) IsFailedStart() bool { return c.IsFinal() && c.StartTimedOut && c.NeverHealthy }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // crashReportTTL is how long a report of crashes stays in effect unless it is repeated or final. Reports expire because
@@ -76,6 +77,7 @@ func (p *Pool) onCrashes(m message.Message) error {
 		return fmt.Errorf("decode the crashes that %s reported: %w", m.Sender, err)
 	}
 	if c != nil {
+		c.LastCheck = sanitize.Clip(c.LastCheck, fleet.MaxLastCheck)
 		// A time that cannot be encoded again would make every response that contains it fail.
 		c.Since = c.Since.UTC()
 		if _, err := c.Since.MarshalJSON(); err != nil || c.Restarts < 0 {

@@ -2,10 +2,12 @@ package run
 
 import (
 	"context"
+	"fmt"
 	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -13,6 +15,8 @@ const (
 	// minRecoveryTime is the shortest time for which a program must stay healthy before its crashes are no longer
 	// reported.
 	minRecoveryTime = 10 * time.Second
+	// finalReportTimeout limits how long the exit is delayed in order to report a start that has timed out.
+	finalReportTimeout = 3 * time.Second
 )
 
 // crashHistory describes the program's recent crashes. Like the restart backoff, it is reset once the program has been
@@ -40,17 +44,40 @@ func (h *crashHistory) recoveryTime() time.Duration {
 
 // recordCrash tells the EDS servers that an attempt has failed. final says that the program will not be restarted.
 //
-// A program that has never been healthy is not registered yet. If it is going to be restarted, it is now registered as
-// unhealthy, because its crash loop would otherwise be visible only in this machine's log.
+// A program that has never been healthy is not registered yet. If it is going to be restarted or its start has timed
+// out, it is now registered as unhealthy, because its failure would otherwise be visible only in this machine's log.
 func (s *supervisor) recordCrash(ctx context.Context, failed *attempt, status exitStatus, final bool) {
 	s.crashes.record(time.Now(), status.code, failed.timedOut, failed.healthyFor())
-	s.crashes.NeverHealthy, s.crashes.Final = !s.wasHealthy, final
-	if s.member == nil && !final {
+	s.crashes.NeverHealthy = !s.wasHealthy
+	s.crashes.Final = final
+	s.crashes.LastCheck = ""
+	if failed.timedOut {
+		s.crashes.LastCheck = sanitize.Clip(fmt.Sprint(failed.lastResult), fleet.MaxLastCheck)
+	}
+	if s.member == nil && (!final || failed.timedOut) {
 		if err := s.join(context.WithoutCancel(ctx), fleet.Unhealthy); err != nil {
 			s.opts.Logger.Warn("could not join the pool to report the crash", "err", err)
+		} else if final {
+			s.awaitServers(ctx)
 		}
 	}
 	s.reportCrashes()
+}
+
+// awaitServers waits until the EDS servers have admitted a member that has just joined, or for finalReportTimeout. A
+// server drops the report of a member that it does not know yet, and a final report is sent only once.
+func (s *supervisor) awaitServers(ctx context.Context) {
+	deadline := time.Now().Add(finalReportTimeout)
+	for time.Now().Before(deadline) && !s.isStopping(ctx) {
+		status := s.member.Status()
+		isAdmitted := status.EDSServers > 0 && len(status.Unlinked) == 0
+		if isAdmitted || len(status.Seeds) == 0 {
+			return
+		}
+		if err := s.sleep(ctx, acceptanceInterval); err != nil {
+			return
+		}
+	}
 }
 
 // reportCrashes sends the current report, and schedules its repetition.

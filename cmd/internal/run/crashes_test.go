@@ -38,6 +38,9 @@ func TestCrashesAreReported(t *testing.T) {
 		"a crash without a restart is final": {
 			scenario{lives: []programBehavior{crashAfter(time.Second)}}, "1s code 7 restarts 0 final",
 		},
+		"a start that times out is reported with its last check": {
+			scenario{lives: []programBehavior{{sick: neverHealthy}}}, "30s code 0 restarts 0 never healthy final it is sick",
+		},
 		"an exit with code 0 is no crash":    {scenario{lives: []programBehavior{{lasts: time.Second}}}, ""},
 		"a SIGTERM from outside is no crash": {scenario{lives: []programBehavior{{lasts: time.Second, code: 143}}}, ""},
 		"an error while draining is no crash": {
@@ -52,6 +55,7 @@ func TestCrashesAreReported(t *testing.T) {
 				if c != nil {
 					text = fmt.Sprintf("code %d restarts %d", c.ExitCode, c.Restarts) +
 						map[bool]string{true: " never healthy"}[c.NeverHealthy] + map[bool]string{true: " final"}[c.Final]
+					text = strings.TrimSpace(text + " " + c.LastCheck)
 				}
 				reports = append(reports, fmt.Sprint(at.Round(time.Second), " ", text))
 			}

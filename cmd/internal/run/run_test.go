@@ -127,8 +127,10 @@ func TestAProgramThatDoesNotGetHealthyIsStopped(t *testing.T) {
 	pid := r.started(t)
 	r.ends(t, 1, "not passed within 5s of the program's start: echo no database; false: exit status 1: no database")
 	awaitProcessExit(t, pid)
-	if n := len(o.Members()); n != 1 {
-		t.Errorf("the pool has %d members, want the observer alone", n)
+	for _, m := range o.Members() {
+		if m.Role == fleet.RoleUpstream && m.Endpoint.Health == fleet.Healthy {
+			t.Errorf("the pool has the healthy member %+v", m)
+		}
 	}
 }
 

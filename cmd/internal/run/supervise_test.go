@@ -209,7 +209,7 @@ func TestSupervising(t *testing.T) {
 		},
 		"the health check must pass in time": {
 			scenario: scenario{lives: []programBehavior{{sick: []span{{0, ever}}}}, restart: true},
-			journal:  "0s start, 30s terminated, 30s program ends, 30.001s sweep",
+			journal:  "0s start, 30s terminated, 30s program ends, 30.001s sweep, 30.001s register unhealthy, 30.001s leave",
 			code:     1, err: "the health check has not passed within 30s of the program's start: it is sick",
 		},
 		"what cannot be registered is stopped": {

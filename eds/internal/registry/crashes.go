@@ -5,6 +5,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // crashesOf returns what a member has reported about its application's crashes, or nil. A report about restarts is
@@ -45,6 +46,9 @@ func DescribeCrashes(c *fleet.Crashes) string {
 	}
 	if c.NeverHealthy {
 		text += "; it has never passed its health check"
+	}
+	if c.LastCheck != "" {
+		text += "; the last check failed: " + sanitize.Clean(c.LastCheck)
 	}
 	return text
 }
