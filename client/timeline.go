@@ -13,15 +13,18 @@ type Timeline struct {
 	Marks   []Mark    `json:"marks"`   // Newest first, and at most 300.
 }
 
-// Outage is a period in which a service had no endpoint in service, or many of its requests failed.
+// Outage is a period in which a service had no endpoint in service, or many attempts to reach it failed.
 type Outage struct {
 	Service string    `json:"service"`
 	Begin   time.Time `json:"begin"`
 	End     time.Time `json:"end,omitzero"` // Zero while the outage lasts.
 	Cause   string    `json:"cause"`
-	Failed  uint64    `json:"failed"` // The number of failed requests.
+	Failed  uint64    `json:"failed"` // The number of failed attempts, including those that a retry saved.
 	// Estimated is the part of Failed that no client reported. It is estimated from the service's earlier traffic.
 	Estimated uint64 `json:"estimated,omitzero"`
+	// Partial is true if the service always had an endpoint in service and some attempts succeeded. Retries may then
+	// have hidden the failures from its callers.
+	Partial bool `json:"partial,omitzero"`
 }
 
 // Mark is a change made by an operator.

@@ -35,6 +35,8 @@ type outage struct {
 	begin    time.Time
 	lastBad  time.Time          // The last time that something was wrong.
 	requests loadstats.Requests // The requests completed since the outage began.
+	// Whether the service had no endpoint at some time, or all attempts of some point failed.
+	wasTotal bool
 
 	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
 	baselineRate  float64       // Requests per second before the outage.
@@ -53,11 +55,14 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 			since = s.OutSince
 		}
 		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
-			o.emptySince, series.outage = since, o
+			o.emptySince = since
+			o.wasTotal = true
+			series.outage = o
 		}
 	case o == nil:
 	case empty && o.emptySince.IsZero():
 		o.emptySince = now
+		o.wasTotal = true
 	case !empty && !o.emptySince.IsZero():
 		o.emptyDuration, o.emptySince, o.lastBad = o.emptyDuration+now.Sub(o.emptySince), time.Time{}, now
 	}
@@ -94,6 +99,9 @@ func (series *serviceSeries) updateOutage(
 		return nil
 	}
 	o.requests = o.requests.Plus(series.pending)
+	if series.pending.FailsAtLeast(1) {
+		o.wasTotal = true
+	}
 	if fails || !o.emptySince.IsZero() {
 		o.lastBad = now
 	}
@@ -115,6 +123,7 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 		Begin:   o.begin.UTC().Truncate(time.Millisecond),
 		Cause:   o.cause,
 		Failed:  o.requests.Failed,
+		Partial: !o.wasTotal,
 	}
 	emptyFor := o.emptyDuration
 	if !o.emptySince.IsZero() {

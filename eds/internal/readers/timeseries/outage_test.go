@@ -37,7 +37,8 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 	}{
 		{"all endpoints die", serving(died), loadstats.Requests{}, 62 * time.Second, "620 620 62 10.0.0.1:80: its ports refuse connections; and 1 more"},
 		{"for a moment", serving(died), loadstats.Requests{}, 2 * time.Second, "20 20 2 10.0.0.1:80: its ports refuse connections; and 1 more"},
-		{"half of the requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 5}, 60 * time.Second, "300 0 60 " + unexplainedCause},
+		{"half of the requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 5}, 60 * time.Second, "300 0 60 " + unexplainedCause + ", partial"},
+		{"all requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 10}, 60 * time.Second, "600 0 60 " + unexplainedCause},
 		{"few requests fail", serving(as), loadstats.Requests{Done: 100, Failed: 9}, 60 * time.Second, ""},
 		{"one endpoint is drained", serving(func(h *registry.Endpoint) {
 			if h.Addr.Addr().As4()[3] == 2 {
@@ -61,7 +62,11 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 
 			var got []string
 			for _, o := range s.Outages("web", began) {
-				got = append(got, fmt.Sprintf("%d %d %.0f %s", o.Failed, o.Estimated, o.End.Sub(o.Begin).Seconds(), o.Cause))
+				text := fmt.Sprintf("%d %d %.0f %s", o.Failed, o.Estimated, o.End.Sub(o.Begin).Seconds(), o.Cause)
+				if o.Partial {
+					text += ", partial"
+				}
+				got = append(got, text)
 			}
 			if strings.Join(got, "\n") != tt.want {
 				t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
