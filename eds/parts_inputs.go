@@ -153,6 +153,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 	}
 	outliers := outlier.New(outlier.Options{
 		Reports:       loadReports.Evidence,
+		FailureRuns:   loadReports.FailureRuns,
 		Snapshot:      base.feed.Snapshot,
 		Machines:      clients.Machines,
 		QueryPeers:    cluster.otherServers.QueryObservations,

@@ -64,7 +64,7 @@ func openStatus(
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),
 			ZoneScope:        base.zoneScope,
-			FailingClients:   evidence.loadReports.FailingClients,
+			FailingPaths:     evidence.outliers.FailingPaths(),
 			Traffic:          evidence.loadReports.Traffic(now),
 			Stalled:          evidence.loadReports.Stalled(now),
 			MaxFailureRatio:  base.opts.MaxFailed,

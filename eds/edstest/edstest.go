@@ -116,14 +116,13 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
 			return status.Input{
-				Now:            now,
-				Server:         client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"},
-				Version:        "test",
-				Snapshot:       s.loop.Snapshot(),
-				Overrides:      active,
-				Dismissed:      dismissals.Current(),
-				Envoys:         ledger.Envoys(clients.Clients()),
-				FailingClients: reports.FailingClients,
+				Now:       now,
+				Server:    client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"},
+				Version:   "test",
+				Snapshot:  s.loop.Snapshot(),
+				Overrides: active,
+				Dismissed: dismissals.Current(),
+				Envoys:    ledger.Envoys(clients.Clients()),
 			}
 		},
 		Address: "127.0.0.1:8080",

@@ -184,7 +184,7 @@ func newRig(t testing.TB) *rig {
 		CertReports: new(certreports.Table),
 		StatusInput: func(now time.Time) status.Input {
 			inForce, _ := store.Active()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers(), FailingClients: reports.FailingClients}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers()}
 		},
 		Address: "127.0.0.1:8080", Peers: fakePeers{}, Probe: fakeProbe,
 		Metrics: promhttp.HandlerFor(prometheus.NewRegistry(), promhttp.HandlerOpts{}), Logger: logger,

@@ -1432,8 +1432,8 @@ paths:
       summary: List the outages and operator changes of the last day
       description: >-
         Returns the outages that this EDS server observed, including those from before a restart. A service has an
-        outage while none of its endpoints is served, or while at least 10% of its requests fail (given at least 50
-        requests in 10 s). A failure that recurs within 30 s belongs to the same outage.
+        outage while none of its endpoints is served, or while at least 10% of its attempts fail (given at least 50
+        attempts in 10 s), which is marked as `partial` if some succeed. A failure that recurs within 30 s belongs to the same outage.
       parameters:
         - name: service
           in: query
@@ -4080,7 +4080,10 @@ components:
               begin: { type: string, format: date-time }
               end: { type: string, format: date-time, description: When the outage ended. Absent while it is ongoing. }
               cause: { type: string, example: "10.0.0.7:8081: its ports refuse connections" }
-              failed: { type: integer, minimum: 0, description: The number of failed requests. }
+              failed: { type: integer, minimum: 0, description: "The number of failed attempts, including those that a retry saved." }
+              partial:
+                type: boolean
+                description: Whether the service always had an endpoint in service and some attempts succeeded.
               estimated:
                 type: integer
                 minimum: 0

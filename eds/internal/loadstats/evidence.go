@@ -48,6 +48,8 @@ type ServerEvidence struct {
 	Machines []netip.Addr `json:"machines"`
 	// The endpoints that have a failure streak or a penalty by these clients' reports. Older releases do not send this.
 	Streaks EndpointSet `json:"streaks,omitempty"`
+	// The clients whose requests to a healthy endpoint keep failing. Older releases do not send this.
+	FailingClients []FailingClient `json:"failing_clients,omitempty"`
 }
 
 // Endpoints returns the endpoints that the evidence is about.
@@ -81,7 +83,12 @@ func (s ServerEvidence) Truncated() ServerEvidence {
 		}
 		left -= len(evidence)
 	}
-	return ServerEvidence{ByService: sent, Machines: s.Machines, Streaks: s.Streaks.truncated()}
+	return ServerEvidence{
+		ByService:      sent,
+		Machines:       s.Machines,
+		Streaks:        s.Streaks.truncated(),
+		FailingClients: s.FailingClients[:min(len(s.FailingClients), maxSharedEndpoints)],
+	}
 }
 
 // truncated returns at most maxSharedEndpoints of the endpoints, or nil if there are none.
@@ -124,22 +131,6 @@ func (t *Table) Evidence(requested EndpointSet) map[string][]Evidence {
 		}
 	}
 	return all
-}
-
-// FailingClients returns the number of clients whose recent requests to an endpoint have all failed.
-func (t *Table) FailingClients(name string, addr netip.AddrPort) (n int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.services[name]
-	if s == nil || s.targets[Target{Addr: addr}] == nil {
-		return 0
-	}
-	for _, perClient := range s.targets[Target{Addr: addr}].byClient {
-		if sum := perClient.recent.asOf(s.covered.epoch).sum(); sum.failed == sum.done && sum.done >= minFailures {
-			n++
-		}
-	}
-	return n
 }
 
 func (s *targetStats) evidence(epoch int32) Evidence {

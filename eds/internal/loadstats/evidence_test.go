@@ -1,6 +1,7 @@
 package loadstats
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -44,13 +45,25 @@ func TestFailuresOfAllClientsAndOfOneZoneAreFound(t *testing.T) {
 	}
 }
 
-func TestClientsAreCountedWhoseRequestsAllFail(t *testing.T) {
+func TestFailureRunLastsUntilARequestSucceeds(t *testing.T) {
 	table := New(start)
-	for i, n := range []TargetCount{at(hostA, 10, 10, 0), at(hostA, 10, 10, 0), at(hostA, 10, 9, 0), at(hostA, 2, 2, 0), at(hostB, 10, 10, 0)} {
-		join(table, strconv.Itoa(i), zone).Report(web(n), start.Add(time.Second))
-	}
-	if a, none := table.FailingClients("web", hostA), table.FailingClients("other", hostA); a != 2 || none != 0 {
-		t.Errorf("%d and %d are counted, want 2 and 0", a, none)
+	edge := join(table, "edge", zone)
+	for _, step := range []struct {
+		second, done, failed uint64
+		want                 string // The seconds at which the spell begins and ends.
+	}{
+		{1, 3, 3, ""}, {16, 3, 3, "1-16"}, {17, 0, 0, "1-16"}, {100, 1, 1, "100-100"},
+		{101, 10, 9, ""}, {102, 5, 5, "102-102"}, {2000, 0, 0, ""},
+	} {
+		count := TargetCount{Target{Addr: hostA}, Count{Done: step.done, Failed: step.failed}}
+		edge.Report(web(count), start.Add(time.Duration(step.second)*time.Second))
+		got := ""
+		for _, run := range table.FailureRuns() {
+			got += fmt.Sprintf("%.0f-%.0f", run.Since.Sub(start).Seconds(), run.Last.Sub(start).Seconds())
+		}
+		if got != step.want {
+			t.Errorf("after %d s the runs are %q, want %q", step.second, got, step.want)
+		}
 	}
 }
 

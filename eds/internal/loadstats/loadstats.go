@@ -110,6 +110,7 @@ type Client struct {
 	currentAt   time.Time // When the last report arrived that was not part of a backlog.
 	fastUntil   time.Time // Until when the client reports at FastInterval. Zero if it does not.
 	services    map[string]*clientServiceStats
+	failureRuns map[FailingClient]FailureRun
 }
 
 // clientServiceStats holds one client's reports for one service.
@@ -197,6 +198,7 @@ func (c *Client) addReport(report []ServiceReport, now time.Time) {
 	for name, clientStats := range c.services {
 		c.prune(name, clientStats, epoch)
 	}
+	c.trackFailureRuns(report, now)
 	c.adjustInterval(now)
 }
 

@@ -41,6 +41,8 @@ type Options struct {
 	Snapshot func() *registry.Snapshot
 	// Returns the machines of this server's clients. Two are enough if there are more.
 	Machines func() []netip.Addr
+	// Returns the failure runs of this server's clients. It may be nil.
+	FailureRuns func() []loadstats.FailureRun
 
 	// IsSoleMachine reports whether machine runs all of this server's clients in the zone.
 	IsSoleMachine func(zone fleet.Locality, machine netip.Addr) bool
@@ -63,7 +65,10 @@ type Detector struct {
 	onStreak  atomic.Pointer[map[string][]probe.Key]
 	// The streaks that this server has found in its own clients' reports, which the other servers ask for.
 	localStreaks atomic.Pointer[loadstats.EndpointSet]
-	changed      latest.Signal
+	// This server's clients whose requests to an endpoint keep failing, which the other servers also ask for.
+	failingClients atomic.Pointer[[]loadstats.FailingClient]
+	failingPaths   atomic.Pointer[loadstats.FailingPaths]
+	changed        latest.Signal
 
 	// The following fields are owned by Run.
 	soleMachineSince time.Time                        // Since when all clients have been on one machine. Zero if they are not.
@@ -80,6 +85,8 @@ func New(opts Options) *Detector {
 	d.penalized.Store(new(map[string][]probe.Key))
 	d.onStreak.Store(new(map[string][]probe.Key))
 	d.localStreaks.Store(new(loadstats.EndpointSet))
+	d.failingClients.Store(new([]loadstats.FailingClient))
+	d.failingPaths.Store(new(loadstats.FailingPaths))
 	return d
 }
 
@@ -93,16 +100,21 @@ func (d *Detector) Changed() <-chan struct{} { return d.changed }
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
 func (d *Detector) LocalReports(about loadstats.EndpointSet) loadstats.ServerEvidence {
 	return loadstats.ServerEvidence{
-		ByService: d.Reports(d.withSuspects(about)),
-		Machines:  d.Machines(),
-		Streaks:   *d.localStreaks.Load(),
+		ByService:      d.Reports(d.withSuspects(about)),
+		Machines:       d.Machines(),
+		Streaks:        *d.localStreaks.Load(),
+		FailingClients: *d.failingClients.Load(),
 	}
 }
 
-// withSuspects returns the given endpoints plus this server's current outliers and guarded endpoints.
+// withSuspects returns the given endpoints plus this server's current outliers and guarded endpoints, and those for
+// which some client's requests keep failing.
 func (d *Detector) withSuspects(about loadstats.EndpointSet) loadstats.EndpointSet {
 	all := make(loadstats.EndpointSet)
 	maps.Copy(all, about)
+	for service, byEndpoint := range d.FailingPaths() {
+		all[service] = slices.AppendSeq(slices.Clip(all[service]), maps.Keys(byEndpoint))
+	}
 	for _, s := range d.Snapshot().Services {
 		for _, outlier := range s.Outliers {
 			all[s.Name] = append(slices.Clip(all[s.Name]), outlier.Addr)
@@ -125,6 +137,7 @@ func (d *Detector) Run(ctx context.Context) {
 		case <-tick.C:
 			d.updatePenalties(time.Now())
 			d.updateStreaks(time.Now())
+			d.updateFailingClients(time.Now())
 			d.update(ctx, time.Now())
 		}
 	}
@@ -142,12 +155,15 @@ func (d *Detector) update(ctx context.Context, now time.Time) {
 		d.setPeerStreaks(others)
 	}
 	reports, machines := make(map[string][]loadstats.Evidence), []netip.Addr(nil)
+	var failing []loadstats.FailingClient
 	for _, evidence := range perServer {
+		failing = append(failing, evidence.FailingClients...)
 		machines = append(machines, evidence.Machines...)
 		for service, list := range evidence.ByService {
 			reports[service] = slices.Concat(reports[service], list)
 		}
 	}
+	d.failingPaths.Store(new(findFailingPaths(failing, reports)))
 	d.updateVerdicts(reports, d.soleMachine(machines, allAnswered, now))
 }
 

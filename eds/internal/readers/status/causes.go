@@ -127,7 +127,9 @@ func addCauses[K comparable](
 			}
 		}
 	}
-	maps.DeleteFunc(groups, func(_ K, g *cause) bool { return len(g.endpoints) < 2 || !g.hasHealthyBaseline(upCounts) })
+	maps.DeleteFunc(groups, func(_ K, g *cause) bool {
+		return len(g.endpoints) < 2 || !g.hasHealthyBaseline(upCounts) || g.isPartlyReachable()
+	})
 	for i := range snap.Services {
 		if len(groups) == 0 {
 			return
@@ -148,6 +150,27 @@ func addCauses[K comparable](
 			c.byEndpoint[d.Endpoint] = g
 		}
 	}
+}
+
+// passesChecks reports whether all endpoints of the cause pass their health checks, so that only requests fail.
+func (c *cause) passesChecks() bool {
+	return !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State != registry.StateLying })
+}
+
+// isPartlyReachable reports whether only some endpoints of a zone or machine pass their health checks. They show that
+// it is not down, so the endpoints have failed for different reasons.
+func (c *cause) isPartlyReachable() bool {
+	somePass := slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State == registry.StateLying })
+	return c.kind != KindVersionDown && somePass && !c.passesChecks()
+}
+
+// findingID returns the kind, service and name of the finding about c. A zone or machine whose endpoints pass their
+// health checks is not down, so it gets the same kind as those endpoints.
+func (c *cause) findingID() causeKey {
+	if c.kind != KindVersionDown && c.passesChecks() {
+		return causeKey{kind: KindFailsRequests, name: string(c.kind) + " " + c.name}
+	}
+	return c.causeKey
 }
 
 // hasHealthyBaseline reports whether endpoints outside the cause are up. They must belong to the affected service,
@@ -189,9 +212,10 @@ func (c *causeIndex) keyForMachineAt(address string) string {
 		return ""
 	}
 	for _, candidate := range c.found {
-		if candidate.kind != KindVersionDown && slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool {
-			return d.Addr.Addr() == at.Addr()
-		}) {
+		if candidate.kind == KindVersionDown || candidate.passesChecks() {
+			continue
+		}
+		if slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool { return d.Addr.Addr() == at.Addr() }) {
 			return candidate.key()
 		}
 	}
@@ -203,7 +227,8 @@ func (c *cause) key() string {
 	if c == nil {
 		return ""
 	}
-	return findingKey(string(c.kind), c.service, c.name)
+	id := c.findingID()
+	return findingKey(string(id.kind), id.service, id.name)
 }
 
 // subject returns how texts refer to c.
@@ -232,10 +257,11 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 	}
 	for _, c := range s.causes.found {
 		since := latestDownTime(c.endpoints)
+		id := c.findingID()
 		f := client.Finding{
-			Kind:    string(c.kind),
-			Service: c.service,
-			Name:    c.name,
+			Kind:    string(id.kind),
+			Service: id.service,
+			Name:    id.name,
 			Since:   since,
 			Command: "rollcall hosts",
 		}
@@ -244,6 +270,9 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		}
 		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
 			c.subject(), len(c.endpoints), roundDuration(in.Now.Sub(since)))
+		if c.passesChecks() {
+			f.Text = describeFailingCause(c, in.FailingPaths)
+		}
 		if len(c.services) > 1 {
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}

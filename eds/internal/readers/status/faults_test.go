@@ -207,7 +207,7 @@ func partsOfAFleet() []part {
 					{"10.0.0.6:7946", now.Add(-time.Hour), map[string]string{"--near": "off"}},
 				}
 			}), "problem flags: --near"},
-			{"its clock is wrong", otherServerIs(Server{Reached: true, Agrees: true, Offset: time.Hour}), "problem clock: off by 1h"},
+			{"its clock is wrong", otherServerIs(Server{Reached: true, Agrees: true, Offset: time.Hour}), "problem clock: differ by 1h"},
 			{"it lacks the servers' key", rejected("", "it is not signed"), "note refused: it is not signed"},
 			{"it has too few file descriptors", inputIs(func(in *Input) { in.CheckSkippedAt = now }), "problem descriptors: skips"},
 			{"a file that it reloads is invalid", inputIs(func(in *Input) {

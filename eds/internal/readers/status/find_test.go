@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
@@ -133,7 +134,7 @@ func TestFindings(t *testing.T) {
 		{"notifications that do not arrive", Input{Snapshot: settled(), NotifyError: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: the guard has kept 3 of 2 endpoints in service for 1m0s even though they do not respond", "lost: web: 10.0.0.2:80 has been down for 12s: its ports refuse connections"},
 		{"an endpoint that fails every request", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail even though its health check passes", ""},
-		{"one whose Envoys report here", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{})), FailingClients: func(string, netip.AddrPort) int { return 12 }}, "lying: web: all requests from 12 Envoys to 10.0.0.1:80 fail", ""},
+		{"one whose Envoys report here", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{})), FailingPaths: loadstats.FailingPaths{"web": {netip.MustParseAddrPort("10.0.0.1:80"): {Nodes: []string{"a", "b", "c", "d"}}}}}, "lying: web: all requests from Envoys a, b, c and 1 more to 10.0.0.1:80 fail", ""},
 		{"one that is out for it", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Ejected: true}))}, "lying: passes; it has been taken out of service", ""},
 		{"an endpoint that a zone does not reach", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Zone: fleet.Locality{Zone: "b"}}))}, "partition: web: all requests from zone b to 10.0.0.1:80 fail, but requests from other zones succeed", ""},
 		{"one that the zone uses last", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{Zone: fleet.Locality{Zone: "b"}, Ejected: true}))}, "partition: succeed; clients in that zone now use it only as a last resort", ""},
@@ -147,7 +148,7 @@ func TestFindings(t *testing.T) {
 		{"a silent server", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946"}}}, "silent: EDS server 10.0.0.9:7946 does not respond", ""},
 		{"a server that disagrees", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true}}}, "disagrees: different endpoints", ""},
 		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, IsLegacy: true}}}, "disagrees: upgrade it", ""},
-		{"a clock that is off", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: off by 1h0m0s", ""},
+		{"a clock that is off", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: differ by 1h0m0s", ""},
 		{"a claim that is not followed", Input{Snapshot: contested}, "conflict: cart was not granted the route shop.example.org: shop has it", ""},
 		{"a zone with too few endpoints", Input{ZoneScope: zoneaware.Zone, Snapshot: settled(service("web", endpointInZone("a", "10.0.0.1:80"), endpointInZone("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{envoyInZone("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
 		{"a service without a name in DNS", Input{Snapshot: settled(service("a.b", endpointInZone("", "10.0.0.1:80"))), DNS: dns.Gaps{Unnamed: []string{"a.b"}}}, "", "no_name: a.b: not in DNS because a name must be at most 62 letters, digits, hyphens and underscores"},

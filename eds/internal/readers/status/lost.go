@@ -63,6 +63,9 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if !hasDied || m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 			continue
 		}
+		if m.Crashes.IsFailedStart() { // It was never in service, and checkFailedStarts reports it.
+			continue
+		}
 		svc, ok := serving[m.Service]
 		if !ok || len(svc.EndpointsAt(m.Endpoint.Addr)) > 0 {
 			continue

@@ -8,45 +8,53 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// checkOutliers reports the results of outlier detection: endpoints that pass their health checks but fail real
-// requests, either from all clients or only from the clients in one zone.
+// checkOutliers reports the endpoints that pass their health checks but fail real requests: those of all clients, of
+// the clients in one zone, or of single clients.
 func (s *statusBuilder) checkOutliers(in Input) {
 	// For each zone, the number of endpoints that only its clients cannot reach.
 	unreachableByZone := make(map[fleet.Locality]int)
 	for _, svc := range in.Snapshot.Services {
+		paths := in.FailingPaths[svc.Name]
 		for _, outlier := range svc.Outliers {
-			command := "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String()
+			nodes := paths[outlier.Addr].Nodes
 			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
-				s.addProblem(KindFailsRequests, client.Finding{
-					Service: svc.Name,
-					Name:    outlier.Addr.String(),
-					Command: command,
-					Because: s.causes.keyForEndpoint(svc.Name, outlier.Addr),
-					Text: fmt.Sprintf("%s: all requests%s to %s fail even though its health check passes%s",
-						svc.Name, in.describeFailingClients(svc.Name, outlier.Addr),
-						outlier.Addr, ifEjected(outlier, "; it has been taken out of service")),
-				})
+				s.addFailingEndpoint(svc.Name, outlier.Addr, nodes,
+					ifEjected(outlier, "; it has been taken out of service")+possibleCauses)
 				continue
 			}
 			unreachableByZone[outlier.Zone]++
 			zone := sanitize.Clean(cmp.Or(outlier.Zone.Zone, outlier.Zone.Region))
+			text := fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed%s",
+				svc.Name, zone, outlier.Addr, ifEjected(outlier, "; clients in that zone now use it only as a last resort"))
+			if len(nodes) > 0 {
+				text += "; reported by " + nameEnvoys(nodes)
+			}
 			s.addProblem(KindPartition, client.Finding{
 				Service: svc.Name,
 				Name:    outlier.Addr.String() + " from " + zone,
-				Command: command,
+				Command: "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String(),
 				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
-				Text: fmt.Sprintf(
-					"%s: all requests from zone %s to %s fail, but requests from other zones succeed%s", svc.Name,
-					zone, outlier.Addr, ifEjected(outlier, "; clients in that zone now use it only as a last resort")),
+				Text:    text,
 			})
+		}
+		for _, addr := range slices.SortedFunc(maps.Keys(paths), netip.AddrPort.Compare) {
+			// The paths are up to a second older than the Snapshot, in which the endpoint may have failed its check.
+			if e := findByAddr(svc.Endpoints, addr); e == nil || e.State != registry.StateHealthy || isOutlier(&svc, addr) {
+				continue
+			}
+			ending := possibleCauses
+			if paths[addr].OthersSucceed {
+				ending += "; requests from other Envoys succeed, so check the network and the firewalls in between"
+			}
+			s.addFailingEndpoint(svc.Name, addr, paths[addr].Nodes, ending)
 		}
 	}
 	// If a zone cannot reach several endpoints, report the zone as their common cause, unless it is already reported as
@@ -54,7 +62,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 	for _, zone := range slices.SortedFunc(maps.Keys(unreachableByZone), fleet.Locality.Compare) {
 		name, n := zoneaware.NameOf(zone), unreachableByZone[zone]
 		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool {
-			return c.causeKey == causeKey{KindZoneDown, "", name}
+			return c.findingID() == causeKey{KindZoneDown, "", name}
 		}); n > 1 && !known {
 			s.Problems = append(s.Problems, client.Finding{
 				Kind:    string(KindZoneDown),
@@ -67,15 +75,51 @@ func (s *statusBuilder) checkOutliers(in Input) {
 	}
 }
 
-// describeFailingClients returns a phrase such as " from 12 Envoys" for the clients whose requests to an endpoint all
-// fail. It returns "" if none of them reports to this server.
-func (in *Input) describeFailingClients(service string, endpoint netip.AddrPort) string {
-	if in.FailingClients != nil {
-		if n := in.FailingClients(service, endpoint); n > 0 {
-			return " from " + plural.Count(n, "Envoy")
-		}
+// possibleCauses ends a text about failing requests. Load reports count both causes as the same kind of error.
+const possibleCauses = "; they either get 5xx responses or cannot connect"
+
+// addFailingEndpoint reports an endpoint that fails all requests of the given clients, which may be unknown.
+func (s *statusBuilder) addFailingEndpoint(service string, addr netip.AddrPort, nodes []string, ending string) {
+	s.addProblem(KindFailsRequests, client.Finding{
+		Service: service,
+		Name:    addr.String(),
+		Command: "rollcall why " + shellQuote(service) + " " + addr.String(),
+		Because: s.causes.keyForEndpoint(service, addr),
+		Text: fmt.Sprintf("%s: %s to %s fail even though its health check passes%s",
+			service, allRequestsFrom(nodes), addr, ending),
+	})
+}
+
+// describeFailingCause describes a cause whose endpoints all pass their health checks but fail requests.
+func describeFailingCause(c *cause, paths loadstats.FailingPaths) string {
+	var nodes []string
+	for _, d := range c.endpoints {
+		nodes = append(nodes, paths[d.service][d.Addr].Nodes...)
 	}
-	return ""
+	slices.Sort(nodes)
+	return fmt.Sprintf("%s: %s to its %d endpoints fail even though their health checks pass%s",
+		c.subject(), allRequestsFrom(slices.Compact(nodes)), len(c.endpoints), possibleCauses)
+}
+
+func allRequestsFrom(nodes []string) string {
+	if len(nodes) == 0 {
+		return "all requests"
+	}
+	return "all requests from " + nameEnvoys(nodes)
+}
+
+// nameEnvoys returns a phrase such as "Envoy edge-1" or "Envoys a, b, c and 9 more".
+func nameEnvoys(nodes []string) string {
+	const maxNamed = 3
+	names := sanitize.Clean(joinFirst(maxNamed, nodes))
+	if len(nodes) == 1 {
+		return "Envoy " + names
+	}
+	return "Envoys " + names
+}
+
+func isOutlier(svc *registry.Service, addr netip.AddrPort) bool {
+	return slices.ContainsFunc(svc.Outliers, func(o registry.Outlier) bool { return o.Addr == addr })
 }
 
 // ifEjected returns text if the outlier has been ejected, and "" otherwise.

@@ -2,11 +2,9 @@ package status
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
 // checkStalledEndpoints reports endpoints that pass their health check but finish no requests. A TCP check does not
@@ -43,8 +41,10 @@ func (s *statusBuilder) checkStalledEndpoints(in Input) {
 func (s *statusBuilder) checkPenalties(in Input) {
 	for _, svc := range in.Snapshot.Services {
 		for _, ep := range svc.Endpoints {
-			isOutlier := func(o registry.Outlier) bool { return o.Addr == ep.Addr }
-			if !ep.Penalized || slices.ContainsFunc(svc.Outliers, isOutlier) {
+			if !ep.Penalized || isOutlier(&svc, ep.Addr) {
+				continue
+			}
+			if _, isReported := in.FailingPaths[svc.Name][ep.Addr]; isReported {
 				continue
 			}
 			s.addProblem(KindFailsRequests, client.Finding{

@@ -10,9 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
-// clock skew. A finding's Because field is not text, but the key of the finding that is its root cause. Here that is
-// the outage of the machine, zone or region in which an unreachable server runs.
+// checkServers lists the other EDS servers, and reports those that are unreachable or serve different endpoints. A
+// finding's Because field is not text, but the key of the finding that is its root cause. Here that is the outage of
+// the machine, zone or region in which an unreachable server runs.
 func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
 	for _, peer := range servers {
 		s.Servers = append(s.Servers, client.Peer{
@@ -47,13 +47,6 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 			}
 			s.addProblem(KindServerDisagrees,
 				client.Finding{Name: peer.Address, Text: text, Command: "rollcall status --at " + peer.ID.String()})
-		}
-		if peer.Reached && peer.Offset.Abs() > maxClockOffset {
-			s.addProblem(KindClockSkew, client.Finding{
-				Name: peer.Address,
-				Text: fmt.Sprintf("the clock of EDS server %s is off by %s, so overrides will expire at different "+
-					"times; check NTP", peer.Address, roundDuration(peer.Offset.Abs())),
-			})
 		}
 	}
 }

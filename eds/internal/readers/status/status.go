@@ -7,7 +7,6 @@
 package status
 
 import (
-	"net/netip"
 	"time"
 
 	"github.com/google/uuid"
@@ -56,10 +55,9 @@ type Input struct {
 	// The machine keys that are in use on several machines at once.
 	Clones []Clone
 	// Why the last notification could not be sent. Empty if it was sent.
-	NotifyError string
-	// FailingClients counts the clients whose requests to an endpoint all fail. It may be nil.
-	FailingClients func(service string, endpoint netip.AddrPort) int
-	Traffic        map[string]loadstats.Traffic // The clients' load reports, by service.
+	NotifyError  string
+	FailingPaths loadstats.FailingPaths       // The clients of all servers whose requests to an endpoint all fail.
+	Traffic      map[string]loadstats.Traffic // The clients' load reports, by service.
 	// The endpoints whose requests never finish, by service.
 	Stalled map[string][]loadstats.StalledEndpoint
 	// The share of failed requests that makes a service a problem. Zero disables the check.
@@ -129,7 +127,7 @@ const (
 	KindCertExpired       Kind = "expired"    // A certificate of this server has expired.
 	KindEmpty             Kind = "empty"      // Clients subscribe to a service with no endpoint in service.
 	KindGuarded           Kind = "guard"      // The guard keeps unresponsive endpoints in service.
-	KindFailsRequests     Kind = "lying"      // An endpoint passes its health check but fails every request.
+	KindFailsRequests     Kind = "lying"      // An endpoint passes its health check but fails every request of some client.
 	KindStalled           Kind = "stalled"    // An endpoint passes its health check but finishes no request.
 	KindPartition         Kind = "partition"  // An endpoint fails requests from one zone only.
 	KindSplit             Kind = "split"      // A group of a split does not get its share of traffic.
@@ -174,7 +172,7 @@ const (
 	KindSiteCert Kind = "site_certificate"
 
 	KindChecksSkipped Kind = "descriptors"  // This server has too few file descriptors for its health checks.
-	KindCrashLoop     Kind = "crash_loop"   // An application keeps crashing, and "rollcall run" keeps restarting it.
+	KindCrashLoop     Kind = "crash_loop"   // An application under "rollcall run" keeps crashing, or fails to start.
 	KindAgentLost     Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
 	KindEngineLost    Kind = "no_engine"    // An agent has lost its container engine.
 	KindUnconfirmed   Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
