@@ -100,8 +100,8 @@ func newEnvoyRun() *cobra.Command {
 		Annotations: cli.LongRunning,
 		Short:       "Run Envoy with a bootstrap",
 		Long: `Runs Envoy with the bootstrap that rollcall envoy bootstrap would write. It looks for the
-Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, and the cache that make
-envoy fills.
+Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, the cache that make envoy
+fills, and the package rollcall-envoy.
 
 Every 10 seconds, it reports Envoy's requests and open files to the EDS servers' APIs, and
 it reports how Envoy exits. rollcall clients and rollcall status show the result.
@@ -247,7 +247,9 @@ func runGeneratedBootstrap(
 	defer endStartup()
 	runCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	watchContact := allowRestartAfterJoin(ctx)
 	opts.Ready = func(admin string) {
+		watchContact(admin)
 		endStartup()
 		address, err := watcher.onEnvoyReady(runCtx, admin, o)
 		if err != nil {

@@ -14,12 +14,14 @@ import (
 	"errors"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -77,6 +79,9 @@ func Run(ctx context.Context, o Options) error {
 		}
 		return err
 	}
+	latejoin.Allow(ctx, latejoin.Process{HasServer: func() bool {
+		return slices.ContainsFunc(pool.Members(), func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS })
+	}})
 	table, httpRelay := newTable(o), newRelay(ctx, o.Logger)
 	streamer := &reporter{
 		pool:   pool,

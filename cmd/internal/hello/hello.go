@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
@@ -60,6 +61,7 @@ func Run(ctx context.Context, opts Options) error {
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
+	latejoin.Allow(ctx, latejoin.Process{HasServer: func() bool { return reg.EDSServers() > 0 }})
 	addr := reg.Member().Endpoint.Addr
 	opts.Logger.Info("serving", "address", addr, "id", reg.ID())
 	if opts.Ready != nil {

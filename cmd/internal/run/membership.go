@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
@@ -108,6 +109,18 @@ func (m *membership) checkingServers() int {
 		return max((*r).EDSServers(), 1)
 	}
 	return 1
+}
+
+// allowRestartAfterJoin lets a late join restart this process.
+func (m *membership) allowRestartAfterJoin(ctx context.Context) {
+	latejoin.Allow(ctx, latejoin.Process{
+		HasServer: func() bool {
+			member := m.registered.Load()
+			return member != nil && (*member).EDSServers() > 0
+		},
+		// If systemd were told that the service is stopping, it would kill the restarted process.
+		BeforeRestart: m.endpoint.Manager.Close,
+	})
 }
 
 // failed returns a channel that receives an error if the registration fails permanently.

@@ -28,6 +28,7 @@ func (e Endpoint) Check() error { return e.prepare() }
 
 // monitor is the main loop of Register.
 func (e *Endpoint) monitor(ctx context.Context, m *membership, parent *parentRun) (err error) {
+	m.allowRestartAfterJoin(ctx)
 	e.Manager.extendStartTimeout(e.StartTimeout)
 	checksCtx, cancelChecks := context.WithCancel(ctx)
 	results, checksDone := make(chan error), make(chan struct{})

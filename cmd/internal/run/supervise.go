@@ -51,6 +51,7 @@ type supervisor struct {
 }
 
 func (s *supervisor) run(ctx context.Context) (code int, err error) {
+	s.allowRestartAfterJoin(ctx)
 	s.opts.Manager.extendStartTimeout(s.opts.StartTimeout)
 	if err := s.checkAddressFree(ctx); err != nil {
 		return exitFailed, err

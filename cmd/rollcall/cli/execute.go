@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 
@@ -18,6 +19,7 @@ import (
 // cancels the command's context, and a second one kills the process.
 func Execute(root *cobra.Command) int {
 	defer Stderr.flush()
+	environment := os.Environ() // Commands remove variables, such as those of systemd.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // Restore the default handling, so that a second signal kills the process.
@@ -28,6 +30,9 @@ func Execute(root *cobra.Command) int {
 	err := UnknownSubcommand(root, os.Args[1:])
 	if err == nil {
 		err = root.ExecuteContext(ctx)
+	}
+	if errors.Is(err, latejoin.ErrRestart) {
+		err = startAgain(environment)
 	}
 	if err == nil {
 		return 0

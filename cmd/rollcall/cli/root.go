@@ -47,5 +47,6 @@ the settings that "rollcall join" saved on this machine.`,
 	setHelp(root)
 	useLenientParsers(root)
 	renewWhileRunning(root)
+	restartAfterLateJoin(root)
 	return root
 }
