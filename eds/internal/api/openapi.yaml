@@ -1952,6 +1952,12 @@ paths:
                   clients:
                     type: array
                     items: { $ref: "#/components/schemas/Client" }
+                  envoys:
+                    type: array
+                    description: >-
+                      The Envoys of the whole fleet on which `rollcall envoy run` reports, whether or not they are
+                      connected. Absent if there are none, and with `service`, because the figures cover all services.
+                    items: { $ref: "#/components/schemas/ReportedEnvoy" }
                   elsewhere:
                     type: integer
                     description: Without `all`, the number of clients of the other EDS servers. Absent if it is zero.
@@ -2090,11 +2096,16 @@ paths:
     put:
       tags: [fleet]
       operationId: reportCertificates
-      summary: Report problems with an Envoy's HTTPS certificates
+      summary: Report on an Envoy, or on problems with its HTTPS certificates
       description: >-
         `rollcall envoy run --tls-dir` sends this report every 10 s while there are problems. `GET /status` includes
         them for 35 s, or until the next report from the same address, node and listener. Texts are truncated to 400
         bytes. The viewer role is sufficient.
+
+
+        A body with `envoy` reports on the Envoy itself instead. It gets 409 unless an Envoy with that node ID is a
+        client of the fleet from the sender's address, or was one in the last 10 minutes. A server accepts 20 such
+        reports per second from one address, for up to 100 Envoys at that address and 5,000 in total.
       requestBody:
         content:
           application/json:
@@ -2111,9 +2122,28 @@ paths:
                     properties:
                       name: { type: string, description: "The subject of the problem, such as a file name." }
                       text: { type: string }
+                envoy:
+                  type: object
+                  required: [node, listener, process]
+                  properties:
+                    node: { type: string, maxLength: 256 }
+                    listener: { type: string, description: The ip:port of its main listener. }
+                    process: { type: string, maxLength: 256, description: A random ID that is new each time Envoy starts. }
+                    usage: { $ref: "#/components/schemas/EnvoyUsage" }
+                    exit:
+                      type: object
+                      description: Present only in the last report of a process.
+                      properties:
+                        requested: { type: boolean, description: Whether Envoy had been told to stop. }
+                        cause: { type: string, maxLength: 256 }
             example: { node: envoy, listener: "0.0.0.0:443", problems: [] }
       responses:
         "204": { description: The report was accepted. }
+        "409":
+          description: The Envoy has not recently been a client of the fleet from the sender's address.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -3034,7 +3064,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, site_certificate, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
+          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, envoy, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, site_certificate, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }
@@ -4029,17 +4059,18 @@ components:
       required: [at, kind, state, served, cause]
       properties:
         at: { type: string, format: date-time }
-        service: { type: string, description: The service. Absent in a guard entry that concerns all endpoints. }
+        service: { type: string, description: The service. Absent for an Envoy and in a guard entry that concerns all endpoints. }
         host: { type: string, description: "The endpoint's ip:port. Present only in entries about an endpoint.", example: "127.0.0.1:8081" }
         id: { type: string, format: uuid, description: The ID of the process at that address. Absent if the endpoint comes from a manual list. }
-        kind: { type: string, enum: [endpoint, service, guard] }
+        kind: { type: string, enum: [endpoint, service, guard, envoy] }
+        envoy: { type: string, description: "The Envoy's node ID, IP address and listener port. Present only in entries about an Envoy.", example: "edge@10.0.0.7:443" }
         state:
           type: string
           description: >-
             The state after the change. For an endpoint it is a HostState, or `unknown` once gossip has forgotten the
             endpoint. A service is `up` while at least one endpoint is served, and `down` otherwise. A guard is `active`
-            or `released`.
-        served: { type: boolean, description: "For an endpoint, whether it is served after the change. For other entries, whether any endpoint is served." }
+            or `released`. An Envoy has `exited` unexpectedly, is `failing`, or is `up` again.
+        served: { type: boolean, description: "For an endpoint, whether it is served after the change. For an Envoy, whether it works again. For other entries, whether any endpoint is served." }
         cause: { type: string, example: its ports refuse connections }
         exposure:
           type: object
@@ -4210,6 +4241,39 @@ components:
     Transport:
       type: string
       enum: [eds, delta-eds, ads, delta-ads, cds, delta-cds, lds, delta-lds, rds, delta-rds, rest, rest-v2, consul]
+
+    ReportedEnvoy:
+      type: object
+      additionalProperties: false
+      required: [node, address, listener, reported, running, usage, exits]
+      properties:
+        node: { type: string }
+        address: { type: string, description: The IP address of its machine. }
+        machine: { type: string, description: The name of its machine. }
+        listener: { type: string, example: "0.0.0.0:443" }
+        reported: { type: string, format: date-time, description: When the latest report arrived. }
+        running: { type: boolean, description: False if it has exited or its reports have stopped. }
+        usage: { $ref: "#/components/schemas/EnvoyUsage" }
+        exits: { type: integer, minimum: 0, description: Its unexpected exits in the last 10 minutes. }
+        last_exit: { type: string, example: "signal: killed" }
+        problem: { type: string, description: Why it is a problem in the status. Absent if it is not. }
+        problem_since: { type: string, format: date-time }
+
+    EnvoyUsage:
+      type: object
+      properties:
+        total: { $ref: "#/components/schemas/EnvoyCounts" }
+        last_minute: { $ref: "#/components/schemas/EnvoyCounts" }
+        open_files: { type: integer, minimum: 0, description: The highest sample in the last minute. }
+        file_limit: { type: integer, minimum: 0, description: Zero if the open files are unknown. }
+
+    EnvoyCounts:
+      type: object
+      properties:
+        requests: { type: integer, minimum: 0, description: "Callers' requests. Retries are not counted." }
+        server_errors: { type: integer, minimum: 0, description: Requests that got a 5xx response. }
+        no_route: { type: integer, minimum: 0, description: Requests for a host or path that the Envoy does not serve. }
+        refused_connections: { type: integer, minimum: 0, description: Connections that were closed at the connection limit. }
 
     Client:
       type: object
