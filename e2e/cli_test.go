@@ -30,7 +30,7 @@ func rollcall(t *testing.T, args ...string) (int, string) {
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Run()
 	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
+	if (err != nil && !errors.As(err, &exit)) || ctx.Err() != nil {
 		t.Fatalf("rollcall %s: %v %v\n%s", strings.Join(args, " "), err, ctx.Err(), out.String())
 	}
 	return cmd.ProcessState.ExitCode(), out.String()

@@ -113,7 +113,7 @@ func (c *callersOfHTTPS) shown(ctx context.Context, name string) (*x509.Certific
 func (c *callersOfHTTPS) awaitCertificate(name, host string, other *x509.Certificate) (is *x509.Certificate) {
 	c.t.Helper()
 	c.eventually("the certificate for "+name, func(ctx context.Context) (err error) {
-		if is, err = c.shown(ctx, name); err == nil && (is.DNSNames[0] != host || other != nil && is.Equal(other)) {
+		if is, err = c.shown(ctx, name); err == nil && (is.DNSNames[0] != host || (other != nil && is.Equal(other))) {
 			err = fmt.Errorf("it is for %q", is.DNSNames)
 		}
 		return err

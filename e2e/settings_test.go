@@ -90,7 +90,7 @@ func (h *harness) awaitProxied(host, path string, status int, body string) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("%s%s responds with %d", host, path, status), func(ctx context.Context) error {
 		got, err := h.proxy(ctx, http.MethodGet, host, path)
-		if err == nil && (got.StatusCode != status || body != "" && got.body != body) {
+		if err == nil && (got.StatusCode != status || (body != "" && got.body != body)) {
 			err = fmt.Errorf("status %d, body %q", got.StatusCode, got.body)
 		}
 		return err

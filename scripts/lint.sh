@@ -16,6 +16,7 @@ done
 unformatted=$(gofmt -l $(git ls-files '*.go'))
 [ -z "$unformatted" ] || fail "gofmt wants to change: $unformatted"
 built=scripts/as-built.sh staticcheck=$(go tool -n staticcheck)
+$built go run ./internal/testutil/mixedlogic $(git ls-files '*.go') || fail "the conditions above are hard to read"
 $built go vet ./...
 $built go vet -tags grpcnotrace,long,clients ./e2e ./eds/internal/bench/fanout
 $built "$staticcheck" ./...

@@ -28,7 +28,7 @@ func TestEnvoyFlagsWithoutAnEffectGetAWarning(t *testing.T) {
 		root.SetOut(io.Discard)
 		root.SetErr(&said)
 		err := root.ExecuteContext(t.Context())
-		if err != nil || !strings.Contains(said.String(), want) || want == "" && said.Len() > 0 {
+		if err != nil || !strings.Contains(said.String(), want) || (want == "" && said.Len() > 0) {
 			t.Errorf("%s: error %v, output %q, want %q", flags, err, said.String(), want)
 		}
 	}

@@ -307,7 +307,7 @@ func TestTheHelpOfAVerbThatIsNoneIsAMistake(t *testing.T) {
 		"__complete drain --help": "", "run -p 1 -- program --help": "", "guards --server 10.0.0.5 --help": "",
 	} {
 		err := cli.UnknownSubcommand(newRoot(), strings.Fields(line))
-		if (err != nil) != (want != "") || err != nil && (!strings.Contains(err.Error(), want) || cli.ExitCode(err) != cli.ExitUsage) {
+		if (err != nil) != (want != "") || (err != nil && (!strings.Contains(err.Error(), want) || cli.ExitCode(err) != cli.ExitUsage)) {
 			t.Errorf("rollcall %s: %v, want %q", line, err, want)
 		}
 	}
@@ -316,7 +316,7 @@ func TestTheHelpOfAVerbThatIsNoneIsAMistake(t *testing.T) {
 func TestEveryVerbHasAnExample(t *testing.T) {
 	var check func(c *cobra.Command)
 	check = func(c *cobra.Command) {
-		if c.Short == "" || !strings.HasPrefix(c.Example, "  ") || !strings.Contains(c.Example, c.CommandPath()) && c.HasParent() {
+		if c.Short == "" || !strings.HasPrefix(c.Example, "  ") || (!strings.Contains(c.Example, c.CommandPath()) && c.HasParent()) {
 			t.Errorf("%s has no example that uses it: %q", c.CommandPath(), c.Example)
 		}
 		for _, sub := range c.Commands() {

@@ -105,5 +105,5 @@ func (s *supervisor) sendCrashes(c *fleet.Crashes) {
 // work. An exit caused by SIGTERM or SIGINT is not a crash, because a service manager may signal it directly.
 func (a *attempt) hasFailed(ctx context.Context, status exitStatus) bool {
 	wasStopped := status.code == 128+int(syscall.SIGTERM) || status.code == 128+int(syscall.SIGINT)
-	return !a.isStopping(ctx) && (a.timedOut || a.phase == phaseServing && status.code != 0 && !wasStopped)
+	return !a.isStopping(ctx) && (a.timedOut || (a.phase == phaseServing && status.code != 0 && !wasStopped))
 }

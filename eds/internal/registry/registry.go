@@ -235,7 +235,7 @@ func (r *Registry) recordRemovals(now time.Time, svc *serviceCandidates) {
 	}
 	for _, cand := range svc.ranked {
 		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted ||
-			cand.silence.isHeld() || cand.forced || cand.isDecliningRegistrar() && cand.superseded {
+			cand.silence.isHeld() || cand.forced || (cand.isDecliningRegistrar() && cand.superseded) {
 			continue
 		}
 		if prev, _ := r.last.findEndpoint(svc.name, cand.key); prev.Served {
@@ -263,7 +263,7 @@ func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliest
 	r.detectOutliers(in, svc, due)
 	svc.setRequestFailures(in.Penalties[svc.name], in.Streaks[svc.name])
 	state := r.states[svc.name]
-	if svc.changed || !svc.stateless || state != nil || !svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep) {
+	if svc.changed || !svc.stateless || state != nil || (!svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep)) {
 		svc.result = svc.evaluate(now, state, due, &r.opts)
 		svc.changed, svc.stateless = false, state == nil
 	}

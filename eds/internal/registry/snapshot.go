@@ -136,8 +136,8 @@ func (ep *Endpoint) Key() probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr}
 
 // SameForClients reports whether two endpoints produce the same configuration for clients.
 func (ep *Endpoint) SameForClients(o *Endpoint) bool {
-	return ep == o || ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight && ep.EnvoyWeight == o.EnvoyWeight &&
-		ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags)
+	return ep == o || (ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight && ep.EnvoyWeight == o.EnvoyWeight &&
+		ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags))
 }
 
 // IDText returns the ID of ep as the HTTP API shows it, which is "" for a manual endpoint.
@@ -242,7 +242,7 @@ func (s Service) EachServed() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		var last *Endpoint
 		for _, ep := range s.Endpoints {
-			if !ep.Served || last != nil && last.Addr == ep.Addr {
+			if !ep.Served || (last != nil && last.Addr == ep.Addr) {
 				continue
 			}
 			if last = ep; !yield(ep) {
@@ -310,7 +310,7 @@ func (s Service) NumAccountedFor() int {
 	}
 	var last netip.AddrPort // The last address that was counted.
 	for _, ep := range s.Endpoints {
-		if ep.Addr != last && (ep.Served || ep.Override != nil || ep.State != StateSilent && ep.basis != basisReplaced) {
+		if ep.Addr != last && (ep.Served || ep.Override != nil || (ep.State != StateSilent && ep.basis != basisReplaced)) {
 			n, last = n+1, ep.Addr
 		}
 	}

@@ -45,7 +45,7 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 }
 
 // allowsAll reports whether claims need no permission.
-func (r *Permissions) allowsAll() bool { return r == nil || r.Local && r.Hosts == nil }
+func (r *Permissions) allowsAll() bool { return r == nil || (r.Local && r.Hosts == nil) }
 
 // grants reports whether the operator lets a service use a host, regardless of the service's name and key.
 func (r *Permissions) grants(service, host string) bool {
@@ -123,7 +123,7 @@ func (p *HostPolicy) allows(service, host string) bool {
 	}
 	matches := func(pattern string) bool {
 		below, wild := strings.CutPrefix(pattern, "*")
-		return pattern == host || wild && strings.HasSuffix(host, below)
+		return pattern == host || (wild && strings.HasSuffix(host, below))
 	}
 	return slices.ContainsFunc(p.hosts[service], matches) || slices.ContainsFunc(p.hosts[wildcard], matches)
 }

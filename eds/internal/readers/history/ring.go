@@ -175,7 +175,7 @@ type Query struct {
 func (r *ring) find(q Query) []record {
 	var found []record
 	for s, records := range r.subjects {
-		if q.Service != "" && s.service != q.Service || q.Endpoint.IsValid() && s.endpoint != q.Endpoint {
+		if (q.Service != "" && s.service != q.Service) || (q.Endpoint.IsValid() && s.endpoint != q.Endpoint) {
 			continue
 		}
 		for _, rec := range records {

@@ -138,10 +138,10 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	for id, r := range t.records {
 		m := members[id]
 		switch alive := m != nil && m.Liveness == fleet.Alive; {
-		case in.LeftElsewhere[id] || m != nil && m.Endpoint.Health == fleet.Draining,
+		case in.LeftElsewhere[id] || (m != nil && m.Endpoint.Health == fleet.Draining),
 			!in.Connected[id] && r.Started.Before(in.RevokedAt[r.Gossip.Addr()]):
 			left[id] = true
-		case in.Connected[id] || alive && !in.AllPeersAnswered:
+		case in.Connected[id] || (alive && !in.AllPeersAnswered):
 			r.MissingSince, r.Lost, r.GoneSince = time.Time{}, false, time.Time{}
 		case r.MissingSince.IsZero():
 			r.MissingSince = in.Now
@@ -226,12 +226,12 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 		overdue := min(in.Now.Sub(r.MissingSince), in.Now.Sub(t.reliableSince)) >= agentGracePeriod
 		// The agent went away while this server was not running, and the other servers have seen nothing wrong.
 		isExplained := !r.Lost && overdue && m == nil && in.AnyPeerAnswered && !in.MissingElsewhere[id]
-		if !r.Lost && probed && (overdue || m != nil && m.Liveness == fleet.Dead) {
+		if !r.Lost && probed && (overdue || (m != nil && m.Liveness == fleet.Dead)) {
 			r.Lost, r.Machine = true, cmp.Or(r.Machine, names[r.Gossip.Addr().String()])
 		}
 		t.records[id] = r
 		isDismissed := r.Lost && !alive && in.Dismissed.Covers(string(KindAgentLost), "", r.name(), r.MissingSince)
-		if isExplained || isDismissed || !r.GoneSince.IsZero() && in.Now.Sub(r.GoneSince) >= machineGonePeriod {
+		if isExplained || isDismissed || (!r.GoneSince.IsZero() && in.Now.Sub(r.GoneSince) >= machineGonePeriod) {
 			delete(t.records, id)
 		}
 	}

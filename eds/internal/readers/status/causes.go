@@ -177,7 +177,7 @@ func (c *cause) findingID() causeKey {
 // unless the cause affects several services, in which case any service will do.
 func (c *cause) hasHealthyBaseline(upCounts map[string]int) bool {
 	return slices.ContainsFunc(c.services, func(name string) bool { return upCounts[name] > 0 }) ||
-		len(c.services) > 1 && upCounts[""] > 0
+		(len(c.services) > 1 && upCounts[""] > 0)
 }
 
 // keyForService returns the key of the cause that explains all of a service's down endpoints, or "" if no single cause
@@ -283,7 +283,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
-		if causesProblem[c.key()] || in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing) {
+		if causesProblem[c.key()] || (in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing)) {
 			s.Problems = append(s.Problems, f)
 		} else {
 			s.Notes = append(s.Notes, f)

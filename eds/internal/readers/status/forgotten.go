@@ -74,7 +74,7 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		// AskedOnly is only for services that have never had a member.
 		s.AskedOnly = slices.DeleteFunc(s.AskedOnly, func(asked string) bool { return asked == name })
 		e, clients := in.EmptyServices[name], subscribers[name].byName
-		if clients == 0 && (len(in.Envoys) == 0 || !isRouteTarget(in.Overrides, name)) ||
+		if (clients == 0 && (len(in.Envoys) == 0 || !isRouteTarget(in.Overrides, name))) ||
 			in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}

@@ -89,7 +89,7 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 		if !known {
 			m, known = t.last.Member(e.ID)
 		}
-		return known && (t.IsRevoked != nil && t.IsRevoked(m) || t.replacements.claim(now, s, e, m))
+		return known && ((t.IsRevoked != nil && t.IsRevoked(m)) || t.replacements.claim(now, s, e, m))
 	}
 	registry.ForEachChange(t.last.Services, snap.Services, func(was, current *registry.Service) {
 		switch {
@@ -177,7 +177,7 @@ func (l Loss) update(
 				// The first endpoint that is lost in this update starts a new loss, unless there is a recent one. A
 				// major loss counts as recent for longer than a minor one.
 				if age := now.Sub(l.Since); noNewLoss &&
-					(!hasLoss || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
+					(!hasLoss || age > lossProblemPeriod || (age > lossWindow && !l.IsMajor)) {
 					l, lostAddrs, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
 				}
 				noNewLoss, hasLoss, lostAddrs = false, true, append(lostAddrs, e.Addr)
@@ -192,7 +192,7 @@ func (l Loss) update(
 	if len(lostAddrs) < wasMissing && len(newlyRemoved) > 0 && 3*missing < l.PreviousSize {
 		l.IsMajor = false // Without the endpoints that were stopped on purpose, the loss was never major.
 	}
-	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
+	l.IsMajor = l.IsMajor || (!noNewLoss && 3*missing >= l.PreviousSize)
 	return l, hasLoss && missing > 0
 }
 

@@ -59,7 +59,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 	}
 	// Add the dead upstreams that their service no longer lists.
 	for _, m := range in.Snapshot.Members {
-		hasDied := m.Liveness == fleet.Dead && m.Endpoint.Health != fleet.Draining || m.Crashes.IsFinal()
+		hasDied := (m.Liveness == fleet.Dead && m.Endpoint.Health != fleet.Draining) || m.Crashes.IsFinal()
 		if !hasDied || m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 			continue
 		}

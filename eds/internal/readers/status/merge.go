@@ -147,7 +147,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	// Drop notes that another server reports as problems.
 	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool {
 		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool {
-			return p.Service == n.Service && (n.Kind == string(KindUnused) || n.Kind == p.Kind && n.Name == p.Name)
+			return p.Service == n.Service && (n.Kind == string(KindUnused) || (n.Kind == p.Kind && n.Name == p.Name))
 		})
 	})
 	for i := range v.Problems {
@@ -274,7 +274,7 @@ func failureRatio(traffic map[string]loadstats.Requests) *float64 {
 func findUnrequestedServices(served []string, reports []Report) (names []string) {
 	asked := make(map[string]bool)
 	for _, r := range reports {
-		if r.HasWildcard || r.Clients.Connected > 0 && len(r.SubscribedServices) == 0 {
+		if r.HasWildcard || (r.Clients.Connected > 0 && len(r.SubscribedServices) == 0) {
 			return nil
 		}
 		for _, name := range r.SubscribedServices {
@@ -327,8 +327,8 @@ func (set *findingSet) add(r Report, found []client.Finding) {
 		}); i >= 0 {
 			known := &set.list[i]
 			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
-			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) ||
-				f.Dismiss.Kind != "" && known.Dismiss.Kind == "" {
+			if known.SeenBy = append(known.SeenBy, r.Server.ID); (!f.Since.IsZero() && f.Since.Before(known.Since)) ||
+				(f.Dismiss.Kind != "" && known.Dismiss.Kind == "") {
 				known.Finding = f // Keep the earliest time. The other server may have started later.
 			}
 			known.Because = because

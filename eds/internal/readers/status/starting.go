@@ -22,7 +22,7 @@ func isStarting(in Input, svc *registry.Service, askedForByName bool) bool {
 		switch {
 		case e.HasCriticalConsulCheck() && in.Now.Sub(e.Started) < firstPassGracePeriod:
 			starting = true
-		case askedForByName || e.State != registry.StateDraining && e.State != registry.StateLeft:
+		case askedForByName || (e.State != registry.StateDraining && e.State != registry.StateLeft):
 			return false
 		}
 	}
