@@ -54,7 +54,7 @@ func newEdge(t *testing.T) *host {
 // getsCertificates runs the lines for three hosts, and one that renews the first, while a caller keeps its connection.
 func (h *host) getsCertificates(first, wildcard, renew string) {
 	h.t.Helper()
-	h.sh(commandsStarting(h.t, httpsPage, "systemctl")[0] + "; until curl -s shop.example.org; do sleep 0.1; done")
+	h.sh(commandsStarting(h.t, ownCertificatesPage, "systemctl")[0] + "; until curl -s shop.example.org; do sleep 0.1; done")
 	h.longer(first)
 	h.longer(strings.ReplaceAll(first, "shop.", "cart."))
 	h.sh("until rollcall status | grep 'wiki.apps.example.org: the host has a route but no certificate'; do sleep 0.2; done")
@@ -83,11 +83,11 @@ func TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	t.Parallel()
 	h := newEdge(t)
 	h.write("/etc/letsencrypt/cli.ini", 0o644, []byte("server = "+directory+"\nemail = you@example.org\nagree-tos = true\nnon-interactive = true\n"))
-	lines := commandsStarting(t, httpsPage, "certbot")
+	lines := commandsStarting(t, ownCertificatesPage, "certbot")
 	wildcard := strings.NewReplacer("--standalone", "--manual --preferred-challenges dns --manual-auth-hook set-txt", "shop.example.org", "'*.apps.example.org'")
 	h.getsCertificates(lines[0], wildcard.Replace(lines[0]), lines[1]+" --force-renewal --no-random-sleep-on-renew")
 
-	line := commandsStarting(t, httpsPage, "rollcall envoy run --dynamic --listen")[0]
+	line := commandsStarting(t, ownCertificatesPage, "rollcall envoy run --dynamic --listen")[0]
 	h.sh("systemctl stop rollcall-envoy")
 	if said := h.sh("! runuser -u rollcall-envoy -G rollcall -g rollcall-envoy -- env PATH=/usr/local/bin:$PATH " + line + " 2>&1"); !strings.Contains(said, "needs permission to use ports below 1024") {
 		t.Errorf("without the unit it says %s", said)
@@ -99,7 +99,7 @@ func TestLongLegoGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	t.Parallel()
 	h := newEdge(t)
 	h.sh("sed -i 's|^tls-dir:.*|tls-dir: /var/lib/rollcall-envoy/certificates|' /etc/rollcall/envoy.yaml")
-	lines := commandsStarting(t, httpsPage, "runuser")
+	lines := commandsStarting(t, ownCertificatesPage, "runuser")
 	for i := range lines {
 		lines[i] = strings.Replace(lines[i], " lego ", " lego --server "+directory+" ", 1)
 	}

@@ -75,7 +75,7 @@ func TestLongRestoredServerBringsTheFleetBack(t *testing.T) {
 	j.awaitPrinted(first, problem)
 
 	j.runBackupPageCommand(first, "rollcall machines revoke")
-	j.runBackupPageCommand(first, "rollcall confirm")
+	j.runBackupPageCommand(first, "rollcall dismiss")
 	j.awaitServedAt(first, web1)
 	j.awaitRestoreConfirmed(first)
 }
@@ -115,6 +115,6 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	awaitLog(t, server, "gossip has settled")
 	j.script(replacement, "rollcall route set shop.example.org myservice --wait")
 	j.awaitOutput(replacement, "! rollcall status", "edge-1")
-	j.runBackupPageCommand(replacement, "rollcall confirm")
+	j.runBackupPageCommand(replacement, "rollcall dismiss")
 	j.awaitRestoreConfirmed(replacement)
 }

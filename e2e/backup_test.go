@@ -42,7 +42,7 @@ func TestBackupPageCommandsAreCovered(t *testing.T) {
 		"rollcall restore --data-dir /var/lib/rollcall fleet.tar.gz": same,
 		"rollcall status":                     same,
 		"rollcall machines revoke web-2":      same,
-		"rollcall confirm restored":           same,
+		"rollcall dismiss restored":           same,
 		"rollcall join 10.0.0.6":              other,
 		"systemctl stop rollcall-eds":         "TestPackagedUsersCannotObtainTheCAKey",
 		"systemctl enable --now rollcall-eds": "TestLongReleaseIsReproducibleAndCanBeInstalled",

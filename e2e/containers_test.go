@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	containersPage = "docs/containers.md"
-	shopLabels     = "--label rollcall.service=shop --label rollcall.health=/healthz"
-	replaceLine    = "rollcall replace shop -- docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
+	containersPage      = "docs/containers.md"
+	containersReference = "docs/reference/containers.md"
+	shopLabels          = "--label rollcall.service=shop --label rollcall.health=/healthz"
+	replaceLine         = "rollcall replace shop -- docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
 )
 
-// containersCommands maps each command in docs/containers.md to the test that runs it.
+// containersCommands maps each command in docs/containers.md and its reference to the test that runs it.
 var containersCommands = map[string]string{
-	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
-	"docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop":  "TestContainersRegisterByTheirLabels",
+	"docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop": "TestContainersRegisterByTheirLabels",
 
-	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key --check": "TestContainersRegisterByTheirLabels",
+	"rollcall agent --check": "TestContainersRegisterByTheirLabels",
 
 	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
 	"rollcall replace shop --compose": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
@@ -38,7 +38,7 @@ var containersCommands = map[string]string{
 
 func TestContainersCommandsAreCovered(t *testing.T) {
 	t.Parallel()
-	assertCommandsCovered(t, containersPage, commandsOf(t, containersPage), containersCommands)
+	assertCommandsCovered(t, containersPage, commandsOf(t, containersPage, containersReference), containersCommands)
 }
 
 // newEngine boots a machine at 10.0.0.5 that has an EDS server, and a container engine with the image my/shop: an HTTP server
@@ -77,7 +77,7 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 	t.Parallel()
 	h := newEngine(t)
 	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 --label rollcall.service=shop my/shop", "docker rm --force --time 0 "
-	h.sh(in + "systemd-run --quiet --same-dir --unit agent " + commandsStarting(t, containersPage, "rollcall agent")[0])
+	h.sh(in + "systemd-run --quiet --same-dir --unit agent " + commandsStarting(t, ownKeysReference, "rollcall agent")[0])
 	h.sh(in + onEngineAddress(commandsStarting(t, containersPage, "docker run")[0]))
 	h.awaitInService("shop", 1)
 	h.sh(end + "--latest")
@@ -87,9 +87,10 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 docker run -d --name shop-2 --label rollcall.service=shop my/shop
 docker run -d --name cart-1 -p 9002:8080 --label rollcall.service=cart --label rollcall.health=/healthz my/shop
 docker run -d --name cart-2 -p 9003:8080 --label rollcall.sevice=cart my/shop`)
-	check := commandsStarting(t, containersPage, "rollcall agent")[1]
-	want := printed(t, containersPage, check).text // It is compared exactly, because the ports matter.
-	if said := h.sh(in + check + " | sed 's/ *$//; s/10.0.0.5/10.0.0.7/'"); said != strings.TrimSpace(want) {
+	check := commandsStarting(t, containersPage, "rollcall agent")[0]
+	want := printed(t, containersPage, check).text                // It is compared exactly, because the ports matter.
+	const saved = " --join 10.0.0.5 --gossip-key-file gossip.key" // The page assumes a machine that has joined.
+	if said := h.sh(in + check + saved + " | sed 's/ *$//; s/10.0.0.5/10.0.0.7/'"); said != strings.TrimSpace(want) {
 		t.Errorf("%s\nsays\n%s\nwant\n%s", check, said, want)
 	}
 	h.sh("systemctl stop agent; " + end + "--all")

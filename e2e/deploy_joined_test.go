@@ -67,9 +67,9 @@ func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 	j.script(web, j.script(server, "rollcall invite"))
 	j.startOn(web, "rollcall upstream -p 8081")
 
-	define := codeBlockWith(t, deployPage, "sh", "api()") + "\n"
-	read := define + commandsStarting(t, deployPage, "api https")[0]
-	drain := define + commandsStarting(t, deployPage, "api -X PATCH")[0]
+	define := codeBlockWith(t, machinesReference, "sh", "api()") + "\n"
+	read := define + commandsStarting(t, machinesReference, "api https")[0]
+	drain := define + commandsStarting(t, machinesReference, "api -X PATCH")[0]
 	j.awaitOutput(web, read, `"served":true`)
 	if out := j.script(web, drain); !strings.Contains(out, `"status":403`) {
 		t.Errorf("a machine with the role upstream got %s, want status 403", out)

@@ -39,22 +39,24 @@ func TestLongInstalledByHand(t *testing.T) {
 	for _, name := range []string{"config/eds.yaml", "config/agent.yaml", "systemd/rollcall-agent.service", "systemd/rollcall-eds.service", "systemd/rollcall@.service"} {
 		must(t, 0, m.Write(testContext(t, waitTimeout), "/root/packaging/"+name, 0o644, mustFunc(os.ReadFile("../packaging/"+name))(t)))
 	}
-	sh(codeBlockWith(t, deployPage, "sh", "useradd"))
+	sh(codeBlockWith(t, installationReference, "sh", "useradd"))
 	sh("systemctl start rollcall-eds rollcall-agent; rollcall ping")
 
 	sh("for i in 5 7; do ip address add 10.0.0.$i/32 dev lo; done")
 	sh("umask 027; rollcall keygen gossip >/etc/rollcall/gossip.key; chgrp rollcall /etc/rollcall/gossip.key")
-	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/eds.yaml", 0o644, []byte(codeBlockWith(t, deployPage, "yaml", "near: zone"))))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/eds.yaml", 0o644, []byte(codeBlockWith(t, ownKeysReference, "yaml", "near: zone"))))
 	sh("systemctl reload rollcall-eds")
 	check := commandsStarting(t, deployPage, "rollcall eds --config")[0]
 	printed(t, deployPage, check).check(t, sh(check))
 	sh(commandsStarting(t, deployPage, "systemctl restart")[0])
-	sh(commandsStarting(t, deployPage, "runuser")[0])
+	sh(commandsStarting(t, installationReference, "runuser")[0])
 
-	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/web.yaml", 0o644, []byte(codeBlockWith(t, deployPage, "yaml", "service: web"))))
+	// The page assumes a machine that has joined, which would have saved these settings.
+	const saved = "\naddress: 10.0.0.7\njoin: [10.0.0.5, 10.0.0.6]\ngossip-key-file: /etc/rollcall/gossip.key\n"
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/rollcall/web.yaml", 0o644, []byte(codeBlockWith(t, systemdPage, "yaml", "service: web")+saved)))
 	must(t, 0, m.Write(testContext(t, waitTimeout), "/srv/web/server", 0o755, []byte("#!/bin/sh\ncd /srv/web; exec python3 -m http.server $2\n")))
 	sh("touch /srv/web/healthz; systemctl start rollcall@web")
 	sh("for i in 1 2; do sed s/9000/900$i/ /etc/rollcall/web.yaml >/etc/rollcall/web$i.yaml; systemctl start rollcall@web$i; done")
-	sh(commandsStarting(t, deployPage, "rollcall rolling-restart")[0])
+	sh(commandsStarting(t, systemdPage, "rollcall rolling-restart")[0])
 	sh("until [ $(rollcall hosts | grep -c '10.0.0.7:900[012] *up ') = 3 ]; do sleep 0.1; done")
 }

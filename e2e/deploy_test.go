@@ -1,15 +1,21 @@
 package e2e
 
 import (
-	"maps"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 )
 
-const deployPage = "docs/deploy.md"
+const (
+	deployPage            = "docs/deploy.md"
+	systemdPage           = "docs/systemd.md"
+	installationReference = "docs/reference/installation.md"
+	machinesReference     = "docs/reference/machines.md"
+	ownKeysReference      = "docs/reference/own-keys.md"
+)
 
-// deployCommands maps each command in docs/deploy.md to the test that runs it.
+// deployCommands maps each command on the pages about installation to the test that runs it.
 var deployCommands = map[string]string{
 	"dpkg -i dist/rollcall_*_amd64.deb":       "TestLongReleaseIsReproducibleAndCanBeInstalled",
 	"systemctl enable --now rollcall-eds":     "TestLongReleaseIsReproducibleAndCanBeInstalled",
@@ -21,12 +27,8 @@ var deployCommands = map[string]string{
 	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestLongReleaseIsReproducibleAndCanBeInstalled",
 	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestLongReleaseIsReproducibleAndCanBeInstalled",
 
-	"(umask 077; rollcall keygen gossip > gossip.key)":         "TestMachinesWithKeysOfTheirOwn",
-	"rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6": "TestMachinesWithKeysOfTheirOwn",
-	"rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file gossip.key --xds 10.0.0.5:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem":                 "TestMachinesWithKeysOfTheirOwn",
-	"rollcall eds --gossip 10.0.0.6:7946 --join 10.0.0.5 --gossip-key-file gossip.key --xds 10.0.0.6:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem": "TestMachinesWithKeysOfTheirOwn",
-	"rollcall upstream -p 8081 --address 10.0.0.7 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key":                                                                                      "TestMachinesWithKeysOfTheirOwn",
-	"rollcall envoy run --eds 10.0.0.5:18000,10.0.0.6:18000 --tls-ca certs/ca.pem --tls-cert certs/envoy.pem --tls-key certs/envoy-key.pem":                                                   "TestMachinesWithKeysOfTheirOwn",
+	"make envoy": "TestDownloadedEnvoyCanBeInstalled",
+	"install -m 755 ~/.cache/rollcall/envoy-1.40.0/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",
 
 	"useradd --system --user-group rollcall":                                                   "TestLongInstalledByHand",
 	"install -m 755 bin/rollcall bin/rollcall-eds /usr/bin/":                                   "TestLongInstalledByHand",
@@ -43,12 +45,12 @@ var deployCommands = map[string]string{
 	"systemctl reload rollcall-eds":                                               "TestLongInstalledByHand",
 }
 
-// notRun are the commands in docs/deploy.md that no test runs, and why.
+// notRun are the commands on the pages about installation that no test runs, and why.
 var notRun = map[string]string{
-	"rpm -i dist/rollcall_*_amd64.rpm":  "the tests have no rpm-based distribution, as the page says",
-	"rollcall envoy run":                "the page only mentions the command by name",
-	"systemctl edit rollcall@web":       "it opens an editor",
-	"systemctl restart 'rollcall@web*'": "the page warns against it",
+	"rpm -i dist/rollcall_*_amd64.rpm": "the tests have no rpm-based distribution, as the page says",
+	"rollcall envoy run":               "the page only mentions the command by name",
+	"rollcall envoy bootstrap":         "the page only mentions the command by name",
+	"systemctl edit rollcall@web":      "it opens an editor",
 }
 
 // inline is a command with an argument in the text of a page.
@@ -56,17 +58,18 @@ var inline = regexp.MustCompile("`((?:dpkg|rpm|docker|podman|systemctl|runuser|r
 
 func TestDeployCommandsAreCovered(t *testing.T) {
 	t.Parallel()
-	lines := commandsOf(t, deployPage)
-	by := maps.Clone(deployCommands)
-	for _, prefix := range []string{"machine=", "api"} {
-		for _, line := range commandsStarting(t, deployPage, prefix) {
-			by[line] = "TestCurlCallsTheAPIFromAJoinedMachine"
+	pages := []string{deployPage, systemdPage, installationReference}
+	lines := commandsOf(t, pages...)
+	for _, page := range pages {
+		for _, found := range inline.FindAllStringSubmatch(string(mustFunc(os.ReadFile("../"+page))(t)), -1) {
+			if notRun[found[1]] == "" {
+				lines = append(lines, found[1])
+			}
 		}
 	}
-	for _, found := range inline.FindAllStringSubmatch(string(mustFunc(os.ReadFile("../"+deployPage))(t)), -1) {
-		if notRun[found[1]] == "" {
-			lines = append(lines, found[1])
-		}
-	}
-	assertCommandsCovered(t, deployPage, lines, by)
+	assertCommandsCovered(t, strings.Join(pages, " or "), lines, deployCommands)
+	coveredByPrefix(t, machinesReference, map[string]string{
+		"machine=": "TestCurlCallsTheAPIFromAJoinedMachine",
+		"api":      "TestCurlCallsTheAPIFromAJoinedMachine",
+	})
 }

@@ -3,7 +3,7 @@
 //
 // # Tests for the security guarantees
 //
-// This section lists the guarantees of docs/security.md by actor, with the tests that check them. Anything without a
+// This section lists the guarantees of docs/reference/security.md by actor, with the tests that check them. Anything without a
 // test is not guaranteed. A test is in this package unless a directory is given. Where a test's name does not make
 // its subject clear, a note follows in parentheses.
 //
@@ -30,7 +30,7 @@
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
 //   - TestNoSecretIsReadableOnTheWayOrInTheLog in eds
 //
-// A machine that has joined can do only what its role allows (see "Machines that join" in docs/security.md). Once it is
+// A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security.md). Once it is
 // revoked, it is cut off at every port of every server:
 //   - TestEachRoleOfAMachineMayDoSoMuch (each role's permissions) and
 //     TestRevokedMachineIsCutOffAtEachPortOfEachServer in eds

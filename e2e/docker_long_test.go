@@ -144,7 +144,7 @@ func TestLongAgentInADockerContainerReportsALostEngineAndRecovers(t *testing.T) 
 tar -C image -c rollcall | docker import -c "ENTRYPOINT [\"/rollcall\"]" - rollcall:1.2.3`)
 	// This fleet has no keys, and the test must not create /etc/rollcall on the real machine.
 	f.sh(strings.NewReplacer("-v /etc/rollcall:/etc/rollcall", "", "--gossip-key-file /etc/rollcall/gossip.key", "--insecure --name web-1").
-		Replace(commandsStarting(t, containersPage, "docker run -d --name rollcall-agent")[0]))
+		Replace(commandsStarting(t, containersReference, "docker run -d --name rollcall-agent")[0]))
 	f.sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
 	// Unlike docker exec, nsenter works while the engine is down.

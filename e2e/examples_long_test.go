@@ -78,7 +78,7 @@ func TestLongAgentRunsInAContainer(t *testing.T) {
 	h := newEngine(t)
 	h.sh(`mkdir /root/rollcall; cp /usr/bin/rollcall-eds /root/rollcall; ln -s podman/podman.sock /run/docker.sock
 printf 'FROM scratch\nCOPY rollcall-eds /rollcall\nENTRYPOINT ["/rollcall"]\nENV ROLLCALL_JOINED=/data/machine\nUSER 65532\n' | docker build --quiet --tag rollcall:1.2.3 --file - /root/rollcall`)
-	h.sh(strings.Replace(commandsStarting(t, containersPage, "docker run -d --name rollcall-agent")[0], "--pid host", "", 1))
+	h.sh(strings.Replace(commandsStarting(t, containersReference, "docker run -d --name rollcall-agent")[0], "--pid host", "", 1))
 	h.sh("docker run -d --name shop-1 -p 8080 --label rollcall.service=shop my/shop")
 	h.awaitInService("shop", 1)
 	h.sh("docker exec rollcall-agent /rollcall healthcheck; docker rm --force --time 0 shop-1")

@@ -207,7 +207,7 @@ func isAnswered(h *harness, built *callers.Programs, language string) {
 	}
 }
 
-// The server that docs/programs.md names is in service with nothing but its own words, and stays so while it is checked.
+// The server that docs/reference/applications.md names is in service with nothing but its own words, and stays so while it is checked.
 func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	t.Parallel()
 	built, h := programs(t, callers.Go), newHarness(t)

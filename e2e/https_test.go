@@ -26,24 +26,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-const httpsPage = "docs/https.md"
+const (
+	httpsPage           = "docs/https.md"
+	ownCertificatesPage = "docs/own-certificates.md"
+)
 
 func TestCommandsForHTTPSAreCovered(t *testing.T) {
 	t.Parallel()
 	const automatic = "TestLongAutomaticHTTPSWorksWithTwoEnvoys"
-	by := make(map[string]string)
-	for prefix, test := range map[string]string{
-		"rollcall envoy run --dynamic --listen": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "systemctl": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
+	const certbot = "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy"
+	coveredByPrefix(t, httpsPage, map[string]string{
 		"rollcall route": automatic, "rollcall eds": automatic, "rollcall invite": automatic, "rollcall certs": automatic,
 		"rollcall envoy run --dynamic --https": automatic,
-		"openssl":                              "TestFirewallTableListsEveryPortThatAFleetUses",
-		"certbot":                              "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "runuser": "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
-	} {
-		for _, line := range commandsStarting(t, httpsPage, prefix) {
-			by[line] = test
-		}
-	}
-	assertCommandsCovered(t, httpsPage, commandsOf(t, httpsPage), by)
+	})
+	coveredByPrefix(t, ownCertificatesPage, map[string]string{
+		"rollcall envoy run --dynamic --listen": certbot,
+		"systemctl":                             certbot,
+		"certbot":                               certbot,
+		"runuser":                               "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
+		"openssl":                               "TestFirewallTableListsEveryPortThatAFleetUses",
+	})
 }
 
 // callersOfHTTPS are clients of a fleet over HTTPS, with an authority for tests that issues certificates as certbot does.

@@ -83,12 +83,12 @@ func TestInvitationsAreListedAndCancelledAtAnyServer(t *testing.T) {
 	invite := func(server string) (id, join, cancel string) {
 		var i client.Invitation
 		must(t, 0, json.Unmarshal([]byte(j.script(server, "rollcall invite --uses 20 -o json --server "+server)), &i))
-		cancel = strings.Replace(commandsStarting(t, securityPage, "rollcall invitations cancel")[0], idOnPage, i.ID, 1)
+		cancel = strings.Replace(commandsStarting(t, machinesPage, "rollcall invitations cancel")[0], idOnPage, i.ID, 1)
 		return i.ID, "rollcall join " + i.Server + " " + i.Token, cancel
 	}
 	id, join, cancel := invite(second)
 	j.script(web1, join+" --name web-1")
-	list := printed(t, securityPage, "rollcall invitations")
+	list := printed(t, machinesPage, "rollcall invitations")
 	list.text = strings.Replace(list.text, idOnPage, id, 1)
 	j.awaitPrinted(first, list)
 

@@ -27,6 +27,16 @@ var manualCommands = map[string]map[string]string{
 	consolePage: {
 		"rollcall invite --role operator": "TestConsoleOpensFromAnotherMachine",
 		"rollcall console":                "TestConsoleOpensFromAnotherMachine",
+	},
+	ownKeysReference: {
+		"(umask 077; rollcall keygen gossip > gossip.key)":         "TestMachinesWithKeysOfTheirOwn",
+		"rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6": "TestMachinesWithKeysOfTheirOwn",
+		"rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file gossip.key --xds 10.0.0.5:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem":                 "TestMachinesWithKeysOfTheirOwn",
+		"rollcall eds --gossip 10.0.0.6:7946 --join 10.0.0.5 --gossip-key-file gossip.key --xds 10.0.0.6:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem": "TestMachinesWithKeysOfTheirOwn",
+		"rollcall upstream -p 8081 --address 10.0.0.7 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key":                                                                                      "TestMachinesWithKeysOfTheirOwn",
+		"rollcall envoy run --eds 10.0.0.5:18000,10.0.0.6:18000 --tls-ca certs/ca.pem --tls-cert certs/envoy.pem --tls-key certs/envoy-key.pem":                                                   "TestMachinesWithKeysOfTheirOwn",
+
+		"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
 
 		"rollcall keygen token --role operator --name alice > alice.token 2>> tokens":                       "TestTokensOpenTheConsoleAndServeAPipeline",
 		"rollcall eds --http 10.0.0.5:8080 --http-cert eds.pem --http-key eds-key.pem --http-tokens tokens": "TestTokensOpenTheConsoleAndServeAPipeline",
@@ -87,9 +97,9 @@ func TestOperatorsPages(t *testing.T) {
 	proxy := terminal(t, home, "rollcall envoy run --dynamic")
 	// The status counts an Envoy as soon as it connects, but the pages also show it as a client of single services.
 	must(t, 0, proxy.Await(testContext(t, waitTimeout), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
-	printed(t, operationsPage, "rollcall status").await(t, home)
+	printed(t, monitoringPage, "rollcall status").await(t, home)
 	declareFile(t, home)
-	for _, page := range []string{operationsPage, "docs/api.md", declaredPage} {
+	for _, page := range []string{operationsPage, "docs/releases.md", "docs/api.md", declaredPage} {
 		steps := stepsOf(t, page)
 		if len(steps) < 5 {
 			t.Errorf("%s has %d commands", page, len(steps))
@@ -204,7 +214,7 @@ func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
 	t.Parallel()
 	const server, other = "10.0.0.5", "10.0.0.6" // the other one is down
 	m := newReadmeHosts(t, server, other)
-	lines := typedOf(t, consolePage)
+	lines := typedOf(t, ownKeysReference)
 	for _, line := range []string{
 		"rollcall certs init --dir . --host " + server, lines[0],
 		"rollcall keygen token --role operator --name ci > ci.token 2>> tokens", "rollcall keygen token --name viewer > viewer.token 2>> tokens",

@@ -13,10 +13,15 @@ import (
 func TestPagesRunOnOneMachine(t *testing.T) {
 	t.Parallel()
 	for page, before := range map[string][]string{
-		"docs/traffic.md": nil,
-		"docs/xds.md":     {"rollcall eds", "rollcall upstream --service payments"},
-		"docs/dns.md":     nil,
-		"docs/consul.md":  nil,
+		"docs/traffic.md": {"rollcall upstream -p 8082 --service payments"},
+		"docs/reference/traffic.md": {
+			"rollcall eds", "rollcall upstream -p 8082 --service payments --tag version=1",
+			"rollcall upstream -p 8083 --service payments --tag version=2",
+		},
+		"docs/reference/consul.md": nil,
+		"docs/xds.md":              {"rollcall eds", "rollcall upstream --service payments"},
+		"docs/dns.md":              nil,
+		"docs/consul.md":           nil,
 	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()

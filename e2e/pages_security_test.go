@@ -10,9 +10,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-const securityPage = "docs/security.md"
+const (
+	securityPage      = "docs/security.md"
+	securityReference = "docs/reference/security.md"
+)
 
-// The test runs the commands of the page in order, alongside an EDS server that has a gossip key.
+// The test runs the commands of both pages in order, alongside an EDS server that has a gossip key.
 func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	t.Parallel()
 	const host = "10.0.0.5"
@@ -32,18 +35,17 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	running := make(map[string]*localfleet.Process)
 	j.typeCommand(host, "rollcall eds --gossip-key-file gossip.key", running)
 	old := keys(1)[0]
-	for _, line := range commandsOf(t, securityPage) {
+	for _, line := range commandsOf(t, securityReference, securityPage) {
 		switch {
 		case strings.HasPrefix(line, "rollcall security check"):
 			p := j.startOn(host, line)
 			if p.Wait(testContext(t, waitTimeout)) == nil || p.ExitCode() != 1 {
 				t.Errorf("%s\nexit code %d: %s", line, p.ExitCode(), p.Log())
 			}
-			printed(t, securityPage, line).check(t, p.Log())
-		case strings.HasPrefix(line, "rollcall invitations"): // TestInvitationsAreListedAndCancelledAtAnyServer runs these.
+			printed(t, securityReference, line).check(t, p.Log())
 		case line == "rollcall keys list":
 			keys(2)
-			printed(t, securityPage, line).inAnyOrder().check(t, j.output(host, line))
+			printed(t, securityReference, line).inAnyOrder().check(t, j.output(host, line))
 		case strings.HasPrefix(line, "("):
 			j.output(host, line)
 		case strings.HasPrefix(line, "rollcall keys use"):

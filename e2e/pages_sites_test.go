@@ -11,12 +11,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-const sitesPage = "docs/sites.md"
+const (
+	sitesPage     = "docs/sites.md"
+	wireGuardPage = "docs/wireguard.md"
+)
 
 func TestSitesPageCommandsAreCovered(t *testing.T) {
 	t.Parallel()
 	const sites, wireGuard = "TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut", "TestFleetRunsOverWireGuard"
-	assertCommandsCovered(t, sitesPage, commandsOf(t, sitesPage), map[string]string{
+	assertCommandsCovered(t, sitesPage, commandsOf(t, sitesPage, wireGuardPage), map[string]string{
 		"rollcall eds --ip 10.0.0.5 --near region":              sites,
 		"rollcall eds --ip 10.0.0.5":                            sites,
 		"rollcall eds":                                          sites,
@@ -55,14 +58,14 @@ func TestFleetRunsOverWireGuard(t *testing.T) {
 	prereq.Program(t, "wireguard-go", "wireguard-go") // wg-quick uses it if the kernel has no WireGuard.
 	const first, second = "203.0.113.5", "203.0.113.7"
 	j := joinHosts{newReadmeHosts(t, first, second)}
-	line := func(prefix string) string { return commandsStarting(t, sitesPage, prefix)[0] }
+	line := func(prefix string) string { return commandsStarting(t, wireGuardPage, prefix)[0] }
 
 	dirs, publicKeys := map[string]string{first: t.TempDir(), second: t.TempDir()}, make(map[string]string)
 	for host, dir := range dirs {
-		createKey := codeBlockWith(t, sitesPage, "sh", "wg genkey")
+		createKey := codeBlockWith(t, wireGuardPage, "sh", "wg genkey")
 		publicKeys[host] = j.script(host, strings.ReplaceAll(createKey, "/etc/wireguard", dir))
 	}
-	config := codeBlockWith(t, sitesPage, "ini", "[Interface]")
+	config := codeBlockWith(t, wireGuardPage, "ini", "[Interface]")
 	swapped := strings.NewReplacer("10.99.0.5", "10.99.0.7", "10.99.0.7", "10.99.0.5", second, first).Replace(config)
 	for _, end := range []struct{ host, peer, config string }{{first, second, config}, {second, first, swapped}} {
 		// The file's name is that of the interface. It must be unique, because the hosts share /run/wireguard.

@@ -20,6 +20,9 @@ const (
 	programsPage = "docs/programs.md"
 	envoyPage    = "docs/envoy.md"
 	grpcPage     = "docs/grpc.md"
+
+	applicationsReference = "docs/reference/applications.md"
+	registrationReference = "docs/reference/registration.md"
 )
 
 // pageCommands maps each command in a page to the test that runs it.
@@ -56,8 +59,6 @@ var pageCommands = map[string]map[string]string{
 			"gunicorn --bind 127.0.0.1:8000 mysite.wsgi": "TestLongDjangoWithProductionSettingsIsServedUnderRun",
 		"docker run -d -p 10.0.0.7::8000 --label rollcall.service=site " +
 			"--label rollcall.health=/healthz my/site": "TestLongDjangoWithProductionSettingsIsServedInAContainer",
-		"rollcall register --service db --address 10.0.0.9:3306 " +
-			`--health 'exec:mariadb --defaults-file=check.cnf -e "SELECT 1"'`: "TestLongMariaDBDoesNotBlockTheManualsHealthCheck",
 
 		"go mod init example.org/hello":                                       "TestProgramsPageRunsItsPrograms",
 		"go mod edit -replace github.com/rollcall-fleet/rollcall=../rollcall": "TestProgramsPageRunsItsPrograms",
@@ -66,7 +67,12 @@ var pageCommands = map[string]map[string]string{
 
 		"rollcall register --service cache --address 10.0.0.9:6379 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
 		"rollcall eds --allow-address 10.0.0.9":                                  "TestProgramOfAnotherMachineIsRegistered",
-
+	},
+	applicationsReference: {
+		"rollcall register --service db --address 10.0.0.9:3306 " +
+			`--health 'exec:mariadb --defaults-file=check.cnf -e "SELECT 1"'`: "TestLongMariaDBDoesNotBlockTheManualsHealthCheck",
+	},
+	registrationReference: {
 		`curl -X PUT 127.0.0.1:8080/register/shop/127.0.0.1:9000 -d '{"health":"/healthz"}'`: "TestProgramsPageRegistersByRequests",
 		"curl -X DELETE '127.0.0.1:8080/register/shop/127.0.0.1:9000?wait=acked'":            "TestProgramsPageRegistersByRequests",
 		"curl -X PUT 127.0.0.1:8080/register/shop/127.0.0.1:9000":                            "TestProgramsPageRegistersByRequests",
@@ -193,14 +199,14 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 	eds := terminal(t, home, "rollcall eds")
 	must(t, 0, eds.Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
 	terminal(t, home, "rollcall envoy run --dynamic")
-	lines := commandsStarting(t, programsPage, "curl -X")
+	lines := commandsStarting(t, registrationReference, "curl -X")
 	register, deregister := lines[0], lines[1]
-	awaitResponse(t, http.StatusOK, printed(t, programsPage, register))
+	awaitResponse(t, http.StatusOK, printed(t, registrationReference, register))
 	status, body := curl(t, deregister)
 	if status != http.StatusOK {
 		t.Errorf("%s\nstatus %d: %s", deregister, status, body)
 	}
-	printed(t, programsPage, deregister).check(t, body)
+	printed(t, registrationReference, deregister).check(t, body)
 	for _, line := range lines[2:] {
 		if status, body := curl(t, line); status != http.StatusOK {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)

@@ -170,7 +170,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 
 	j.startFirstServer(firstServer,
 		"rollcall eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:8053 --dns-allow-cidr 10.0.0.11/32")
-	joined := j.script(secondServer, j.script(firstServer, productionCommand(t, "rollcall invite")+" --yes"))
+	joined := j.script(secondServer, j.script(firstServer, machinesCommand(t, "rollcall invite")+" --yes"))
 	if strings.Contains(joined, "firewall") || strings.Contains(joined, "Random ports") {
 		t.Errorf("rollcall join warns although an EDS server's ports are fixed and open:\n%s", joined)
 	}
@@ -200,7 +200,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	j.startOn(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
 	j.startOn(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
 	j.startOn(plainEnvoy, productionCommand(t, "rollcall envoy run"))
-	j.script(httpsEnvoy, "mkdir certs; cd certs; "+commandsStarting(t, httpsPage, "openssl")[0])
+	j.script(httpsEnvoy, "mkdir certs; cd certs; "+commandsStarting(t, ownCertificatesPage, "openssl")[0])
 	j.startOn(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
 
 	const curl = "curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "
@@ -214,7 +214,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		j.awaitOutput(workstation, "dig @10.0.0.5 -p 8053 +short "+transport+" shop.rollcall", shopMachine)
 	}
 	j.awaitOutput(workstation,
-		codeBlockWith(t, deployPage, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
+		codeBlockWith(t, machinesReference, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
 	j.awaitOutput(workstation, "rollcall members", "agent")
 	j.awaitOutput(workstation, "rollcall status --server 10.0.0.6", "all is well")
 	for _, machine := range firewalledMachines {

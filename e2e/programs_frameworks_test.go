@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// installFrameworks installs the web frameworks that docs/programs.md uses, and returns the environment that finds them.
+// installFrameworks installs the web frameworks that docs/reference/registration.md uses, and returns the environment that finds them.
 func installFrameworks(t *testing.T) (env []string) {
 	t.Helper()
 	fetch := exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/frameworks/requirements.txt")
@@ -45,7 +45,8 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 	p := newSampleFleet(h, t.TempDir(), env...)
 	_, remaining := p.start("remaining", sampleCommands["node"]...) // It takes the requests when the others stop.
 
-	flask, fastAPI := codeBlockWith(t, programsPage, "python", "flask"), codeBlockWith(t, programsPage, "python", "fastapi")
+	flask := codeBlockWith(t, registrationReference, "python", "flask")
+	fastAPI := codeBlockWith(t, registrationReference, "python", "fastapi")
 	wrapped := commandsStarting(t, programsPage, "rollcall run --service shop")
 	for _, c := range []struct {
 		name, file, source, command, confirmation string
@@ -54,7 +55,7 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 		{"flask", "app.py", flask, "python3 app.py", drainConfirmed, syscall.SIGTERM},
 		{"fastapi", "app.py", fastAPI, "python3 app.py", drainConfirmed, syscall.SIGTERM},
 		{"fastapi-interrupted", "app.py", fastAPI, "python3 app.py", drainConfirmed, syscall.SIGINT},
-		{"express", "app.js", codeBlockWith(t, programsPage, "js", "express"), "node app.js", drainConfirmed, syscall.SIGTERM},
+		{"express", "app.js", codeBlockWith(t, registrationReference, "js", "express"), "node app.js", drainConfirmed, syscall.SIGTERM},
 		{"gunicorn", "app.py", flask, wrapped[0], "drained", syscall.SIGTERM},
 		{"uvicorn", "app.py", fastAPI, wrapped[1], "drained", syscall.SIGTERM},
 	} {

@@ -48,14 +48,14 @@ func (m *readmeHosts) addr(host string) string { return m.network.Addr(m.index[h
 // line returns the command in the manual that begins with prefix, with the addresses used here.
 func (m *readmeHosts) line(prefix string) string {
 	m.t.Helper()
-	for _, page := range []string{startPage, programsPage} {
+	for _, page := range []string{startPage, programsPage, applicationsReference, registrationReference} {
 		for _, line := range commandsOf(m.t, page) {
 			if strings.HasPrefix(line, prefix) {
 				return m.renames.Replace(line)
 			}
 		}
 	}
-	return m.renames.Replace(commandsStarting(m.t, "docs/deploy.md", prefix)[0])
+	return m.renames.Replace(commandsStarting(m.t, ownKeysReference, prefix)[0])
 }
 
 // startOn runs a command line on a host.

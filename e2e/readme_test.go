@@ -22,22 +22,26 @@ import (
 
 // readmeCommands maps each command in README.md, as commandsOf returns it, to the test that runs it.
 var readmeCommands = map[string]string{
-	"make demo":                         "TestDemoStaysUpUntilInterrupted",
-	"make test":                         "TestMain",
-	"go install ./cmd/...":              "TestLongReadmePageInstallsWithGo",
-	"make release":                      "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"dpkg -i dist/rollcall_*_amd64.deb": "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"rollcall eds":                      "TestReadmeQuickStart",
-	"rollcall upstream -p 8081":         "TestReadmeQuickStart",
-	"rollcall envoy run":                "TestReadmeQuickStart",
-	"curl localhost:10000":              "TestReadmeQuickStart",
-	"rollcall upstream -p 8082 &":       "TestReadmeQuickStart",
-	"rollcall hosts myservice":          "TestReadmeQuickStart",
-	"kill -9 $!":                        "TestReadmeQuickStart",
+	"make demo":                   "TestDemoStaysUpUntilInterrupted",
+	"make test":                   "TestMain",
+	"go install ./cmd/...":        "TestLongReadmePageInstallsWithGo",
+	"make release":                "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"rollcall eds":                "TestReadmeQuickStart",
+	"rollcall upstream -p 8081":   "TestReadmeQuickStart",
+	"rollcall envoy run":          "TestReadmeQuickStart",
+	"curl localhost:10000":        "TestReadmeQuickStart",
+	"rollcall upstream -p 8082 &": "TestReadmeQuickStart",
+	"rollcall hosts myservice":    "TestReadmeQuickStart",
+	"kill -9 $!":                  "TestReadmeQuickStart",
 
 	"curl -X PATCH localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081 -H 'content-type: application/json' " +
 		`-d '{"state":"drain","expires_in":"1h","reason":"disk errors"}'`: "TestReadmeQuickStart",
 	"curl -X DELETE localhost:8080/edsservice/myservice/hosts/127.0.0.1:8081": "TestReadmeQuickStart",
+
+	"apt install ./rollcall_*_amd64.deb ./rollcall-envoy_*_amd64.deb": "TestLongFromAnEmptyMachineToProduction",
+	"rollcall init --domain example.org":                              "TestLongFromAnEmptyMachineToProduction",
+	"docker run -d --restart unless-stopped -p 127.0.0.1::8080 -l rollcall.service=shop " +
+		"-l rollcall.route=shop.example.org -l rollcall.health=/healthz my/shop": "TestLongFromAnEmptyMachineToProduction",
 }
 
 // codeBlocks returns the text of a page's code blocks in a language.
@@ -64,12 +68,14 @@ func codeBlockWith(t *testing.T, page, language, text string) string {
 	return blocks[0]
 }
 
-// commandsOf returns the commands in a page's sh blocks, in order.
-func commandsOf(t *testing.T, page string) []string {
+// commandsOf returns the commands in the sh blocks of these pages, in order.
+func commandsOf(t *testing.T, pages ...string) []string {
 	t.Helper()
 	var commands []string
-	for _, block := range codeBlocks(t, page, "sh") {
-		commands = append(commands, commandsIn(block)...)
+	for _, page := range pages {
+		for _, block := range codeBlocks(t, page, "sh") {
+			commands = append(commands, commandsIn(block)...)
+		}
 	}
 	return commands
 }

@@ -78,8 +78,8 @@ func imageRuns(t *testing.T, image []byte) {
 	sh("podman --version # Debian: podman")
 	sh("ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers")
 	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
-	sh(commandsStarting(t, deployPage, "docker load")[0])
-	sh("systemd-run --quiet " + commandsStarting(t, deployPage, "docker run")[0])
+	sh(commandsStarting(t, installationReference, "docker load")[0])
+	sh("systemd-run --quiet " + commandsStarting(t, installationReference, "docker run")[0])
 	const other = "docker run --read-only -v other:/data --network none rollcall:1.2.3 "
 	sh(other + "certs init --dir /data/certs")
 	sh("systemd-run --quiet " + other + "eds --http 127.0.0.1:8443 --http-cert /data/certs/eds.pem --http-key /data/certs/eds-key.pem")
@@ -95,7 +95,7 @@ func installs(t *testing.T, deb []byte) {
 	must(t, 0, m.Write(testContext(t, waitTimeout), "/root/dist/rollcall_1.2.3_amd64.deb", 0o644, deb))
 	sh("rm -f /var/lib/man-db/auto-update") // of the manual pages of this whole machine
 	start := time.Now()
-	sh(codeBlockWith(t, deployPage, "sh", "dpkg -i"))
+	sh(codeBlockWith(t, installationReference, "sh", "dpkg -i"))
 	t.Log("installed and serving after", time.Since(start))
 	sh("systemctl enable --now rollcall@example; until rollcall hosts | grep 127.0.0.1:9000; do sleep 0.1; done")
 
@@ -125,5 +125,5 @@ func installs(t *testing.T, deb []byte) {
 	}
 	sh("dpkg --purge rollcall; test ! -e /var/lib/rollcall; test ! -e /etc/rollcall/eds.yaml")
 
-	sh(readmeStarting(t, "dpkg -i")[0] + "\nrollcall version")
+	sh(commandsStarting(t, installationReference, "dpkg -i")[0] + "\nrollcall version")
 }

@@ -146,10 +146,11 @@ func TestRoutingPageCommandsAreCovered(t *testing.T) {
 		"rollcall set reports --request-timeout auto --sticky=false": set,
 		"rollcall set reports --request-timeout 30s":                 set,
 		"rollcall set reports --retry-on 502,503":                    set,
+		"rollcall route set shop.example.org shop":                   "TestServiceAndMachineAreRetired",
 		"rollcall set admin --internal --wait":                       "TestInternalServiceIsNotServedOverHTTPS",
 
-		"rollcall run --service docs --port 9000 --route example.org/docs --strip-prefix -- flask run --port 9000": apps,
-		"rollcall run --service chat --port 3000 --sticky -- node server.js 3000":                                  apps,
+		"rollcall run --service docs --port 9000 --route example.org/docs --strip-prefix --health /intro -- flask run --port 9000": apps,
+		"rollcall run --service chat --port 3000 --sticky --health / -- node server.js 3000":                                       apps,
 
 		"rollcall run --service cache --port 7001 -- redis-server --port 7001": "TestTCPListenerForwardsToServingRedisInstances",
 		"rollcall envoy run --dynamic --tcp 127.0.0.1:6379=cache":              "TestTCPListenerForwardsToServingRedisInstances",
@@ -393,7 +394,7 @@ func TestEndpointsThatSpeakOnlyHTTPSAreCheckedAndServed(t *testing.T) {
 	h.eds()
 	h.dynamicEnvoy(envoy.DeltaADS)
 	vault := newSettingsApp(t, httptest.NewTLSServer)
-	h.startFromPage("rollcall register", strings.NewReplacer("127.0.0.1:8200", vault.addr), t.TempDir())
+	h.startFromPage("rollcall register --service vault", strings.NewReplacer("127.0.0.1:8200", vault.addr), t.TempDir())
 	h.awaitProxied("vault", "/x", http.StatusOK, "/x")
 
 	mustFunc(h.StartUpstream(mustFunc(localfleet.FreePort())(t), "--service", "sample", "--protocol", "https"))(t)
@@ -437,7 +438,7 @@ func TestInternalServiceIsNotServedOverHTTPS(t *testing.T) {
 		bootstrap := filepath.Join(t.TempDir(), "envoy.yaml")
 		must(t, 0, os.WriteFile(bootstrap, []byte(strings.NewReplacer("public: true, ", tt.metadata,
 			"9901", port(own.Addresses.Admin), "10000", port(own.Addresses.Listener), "18000", port(f.Addresses.XDS),
-		).Replace(codeBlockWith(t, routingPage, "yaml", "local_ratelimit"))), 0o600))
+		).Replace(codeBlockWith(t, "docs/reference/routing.md", "yaml", "local_ratelimit"))), 0o600))
 		own.envoyWithBootstrap(bootstrap)
 		own.awaitProxied("admin", "/", tt.status, "")
 		f.awaitExposure(f.API, tt.problem)

@@ -2,7 +2,7 @@
 from one that has them (hot restart).
 
 Relied on by eds/internal/decide/settle.go: ClaimsMost, after which a new server answers in any case.
-Relied on by docs/deploy.md: when not to hot restart an Envoy.
+Relied on by docs/reference/installation.md: when not to hot restart an Envoy.
 """
 from plane import *
 

@@ -1,7 +1,7 @@
 """Envoy ignores lrs_server of a cluster: only load_stats_config in its bootstrap opens a stream for load reports.
 
 Relied on by envoy/bootstrap.go: load_stats_config.
-Relied on by docs/traffic.md: what clients report.
+Relied on by docs/reference/traffic.md: what clients report.
 """
 from plane import *
 

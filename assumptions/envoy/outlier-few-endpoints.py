@@ -1,7 +1,7 @@
 """By default outlier_detection ejects no endpoint of fewer than ten, since one of nine is more than max_ejection_percent.
 With always_eject_one_host it does.
 
-Relied on by docs/traffic.md: endpoints that fail although they are healthy.
+Relied on by docs/reference/traffic.md: endpoints that fail although they are healthy.
 """
 from plane import *
 

@@ -2,7 +2,7 @@
 endpoints.
 
 Relied on by eds/internal/decide/outlier/outlier.go: EDS servers tell each other what their clients report.
-Relied on by docs/traffic.md: what clients report.
+Relied on by docs/reference/traffic.md: what clients report.
 """
 from plane import *
 

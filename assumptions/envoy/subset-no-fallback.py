@@ -2,7 +2,7 @@
 unhealthy ones, these get the requests, or the answer is 503.
 
 Relied on by internal/envoyconfig/subsets.go: Subsets.
-Relied on by docs/traffic.md: a version for one request.
+Relied on by docs/reference/traffic.md: a version for one request.
 """
 from plane import *
 

@@ -27,9 +27,13 @@ func manual(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	references, err := filepath.Glob("../../docs/reference/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	var all strings.Builder
 	all.WriteString(read(t, "../../README.md"))
-	for _, page := range pages {
+	for _, page := range slices.Concat(pages, references) {
 		if page != referencePage {
 			all.WriteString(read(t, page))
 		}

@@ -39,7 +39,7 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 	if a.registration != nil && a.registration.EDSServers() == 0 {
 		return
 	}
-	// "Requests may also be cut off if your only EDS server failed just before the drain" (docs/traffic.md).
+	// "Requests may also be cut off if your only EDS server failed just before the drain" (docs/reference/traffic.md).
 	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
 		return
 	}
@@ -109,7 +109,7 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	if w.looksSilentTo(e.source.machine, a) {
 		return
 	}
-	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
+	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security.md).
 	isRotatingKey := time.Now().Before(w.lockOutEndsAt)
 	if a.kind == inContainer && !a.machine.agent.isRunning() && isRotatingKey {
 		return
@@ -139,7 +139,7 @@ func (w *world) looksSilentTo(observer *machine, a *app) bool {
 
 // countOutOfService counts the endpoints that a server may have learned of in this round, but rightly does not serve.
 func (w *world) countOutOfService(services []string) int {
-	// A restored server does not count dead endpoints, so it sends no fewer (docs/backup.md).
+	// A restored server does not count dead endpoints, so it sends no fewer (docs/reference/backup.md).
 	countsDead := !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
 		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
@@ -173,7 +173,7 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	w.count("requests that reached another service")
 	previous := w.latestAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
-	// A restored server hands out no container's port before the agent has confirmed it (docs/backup.md).
+	// A restored server hands out no container's port before the agent has confirmed it (docs/reference/backup.md).
 	isFromBackup := w.round.has("restore") && w.backup.containers[c.target] &&
 		c.envoy.addedAt[c.target].After(latestOf(receiver.startedAt, w.servers[0].startedAt))
 	for _, f := range w.round.faults {
@@ -195,10 +195,10 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 //
 //	The previous one was         rollcall knows
 //	An upstream                  At once, because its health check identifies the process.
-//	A container, before a boot   At once, because it trusts no port after a reboot (docs/containers.md).
+//	A container, before a boot   At once, because it trusts no port after a reboot (docs/reference/containers.md).
 //	Any other container          When the machine's agent runs.
 //	Anything else                When it has accepted the next one, for which a lease may have to expire. Until then, the
-//	                             health check passes (docs/programs.md).
+//	                             health check passes (docs/reference/registration.md).
 func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNoticeable bool) {
 	m := next.machine
 	switch {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestProxyOfTheDocsWaitsLongerThanAQueryIsHeld(t *testing.T) {
-	const page = "../../../../docs/console.md"
+	const page = "../../../../docs/api.md"
 	b, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
