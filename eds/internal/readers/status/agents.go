@@ -66,7 +66,8 @@ func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []AgentRep
 			if !c.Refused && now.Sub(c.Since).Abs() < containerStartPeriod {
 				continue
 			}
-			if listed++; listed > maxListedContainers {
+			listed++
+			if listed > maxListedContainers {
 				omitted++
 				continue
 			}

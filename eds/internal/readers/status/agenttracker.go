@@ -46,8 +46,13 @@ func (r AgentRecord) name() string {
 // mayReplace reports whether r may be the agent that was started in place of the missing agent old. A machine can also
 // have several agents side by side, one for each container engine.
 func (r AgentRecord) mayReplace(old AgentRecord) bool {
-	return cmp.Or(r.FirstSeen.Compare(old.FirstSeen), r.Started.Compare(old.Started)) > 0 &&
-		r.FirstSeen.After(old.MissingSince.Add(-successorLead))
+	// The agents' own start times decide only between agents that this server first saw at the same moment.
+	isNewer := cmp.Or(r.FirstSeen.Compare(old.FirstSeen), r.Started.Compare(old.Started)) > 0
+	return isNewer && r.FirstSeen.After(old.MissingSince.Add(-successorLead))
+}
+
+func (r AgentRecord) isMachineLongGone(now time.Time) bool {
+	return !r.GoneSince.IsZero() && now.Sub(r.GoneSince) >= machineGonePeriod
 }
 
 // machineKeys returns the keys by which agents are grouped by machine. A machine can come back with another name or
@@ -78,6 +83,16 @@ type AgentEvidence struct {
 	Dismissed      dismissal.Set
 	// When the machine at an address was last revoked. Its agent is expected to disappear.
 	RevokedAt map[netip.Addr]time.Time
+}
+
+// hasShutDown reports whether an agent has announced a clean shutdown to any EDS server. m is its member, or nil.
+func (in AgentEvidence) hasShutDown(id string, m *fleet.Member) bool {
+	return in.LeftElsewhere[id] || (m != nil && m.Endpoint.Health == fleet.Draining)
+}
+
+// isRevoked reports whether an agent is disconnected because its machine was revoked while it ran.
+func (in AgentEvidence) isRevoked(id string, r AgentRecord) bool {
+	return !in.Connected[id] && r.Started.Before(in.RevokedAt[r.Gossip.Addr()])
 }
 
 // LostAgent is an agent that has died, hangs or cannot connect to any EDS server, and that has no successor.
@@ -119,7 +134,14 @@ func (t *AgentTracker) Missing() map[string]netip.AddrPort {
 	return missing
 }
 
-// Observe updates the records and returns the lost agents, sorted by machine.
+// Observe updates the records and returns the lost agents, sorted by machine. For each agent, the first case that fits
+// applies:
+//
+//	The agent                                                 Its record
+//	has shut down, or its machine was revoked                 is deleted
+//	is connected to some EDS server                           is no longer missing or lost
+//	is alive in gossip, and some EDS server has not answered  the same, because it may be connected to that server
+//	is in none of these states                                is missing, and judgeMissing decides the rest
 func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	// A server that is starting, was paused or is cut off draws no new conclusions.
 	reliable := in.Snapshot.Knowledge.MayConcludeDeath()
@@ -137,12 +159,14 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	left := make(map[string]bool)
 	for id, r := range t.records {
 		m := members[id]
-		switch alive := m != nil && m.Liveness == fleet.Alive; {
-		case in.LeftElsewhere[id] || (m != nil && m.Endpoint.Health == fleet.Draining),
-			!in.Connected[id] && r.Started.Before(in.RevokedAt[r.Gossip.Addr()]):
+		alive := m != nil && m.Liveness == fleet.Alive
+		switch {
+		case in.hasShutDown(id, m), in.isRevoked(id, r):
 			left[id] = true
-		case in.Connected[id] || (alive && !in.AllPeersAnswered):
-			r.MissingSince, r.Lost, r.GoneSince = time.Time{}, false, time.Time{}
+		case in.Connected[id], alive && !in.AllPeersAnswered:
+			r.MissingSince = time.Time{}
+			r.Lost = false
+			r.GoneSince = time.Time{}
 		case r.MissingSince.IsZero():
 			r.MissingSince = in.Now
 		}
@@ -164,8 +188,10 @@ func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
 	maps.Copy(records, t.records)
 	for id, m := range members {
 		_, known := records[id]
-		known = known || t.replaced[id]
-		if !known && len(records) < maxTrackedAgents && (m.Liveness == fleet.Alive || !m.Since.Before(t.observedAt)) {
+		if known || t.replaced[id] || len(records) >= maxTrackedAgents {
+			continue
+		}
+		if m.Liveness == fleet.Alive || !m.Since.Before(t.observedAt) {
 			records[id] = AgentRecord{
 				Machine:   m.Endpoint.Tags[agentproto.TagMachine],
 				Gossip:    m.Gossip,
@@ -210,11 +236,19 @@ func (t *AgentTracker) dropReplaced(left map[string]bool) {
 	}
 }
 
-// judgeMissing decides which of the missing agents are lost, and forgets those that need no further attention.
+// judgeMissing decides which of the missing agents are lost, and forgets those that need no further attention. An agent
+// is overdue once it has been missing for agentGracePeriod while this server had a complete view of the fleet.
+//
+//	The missing agent                                          Result
+//	is overdue or dead in gossip, and its machine was probed   It is lost.
+//	is overdue, but not in gossip and missing nowhere else     It is forgotten, unless it was already lost.
+//	is lost and not alive, and an operator has dismissed that  It is forgotten.
+//	is on a machine that has been gone for machineGonePeriod   It is forgotten.
 func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.Member) {
 	working, names := surveyMachines(in.Snapshot)
 	for id := range t.Missing() {
-		r, m := t.records[id], members[id]
+		r := t.records[id]
+		m := members[id]
 		alive := m != nil && m.Liveness == fleet.Alive
 		answers, probed := in.MachineAnswers[id]
 		switch {
@@ -224,14 +258,21 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 			r.GoneSince = in.Now
 		}
 		overdue := min(in.Now.Sub(r.MissingSince), in.Now.Sub(t.reliableSince)) >= agentGracePeriod
-		// The agent went away while this server was not running, and the other servers have seen nothing wrong.
-		isExplained := !r.Lost && overdue && m == nil && in.AnyPeerAnswered && !in.MissingElsewhere[id]
-		if !r.Lost && probed && (overdue || (m != nil && m.Liveness == fleet.Dead)) {
-			r.Lost, r.Machine = true, cmp.Or(r.Machine, names[r.Gossip.Addr().String()])
+		isExplained := false
+		if !r.Lost {
+			// The agent went away while this server was not running, and the other servers have seen nothing wrong.
+			isFineElsewhere := in.AnyPeerAnswered && !in.MissingElsewhere[id]
+			isExplained = overdue && m == nil && isFineElsewhere
+
+			dead := m != nil && m.Liveness == fleet.Dead
+			if probed && (overdue || dead) {
+				r.Lost = true
+				r.Machine = cmp.Or(r.Machine, names[r.Gossip.Addr().String()])
+			}
 		}
 		t.records[id] = r
 		isDismissed := r.Lost && !alive && in.Dismissed.Covers(string(KindAgentLost), "", r.name(), r.MissingSince)
-		if isExplained || isDismissed || (!r.GoneSince.IsZero() && in.Now.Sub(r.GoneSince) >= machineGonePeriod) {
+		if isExplained || isDismissed || r.isMachineLongGone(in.Now) {
 			delete(t.records, id)
 		}
 	}
@@ -241,7 +282,8 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 // the address of their agent. An agent of an earlier release does not announce its machine's name, so the tags are the
 // only source for it.
 func surveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
-	working, names = make(map[netip.Addr]bool), make(map[string]string)
+	working = make(map[netip.Addr]bool)
+	names = make(map[string]string)
 	for _, svc := range snap.Services {
 		for _, e := range svc.Endpoints {
 			if e.State == registry.StateHealthy {

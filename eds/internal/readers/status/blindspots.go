@@ -31,7 +31,8 @@ func (s *statusBuilder) checkSkippedChecks(in Input) {
 func (s *statusBuilder) checkUnreadableMembers(in Input) {
 	notes := 0
 	for _, m := range in.Snapshot.Members {
-		if m.Quarantine == "" || m.Service != "" || m.Liveness != fleet.Alive || in.Now.Sub(m.Since) < admissionGracePeriod {
+		isUnreadable := m.Quarantine != "" && m.Service == ""
+		if !isUnreadable || m.Liveness != fleet.Alive || in.Now.Sub(m.Since) < admissionGracePeriod {
 			continue
 		}
 		notes++

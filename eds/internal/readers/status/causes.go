@@ -52,27 +52,39 @@ func findCauses(snap *registry.Snapshot) causeIndex {
 	for i := range snap.Services {
 		svc := &snap.Services[i]
 		list, up := downEndpoints(svc)
-		if upCounts[""] += up; len(list) > 0 {
-			c.downByService[svc.Name], upCounts[svc.Name], c.downCount = list, up, c.downCount+len(list)
+		upCounts[""] += up
+		if len(list) > 0 {
+			c.downByService[svc.Name] = list
+			c.downCount += len(list)
+			upCounts[svc.Name] = up
 		}
 	}
 	if c.downCount < 2 { // A shared cause needs at least two down endpoints.
 		return c
 	}
 	c.addRegionCauses(snap, upCounts)
-	addCauses(&c, snap, upCounts, func(_ string, e *registry.Endpoint) fleet.Locality {
-		return e.Locality
-	}, func(value fleet.Locality) causeKey { return causeKey{KindZoneDown, "", zoneaware.NameOf(value)} })
-	addCauses(&c, snap, upCounts, machineOf, func(value machineID) causeKey {
-		return causeKey{KindMachineDown, "", value.String()}
+	addCauses(&c, snap, upCounts, zoneOf, func(zone fleet.Locality) causeKey {
+		return causeKey{kind: KindZoneDown, name: zoneaware.NameOf(zone)}
 	})
-	addCauses(&c, snap, upCounts, func(service string, e *registry.Endpoint) [2]string {
-		if e.Tags["version"] == "" {
-			return [2]string{}
-		}
-		return [2]string{service, e.Tags["version"]}
-	}, func(version [2]string) causeKey { return causeKey{KindVersionDown, version[0], version[1]} })
+	addCauses(&c, snap, upCounts, machineOf, func(machine machineID) causeKey {
+		return causeKey{kind: KindMachineDown, name: machine.String()}
+	})
+	addCauses(&c, snap, upCounts, versionOf, func(v serviceVersion) causeKey {
+		return causeKey{kind: KindVersionDown, service: v.service, name: v.version}
+	})
 	return c
+}
+
+func zoneOf(_ string, e *registry.Endpoint) fleet.Locality { return e.Locality }
+
+// serviceVersion identifies one version of a service. It is zero for an endpoint without a version tag.
+type serviceVersion struct{ service, version string }
+
+func versionOf(service string, e *registry.Endpoint) serviceVersion {
+	if e.Tags["version"] == "" {
+		return serviceVersion{}
+	}
+	return serviceVersion{service, e.Tags["version"]}
 }
 
 // machineID identifies a machine by the name that its agent reports, or by its IP address if it has no name.
@@ -109,12 +121,13 @@ func addCauses[K comparable](
 	if len(c.byEndpoint) == c.downCount {
 		return
 	}
+	var noGroup K
 	groups := make(map[K]*cause)
 	for i := range snap.Services {
 		service := snap.Services[i].Name
 		for _, d := range c.downByService[service] {
 			value := groupBy(service, d.Endpoint)
-			if value == *new(K) || c.byEndpoint[d.Endpoint] != nil {
+			if value == noGroup || c.byEndpoint[d.Endpoint] != nil {
 				continue
 			}
 			g := groups[value]
@@ -122,7 +135,10 @@ func addCauses[K comparable](
 				g = &cause{causeKey: newKey(value)}
 				groups[value] = g
 			}
-			if g.endpoints = append(g.endpoints, d); len(g.services) == 0 || g.services[len(g.services)-1] != service {
+			g.endpoints = append(g.endpoints, d)
+			// The services are visited in order, so this one can only be the last in the list.
+			isListed := len(g.services) > 0 && g.services[len(g.services)-1] == service
+			if !isListed {
 				g.services = append(g.services, service)
 			}
 		}
@@ -142,9 +158,10 @@ func addCauses[K comparable](
 			}
 		}
 	}
-	for _, g := range slices.SortedFunc(maps.Values(groups), func(a, b *cause) int {
+	qualified := slices.SortedFunc(maps.Values(groups), func(a, b *cause) int {
 		return cmp.Or(strings.Compare(a.service, b.service), strings.Compare(a.name, b.name))
-	}) {
+	})
+	for _, g := range qualified {
 		c.found = append(c.found, g)
 		for _, d := range g.endpoints {
 			c.byEndpoint[d.Endpoint] = g
@@ -176,8 +193,10 @@ func (c *cause) findingID() causeKey {
 // hasHealthyBaseline reports whether endpoints outside the cause are up. They must belong to the affected service,
 // unless the cause affects several services, in which case any service will do.
 func (c *cause) hasHealthyBaseline(upCounts map[string]int) bool {
-	return slices.ContainsFunc(c.services, func(name string) bool { return upCounts[name] > 0 }) ||
-		(len(c.services) > 1 && upCounts[""] > 0)
+	if slices.ContainsFunc(c.services, func(name string) bool { return upCounts[name] > 0 }) {
+		return true
+	}
+	return len(c.services) > 1 && upCounts[""] > 0
 }
 
 // keyForService returns the key of the cause that explains all of a service's down endpoints, or "" if no single cause
@@ -240,8 +259,9 @@ func (c *cause) subject() string {
 	if c.kind == KindVersionDown {
 		subject = c.service + ": " + subject
 	}
-	if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(
-		c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
+	machine := machineOf("", c.endpoints[0].Endpoint)
+	isElsewhere := func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }
+	if c.kind == KindZoneDown && !slices.ContainsFunc(c.endpoints, isElsewhere) {
 		subject += ", on machine " + sanitize.Clean(machine.String())
 	}
 	return subject
@@ -283,7 +303,8 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
-		if causesProblem[c.key()] || (in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing)) {
+		isRecent := in.Now.Sub(since) < lossProblemPeriod
+		if causesProblem[c.key()] || (isRecent && slices.ContainsFunc(c.services, missing)) {
 			s.Problems = append(s.Problems, f)
 		} else {
 			s.Notes = append(s.Notes, f)

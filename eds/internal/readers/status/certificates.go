@@ -33,7 +33,8 @@ func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
 		if c.Kind(in.Now) != kind {
 			continue
 		}
-		format, left := "the %s certificate expired %s ago, so clients cannot connect; replace %s", c.NotAfter.Sub(in.Now)
+		left := c.NotAfter.Sub(in.Now)
+		format := "the %s certificate expired %s ago, so clients cannot connect; replace %s"
 		if kind == KindCertExpiring {
 			format = "the %s certificate expires in %s, after which clients cannot connect; replace %s"
 		}

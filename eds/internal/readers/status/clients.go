@@ -23,7 +23,8 @@ func countSubscribers(envoys []ledger.Envoy) map[string]subscriberCount {
 	for _, e := range envoys {
 		for _, s := range e.Services {
 			n := counts[s.Name]
-			if n.total++; !e.All {
+			n.total++
+			if !e.All {
 				n.byName++
 			}
 			counts[s.Name] = n

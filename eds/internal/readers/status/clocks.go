@@ -34,7 +34,9 @@ func (s *statusBuilder) checkClocks(in Input) {
 	// If a majority agrees, the median is one of its clocks.
 	slices.SortStableFunc(clocks, func(a, b serverClock) int { return cmp.Compare(a.offset, b.offset) })
 	median := clocks[len(clocks)/2]
-	if wrong := clocksApartFrom(median, clocks); len(wrong) > 0 && 2*len(wrong) < len(clocks) {
+	wrong := clocksApartFrom(median, clocks)
+	isMinority := len(wrong) > 0 && 2*len(wrong) < len(clocks)
+	if isMinority {
 		for _, c := range wrong {
 			s.addProblem(KindClockSkew, client.Finding{
 				Name: c.address,

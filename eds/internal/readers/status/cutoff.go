@@ -27,8 +27,8 @@ func IsCutOffProblem(v ledger.Vanished, now time.Time) bool {
 func (s *statusBuilder) checkCutOffClients(in Input) {
 	notes := 0
 	for _, v := range in.CutOff {
-		if in.Now.Sub(v.Since) >= MissingProblemPeriod+MissingNotePeriod ||
-			in.Dismissed.Covers(string(KindClientCutOff), "", v.Name(), v.Since) {
+		hasFaded := in.Now.Sub(v.Since) >= MissingProblemPeriod+MissingNotePeriod
+		if hasFaded || in.Dismissed.Covers(string(KindClientCutOff), "", v.Name(), v.Since) {
 			continue
 		}
 		// An Envoy on the far side of a cut link may have moved to an EDS server there, which this one cannot learn.

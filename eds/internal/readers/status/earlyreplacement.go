@@ -41,7 +41,10 @@ func (usedUntil earlyReplacements) claim(
 		isNew := now.Sub(e.Since) <= maxDetectionDelay && now.Sub(e.Started) <= lossWindow
 		isSuccessor := e.Addr.Addr() == lost.Addr.Addr() && e.Since.Sub(lost.Since) >= minReplacedAge
 		isAvailable := !e.IsDown() && e.Since.After(usedUntil[s.Name])
-		if isNew && isSuccessor && isAvailable && (oldest == nil || e.Since.Before(oldest.Since)) {
+		if !isNew || !isSuccessor || !isAvailable {
+			continue
+		}
+		if oldest == nil || e.Since.Before(oldest.Since) {
 			oldest = e
 		}
 	}

@@ -31,8 +31,10 @@ func Evaluate(in Input) client.Status { return findAll(in).Status }
 // links each note to the problem behind it.
 func findAll(in Input) statusBuilder {
 	s := statusBuilder{causes: findCauses(in.Snapshot)}
-	s.Server, s.Version = in.Server, in.Version
-	s.Settled, s.Isolated = in.Snapshot.Knowledge.HasSettled(), in.Snapshot.Knowledge.IsIsolated()
+	s.Server = in.Server
+	s.Version = in.Version
+	s.Settled = in.Snapshot.Knowledge.HasSettled()
+	s.Isolated = in.Snapshot.Knowledge.IsIsolated()
 	s.checkSelf(in)
 	subscribers := countSubscribers(in.Envoys)
 	refusals := in.Snapshot.Refusals()
@@ -83,9 +85,11 @@ func findAll(in Input) statusBuilder {
 	s.checkFailedStarts(in)
 	s.checkLostAgents(in)
 	s.dropRetiredServices(in)
-	s.Problems, s.Notes = withoutDismissed(s.Problems, in.Dismissed), withoutDismissed(s.Notes, in.Dismissed)
+	s.Problems = withoutDismissed(s.Problems, in.Dismissed)
+	s.Notes = withoutDismissed(s.Notes, in.Dismissed)
 	all := problemList[client.Finding]{s.Problems, func(f *client.Finding) *client.Finding { return f }}
-	if all.list = all.sortByCause(); !in.ListAll {
+	all.list = all.sortByCause()
+	if !in.ListAll {
 		all.list = truncateProblems(all.list)
 		all.list = all.sortByCause()
 	}
@@ -126,13 +130,21 @@ func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
 // addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
 // beyond maxListedPerKind are dropped, because the totals in the status cover them.
 func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
-	if f.Kind = string(kind); ordinal <= maxListedPerKind {
+	f.Kind = string(kind)
+	if ordinal <= maxListedPerKind {
 		s.Notes = append(s.Notes, f)
 	}
 }
 
-// checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. Such a service is
-// a problem if a client depends on it, and a note otherwise.
+// checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. For such a
+// service, the first case that fits applies:
+//
+//	The empty service                                              Finding
+//	was retired by an operator                                     none
+//	has no subscribers                                             KindUnused, a note
+//	waits for the first pass of its Consul checks                  KindUnready, a note
+//	has shut down, and no client or route refers to it by name     KindUnused, a note
+//	is in none of these states, so that a client depends on it     KindEmpty, a problem
 func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subscriberCount) {
 	unused, starting := 0, 0
 	for _, svc := range in.Snapshot.Services {
@@ -143,7 +155,8 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		if served > 0 {
 			continue
 		}
-		if s.Services.Empty++; isRetired(&svc, in.Dismissed) {
+		s.Services.Empty++
+		if isRetired(&svc, in.Dismissed) {
 			continue
 		}
 		f := retirable(&svc, client.Finding{
@@ -244,7 +257,8 @@ func (s *statusBuilder) checkSplits(snap *registry.Snapshot) {
 func (s *statusBuilder) checkRejectedMembers(now time.Time, refusals map[string]registry.Refusal) {
 	for _, name := range slices.Sorted(maps.Keys(refusals)) {
 		r := refusals[name]
-		if s.Refused += r.Members; now.Sub(r.Since) < admissionGracePeriod {
+		s.Refused += r.Members
+		if now.Sub(r.Since) < admissionGracePeriod {
 			continue
 		}
 		s.addProblem(KindRefused, client.Finding{
@@ -281,7 +295,8 @@ func (s *statusBuilder) listUnknownServices(
 	for name := range subscribers {
 		name = sanitize.Shorten(name, ledger.MaxNode)
 		_, known := snap.Find(name)
-		if _, refused := refusals[name]; !known && !refused && name != "*" {
+		_, refused := refusals[name]
+		if !known && !refused && name != "*" {
 			s.AskedOnly = append(s.AskedOnly, name)
 		}
 	}

@@ -40,7 +40,8 @@ func (s *statusBuilder) checkFlags(in Input) {
 			if !known {
 				continue
 			}
-			if byValue[value] = append(byValue[value], server.Address); len(byValue) > 1 && since.IsZero() {
+			byValue[value] = append(byValue[value], server.Address)
+			if len(byValue) > 1 && since.IsZero() {
 				since = server.Started
 			}
 		}

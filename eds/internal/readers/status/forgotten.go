@@ -27,16 +27,19 @@ type EmptyService struct {
 // Observe returns the empty services after a change from one Snapshot to the next. Both must be ready, except that the
 // first Snapshot after a start is compared with an empty one.
 func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot) EmptyServices {
-	next, isCopy := old, false
+	next := old
+	isCopy := false                            // The map is copied before the first change, because readers may still hold it.
 	set := func(name string, e EmptyService) { // The zero value removes the service.
 		if prev := next[name]; prev.Since.Equal(e.Since) && prev.RetirableSince.Equal(e.RetirableSince) {
 			return
 		}
 		if !isCopy {
-			next, isCopy = make(EmptyServices, len(old)+1), true
+			next = make(EmptyServices, len(old)+1)
+			isCopy = true
 			maps.Copy(next, old)
 		}
-		if next[name] = e; e.Since.IsZero() {
+		next[name] = e
+		if e.Since.IsZero() {
 			delete(next, name)
 		}
 	}
@@ -73,9 +76,10 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		}
 		// AskedOnly is only for services that have never had a member.
 		s.AskedOnly = slices.DeleteFunc(s.AskedOnly, func(asked string) bool { return asked == name })
-		e, clients := in.EmptyServices[name], subscribers[name].byName
-		if (clients == 0 && (len(in.Envoys) == 0 || !isRouteTarget(in.Overrides, name))) ||
-			in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
+		e := in.EmptyServices[name]
+		clients := subscribers[name].byName
+		isNeeded := clients > 0 || (len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name))
+		if !isNeeded || in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}
 		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))

@@ -99,13 +99,14 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 
 // String describes the member and why the rotation waits for it.
 func (h RotationHoldup) String() string {
-	owner, reason := "not a joined machine", "does not answer"
+	owner := "not a joined machine"
 	if len(h.Machines) > 0 {
 		owner = "machine " + strings.Join(h.Machines[:min(len(h.Machines), maxListedPerKind)], " or ")
 	}
 	if h.Member == uuid.Nil {
 		return fmt.Sprintf("%s at %s, which has not loaded the new key since the restore", sanitize.Clean(owner), h.Address)
 	}
+	reason := "does not answer"
 	if h.Answered {
 		reason = "lacks the new key"
 	}

@@ -81,40 +81,53 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	}
 	lost := maps.Clone(t.losses.ByService) // Copy on write, because readers may still hold the previous map.
 	if t.last == nil {
-		t.last, t.losses.TrackedSince, t.replacements = new(registry.Snapshot), now, make(earlyReplacements)
-		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
+		t.last = new(registry.Snapshot)
+		t.losses.TrackedSince = now
+		t.replacements = make(earlyReplacements)
+		// A saved loss may be of a service that has disappeared since.
+		maps.DeleteFunc(lost, func(service string, _ *Loss) bool {
+			_, known := snap.Find(service)
+			return !known
+		})
 	}
 	isExcused := func(s *registry.Service, e *registry.Endpoint) bool {
 		m, known := snap.Member(e.ID)
 		if !known {
 			m, known = t.last.Member(e.ID)
 		}
-		return known && ((t.IsRevoked != nil && t.IsRevoked(m)) || t.replacements.claim(now, s, e, m))
+		if !known {
+			return false
+		}
+		if t.IsRevoked != nil && t.IsRevoked(m) {
+			return true
+		}
+		return t.replacements.claim(now, s, e, m)
 	}
 	registry.ForEachChange(t.last.Services, snap.Services, func(was, current *registry.Service) {
-		switch {
-		case current == nil:
+		if current == nil {
 			delete(lost, was.Name)
 			delete(t.replacements, was.Name)
-		default:
-			before := lost[current.Name]
-			known := before != nil
-			if !known {
-				before = new(Loss)
-			} else if now.Sub(before.Since) <= lossNotePeriod {
-				t.replacements[current.Name] = now // New endpoints make up for the existing loss.
-			}
-			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current, isExcused); isMissing {
-				if lost == nil {
-					lost = make(map[string]*Loss)
-				}
-				lost[current.Name] = &l
-			} else {
-				delete(lost, current.Name)
-			}
+			return
 		}
+		before := lost[current.Name]
+		hasLoss := before != nil
+		if !hasLoss {
+			before = new(Loss)
+		} else if now.Sub(before.Since) <= lossNotePeriod {
+			t.replacements[current.Name] = now // New endpoints make up for the existing loss.
+		}
+		after, isMissing := before.update(now, hasLoss, before.lastWorking(was, current), current, isExcused)
+		if !isMissing {
+			delete(lost, current.Name)
+			return
+		}
+		if lost == nil {
+			lost = make(map[string]*Loss)
+		}
+		lost[current.Name] = &after
 	})
-	t.last, t.losses.ByService = snap, lost
+	t.last = snap
+	t.losses.ByService = lost
 	return t.losses
 }
 
@@ -131,7 +144,7 @@ func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 			continue
 		}
 		before := was.FindCurrent(e)
-		if before != nil && !before.Served && (before.State == registry.StateDraining || before.State == registry.StateLeft) {
+		if before != nil && isLeaving(before) {
 			list = append(list, before)
 			slices.SortFunc(list, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
 		}
@@ -139,10 +152,27 @@ func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 	return list
 }
 
-// update returns the loss after a change of the service. It takes the endpoints that were working before the change,
-// and the service after it. If hasLoss is false, the service had no loss so far and l is the zero value. Newly lost
-// endpoints are added to an existing loss if it is recent, and otherwise start a new one. isExcused reports whether an
-// endpoint that went down does not count as lost. The second result is false if no endpoint is missing any more.
+// isRecent reports whether newly lost endpoints still belong to l. A major loss is recent for longer than a minor one.
+func (l Loss) isRecent(now time.Time) bool {
+	if l.IsMajor {
+		return now.Sub(l.Since) <= lossProblemPeriod
+	}
+	return now.Sub(l.Since) <= lossWindow
+}
+
+// update returns the loss after a change of the service, and false if no endpoint is missing any more. It takes the
+// endpoints that were working before the change, and the service after it. If hasLoss is false, the service had no loss
+// so far and l is the zero value. isExcused reports whether an endpoint that went down does not count as lost.
+//
+//	The endpoint was  and now                                It moves to   PreviousSize
+//	lost              works                                  neither list
+//	removed           works                                  neither list  grows by one
+//	lost              turns out to have shut down            RemovedAddrs  shrinks by one
+//	working           was removed on purpose, or is excused  RemovedAddrs  shrinks by one
+//	working           is down                                LostAddrs
+//	lost              is healthy, but drained                RemovedAddrs  shrinks by one
+//
+// A newly lost endpoint joins the existing loss if that is recent, and otherwise starts a new one.
 func (l Loss) update(
 	now time.Time,
 	hasLoss bool,
@@ -166,7 +196,7 @@ func (l Loss) update(
 		}
 		return stopped
 	})
-	noNewLoss := true
+	hasNewlyLost := false
 	slicediff.SortedPointers(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(e, stillWorking *registry.Endpoint) {
 			switch {
@@ -174,25 +204,32 @@ func (l Loss) update(
 			case wasRemovedOnPurpose(current, e), isExcused(current, e):
 				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
-				// The first endpoint that is lost in this update starts a new loss, unless there is a recent one. A
-				// major loss counts as recent for longer than a minor one.
-				if age := now.Sub(l.Since); noNewLoss &&
-					(!hasLoss || age > lossProblemPeriod || (age > lossWindow && !l.IsMajor)) {
-					l, lostAddrs, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
+				// Only the first endpoint that is lost in this update can start a new loss.
+				if !hasNewlyLost && (!hasLoss || !l.isRecent(now)) {
+					l = Loss{Since: now, PreviousSize: len(previous)}
+					lostAddrs = nil
+					removedEarlier = nil
 				}
-				noNewLoss, hasLoss, lostAddrs = false, true, append(lostAddrs, e.Addr)
+				hasNewlyLost = true
+				hasLoss = true
+				lostAddrs = append(lostAddrs, e.Addr)
 			}
 		})
 	lostAddrs, drained := splitOffDrained(current, l.Since, lostAddrs, slices.Concat(removedEarlier, newlyRemoved))
 	newlyRemoved = append(newlyRemoved, drained...)
-	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier,
-		newlyRemoved...), l.PreviousSize-len(newlyRemoved)
+	l.LostAddrs = lostAddrs
+	l.RemovedAddrs = append(removedEarlier, newlyRemoved...)
+	l.PreviousSize -= len(newlyRemoved)
 	// New endpoints make up for lost ones, even at other addresses.
 	missing := min(l.PreviousSize-len(working), len(lostAddrs))
-	if len(lostAddrs) < wasMissing && len(newlyRemoved) > 0 && 3*missing < l.PreviousSize {
+	lacksOneThird := 3*missing >= l.PreviousSize
+	shrankByRemoval := len(lostAddrs) < wasMissing && len(newlyRemoved) > 0
+	switch {
+	case shrankByRemoval && !lacksOneThird:
 		l.IsMajor = false // Without the endpoints that were stopped on purpose, the loss was never major.
+	case hasNewlyLost && lacksOneThird:
+		l.IsMajor = true
 	}
-	l.IsMajor = l.IsMajor || (!noNewLoss && 3*missing >= l.PreviousSize)
 	return l, hasLoss && missing > 0
 }
 
@@ -219,7 +256,8 @@ func splitOffDrained(
 			i = slices.IndexFunc(lost, func(addr netip.AddrPort) bool { return addr.Addr() == e.Addr.Addr() })
 		}
 		if i >= 0 {
-			lost, drained = slices.Delete(lost, i, i+1), append(drained, e.Addr)
+			lost = slices.Delete(lost, i, i+1)
+			drained = append(drained, e.Addr)
 		}
 	}
 	return lost, drained

@@ -51,15 +51,21 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		}
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
-			if !e.Served && e.Override == nil && !e.IsInMaintenance() && e.IsDown() &&
-				e.State != registry.StateLying && svc.EndpointsAt(e.Addr)[0] == e {
+			if e.Served || e.Override != nil || e.IsInMaintenance() {
+				continue
+			}
+			// checkOutliers reports the endpoints that fail only real requests.
+			failsChecks := e.IsDown() && e.State != registry.StateLying
+			// Of several endpoints at one address, only the first owns it.
+			if failsChecks && svc.EndpointsAt(e.Addr)[0] == e {
 				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
 			}
 		}
 	}
 	// Add the dead upstreams that their service no longer lists.
 	for _, m := range in.Snapshot.Members {
-		hasDied := (m.Liveness == fleet.Dead && m.Endpoint.Health != fleet.Draining) || m.Crashes.IsFinal()
+		diedWithoutDrain := m.Liveness == fleet.Dead && m.Endpoint.Health != fleet.Draining
+		hasDied := diedWithoutDrain || m.Crashes.IsFinal()
 		if !hasDied || m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 			continue
 		}
@@ -73,7 +79,8 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
 		if e := findByAddr(svc.Departed, lost.addr); e != nil && e.ID == m.ID && e.IsDown() {
-			lost.cause, lost.since = downReason(&svc, e), e.Since
+			lost.cause = downReason(&svc, e)
+			lost.since = e.Since
 		}
 		all = append(all, lost)
 	}

@@ -39,7 +39,8 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 }
 
 func (a LostAgent) describe(now time.Time) string {
-	machine, age := a.Machine, roundDuration(now.Sub(a.Since))
+	age := roundDuration(now.Sub(a.Since))
+	machine := a.Machine
 	if machine != a.IP.String() {
 		machine += " (" + a.IP.String() + ")"
 	}
@@ -62,7 +63,8 @@ func (a LostAgent) describe(now time.Time) string {
 func (s *statusBuilder) attributeToAgent(snap *registry.Snapshot, a LostAgent) {
 	isEffect := func(d downEndpoint) bool {
 		m, known := snap.Member(d.ID)
-		return known && m.Registered.By != "" && d.Addr.Addr() == a.IP && d.Since.After(a.Since.Add(-agentEffectLead))
+		isRegisteredThere := known && m.Registered.By != "" && d.Addr.Addr() == a.IP
+		return isRegisteredThere && d.Since.After(a.Since.Add(-agentEffectLead))
 	}
 	areEffects := func(list []downEndpoint) bool {
 		return len(list) > 0 && !slices.ContainsFunc(list, func(d downEndpoint) bool { return !isEffect(d) })

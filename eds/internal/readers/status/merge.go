@@ -96,12 +96,20 @@ const startupGracePeriod = 15 * time.Second
 // MergeReports combines the reports of all EDS servers into one verdict. reports[0] must be the local server's report,
 // and unreachable lists the servers that did not respond.
 //
-// A report consists of totals and findings, which are either problems or informational notes. A finding that several
-// servers report becomes one client.Seen that lists those servers. Error rates are recomputed from the requests of all
-// servers. The totals of services and endpoints come from the local server, unless it has not settled (finished
-// discovering the fleet) and another has.
+// A report consists of totals and findings, which are either problems or informational notes. Each part of the verdict
+// has its own rule:
+//
+//	Part                            Rule
+//	services, endpoints, overrides  Every server knows the whole fleet, so these totals come from the local server. If
+//	                                it has not settled (finished discovering the fleet), they come from one that has.
+//	clients, requests               Each server knows only its own clients, so the totals are added up.
+//	high error rates                They are computed again from the requests of all servers.
+//	other findings                  See mergeFindings for which are used, and findingSet.add for how they are merged.
+//	servers without a report        Each is a problem, unless an operator has dismissed its outage.
+//	services without subscribers    Each is a note. No single server can tell that nobody subscribes.
 func MergeReports(reports []Report, unreachable []client.Server) client.Verdict {
-	local, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unreachable}
+	local := reports[0]
+	v := client.Verdict{Status: local.Status, Unheard: unreachable}
 	// A fixed order makes every server give the same verdict.
 	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int {
 		return strings.Compare(a.Server.ID, b.Server.ID)
@@ -109,11 +117,16 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	// Another server's report may be older than a dismissal that this server already has.
 	for i := range reports {
 		r := &reports[i]
-		r.Problems, r.Notes = withoutDismissed(r.Problems, local.dismissed), withoutDismissed(r.Notes, local.dismissed)
+		r.Problems = withoutDismissed(r.Problems, local.dismissed)
+		r.Notes = withoutDismissed(r.Notes, local.dismissed)
 	}
-	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !local.Settled {
-		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services,
-			reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
+	firstSettled := slices.IndexFunc(reports, func(r Report) bool { return r.Settled })
+	if firstSettled >= 0 && !local.Settled {
+		settled := reports[firstSettled]
+		v.Services = settled.Services
+		v.Endpoints = settled.Endpoints
+		v.Refused = settled.Refused
+		v.Overrides = settled.Overrides
 	}
 	failing := mergeClientStats(&v, reports, local)
 	problems, notes := mergeFindings(reports, local.now)
@@ -141,14 +154,14 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 			SeenBy: []string{local.Server.ID},
 		})
 	}
-	v.Status.Problems, v.Status.Notes = nil, nil
+	// The verdict's own lists, which also say who sees each finding, replace those of the local Status.
+	v.Status.Problems = nil
+	v.Status.Notes = nil
 	v.Problems = problemList[client.Seen]{problems.list, findingOf}.sortByCause()
 	problemList[client.Seen]{v.Problems, findingOf}.linkNotes(notes.list)
 	// Drop notes that another server reports as problems.
 	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool {
-		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool {
-			return p.Service == n.Service && (n.Kind == string(KindUnused) || (n.Kind == p.Kind && n.Name == p.Name))
-		})
+		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool { return supersedesNote(&p.Finding, &n.Finding) })
 	})
 	for i := range v.Problems {
 		targetCommands(&v.Problems[i], local.Server.ID)
@@ -156,19 +169,32 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	return v
 }
 
+// supersedesNote reports whether one server's problem makes another server's note wrong or redundant.
+func supersedesNote(problem, note *client.Finding) bool {
+	if problem.Service != note.Service {
+		return false
+	}
+	if note.Kind == string(KindUnused) {
+		return true // The note says that nothing depends on the service, so any problem of the service overrules it.
+	}
+	return note.Kind == problem.Kind && note.Name == problem.Name
+}
+
 // mergeClientStats fills in v with the client counts, subscriptions and request totals of all servers. It returns a
 // finding for each service whose fleet-wide error rate is too high.
 func mergeClientStats(v *client.Verdict, reports []Report, local Report) (failing []client.Seen) {
-	v.Clients, v.AskedOnly = client.Followers{}, nil
-	// Request totals, and the servers that saw failures, by service.
-	sum, reporters := make(map[string]loadstats.Requests), make(map[string][]string)
+	v.Clients = client.Followers{}
+	v.AskedOnly = nil
+	sum := make(map[string]loadstats.Requests) // Request totals by service.
+	reporters := make(map[string][]string)     // The servers that saw failures, by service.
 	for _, r := range reports {
 		v.Clients.Behind += r.Clients.Behind
 		v.Clients.Refusing += r.Clients.Refusing
 		v.AskedOnly = append(v.AskedOnly, r.AskedOnly...)
 		v.Requests.Each += r.Requests
 		for name, n := range r.Traffic {
-			if sum[name] = sum[name].Plus(n); n.Failed > 0 {
+			sum[name] = sum[name].Plus(n)
+			if n.Failed > 0 {
 				reporters[name] = append(reporters[name], r.Server.ID)
 			}
 		}
@@ -183,16 +209,24 @@ func mergeClientStats(v *client.Verdict, reports []Report, local Report) (failin
 	return failing
 }
 
-// mergeFindings merges the problems and notes of all servers. A server that is still discovering the fleet contributes
-// only that fact, unless no server has settled yet.
+// mergeFindings merges the problems and notes of all servers. A server that has not settled knows only part of the
+// fleet, so its findings are used only if there are no better ones:
+//
+//	The reporting server                                  What is used
+//	has settled, or no server has                         all of its problems and notes
+//	has not settled, within startupGracePeriod of start   only its KindUnsettled problem, as a note
+//	has not settled, after that                           only its KindUnsettled problem
 func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet) {
-	gossipAddrs, settled := make(map[string]string, len(reports)), false
+	gossipAddrs := make(map[string]string, len(reports))
+	anySettled := false
 	for _, r := range reports {
-		gossipAddrs[r.Server.ID], settled = r.GossipAddr, settled || r.Settled
+		gossipAddrs[r.Server.ID] = r.GossipAddr
+		anySettled = anySettled || r.Settled
 	}
-	problems, notes = findingSet{gossipAddrs: gossipAddrs}, findingSet{gossipAddrs: gossipAddrs}
+	problems = findingSet{gossipAddrs: gossipAddrs}
+	notes = findingSet{gossipAddrs: gossipAddrs}
 	for _, r := range reports {
-		if r.Settled || !settled {
+		if r.Settled || !anySettled {
 			problems.add(r, r.Problems)
 			notes.add(r, r.Notes)
 			continue
@@ -306,43 +340,66 @@ var perServerKinds = []Kind{
 	KindRevocationsLost,
 }
 
-// add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.
+// add merges one server's findings into the set. What happens to a finding depends on what the set has about the same
+// thing:
+//
+//	The set has                                       Result
+//	nothing                                           The finding is appended.
+//	a finding that started later                      The new one replaces it.
+//	one that cannot be dismissed, unlike the new one  The new one replaces it.
+//	any other finding                                 The known one stays.
+//
+// In every case the server is added to SeenBy, and the first root cause that any server has given is kept. For example,
+// if server A has seen a service empty since 10:05 and server B since 10:00, the set has B's finding, seen by A and B.
 func (set *findingSet) add(r Report, found []client.Finding) {
 	for _, f := range found {
-		switch kind := Kind(f.Kind); {
-		case slices.Contains(perServerKinds, kind):
-			f.Name = strings.TrimSpace(r.GossipAddr + " " + f.Name)
-			f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
-		case kind == KindServerDisagrees:
-			f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
-		case kind == KindServerUnreachable:
-			f.Text = unreachableText(f.Name)
-		case r.FleetTexts[f.Text] != "":
-			f.Text = r.FleetTexts[f.Text]
-		case len(r.FleetTexts) == 0:
-			f.Text = fleetTextOfEarlierRelease(f)
-		}
-		if i := slices.IndexFunc(set.list, func(s client.Seen) bool {
+		f = r.rewordForFleet(f)
+		i := slices.IndexFunc(set.list, func(s client.Seen) bool {
 			return isSameFinding(s.Finding, f) || set.isMirrorFinding(s, r, f)
-		}); i >= 0 {
-			known := &set.list[i]
-			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
-			if known.SeenBy = append(known.SeenBy, r.Server.ID); (!f.Since.IsZero() && f.Since.Before(known.Since)) ||
-				(f.Dismiss.Kind != "" && known.Dismiss.Kind == "") {
-				known.Finding = f // Keep the earliest time. The other server may have started later.
-			}
-			known.Because = because
+		})
+		if i < 0 {
+			set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{r.Server.ID}})
 			continue
 		}
-		set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{r.Server.ID}})
+		known := &set.list[i]
+		known.SeenBy = append(known.SeenBy, r.Server.ID)
+		because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
+		// A server that started during an incident does not know when the incident began.
+		startedEarlier := !f.Since.IsZero() && f.Since.Before(known.Since)
+		addsDismissal := f.Dismiss.Kind != "" && known.Dismiss.Kind == ""
+		if startedEarlier || addsDismissal {
+			known.Finding = f
+		}
+		known.Because = because
 	}
+}
+
+// rewordForFleet rewrites a finding of r whose text only makes sense from that server's point of view.
+func (r Report) rewordForFleet(f client.Finding) client.Finding {
+	switch kind := Kind(f.Kind); {
+	case slices.Contains(perServerKinds, kind):
+		f.Name = strings.TrimSpace(r.GossipAddr + " " + f.Name) // The address keeps it apart from other servers' findings.
+		f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
+	case kind == KindServerDisagrees:
+		f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
+	case kind == KindServerUnreachable:
+		f.Text = unreachableText(f.Name)
+	case r.FleetTexts[f.Text] != "":
+		f.Text = r.FleetTexts[f.Text]
+	case len(r.FleetTexts) == 0:
+		f.Text = fleetTextOfEarlierRelease(f)
+	}
+	return f
 }
 
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
 func (set *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
-	return (f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)) &&
-		s.Kind == f.Kind && s.Name == r.GossipAddr && set.gossipAddrs[s.SeenBy[0]] == f.Name
+	isAboutTwoServers := f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)
+	if !isAboutTwoServers || s.Kind != f.Kind {
+		return false
+	}
+	return s.Name == r.GossipAddr && set.gossipAddrs[s.SeenBy[0]] == f.Name
 }
 
 // addUnreachable adds a problem for a server that did not send its report, unless the set already has one.

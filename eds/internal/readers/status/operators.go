@@ -67,8 +67,11 @@ func isChecked(e *registry.Endpoint) bool { return e.State != registry.StateUnpr
 // countStandby counts the healthy endpoints that would get traffic if the service were not pinned.
 func countStandby(svc *registry.Service) (n int) {
 	for i, e := range svc.Endpoints {
-		first := i == 0 || svc.Endpoints[i-1].Addr != e.Addr
-		if first && !e.Served && e.State == registry.StateHealthy && (e.Override == nil || e.Override.State == "") {
+		ownsAddr := i == 0 || svc.Endpoints[i-1].Addr != e.Addr
+		if !ownsAddr || e.Served || e.State != registry.StateHealthy {
+			continue
+		}
+		if e.Override == nil || e.Override.State == "" {
 			n++
 		}
 	}
@@ -146,15 +149,14 @@ func (s *statusBuilder) checkRamps(in Input) {
 				continue
 			}
 			f.Then = "rollcall split " + shellQuote(r.Service) + " auto"
-			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed,
-				func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }) {
+			hasDied := func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }
+			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed, hasDied) {
 				s.addProblem(KindRampStopped, f)
 				continue
 			}
 			notes++
 			s.addNote(notes, KindRampStopped, f)
-		case r.Rollback == nil && r.Course.Paused && r.CourseChange != nil &&
-			r.CourseChange.Actor == override.SystemActor:
+		case r.Rollback == nil && isPausedAutomatically(r):
 			s.addProblem(KindRampStopped, client.Finding{
 				Service: r.Service,
 				Name:    r.Split.GroupName(0),
@@ -166,6 +168,10 @@ func (s *statusBuilder) checkRamps(in Input) {
 			})
 		}
 	}
+}
+
+func isPausedAutomatically(r override.Ramp) bool {
+	return r.Course.Paused && r.CourseChange != nil && r.CourseChange.Actor == override.SystemActor
 }
 
 // checkLosses reports services that recently lost at least a third of their endpoints at once. A smaller or older loss

@@ -75,7 +75,9 @@ func (p problemList[T]) sortByCause() []T {
 	order := make([]int, len(p.list))
 	for i, cause := range causes {
 		f := p.findingAt(i)
-		if order[i], f.Because = i, ""; cause != i {
+		order[i] = i
+		f.Because = ""
+		if cause != i {
 			f.Because = keyOf(p.findingAt(cause))
 		}
 	}
@@ -122,7 +124,8 @@ func (p problemList[T]) linkNotes(notes []T) {
 
 // rootCauses returns, for each problem, the index of its root cause. A problem without a cause is its own root.
 func (p problemList[T]) rootCauses() []int {
-	byKey, byKindAndService := make(map[string]int, len(p.list)), make(map[[2]string]int, len(p.list))
+	byKey := make(map[string]int, len(p.list))
+	byKindAndService := make(map[[2]string]int, len(p.list))
 	for i := range p.list {
 		f := p.findingAt(i)
 		byKey[keyOf(f)] = i
@@ -152,7 +155,8 @@ func (p problemList[T]) rootCauses() []int {
 		for steps := 0; causeOf[root] != root && steps < len(causeOf); steps++ {
 			root = causeOf[root]
 		}
-		causeOf[root], causeOf[i] = root, root
+		causeOf[root] = root
+		causeOf[i] = root
 	}
 	return causeOf
 }

@@ -60,10 +60,12 @@ func (s *statusBuilder) checkOutliers(in Input) {
 	// If a zone cannot reach several endpoints, report the zone as their common cause, unless it is already reported as
 	// down.
 	for _, zone := range slices.SortedFunc(maps.Keys(unreachableByZone), fleet.Locality.Compare) {
-		name, n := zoneaware.NameOf(zone), unreachableByZone[zone]
-		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool {
-			return c.findingID() == causeKey{KindZoneDown, "", name}
-		}); n > 1 && !known {
+		name := zoneaware.NameOf(zone)
+		n := unreachableByZone[zone]
+		isReportedDown := slices.ContainsFunc(s.causes.found, func(c *cause) bool {
+			return c.findingID() == causeKey{kind: KindZoneDown, name: name}
+		})
+		if n > 1 && !isReportedDown {
 			s.Problems = append(s.Problems, client.Finding{
 				Kind:    string(KindZoneDown),
 				Name:    name,

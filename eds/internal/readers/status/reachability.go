@@ -46,12 +46,14 @@ func doesNotAnswer(d downEndpoint) bool {
 // newOutage returns the Outage for a finding about the endpoints, or false if any of them has failed in another way.
 func newOutage(key, subject string, endpoints []downEndpoint) (Outage, bool) {
 	o := Outage{Key: key, Subject: subject, Endpoints: len(endpoints), Alive: true}
-	machines, services := make(map[netip.Addr]bool), make(map[string]bool)
+	machines := make(map[netip.Addr]bool)
+	services := make(map[string]bool)
 	for _, d := range endpoints {
 		if !doesNotAnswer(d) {
 			return Outage{}, false
 		}
-		machines[d.Addr.Addr()], services[d.service] = true, true
+		machines[d.Addr.Addr()] = true
+		services[d.service] = true
 		o.Alive = o.Alive && d.State == registry.StateContradicted
 	}
 	o.Machines = slices.SortedFunc(maps.Keys(machines), netip.Addr.Compare)
@@ -61,7 +63,8 @@ func newOutage(key, subject string, endpoints []downEndpoint) (Outage, bool) {
 
 // reachability returns what this server cannot reach, or nil if that is too much to list.
 func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
-	r, unreached := new(Reachability), make(map[netip.Addr]bool)
+	r := new(Reachability)
+	unreached := make(map[netip.Addr]bool)
 	for _, list := range s.causes.downByService {
 		for _, d := range list {
 			if doesNotAnswer(d) {
@@ -102,7 +105,8 @@ func (o Outage) describe(age time.Duration, blocked, reaching []string) string {
 	} else {
 		text += ", but the processes there are alive"
 	}
-	if text += ": check the network and the firewalls in between"; len(o.Services) > 1 {
+	text += ": check the network and the firewalls in between"
+	if len(o.Services) > 1 {
 		text += "; affected services: " + strings.Join(o.Services, ", ")
 	}
 	return text
@@ -123,12 +127,15 @@ func nameBlockedServers(findings []client.Seen, reports []Report, now time.Time,
 		f := &findings[i]
 		outage, blocked, reaching := compareReach(f, reports)
 		if !outage.Alive && now.Sub(f.Since) < detectionSpread {
-			reaching = nil
+			reaching = nil // The other servers may not have noticed the failure yet.
 		}
+		isGuard := outage.Subject == ""
 		switch {
-		case len(blocked) == 0, len(reaching) == 0 && (!outage.Alive || outage.Subject == ""):
+		case len(blocked) == 0: // The finding is not about endpoints that fail to answer.
 			continue
-		case outage.Subject == "":
+		case len(reaching) == 0 && (!outage.Alive || isGuard): // There is nothing to add to the text.
+			continue
+		case isGuard:
 			f.Text += fmt.Sprintf(" to %s, but %s can reach them", serverList(blocked), serverList(reaching))
 		default:
 			f.Text = sanitize.Clean(outage.describe(now.Sub(f.Since), blocked, reaching))
@@ -147,18 +154,24 @@ func compareReach(f *client.Seen, reports []Report) (outage Outage, blocked, rea
 		if !slices.Contains(f.SeenBy, r.Server.ID) {
 			continue
 		}
-		if blocked = append(blocked, r.GossipAddr); r.Reach != nil {
-			if i := slices.IndexFunc(r.Reach.Outages, func(o Outage) bool { return o.Key == key }); i >= 0 {
-				outage = r.Reach.Outages[i]
-			}
+		blocked = append(blocked, r.GossipAddr)
+		if r.Reach == nil {
+			continue
+		}
+		if i := slices.IndexFunc(r.Reach.Outages, func(o Outage) bool { return o.Key == key }); i >= 0 {
+			outage = r.Reach.Outages[i]
 		}
 	}
 	if outage.Key == "" {
 		return outage, nil, nil
 	}
 	for _, r := range reports {
-		if r.Reach != nil && r.Settled && !r.Isolated && !slices.Contains(f.SeenBy, r.Server.ID) &&
-			!slices.ContainsFunc(outage.Machines, func(ip netip.Addr) bool { return slices.Contains(r.Reach.Unreached, ip) }) {
+		knowsItsReach := r.Reach != nil && r.Settled && !r.Isolated
+		if !knowsItsReach || slices.Contains(f.SeenBy, r.Server.ID) {
+			continue
+		}
+		isUnreached := func(ip netip.Addr) bool { return slices.Contains(r.Reach.Unreached, ip) }
+		if !slices.ContainsFunc(outage.Machines, isUnreached) {
 			reaching = append(reaching, r.GossipAddr)
 		}
 	}

@@ -28,7 +28,8 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 	t.seen = make(map[string]map[string][]string)
 	for _, o := range active {
 		if name := o.Selection()[override.WithTag+agentproto.TagMachine]; name != "" {
-			if t.seen[name] = before[name]; before[name] == nil {
+			t.seen[name] = before[name]
+			if before[name] == nil {
 				t.seen[name] = make(map[string][]string)
 			}
 		}
@@ -38,18 +39,19 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 	}
 	live, served := machineNamesByIP(snap)
 	for name, namesByIP := range t.seen {
-		matches := false
+		isNameInUse := false
 		for ip, names := range live {
 			if slices.Contains(names, name) {
+				isNameInUse = true
 				// An agent renames its endpoints one at a time, so only the names from the first observation are kept.
-				if matches = true; namesByIP[ip] == nil {
+				if namesByIP[ip] == nil {
 					namesByIP[ip] = names
 				}
 			}
 		}
 		for ip, known := range namesByIP {
 			i := slices.IndexFunc(served[ip], func(current string) bool { return !slices.Contains(known, current) })
-			if i >= 0 && !matches {
+			if i >= 0 && !isNameInUse {
 				renamed = append(renamed, RenamedMachine{Name: name, NewName: served[ip][i], IP: ip})
 			}
 		}
@@ -62,10 +64,13 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 
 // machineNamesByIP returns, for each agent's address, the machine names of its active endpoints and of those in service.
 func machineNamesByIP(snap *registry.Snapshot) (live, served map[string][]string) {
-	live, served = make(map[string][]string), make(map[string][]string)
+	live = make(map[string][]string)
+	served = make(map[string][]string)
 	for _, m := range snap.Members {
-		name, ip := m.Endpoint.Tags[agentproto.TagMachine], m.Registered.By
-		if !m.Registered.Watched || m.Registered.Refused || m.Liveness == fleet.Left || name == "" {
+		name := m.Endpoint.Tags[agentproto.TagMachine]
+		ip := m.Registered.By
+		isActiveViaAgent := m.Registered.Watched && !m.Registered.Refused && m.Liveness != fleet.Left
+		if !isActiveViaAgent || name == "" {
 			continue
 		}
 		if !slices.Contains(live[ip], name) {

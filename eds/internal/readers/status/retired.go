@@ -9,12 +9,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
+// isLeaving reports whether e is out of service because it is shutting down normally or has done so.
+func isLeaving(e *registry.Endpoint) bool {
+	return !e.Served && (e.State == registry.StateDraining || e.State == registry.StateLeft)
+}
+
 // hasShutDown reports whether all endpoints of a service have shut down normally or are doing so. An endpoint that was
 // deregistered over HTTP can stay draining for minutes, because nobody has to wait for its drain.
 func hasShutDown(svc *registry.Service) bool {
-	isLeaving := func(e *registry.Endpoint) bool {
-		return !e.Served && (e.State == registry.StateDraining || e.State == registry.StateLeft)
-	}
 	return svc.Last != nil && isLeaving(svc.Last) &&
 		!slices.ContainsFunc(svc.Endpoints, func(e *registry.Endpoint) bool { return !isLeaving(e) })
 }
@@ -56,5 +58,6 @@ func (s *statusBuilder) dropRetiredServices(in Input) {
 		svc, known := in.Snapshot.Find(f.Service)
 		return known && isRetired(&svc, in.Dismissed)
 	}
-	s.Problems, s.Notes = slices.DeleteFunc(s.Problems, isObsolete), slices.DeleteFunc(s.Notes, isObsolete)
+	s.Problems = slices.DeleteFunc(s.Problems, isObsolete)
+	s.Notes = slices.DeleteFunc(s.Notes, isObsolete)
 }

@@ -40,9 +40,8 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 		case !peer.Agrees:
 			text := fmt.Sprintf("EDS server %s sends its Envoys different endpoints than this server does", peer.Address)
 			// Registered.By is only set for endpoints that registered over HTTP, which an older release does not serve.
-			if peer.IsLegacy && slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool {
-				return m.Registered.By != ""
-			}) {
+			isRegistered := func(m *fleet.Member) bool { return m.Registered.By != "" }
+			if peer.IsLegacy && slices.ContainsFunc(snap.Members, isRegistered) {
 				text += ": it runs an older release that does not support HTTP registration; upgrade it"
 			}
 			s.addProblem(KindServerDisagrees,

@@ -22,7 +22,9 @@ func isStarting(in Input, svc *registry.Service, askedForByName bool) bool {
 		switch {
 		case e.HasCriticalConsulCheck() && in.Now.Sub(e.Started) < firstPassGracePeriod:
 			starting = true
-		case askedForByName || (e.State != registry.StateDraining && e.State != registry.StateLeft):
+		case askedForByName:
+			return false
+		case e.State != registry.StateDraining && e.State != registry.StateLeft:
 			return false
 		}
 	}

@@ -21,10 +21,8 @@ func roundDuration(d time.Duration) time.Duration {
 // shellQuote makes a service name safe to paste into a shell command. Members choose their own service names, so the
 // names are untrusted.
 func shellQuote(name string) string {
-	plain := func(r rune) bool {
-		return (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9') || strings.ContainsRune("._-", r)
-	}
-	if !strings.HasPrefix(name, "-") && !strings.ContainsFunc(name, func(r rune) bool { return !plain(r) }) {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	if !strings.HasPrefix(name, "-") && strings.Trim(name, plain) == "" {
 		return name
 	}
 	return "-- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"

@@ -67,17 +67,20 @@ func (g problemGroup) limit() int {
 // Problems caused by an omitted problem are omitted too. The list must already be in sortByCause order.
 func truncateProblems(list []client.Finding) (listed []client.Finding) {
 	var overflowing []problemGroup
-	counted, omitted := make(map[problemGroup]int), make(map[string]bool)
+	counted := make(map[problemGroup]int)
+	omitted := make(map[string]bool) // By the key of the finding.
 	for _, f := range list {
 		if omitted[f.Because] {
 			continue
 		}
 		g := problemGroup{f.Kind, f.Because}
-		if counted[g]++; counted[g] <= g.limit() || overflowSummaries[Kind(f.Kind)].what == "" {
+		counted[g]++
+		if counted[g] <= g.limit() || overflowSummaries[Kind(f.Kind)].what == "" {
 			listed = append(listed, f)
 			continue
 		}
-		if omitted[keyOf(&f)] = true; counted[g] == g.limit()+1 {
+		omitted[keyOf(&f)] = true
+		if counted[g] == g.limit()+1 {
 			overflowing = append(overflowing, g)
 		}
 	}

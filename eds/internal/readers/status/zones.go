@@ -33,7 +33,9 @@ func (s *statusBuilder) checkZones(in Input) {
 	if len(clients) == 0 {
 		return
 	}
-	numSpillovers, zoneAware, hasEndpoints := 0, false, make(map[fleet.Locality]bool)
+	numSpillovers := 0
+	zoneAware := false
+	hasEndpoints := make(map[fleet.Locality]bool)
 	for _, svc := range in.Snapshot.Services {
 		groups := svc.Localities()
 		for _, g := range groups {
