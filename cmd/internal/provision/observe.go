@@ -59,7 +59,8 @@ func (m machine) hasOwnSetup() bool {
 	if !m.isJoined() && m.eds.isEdited {
 		return true
 	}
-	return m.isServer() && m.hasDatabase && (m.eds.isOurs || m.eds.isEdited)
+	hasFiles := m.eds.isOurs || m.eds.isEdited
+	return m.isServer() && m.hasDatabase && hasFiles
 }
 
 const withoutInit = "run `rollcall eds`, `rollcall agent` and `rollcall envoy run --dynamic` yourself, or try `rollcall demo`"
@@ -111,7 +112,8 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 
 // isMovingTo reports whether the address ip takes a fleet away from loopback.
 func (m machine) isMovingTo(ip netip.Addr) bool {
-	return m.role == joinclient.EDS && m.address.IsLoopback() && ip.IsValid() && !ip.IsLoopback()
+	servesOnLoopback := m.role == joinclient.EDS && m.address.IsLoopback()
+	return servesOnLoopback && ip.IsValid() && !ip.IsLoopback()
 }
 
 // readUnits also checks that init can work on this machine at all.

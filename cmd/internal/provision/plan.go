@@ -99,7 +99,10 @@ func decide(request Request, m machine) (p plan, err error) {
 // isFounder reports whether init founds a fleet on the machine, or has done so. Only such a machine has its address in
 // eds.yaml. The other servers use the one that rollcall join has saved.
 func isFounder(m machine) bool {
-	return !m.isJoined() || (m.hasOwnSetup() && m.eds.isOurs && m.eds.settings.get("ip") != "")
+	if !m.isJoined() {
+		return true
+	}
+	return m.hasOwnSetup() && m.eds.isOurs && m.eds.settings.get("ip") != ""
 }
 
 // decideAddress never guesses, because a private address may be behind NAT or shared with a provider's other customers.
@@ -208,7 +211,8 @@ func (p *plan) addServer(m machine) error {
 	}
 	config, configErr := m.eds.update(wanted, flagRenderer("eds", edsUnit))
 	// The server reloads the route policy by itself.
-	isOutdated := len(config) > 0 || len(roots) > 0 || p.isFounding || p.isMoving
+	changesFiles := len(config) > 0 || len(roots) > 0
+	isOutdated := changesFiles || p.isFounding || p.isMoving
 	if m.foreignData != "" && (isOutdated || configErr != nil) {
 		return fmt.Errorf("an EDS server that rollcall init did not set up %s: keep configuring it by hand, or stop it "+
 			"and move %s away to start afresh", m.foreignData, m.dataDir())
@@ -235,7 +239,8 @@ func (p *plan) addAgent(m machine) error {
 		isElsewhere = isElsewhere || (l.unit == agentUnit && !l.addr.Addr().IsLoopback())
 	}
 	isLeftBehind := isOnLoopback && !isElsewhere && !p.address.IsLoopback()
-	isOutdated := len(config) > 0 || p.isFounding || p.isMoving || isLeftBehind
+	changesAddress := p.isMoving || isLeftBehind
+	isOutdated := len(config) > 0 || p.isFounding || changesAddress
 	return errors.Join(err, p.add(m, step{unit: agentUnit, writes: config}, isOutdated, nil))
 }
 

@@ -104,6 +104,10 @@ func (s *supervisor) sendCrashes(c *fleet.Crashes) {
 // hasFailed reports whether the program crashed or never became healthy, as opposed to being stopped or finishing its
 // work. An exit caused by SIGTERM or SIGINT is not a crash, because a service manager may signal it directly.
 func (a *attempt) hasFailed(ctx context.Context, status exitStatus) bool {
+	if a.isStopping(ctx) {
+		return false
+	}
 	wasStopped := status.code == 128+int(syscall.SIGTERM) || status.code == 128+int(syscall.SIGINT)
-	return !a.isStopping(ctx) && (a.timedOut || (a.phase == phaseServing && status.code != 0 && !wasStopped))
+	crashed := a.phase == phaseServing && status.code != 0 && !wasStopped
+	return a.timedOut || crashed
 }

@@ -238,14 +238,14 @@ func urgencyRank(status string, sharesAddr bool) int {
 func hostNote(now time.Time, h client.Host) string {
 	o := h.Override
 	status, reason := DisplayStatus(h)
+	isHealthyMember := status == statusUp && h.State == "healthy" && h.Source == "gossip"
 	switch {
 	// An override without a state sets only a weight or tags, which the reason does not mention.
 	case o != nil && o.State == "" && status == statusUp:
 		return Override(now, o)
 	case o != nil && o.State == "":
 		return reason + "; " + Override(now, o)
-	case status == statusUp && h.State == "healthy" && o == nil && h.Source == "gossip" &&
-		!strings.Contains(h.Cause, causeRestarted):
+	case o == nil && isHealthyMember && !strings.Contains(h.Cause, causeRestarted):
 		return ""
 	default:
 		return reason

@@ -187,7 +187,10 @@ func printNAT(out io.Writer, r joinclient.Report) {
 		fmt.Fprintf(out, "Other machines reach it at %s.\n", r.PublicIP)
 	}
 	// Nothing connects to a machine that has no members, so NAT does not matter there.
-	if r.Role.HasGossipKeys() && !r.HasLostAddress && r.SeenAddress != r.Address && r.SeenAddress != r.PublicIP.String() {
+	if !r.Role.HasGossipKeys() || r.HasLostAddress {
+		return
+	}
+	if r.SeenAddress != r.Address && r.SeenAddress != r.PublicIP.String() {
 		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
 			"may not reach it at %s. If it is 1:1 NAT, run `rollcall join --public-ip %[2]s`.\n",
 			r.Server, r.SeenAddress, r.Address)

@@ -86,9 +86,11 @@ func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 	}
 	views := make([]client.Follower, 0)
 	for _, e := range ledger.Envoys(clients) {
+		if query.Has("node") && sanitize.Name(e.Node) != query.Get("node") {
+			continue
+		}
 		isRequested := func(s ledger.Progress) bool { return s.Name == query.Get("service") }
-		if (query.Has("node") && sanitize.Name(e.Node) != query.Get("node")) ||
-			(query.Has("service") && !slices.ContainsFunc(e.Services, isRequested)) {
+		if query.Has("service") && !slices.ContainsFunc(e.Services, isRequested) {
 			continue
 		}
 		views = append(views, viewClient(e))

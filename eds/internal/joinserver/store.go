@@ -249,7 +249,8 @@ func (s *Store) machine(key string) Machine {
 // audit log can tell machines apart. The caller must hold mu.
 func (s *Store) uniqueName(name, key string) string {
 	for m := range s.machines.Values() {
-		if m.Name == name && m.Key != key && m.RevokedAt.IsZero() && time.Now().Before(m.CertExpiry) {
+		isNamesake := m.Name == name && m.Key != key
+		if isNamesake && m.RevokedAt.IsZero() && time.Now().Before(m.CertExpiry) {
 			return name + "-" + shortKey(key)
 		}
 	}

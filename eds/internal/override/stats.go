@@ -27,7 +27,11 @@ func (b *batch) countOvertaken() (n int) {
 func (s *Store) OldestPermanentAge() (age time.Duration) {
 	list, _ := s.Active()
 	for _, o := range list {
-		if o.Until.IsZero() && o.Mode != Merge && o.Kind() != KindSettings && o.Kind() != KindRoute && !o.IsDeclared() {
+		if !o.Until.IsZero() {
+			continue
+		}
+		isConfiguration := o.Mode == Merge || o.Kind() == KindSettings || o.Kind() == KindRoute
+		if !isConfiguration && !o.IsDeclared() {
 			age = max(age, s.now().Sub(o.Since))
 		}
 	}

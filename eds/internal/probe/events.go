@@ -242,7 +242,8 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	}
 	cannotDial := e.witness == witnessTCP && e.result == resultUnknown
 	mayStillAnswer := q.results.challenge == resultUnknown && q.results.tcp != resultNoWitness
-	isFinal := v == Refused || v == Contradicted || (v == Dead && !mayStillAnswer)
+	isCertainlyDead := v == Dead && !mayStillAnswer
+	isFinal := v == Refused || v == Contradicted || isCertainlyDead
 	if cannotDial || isFinal {
 		w.cancelInquiry()
 	}

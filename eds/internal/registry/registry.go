@@ -234,8 +234,11 @@ func (r *Registry) recordRemovals(now time.Time, svc *serviceCandidates) {
 		return
 	}
 	for _, cand := range svc.ranked {
-		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted ||
-			cand.silence.isHeld() || cand.forced || (cand.isDecliningRegistrar() && cand.superseded) {
+		isFault := cand.proposal.reason.isInvoluntary() && cand.proposal.reason != reasonContradicted
+		if !isFault || cand.silence.isHeld() || cand.forced {
+			continue
+		}
+		if cand.isDecliningRegistrar() && cand.superseded {
 			continue
 		}
 		if prev, _ := r.last.findEndpoint(svc.name, cand.key); prev.Served {
@@ -253,6 +256,10 @@ func (r *Registry) maxExcludedShare() float64 {
 	return DefaultGuard
 }
 
+func (svc *serviceCandidates) isWarmupStepDue(now time.Time) bool {
+	return !svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep)
+}
+
 // buildService returns the Snapshot's entry for a service. It reuses the previous entry if the candidates are
 // unchanged, the service has no state and no warm-up step is due.
 func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliestDeadline) Service {
@@ -263,9 +270,11 @@ func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliest
 	r.detectOutliers(in, svc, due)
 	svc.setRequestFailures(in.Penalties[svc.name], in.Streaks[svc.name])
 	state := r.states[svc.name]
-	if svc.changed || !svc.stateless || state != nil || (!svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep)) {
+	hasOrHadState := state != nil || !svc.stateless
+	if svc.changed || hasOrHadState || svc.isWarmupStepDue(now) {
 		svc.result = svc.evaluate(now, state, due, &r.opts)
-		svc.changed, svc.stateless = false, state == nil
+		svc.changed = false
+		svc.stateless = state == nil
 	}
 	due.add(svc.nextWarmupStep)
 	return svc.result

@@ -136,8 +136,15 @@ func (ep *Endpoint) Key() probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr}
 
 // SameForClients reports whether two endpoints produce the same configuration for clients.
 func (ep *Endpoint) SameForClients(o *Endpoint) bool {
-	return ep == o || (ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight && ep.EnvoyWeight == o.EnvoyWeight &&
-		ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags))
+	if ep == o {
+		return true
+	}
+	sameProcess := ep.Addr == o.Addr && ep.ID == o.ID
+	sameWeight := ep.Weight == o.Weight && ep.EnvoyWeight == o.EnvoyWeight
+	if !sameProcess || !sameWeight {
+		return false
+	}
+	return ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags)
 }
 
 // IDText returns the ID of ep as the HTTP API shows it, which is "" for a manual endpoint.
@@ -202,7 +209,8 @@ func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inS
 	addressTaken := false
 	for _, ep := range svc.EndpointsAt(key.Addr) {
 		if ep.ID == key.ID {
-			return *ep, ep.Served || ((ep.State == StateHealthy || ep.State == StateUnprobed) && !addressTaken)
+			canServe := ep.State == StateHealthy || ep.State == StateUnprobed
+			return *ep, ep.Served || (canServe && !addressTaken)
 		}
 		addressTaken = addressTaken || ep.Source == Gossip
 	}
@@ -212,7 +220,8 @@ func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inS
 // Same reports whether s was carried over unchanged from o. It only compares pointers, so it can return false for two
 // services with equal content.
 func (s Service) Same(o Service) bool {
-	return len(s.Endpoints) > 0 && slicediff.Same(s.Endpoints, o.Endpoints) && s.Mode == o.Mode && s.Guard == o.Guard
+	sameEndpoints := len(s.Endpoints) > 0 && slicediff.Same(s.Endpoints, o.Endpoints)
+	return sameEndpoints && s.Mode == o.Mode && s.Guard == o.Guard
 }
 
 // ForEachChange calls f, in order of name, with the old and new version of each service that may differ between two
@@ -242,10 +251,12 @@ func (s Service) EachServed() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		var last *Endpoint
 		for _, ep := range s.Endpoints {
-			if !ep.Served || (last != nil && last.Addr == ep.Addr) {
+			isDuplicate := last != nil && last.Addr == ep.Addr
+			if !ep.Served || isDuplicate {
 				continue
 			}
-			if last = ep; !yield(ep) {
+			last = ep
+			if !yield(ep) {
 				return
 			}
 		}
@@ -295,6 +306,9 @@ func (s Service) Localities() []zoneaware.Group {
 	return groups
 }
 
+// hasKnownState reports whether this server knows what has become of the endpoint's process.
+func (ep *Endpoint) hasKnownState() bool { return ep.State != StateSilent && ep.basis != basisReplaced }
+
 // NumAccountedFor counts the endpoints that this server can account for: they are served, or it knows why they are not.
 // Silence is not a known reason, and neither is an unknown process at the endpoint's address. A pinned service returns
 // math.MaxInt32, because the pin accounts for every endpoint that may exist.
@@ -304,14 +318,18 @@ func (s Service) NumAccountedFor() int {
 	}
 	n := 0
 	for _, ep := range s.Departed {
-		if ep.State != StateSilent && ep.basis != basisReplaced {
+		if ep.hasKnownState() {
 			n++
 		}
 	}
 	var last netip.AddrPort // The last address that was counted.
 	for _, ep := range s.Endpoints {
-		if ep.Addr != last && (ep.Served || ep.Override != nil || (ep.State != StateSilent && ep.basis != basisReplaced)) {
-			n, last = n+1, ep.Addr
+		if ep.Addr == last {
+			continue
+		}
+		if ep.Served || ep.Override != nil || ep.hasKnownState() {
+			n++
+			last = ep.Addr
 		}
 	}
 	return n
@@ -327,7 +345,8 @@ func (s Service) NumRunning() int {
 	for _, ep := range s.Endpoints {
 		isGone := ep.State == StateDead || ep.State == StateLeft || ep.State == StateRefusing || ep.State == StateSilent
 		if ep.Addr != last && !isGone {
-			n, last = n+1, ep.Addr
+			n++
+			last = ep.Addr
 		}
 	}
 	return n

@@ -88,7 +88,8 @@ func NewAdmission(o AdmissionOptions) (*Admission, error) {
 		logger:     o.Logger,
 		total:      newRefusalCounter(),
 	}
-	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.challenger
+	o.Owners = func() Owners { return keys.Get() }
+	o.Proofs = a.challenger
 	a.gate = newGate(o.Options)
 	a.refused.Store(&map[Cause]int{})
 	return a, nil
@@ -160,7 +161,9 @@ func (a *Admission) RefusalReason(service string, registrar fleet.Registered) st
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
-	if _, requiresKey := a.keys.Get().KeysFor(service); requiresKey && !(registrar.Named && opts.ServersSign) {
+	_, requiresKey := a.keys.Get().KeysFor(service)
+	serverVouches := registrar.Named && opts.ServersSign
+	if requiresKey && !serverVouches {
 		return registeredReason(&fleet.Member{Service: service, Registered: registrar}, opts.ServersSign)
 	}
 	return ""
@@ -193,9 +196,11 @@ var descRefused = prometheus.NewDesc("rollcall_members_refused",
 // nextRefusalLogLevel counts one rejection, and returns the level at which to log it.
 func (a *Admission) nextRefusalLogLevel(now time.Time) slog.Level {
 	if now.Sub(a.logWindowStart) >= time.Minute {
-		a.logWindowStart, a.logged = now, 0
+		a.logWindowStart = now
+		a.logged = 0
 	}
-	if a.logged++; a.logged > maxWarningsPerMinute {
+	a.logged++
+	if a.logged > maxWarningsPerMinute {
 		return slog.LevelDebug
 	}
 	return slog.LevelWarn

@@ -146,15 +146,18 @@ func (d *Detector) Run(ctx context.Context) {
 // update merges the reports of all servers' clients into new verdicts. While any endpoint is suspected, it queries the
 // other servers every time.
 func (d *Detector) update(ctx context.Context, now time.Time) {
-	perServer, allAnswered := []loadstats.ServerEvidence{d.LocalReports(nil)}, false
+	perServer := []loadstats.ServerEvidence{d.LocalReports(nil)}
+	allAnswered := false
 	about := d.withSuspects(perServer[0].Truncated().Endpoints())
 	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
 		var others []loadstats.ServerEvidence
 		others, allAnswered = d.QueryPeers(ctx, about)
-		perServer, d.lastPeerQuery = append(perServer, others...), now
+		perServer = append(perServer, others...)
+		d.lastPeerQuery = now
 		d.setPeerStreaks(others)
 	}
-	reports, machines := make(map[string][]loadstats.Evidence), []netip.Addr(nil)
+	reports := make(map[string][]loadstats.Evidence)
+	var machines []netip.Addr
 	var failing []loadstats.FailingClient
 	for _, evidence := range perServer {
 		failing = append(failing, evidence.FailingClients...)
@@ -170,8 +173,8 @@ func (d *Detector) update(ctx context.Context, now time.Time) {
 // soleMachine returns the machine that has run all clients of all servers for at least soleMachineDelay, or the zero
 // value if there is none.
 func (d *Detector) soleMachine(machines []netip.Addr, allAnswered bool, now time.Time) netip.Addr {
-	if !allAnswered || len(machines) == 0 ||
-		slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
+	hasSeveralMachines := slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] })
+	if !allAnswered || len(machines) == 0 || hasSeveralMachines {
 		d.soleMachineSince = time.Time{}
 		return netip.Addr{}
 	}
@@ -193,6 +196,7 @@ func (d *Detector) updateVerdicts(reports map[string][]loadstats.Evidence, soleM
 		for i := range all {
 			switch v := &all[i]; {
 			case !v.Fails || v.Corroborated:
+				// There is nothing to corroborate.
 			case v.Zone == (fleet.Locality{}):
 				v.Corroborated = soleMachine.IsValid() && v.From == soleMachine
 			default:

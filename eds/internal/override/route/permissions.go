@@ -26,10 +26,15 @@ func (r *Permissions) isSigned(service string) bool { return r != nil && r.HasKe
 func (r *Permissions) source(service, host string) (source Source, rejection string) {
 	own, nameMatch := nameRoute(service)
 	isOwn := nameMatch > 0 && own.Host == host
-	switch allowed := r != nil && r.Hosts.allows(service, host); {
-	// A service gets the host that matches its name. The exception is a name such as Shop, if the service shop has a
-	// key and Shop has neither a key nor permission from the policy.
-	case isOwn && (service == host || r.isSigned(service) || allowed || !r.isSigned(host)):
+	allowed := r != nil && r.Hosts.allows(service, host)
+	switch {
+	case isOwn && service == host:
+		return ServiceName, ""
+	// A name such as Shop also gets the host shop, unless the service shop has a key and Shop has neither a key nor
+	// permission from the policy.
+	case isOwn && (r.isSigned(service) || allowed):
+		return ServiceName, ""
+	case isOwn && !r.isSigned(host):
 		return ServiceName, ""
 	case r.isSigned(service):
 		return Signed, ""
@@ -123,7 +128,8 @@ func (p *HostPolicy) allows(service, host string) bool {
 	}
 	matches := func(pattern string) bool {
 		below, wild := strings.CutPrefix(pattern, "*")
-		return pattern == host || (wild && strings.HasSuffix(host, below))
+		isBelow := wild && strings.HasSuffix(host, below)
+		return pattern == host || isBelow
 	}
 	return slices.ContainsFunc(p.hosts[service], matches) || slices.ContainsFunc(p.hosts[wildcard], matches)
 }

@@ -143,7 +143,10 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 func causeOf(s registry.Service, now time.Time) string {
 	var faulty []*registry.Endpoint
 	for _, e := range s.Endpoints {
-		if !s.IsOutOnPurpose(e) && (!e.Served || e.IsDown() || e.State == registry.StateLying) {
+		if s.IsOutOnPurpose(e) {
+			continue
+		}
+		if !e.Served || e.IsDown() || e.State == registry.StateLying {
 			faulty = append(faulty, e)
 		}
 	}

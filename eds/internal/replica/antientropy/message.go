@@ -133,8 +133,12 @@ func kindOf[R Record](r R) kind {
 
 // encodeChunk encodes as many records from the start of list as fit in one message, and returns their number.
 func encodeChunk[R Record](list []R, encode func([]R) ([]byte, error)) (b []byte, n int, err error) {
-	k, size := kindOf(list[0]), 0
-	for n < len(list) && kindOf(list[n]) == k && (n == 0 || size < chunkSize) {
+	k := kindOf(list[0])
+	size := 0
+	for n < len(list) && kindOf(list[n]) == k {
+		if n > 0 && size >= chunkSize {
+			break
+		}
 		size += list[n].Length()
 		n++
 	}
