@@ -15,12 +15,12 @@ const (
 	containersPage      = "docs/containers.md"
 	containersReference = "docs/reference/containers.md"
 	shopLabels          = "--label rollcall.service=shop --label rollcall.health=/healthz"
-	replaceLine         = "rollcall replace shop -- docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
+	replaceLine         = "rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
 )
 
 // containersCommands maps each command in docs/containers.md and its reference to the test that runs it.
 var containersCommands = map[string]string{
-	"docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop": "TestContainersRegisterByTheirLabels",
+	"docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop": "TestContainersRegisterByTheirLabels",
 
 	"rollcall agent --check": "TestContainersRegisterByTheirLabels",
 
@@ -29,8 +29,8 @@ var containersCommands = map[string]string{
 
 	"for address in 10.0.0.7 10.0.0.8; do": "TestLongManualUpdatesMachinesInTurn",
 	"code=0":                               "TestLongManualUpdatesMachinesInTurn",
-	`ssh -tt "$address" rollcall replace shop -- docker run -d -p "${address}::8080" ` + shopLabels + " my/shop:2 || code=$?": "TestLongManualUpdatesMachinesInTurn",
-	`[ "$code" = 0 ] || [ "$code" = 5 ] || exit "$code"`:                                                                      "TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated",
+	`ssh -tt "$address" rollcall replace shop -- docker run -d --restart unless-stopped -p "${address}::8080" ` + shopLabels + " my/shop:2 || code=$?": "TestLongManualUpdatesMachinesInTurn",
+	`[ "$code" = 0 ] || [ "$code" = 5 ] || exit "$code"`: "TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated",
 	"done": "TestLongManualUpdatesMachinesInTurn",
 
 	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
@@ -76,7 +76,7 @@ func (h *host) awaitInService(service string, endpoints int) {
 func TestContainersRegisterByTheirLabels(t *testing.T) {
 	t.Parallel()
 	h := newEngine(t)
-	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 --label rollcall.service=shop my/shop", "docker rm --force --time 0 "
+	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 " + shopLabels + " my/shop", "docker rm --force --time 0 "
 	h.sh(in + "systemd-run --quiet --same-dir --unit agent " + commandsStarting(t, ownKeysReference, "rollcall agent")[0])
 	h.sh(in + onEngineAddress(commandsStarting(t, containersPage, "docker run")[0]))
 	h.awaitInService("shop", 1)

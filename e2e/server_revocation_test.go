@@ -74,8 +74,8 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 
 	j.stopServer(one)
 	loseDatabase()
-	j.requireOutput(second, printStatus, "rollcall confirm revocations_lost")
-	j.script(second, "rollcall confirm revocations_lost")
+	j.requireOutput(second, printStatus, "rollcall dismiss revocations_lost")
+	j.script(second, "rollcall confirm revocations_lost") // The command's other name works too.
 	j.requireOutput(good, renewAt(second), `"keys":[`)
 }
 

@@ -156,8 +156,8 @@ func TestRoutingPageCommandsAreCovered(t *testing.T) {
 		"rollcall envoy run --dynamic --tcp 127.0.0.1:6379=cache":              "TestTCPListenerForwardsToServingRedisInstances",
 		"redis-cli -p 6379 ping": "TestTCPListenerForwardsToServingRedisInstances",
 
-		"rollcall register --service blogs --address 127.0.0.1:9100 --route '*.example.org'": "TestMostSpecificHostGetsTheRequest",
-		"rollcall route set '*' fallback --wait":                                             "TestMostSpecificHostGetsTheRequest",
+		"rollcall register --service blogs --address 127.0.0.1:9100 --health /healthz --route '*.example.org'": "TestMostSpecificHostGetsTheRequest",
+		"rollcall route set '*' fallback --wait": "TestMostSpecificHostGetsTheRequest",
 
 		"rollcall register --service vault --address 127.0.0.1:8200 --protocol https --health /healthz": "TestEndpointsThatSpeakOnlyHTTPSAreCheckedAndServed",
 	})

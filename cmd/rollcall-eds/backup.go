@@ -88,8 +88,8 @@ func newRestore() *cobra.Command {
 server first. The replaced files are kept in a subdirectory.
 
 The fleet gets a new gossip key, which machines fetch by themselves. Revocations made
-after the backup are lost, so rollcall status reports a problem until you confirm that
-you have repeated them.
+after the backup are lost, so rollcall status reports a problem until you have
+repeated them and run "rollcall dismiss restored".
 
 Restore only if no EDS server of the fleet is left. Otherwise, invite a replacement from
 a server that still runs, which loses nothing.`,

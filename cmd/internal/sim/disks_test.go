@@ -61,7 +61,7 @@ func (w *world) expectBackup() {
 	}
 }
 
-// confirmLoss runs `rollcall confirm` if the problem is one that asks for it, because the revocations may be lost.
+// confirmLoss runs `rollcall dismiss` if the problem is one that asks for it, because the revocations may be lost.
 func (w *world) confirmLoss(problemKind string) {
 	if w.hasEverLostAll && (problemKind == "restored" || problemKind == "revocations_lost") {
 		_, err := w.operate(request{method: http.MethodPost, path: "/dismissals", body: object{"kind": problemKind}})

@@ -59,7 +59,7 @@ Exit codes:
      example because of a fixed port; nothing was changed
   4  another rollcall replace is running for the service
   5  all containers were replaced, but one still had requests after --drain-timeout`,
-		Example: "  rollcall replace shop -- docker run -d -p 10.0.0.7::8080 \\\n" +
+		Example: "  rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 \\\n" +
 			"    --label rollcall.service=shop --label rollcall.health=/healthz my/shop:2\n" +
 			"  rollcall replace shop --compose",
 		Args: cli.NArgs(1, -1),

@@ -25,7 +25,7 @@ other ip:port gets weight 1, with a warning.
 An existing list is replaced, but keeps its expiry and reason unless you pass
 --for or --reason. The command fails if another operator changes one of the
 service's overrides at the same time.`,
-		`  rollcall pin myservice 127.0.0.1:8082 --for 30m
+		`  rollcall pin myservice 127.0.0.1:8082 --probe --for 30m
   rollcall pin myservice 10.0.0.7:8081 10.0.0.8:8081 --for 2h --reason "bad deploy"
   rollcall pin myservice 1f0c 77ab --probe`, (*overrideFlags).pin)
 }
@@ -37,8 +37,7 @@ without rollcall. Give each as ip:port. The service does not have to exist yet.
 
 The command fails if the service already has a manual list. Remove that list
 with "rollcall unpin" first.`,
-		`  rollcall merge myservice 127.0.0.1:9000
-  rollcall merge myservice 10.0.0.9:8081 --probe
+		`  rollcall merge myservice 127.0.0.1:9000 --probe
   rollcall merge legacy 10.0.0.9:80 10.0.0.10:80 --reason "not migrated yet"`, (*overrideFlags).merge)
 }
 

@@ -227,7 +227,7 @@ func resolveProtocols(
 		if best != own {
 			refused := *m
 			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
-				"change its --protocol, or set the service's protocol with rollcall protocol",
+				"change its --protocol, or set the service's protocol with rollcall set",
 				protocols[own], protocols[best])
 			resolved[i] = &refused
 		}

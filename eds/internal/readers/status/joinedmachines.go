@@ -57,10 +57,9 @@ func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachin
 			Since: since,
 			Text: "this server started with an empty database and cannot reach another EDS server, so revocations may " +
 				"have been lost; it does not renew machines that it does not know, or accept changes from operators' " +
-				"machines, until another server answers; if none will, revoke those machines again and confirm this, " +
+				"machines, until another server answers; if none will, revoke those machines again and dismiss this, " +
 				"both on the server's own machine",
 			Command: "rollcall machines",
-			Then:    "rollcall confirm " + string(KindRevocationsLost),
 		}))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Restore says that this server's data was replaced with an older copy, and that no operator has confirmed it yet.
+// Restore says that this server's data was replaced with an older copy, and that no operator has dismissed it yet.
 type Restore struct {
 	Since        time.Time
 	BackupMadeAt time.Time // Zero if files were copied back without `rollcall restore`.
@@ -33,10 +33,9 @@ func (s *statusBuilder) checkRestore(r *Restore) {
 	}
 	admitted := cmp.Or(joinFirst(maxAdmittedListed, r.Admitted), "none yet")
 	s.addProblem(KindRestored, dismissible(KindRestored, client.Finding{
-		Text: cause + "; later revocations may be lost, so repeat them before you confirm; " +
+		Text: cause + "; later revocations may be lost, so repeat them before you dismiss this; " +
 			"machines that have been let back in: " + admitted,
 		Since:   r.Since,
 		Command: "rollcall machines",
-		Then:    "rollcall confirm " + string(KindRestored),
 	}))
 }

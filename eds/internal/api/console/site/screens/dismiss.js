@@ -12,10 +12,9 @@ import { nameField, reasonField } from './plan.js'
 /**
  * dismiss opens a dialog that asks for a reason, and then dismisses the finding on all EDS servers.
  * @param {App} app
- * @param {{ text: string, then?: string, dismiss: Subject }} finding
+ * @param {{ text: string, dismiss: Subject }} finding
  */
-export function dismiss(app, { text, then = '', dismiss: subject }) {
-  const verb = then.startsWith('rollcall confirm') ? 'Confirm' : 'Dismiss'
+export function dismiss(app, { text, dismiss: subject }) {
   const form = { reason: '', problem: '', busy: false }
   /** @param {Event} e */
   const submit = async (e) => {
@@ -31,14 +30,14 @@ export function dismiss(app, { text, then = '', dismiss: subject }) {
     form.busy = false
     app.reload()
   }
-  const words = [verb.toLowerCase(), subject.kind, subject.name, ...(subject.service ? ['--service', subject.service] : [])].filter(Boolean)
-  app.open(() => dialog(app, `${verb} this finding`,
+  const words = ['dismiss', subject.kind, subject.name, ...(subject.service ? ['--service', subject.service] : [])].filter(Boolean)
+  app.open(() => dialog(app, 'Dismiss this finding',
     h('form', { onsubmit: submit },
       h('p', { class: 'preview' }, text),
       h('p', {}, 'All EDS servers will stop reporting this and stop waiting for it, so check first that it has been dealt with. It is reported again if it recurs.'),
       reasonField(app, form),
       nameField(app),
       form.problem && h('p', { class: 'banner bad', role: 'alert' }, form.problem),
-      h('div', { class: 'buttons' }, h('button', { class: 'primary', disabled: form.busy }, verb))),
+      h('div', { class: 'buttons' }, h('button', { class: 'primary', disabled: form.busy }, 'Dismiss'))),
     h('details', {}, h('summary', {}, 'Show as a command'), h('pre', {}, commandOf(form, words, false)))))
 }

@@ -69,9 +69,9 @@ function actions(app, p) {
   ]
 }
 
-/** dismissal returns the button that dismisses a finding, if the finding and the operator's role allow that. @param {{ then?: string, dismiss?: object }} finding */
+/** dismissal returns the button that dismisses a finding, if the finding and the operator's role allow that. @param {{ dismiss?: object }} finding */
 const dismissal = (app, finding) => finding.dismiss && app.screens && app.state.status.you.role === 'operator' &&
-  h('button', { onclick: () => app.screens.dismiss(app, finding) }, finding.then?.startsWith('rollcall confirm') ? 'Confirm' : 'Dismiss')
+  h('button', { onclick: () => app.screens.dismiss(app, finding) }, 'Dismiss')
 
 const places = { flags: 'pool', zone: 'places', machine: 'places', drain: 'overrides', silent: 'pool', disagrees: 'pool', clock: 'pool', refused: 'pool', conflict: 'routes', behind: 'envoys', refusing: 'envoys', denied: 'envoys' }
 
