@@ -1,11 +1,8 @@
 package eds
 
 import (
-	"context"
 	"net/netip"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
@@ -32,19 +29,17 @@ func openAgentPresence(
 		return agentPresence{}, err
 	}
 	return agentPresence{agentserver.NewPresenceWatcher(agentserver.PresenceOptions{
-		Saved:     saved,
-		Save:      store.Update,
-		Members:   cluster.pool.Members,
-		Snapshot:  base.feed.Snapshot,
-		Connected: agents.ConnectedIDs,
-		Peers:     cluster.otherServers.Alive,
-		Ask:       cluster.pool.Ask,
-		MachineAnswers: func(ctx context.Context, ports []netip.AddrPort) bool {
-			return evidence.reach.isMachineUp(ctx, uuid.Nil, ports, evidence.prober.Evidence)
-		},
-		Dismissed: base.dismissals.Current,
-		RevokedAt: func() map[netip.Addr]time.Time { return revocationTimes(base.verifier) },
-		Logger:    base.opts.Logger,
+		Saved:          saved,
+		Save:           store.Update,
+		Members:        cluster.pool.Members,
+		Snapshot:       base.feed.Snapshot,
+		Connected:      agents.ConnectedIDs,
+		Peers:          cluster.otherServers.Alive,
+		Ask:            cluster.pool.Ask,
+		MachineAnswers: evidence.machines.PortsAnswer,
+		Dismissed:      base.dismissals.Current,
+		RevokedAt:      func() map[netip.Addr]time.Time { return revocationTimes(base.verifier) },
+		Logger:         base.opts.Logger,
 	}), store}, nil
 }
 

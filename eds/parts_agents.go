@@ -2,12 +2,10 @@ package eds
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -28,6 +26,14 @@ func ownMachine(host hostos.OS, base *baseParts, cluster *clusterParts) regstore
 	}
 }
 
+func newMachineCheck(reach reachChecker, evidence probe.EvidenceFunc) agentserver.MachineCheck {
+	return agentserver.MachineCheck{
+		Pool:          reach.pool,
+		Connect:       reach.connect,
+		AnswersOthers: func(ctx context.Context, m *fleet.Member) bool { return reach.relays.Reach(ctx, m, evidence) },
+	}
+}
+
 func newOutageWatcher(
 	base *baseParts,
 	cluster *clusterParts,
@@ -35,11 +41,9 @@ func newOutageWatcher(
 	evidence *evidenceParts,
 ) *agentserver.OutageWatcher {
 	return agentserver.NewOutageWatcher(agentserver.OutageOptions{
-		Store:    stores.registrations,
-		Evidence: evidence.prober.Evidence,
-		MachineAnswers: func(ctx context.Context, ports []netip.AddrPort) bool {
-			return evidence.reach.isMachineUp(ctx, uuid.Nil, ports, evidence.prober.Evidence)
-		},
+		Store:          stores.registrations,
+		Evidence:       evidence.prober.Evidence,
+		MachineAnswers: evidence.machines.PortsAnswer,
 		AgentAnswers: func(ctx context.Context, machine string, runningAt time.Time) bool {
 			return agentserver.AgentAnswers(ctx, cluster.pool, machine, runningAt)
 		},

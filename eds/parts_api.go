@@ -108,7 +108,9 @@ func (p *parts) httpPorts(apiHandler http.Handler) []httpPort {
 		return p.access.limitListener(p.fdBudget.Listener(lis), p.opts.Access, middleware.RefusedHTTPConnections)
 	}
 	tunnelServer := newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.consulAgent, p.catcher)
-	tunnelServer.ConnState = p.revocation.trackTunnel
+	if p.revocation.lockout != nil {
+		tunnelServer.ConnState = p.revocation.lockout.TrackTunnel
+	}
 	ports := []httpPort{
 		{"http server", srv, limited(p.resources.http)},
 		{"tunnels", tunnelServer, p.pool.Tunnels()},

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -101,6 +102,7 @@ type evidenceParts struct {
 
 	admission    *admit.Admission
 	reach        reachChecker
+	machines     agentserver.MachineCheck
 	probeTimes   metric.Durations
 	prober       *probe.Prober
 	clients      *ledger.Ledger
@@ -170,6 +172,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		keyRemovedForAgents:  keyRemovedForAgents,
 		admission:            admission,
 		reach:                reach,
+		machines:             newMachineCheck(reach, prober.Evidence),
 		probeTimes:           probeTimes,
 		prober:               prober,
 		clients:              clients,

@@ -3,9 +3,6 @@ package eds
 import (
 	"context"
 	"net"
-	"net/netip"
-
-	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
@@ -96,16 +93,13 @@ func newRegistration(
 			Refused:     base.access.countRefusal,
 		})
 	}
-	isMachineUp := func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
-		return evidence.reach.isMachineUp(ctx, agent, ports, evidence.prober.Evidence)
-	}
 	agents := agentserver.New(agentserver.Options{
 		Store:               stores.registrations,
 		Tracker:             apps,
 		RegistrationService: service,
 		CheckNow:            func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
 		CheckOwnNetwork:     agentserver.OwnNetworkCheck(cluster.pool),
-		MachineReachable:    isMachineUp,
+		MachineReachable:    evidence.machines.IsUp,
 		WasPaused:           evidence.prober.PausedSince,
 		Barrier:             acks.barrier,
 		LocalAcks:           acks.xdsAcks,

@@ -15,12 +15,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// reachChecker performs the network checks that find out whether members and endpoints are reachable. Its connections
-// count against the budget of file descriptors.
+// reachChecker adapts the gossip pool and the budget of file descriptors to the network checks that the prober and other
+// components ask for.
 type reachChecker struct {
 	pool     *gossip.Pool
 	fdBudget *descriptors.Budget
-	relays   *relayPicker
+	relays   *probe.Relays
 
 	// isRegisteredAlive reports whether there is other evidence that an application that registered over HTTP is alive.
 	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool
@@ -34,7 +34,7 @@ func newReachChecker(
 	return reachChecker{
 		pool:              pool,
 		fdBudget:          fdBudget,
-		relays:            newRelayPicker(pool.Self().Gossip.Addr(), pool.Members),
+		relays:            probe.NewRelays(pool.Self().Gossip.Addr(), pool.Members, pool.Elsewhere),
 		isRegisteredAlive: isRegisteredAlive,
 	}
 }
@@ -50,59 +50,13 @@ func (r reachChecker) challenge(ctx context.Context, t probe.Target) bool {
 	return t.ID != uuid.Nil && t.Gossip.IsValid() && r.pool.Vouch(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 }
 
-// challengeIndirectly asks other members to challenge the member at t's gossip address, in case only the network path
-// from this server is broken. An application that registered over HTTP does not gossip and cannot be challenged, so
-// other evidence is used for it.
+// challengeIndirectly asks other members to challenge the member at t's gossip address. An application that registered
+// over HTTP does not gossip and cannot be challenged, so other evidence is used for it.
 func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, evidence probe.EvidenceFunc) bool {
 	if t.Registered {
 		return r.isRegisteredAlive(ctx, t.Key)
 	}
-	if t.ID == uuid.Nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
-	defer cancel()
-	if r.relays.inFlight.Acquire(ctx, 1) != nil {
-		return false
-	}
-	defer r.relays.inFlight.Release(1)
-	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr(), evidence))
-}
-
-// isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
-// gossip port or one of the given ports is enough, as is an answer from the agent to this server or to other members.
-func (r reachChecker) isMachineUp(
-	ctx context.Context,
-	agent uuid.UUID,
-	ports []netip.AddrPort,
-	evidence probe.EvidenceFunc,
-) bool {
-	var checks []func() bool
-	members := r.pool.Members()
-	if i, known := fleet.FindMember(members, agent); known && members[i].Gossip.IsValid() {
-		m := members[i]
-		ports = append(ports, m.Gossip)
-		checks = append(checks,
-			func() bool { return r.pool.Ping(ctx, m.ID, m.Gossip) },
-			func() bool { return r.pool.Elsewhere(ctx, m, r.relays.choose(m.Gossip.Addr(), evidence)) },
-		)
-	}
-	for _, port := range ports {
-		checks = append(checks, func() bool {
-			err := r.connect(ctx, port)
-			return err == nil || errors.Is(err, syscall.ECONNREFUSED)
-		})
-	}
-	results := make(chan bool, len(checks)) // Each check returns when ctx is done.
-	for _, check := range checks {
-		go func() { results <- check() }()
-	}
-	for range checks {
-		if <-results {
-			return true
-		}
-	}
-	return false
+	return r.relays.Challenge(ctx, t, evidence)
 }
 
 // connect opens a connection to addr and closes it again.

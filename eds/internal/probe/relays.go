@@ -1,15 +1,16 @@
-package eds
+package probe
 
 import (
+	"context"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -26,12 +27,13 @@ const (
 	relayTimeout = 400 * time.Millisecond
 )
 
-// relayPicker chooses relays: members that challenge another member (ask it to prove that it is running) on this
+// Relays chooses and asks relays: members that challenge another member (ask it to prove that it is running) on this
 // server's behalf, like the indirect probes of SWIM. A relay must be reachable from this server, and must have a
 // different IP address from both this server and the challenged member.
-type relayPicker struct {
+type Relays struct {
 	self     netip.Addr
 	members  func() []*fleet.Member
+	ask      RelayFunc
 	inFlight *semaphore.Weighted
 
 	mu          sync.Mutex
@@ -40,12 +42,35 @@ type relayPicker struct {
 	upstreams   []*fleet.Member
 }
 
-func newRelayPicker(self netip.Addr, members func() []*fleet.Member) *relayPicker {
-	return &relayPicker{self: self, members: members, inFlight: semaphore.NewWeighted(maxConcurrentRelayed)}
+// RelayFunc reports whether m answers a challenge through any of the relays.
+type RelayFunc func(ctx context.Context, m *fleet.Member, relays []*fleet.Member) bool
+
+// NewRelays returns the Relays of the server at the address self.
+func NewRelays(self netip.Addr, members func() []*fleet.Member, ask RelayFunc) *Relays {
+	return &Relays{self: self, members: members, ask: ask, inFlight: semaphore.NewWeighted(maxConcurrentRelayed)}
+}
+
+// Challenge is like Reach, but limits the time and the number of challenges, because many probes can fail at once.
+func (r *Relays) Challenge(ctx context.Context, t Target, evidence EvidenceFunc) bool {
+	if t.ID == uuid.Nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	if r.inFlight.Acquire(ctx, 1) != nil {
+		return false
+	}
+	defer r.inFlight.Release(1)
+	return r.Reach(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, evidence)
+}
+
+// Reach reports whether m answers other members, in case only the network path from this server is broken.
+func (r *Relays) Reach(ctx context.Context, m *fleet.Member, evidence EvidenceFunc) bool {
+	return r.ask(ctx, m, r.choose(m.Gossip.Addr(), evidence))
 }
 
 // choose returns up to three random relays, all at different addresses, for a challenge to the member at addr.
-func (r *relayPicker) choose(addr netip.Addr, evidence probe.EvidenceFunc) []*fleet.Member {
+func (r *Relays) choose(addr netip.Addr, evidence EvidenceFunc) []*fleet.Member {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now := time.Now(); now.Sub(r.refreshedAt) >= relayCacheTTL {
@@ -75,7 +100,7 @@ func pickRelays(chosen, candidates []*fleet.Member, n int, taken *[]netip.Addr) 
 
 // refresh rebuilds the lists of candidates. An upstream must be passing its probes. For an EDS server it is enough that
 // gossip reports it alive, because it has no endpoint to probe.
-func (r *relayPicker) refresh(evidence map[probe.Key]probe.Evidence) {
+func (r *Relays) refresh(evidence map[Key]Evidence) {
 	r.servers, r.upstreams = nil, nil
 	defer func() {
 		rand.Shuffle(len(r.upstreams), func(i, j int) { r.upstreams[i], r.upstreams[j] = r.upstreams[j], r.upstreams[i] })
@@ -86,8 +111,8 @@ func (r *relayPicker) refresh(evidence map[probe.Key]probe.Evidence) {
 		case m.Role == fleet.RoleEDS:
 			r.servers = append(r.servers, m)
 		default:
-			probed := evidence[probe.KeyOf(m)]
-			if probed.Verdict == probe.Good && !probed.TimedOut {
+			probed := evidence[KeyOf(m)]
+			if probed.Verdict == Good && !probed.TimedOut {
 				r.upstreams = append(r.upstreams, m)
 			}
 		}

@@ -1,4 +1,4 @@
-package eds
+package probe
 
 import (
 	"net/netip"
@@ -7,15 +7,14 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Relays answer, and are at other addresses than the server, the member and each other.
 func TestRelaysHaveOtherAddresses(t *testing.T) {
-	evidence := make(map[probe.Key]probe.Evidence)
+	evidence := make(map[Key]Evidence)
 	var members []*fleet.Member
-	add := func(host byte, role fleet.Role, change func(*fleet.Member), e probe.Evidence) {
+	add := func(host byte, role fleet.Role, change func(*fleet.Member), e Evidence) {
 		addr := netip.AddrFrom4([4]byte{10, 0, 0, host})
 		m := &fleet.Member{ID: uuid.New(), Role: role, Liveness: fleet.Alive, Gossip: netip.AddrPortFrom(addr, 7946)}
 		m.Endpoint.Addr = netip.AddrPortFrom(addr, 8080)
@@ -23,23 +22,23 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 			change(m)
 		}
 		members = append(members, m)
-		evidence[probe.KeyOf(m)] = e
+		evidence[KeyOf(m)] = e
 	}
-	good := probe.Evidence{Verdict: probe.Good, Probed: true}
-	add(1, fleet.RoleEDS, nil, probe.Evidence{}) // the server itself
-	add(2, fleet.RoleUpstream, nil, good)        // same address as the member
-	add(1, fleet.RoleUpstream, nil, good)        // same address as the server
-	add(3, fleet.RoleUpstream, nil, probe.Evidence{Verdict: probe.Good, Probed: true, TimedOut: true})
-	add(4, fleet.RoleUpstream, nil, probe.Evidence{Verdict: probe.Contradicted, Probed: true})
+	good := Evidence{Verdict: Good, Probed: true}
+	add(1, fleet.RoleEDS, nil, Evidence{}) // the server itself
+	add(2, fleet.RoleUpstream, nil, good)  // same address as the member
+	add(1, fleet.RoleUpstream, nil, good)  // same address as the server
+	add(3, fleet.RoleUpstream, nil, Evidence{Verdict: Good, Probed: true, TimedOut: true})
+	add(4, fleet.RoleUpstream, nil, Evidence{Verdict: Contradicted, Probed: true})
 	add(5, fleet.RoleUpstream, func(m *fleet.Member) { m.Liveness = fleet.Dead }, good)
 	add(6, fleet.RoleUpstream, func(m *fleet.Member) { m.Quarantine = "bad" }, good)
-	r := newRelayPicker(netip.AddrFrom4([4]byte{10, 0, 0, 1}), func() []*fleet.Member { return members })
-	currentEvidence := func() map[probe.Key]probe.Evidence { return evidence }
+	r := NewRelays(netip.AddrFrom4([4]byte{10, 0, 0, 1}), func() []*fleet.Member { return members }, nil)
+	currentEvidence := func() map[Key]Evidence { return evidence }
 	about := netip.AddrFrom4([4]byte{10, 0, 0, 2})
 	if got := r.choose(about, currentEvidence); len(got) != 0 {
 		t.Errorf("%v can be asked", got)
 	}
-	add(7, fleet.RoleEDS, nil, probe.Evidence{})
+	add(7, fleet.RoleEDS, nil, Evidence{})
 	for range 3 {
 		add(8, fleet.RoleUpstream, nil, good)
 	}
@@ -49,7 +48,7 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 	}
 	for host := range byte(10) {
 		add(20+host, fleet.RoleUpstream, nil, good)
-		add(40+host, fleet.RoleEDS, nil, probe.Evidence{})
+		add(40+host, fleet.RoleEDS, nil, Evidence{})
 	}
 	r.refreshedAt = time.Time{}
 	seen := make(map[netip.Addr]bool)
