@@ -29,9 +29,17 @@ type clientGroup struct {
 type typeState struct {
 	subscribed bool
 	has, want  routing.Set
+	// The client still has what it connected with, and this server does not know which resources those are.
+	hasUnknown bool
 }
 
-func (s typeState) key() [2]string { return [2]string{s.has.Version, s.want.Version} }
+// typeKey is equal for equal typeStates.
+type typeKey struct {
+	has, want  string
+	hasUnknown bool
+}
+
+func (s typeState) key() typeKey { return typeKey{s.has.Version, s.want.Version, s.hasUnknown} }
 
 // groupCache caches the grouping of all clients.
 type groupCache struct {
@@ -91,7 +99,7 @@ func (s *Server) configAckStatus(
 	for _, group := range s.feed.clientGroups() {
 		state := stateOf(group)
 		want, has := state.want.Find(resourceName), state.has.Find(resourceName)
-		isAbsent := want == nil && has == nil
+		isAbsent := want == nil && has == nil && !state.hasUnknown
 		hasWanted := want != nil && has != nil && has.Version == want.Version
 		switch {
 		case !state.subscribed, tableIsCurrent && isAbsent:
@@ -150,13 +158,13 @@ func (f *configFeed) clientGroups() []*clientGroup {
 
 func (f *configFeed) computeGroups() []*clientGroup {
 	table, list := f.latestTable(), []*clientGroup{}
-	byKey := make(map[[2][2]string]*clientGroup)
+	byKey := make(map[[2]typeKey]*clientGroup)
 	for _, s := range f.subscribers() {
 		clusters, virtualHosts := s.wildcardStates(table)
 		if !clusters.subscribed && !virtualHosts.subscribed {
 			continue
 		}
-		key := [2][2]string{clusters.key(), virtualHosts.key()}
+		key := [2]typeKey{clusters.key(), virtualHosts.key()}
 		group := byKey[key]
 		if group == nil {
 			group = &clientGroup{clusters: clusters, virtualHosts: virtualHosts, unrouted: make(map[string]struct{})}
@@ -204,10 +212,10 @@ func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, virtu
 	// Envoy applies the valid clusters even of a response that it rejects, which inUse allows for. It applies routes
 	// all or nothing, so only the accepted ones count.
 	if sub := s.subscriptionFor(routing.ClusterURL); sub.all {
-		clusters = typeState{true, sub.inUse(), s.desiredResources(table, sub)}
+		clusters = typeState{true, sub.inUse(), s.desiredResources(table, sub), sub.initialVersion != ""}
 	}
 	if sub := s.subscriptionFor(routing.RoutesURL); sub.includesRoutes() {
-		virtualHosts = typeState{true, sub.accepted, s.desiredResources(table, sub)}
+		virtualHosts = typeState{true, sub.accepted, s.desiredResources(table, sub), sub.initialVersion != ""}
 	}
 	return clusters, virtualHosts
 }

@@ -48,6 +48,10 @@ func TestWithheldRoutesAreLoggedAndAcknowledgedAfterTheWait(t *testing.T) {
 			if got := s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"}); got.NumAcked != want || got.Total != 2 {
 				t.Fatalf("%d of %d clients have acknowledged the route, want %d of 2", got.NumAcked, got.Total, want)
 			}
+			// The server cannot tell which other routes the clients have, so a wait for a removal has to wait too.
+			if got := s.RouteAckStatus(fleet.Route{Host: "added-after-the-backup", Prefix: "/"}); len(got.Behind) != 2-want {
+				t.Fatalf("%q may still have the removed route, want %d clients", got.Behind, 2-want)
+			}
 		}
 
 		time.Sleep(time.Until(end) - time.Second)
