@@ -60,7 +60,8 @@ type OutageOptions struct {
 // only an agent can register the endpoints again. Until all other servers have answered, the endpoints are only
 // withdrawn from this server's clients.
 //
-// Its observations need no revision, because the later ones apply only while the mark is set, and a renewal clears it.
+// The stages of an outage need no revision, because the later ones apply only while the mark is set, and a renewal
+// clears it.
 type OutageWatcher struct {
 	OutageOptions
 	latest latest.Value[*registry.Snapshot]
@@ -104,6 +105,9 @@ func (w *OutageWatcher) Run(ctx context.Context) {
 		}
 		for _, keys := range silent {
 			for _, key := range keys {
+				if previous.Knowledge.MayConcludeDeath() { // The server that had the agent may have failed with it.
+					w.Store.Observe(key, previous.RegistrationRevision, regstore.TimedOut)
+				}
 				machine, engine, overdue := w.Store.AgentOf(key)
 				if id := (agentID{machine, string(engine)}); overdue && w.setWatching(id, true) {
 					machines.Go(func() {

@@ -10,13 +10,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // outageScenario describes what an EDS server finds out about a machine whose agent is not connected.
 type outageScenario struct {
+	// The agent was connected to another server, which has failed together with the machine. The lease is still running.
+	serverFailsToo       bool
 	onlyApplicationHangs bool
 	agentSurvives        bool
 	peerReached          bool
@@ -28,6 +34,7 @@ type outageScenario struct {
 func TestEndpointReturnsAfterAnOutageOnlyIfItsMachineHasNotRebooted(t *testing.T) {
 	for name, scenario := range map[string]outageScenario{
 		"the agent is gone":                 {},
+		"its server has failed with it":     {serverFailsToo: true},
 		"the other server stays away":       {peersAnswerAfter: time.Hour, peerReached: true, wantUndecided: true},
 		"the other server denies it late":   {peersAnswerAfter: 20 * time.Second},
 		"this server was cut off for long":  {peerReached: true, peersAnswerAfter: 20 * time.Second, wantServed: true},
@@ -75,6 +82,14 @@ func (s outageScenario) run(r *fixture) {
 	r.hears(agentproto.Reply{Instance: "a", Served: true})
 	disconnect()
 	key := probe.KeyOf(r.registration())
+	if s.serverFailsToo {
+		version, _, _ := r.store.Lookup(address)
+		version.State = regstore.Renewed
+		version.Stamp = replica.Stamp{Wall: version.Stamp.Wall + 1, Server: uuid.UUID{2}}
+		if accepted, err := r.store.Merge([]regstore.Registration{version}); err != nil || len(accepted) != 1 {
+			r.Fatalf("the other server's version was not accepted: %v", err)
+		}
+	}
 
 	var evidence atomic.Pointer[probe.Evidence]
 	evidence.Store(&probe.Evidence{Verdict: probe.Silent, Since: time.Now(), Probed: true})
@@ -98,8 +113,10 @@ func (s outageScenario) run(r *fixture) {
 	running.Go(func() { w.Run(ctx) })
 	// Each decision uses a new registry, which has no earlier state for its guard to keep.
 	isServed := func() bool {
-		snap, _ := registry.New(registry.Options{}).Decide(
-			registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: w.Evidence()})
+		members, revision := r.store.MembersAndRevision()
+		snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
+			Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision, Evidence: w.Evidence(),
+		})
 		w.Update(snap)
 		service, _ := snap.Find("shop")
 		list := service.EndpointsAt(address)

@@ -10,6 +10,7 @@ type Observation int
 // Observations about the endpoint.
 const (
 	PortRefused     Observation = iota + 1 // The port has refused a connection, so another process may have it by now.
+	TimedOut                               // The endpoint does not answer this server.
 	LongUnreachable                        // The endpoint has timed out for so long that its machine may be gone.
 	ProcessExited                          // The agent reports that the process has exited.
 	Drained                                // No client has a request in flight to the endpoint any more.
@@ -115,6 +116,7 @@ const (
 //	                    Renewed                                              Overdue
 //	PortRefused         Renewed, active      it has its own TTL              the refusal is remembered
 //	                    active                                               as for a refusal (*)
+//	TimedOut            Renewed, via agent   its writer is absent, not held  Overdue
 //	LongUnreachable     Overdue              no live peer wrote it           Lost
 //	ProcessExited       Renewed, Overdue                                     Gone
 //	                    Gone, vanished                                       Gone
@@ -159,6 +161,12 @@ func transition(l liveness, o Observation, c circumstances) (next liveness, isNe
 			l.refusedAt = c.now
 		} else if l.isActive() {
 			return l.afterRefusal(c.now)
+		}
+	case TimedOut:
+		// No server is known to hold the agent's connection, and a machine can reboot before the lease expires.
+		isUnwatched := c.viaAgent && c.writer == absentPeer && !c.isHeld
+		if l.state == Renewed && isUnwatched {
+			return l.enter(Overdue, c.now), true
 		}
 	case LongUnreachable:
 		if l.state == Overdue && c.writer != livePeer {

@@ -1,6 +1,7 @@
 package regstore
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -53,7 +54,7 @@ func TestEveryTransitionKeepsTheInvariants(t *testing.T) {
 		if o == PortRefused && from.lacksSecondOpinion {
 			require(!isNewVersion, "an unconfirmed refusal must stay at this server")
 		}
-		isAboutSilence := o == LongUnreachable || o == AgentAbsent || o == MachineVanished || o == agentLockedOut
+		isAboutSilence := slices.Contains([]Observation{TimedOut, LongUnreachable, AgentAbsent, MachineVanished, agentLockedOut}, o)
 		if isAboutSilence && c.writer == livePeer {
 			require(to == from, "silence is judged by the server that receives the renewals")
 		}
