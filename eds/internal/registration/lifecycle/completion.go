@@ -31,11 +31,11 @@ type drain struct {
 	// The endpoint's agent watches its connections, so only the agent can complete a drain that depends on them.
 	hasAgent bool
 	conns    *openconns.Connections // Nil if the endpoint is on another machine.
-	graceEnd time.Time              // The end of UnobservedGracePeriod.
+	graceEnd time.Time              // The end of UnobservedGracePeriod. Zero until all clients have dropped the endpoint.
 }
 
 func newDrain(ctx context.Context, endpoint probe.Key) *drain {
-	d := &drain{endpoint: endpoint, graceEnd: time.Now().Add(UnobservedGracePeriod)}
+	d := &drain{endpoint: endpoint}
 	if host := hostos.From(ctx); host.HasAddr(endpoint.Addr.Addr()) {
 		d.conns = host.Connections(endpoint.Addr)
 	}
@@ -81,6 +81,9 @@ func (t *Tracker) tryToComplete(ctx context.Context, d *drain, timeout time.Dura
 	status := t.WaitReportedDrained(ctx, d.endpoint, timeout)
 	if !status.Drained {
 		return status
+	}
+	if d.graceEnd.IsZero() { // A client that got the drain late has sent new requests until now.
+		d.graceEnd = time.Now().Add(UnobservedGracePeriod)
 	}
 	if reason := d.waitingFor(status.UnconfirmedClients); reason != "" {
 		return DrainStatus{Behind: reason}

@@ -28,7 +28,7 @@ func TestServerCompletesADrainAfterItsRequestHasGivenUp(t *testing.T) {
 			r.t.Fatal("the drain is complete although a client is behind")
 		}
 		r.others.Store(&DrainStatus{Drained: true})
-		time.Sleep(2 * completionInterval)
+		time.Sleep(UnobservedGracePeriod + 3*completionInterval)
 		if !r.hasLeft() {
 			r.t.Error("the drain is not complete")
 		}

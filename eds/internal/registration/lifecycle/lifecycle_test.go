@@ -242,12 +242,13 @@ func TestReceiptIsKeptHoweverManyOthersLeave(t *testing.T) {
 // Its connections are those of another machine.
 func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		left := time.Now()
 		done := r.leave(time.Minute)
+		time.Sleep(4 * time.Second) // A client gets the drain late, and sends requests until then.
+		acked := time.Now()
 		m, _ := r.snap.Member(r.key.ID)
 		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone, Behind: "*"})
 		said := <-done
-		if took := time.Since(left); !said.Drained || took < UnobservedGracePeriod || took > 2*UnobservedGracePeriod {
+		if took := time.Since(acked); !said.Drained || took < UnobservedGracePeriod || took > 2*UnobservedGracePeriod {
 			r.t.Errorf("after %s it hears %+v", took, said)
 		}
 	})
