@@ -68,7 +68,7 @@ func (p *Peers) AnyReachedThroughout(
 ) (reached, complete bool) {
 	servers := p.Roster()
 	alive := servers.Running()
-	complete = len(alive) == len(servers.Expected())
+	complete = len(alive) == len(servers.Witnesses())
 	req := request{Type: "healthy_for", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[int64](ctx, p.Ask, alive, reachTimeout, req) {
 		if r.Value > period.Milliseconds() {

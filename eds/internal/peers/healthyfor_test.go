@@ -8,7 +8,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -30,4 +32,17 @@ func TestRestartedServerDoesNotVouchForTheTimeBeforeItsStart(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestServerThatRestartedWhileCutOffDoesNotTakeItselfForTheOnlyOne(t *testing.T) {
+	for state, isAlone := range map[roster.State]bool{roster.Lost: false, roster.Dismissed: true, roster.Left: true} {
+		remembered := roster.Server{Member: &fleet.Member{ID: uuid.UUID{2}, Liveness: fleet.Dead}, State: state, Absent: true}
+		p := New(Options{Roster: func() roster.List { return roster.List{remembered} }})
+		if _, complete := p.AnyReachedThroughout(t.Context(), probe.Key{}, time.Second); complete != isAlone {
+			t.Errorf("if the other server is %s, complete is %t", state, complete)
+		}
+		if opinion := p.AskToReach(t.Context(), probe.Key{}); (opinion == regstore.NoPeers) != isAlone {
+			t.Errorf("if the other server is %s, the second opinion is %d", state, opinion)
+		}
+	}
 }

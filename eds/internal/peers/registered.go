@@ -43,7 +43,7 @@ func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.Obs
 	servers := p.Roster()
 	alive := servers.Running()
 	switch {
-	case len(servers.Expected()) == 0:
+	case len(servers.Witnesses()) == 0:
 		return regstore.NoPeers
 	case len(alive) == 0:
 		return regstore.Unanswered

@@ -65,9 +65,15 @@ func (l List) Active() []*fleet.Member {
 // Running returns the servers to which it makes sense to send a message.
 func (l List) Running() []*fleet.Member { return l.members(Server.IsRunning) }
 
-// Expected returns the running servers and those that were lost recently. A conclusion that needs the agreement of all
-// servers needs theirs.
+// Expected returns the running servers and those that were lost recently.
 func (l List) Expected() []*fleet.Member { return l.members(Server.IsExpected) }
+
+// Witnesses returns the servers that must agree before a registration ends for the whole fleet. In addition to the
+// expected ones, those are the lost servers that only the disk remembers, because this server may have restarted while
+// it was cut off from them.
+func (l List) Witnesses() []*fleet.Member {
+	return l.members(func(s Server) bool { return s.IsExpected() || s.State == Lost })
+}
 
 // RunningOrRevoked is like Running, but includes revoked servers that are alive, which must learn of their revocation.
 func (l List) RunningOrRevoked() []*fleet.Member {
