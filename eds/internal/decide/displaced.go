@@ -45,11 +45,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			continue
 		}
 		for _, plan := range lost[m.Endpoint.Addr] {
-			// Since is when gossip declared the lost member dead, which may be some time after it died.
-			startedLater := m.Started.After(plan.member.Started) &&
-				m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
 			isOtherService := m.Service != plan.member.Service
-			hasTakenOver := startedLater && isOtherService
+			hasTakenOver := mayHaveStartedAfterDeath(m, plan.member) && isOtherService
 			if hasTakenOver && !plan.abandoned && !isRestartedRegistrar(m, plan.member, plans) {
 				plan.abandoned = true
 				displaced = append(displaced, plan)
@@ -57,6 +54,12 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 		}
 	}
 	return displaced
+}
+
+// mayHaveStartedAfterDeath allows for the fact that Since is when gossip declared a member dead, which may be some time
+// after it died.
+func mayHaveStartedAfterDeath(m, dead *fleet.Member) bool {
+	return m.Started.After(dead.Started) && m.Started.After(dead.Since.Add(-maxGossipDetectionTime))
 }
 
 // isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address, which
@@ -68,6 +71,7 @@ func isRestartedRegistrar(m, lost *fleet.Member, plans []probePlan) bool {
 		isPredecessor := before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr &&
 			before.Started.Before(m.Started)
 		ranAlongside := before.Liveness == fleet.Alive || before.Since.After(lost.Started)
-		return isPredecessor && ranAlongside && before.Probe.OnBehalf
+		lostItsPort := before.Liveness == fleet.Dead && mayHaveStartedAfterDeath(lost, before)
+		return isPredecessor && ranAlongside && !lostItsPort && before.Probe.OnBehalf
 	})
 }

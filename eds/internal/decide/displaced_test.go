@@ -86,13 +86,17 @@ func TestLostRegistrarYieldsToAServiceThatHadItsPortBefore(t *testing.T) {
 			Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true},
 		}
 	}
-	previousOwner := member(1, "other", fleet.Left, start.Add(-time.Minute), start.Add(-time.Second))
 	old := member(2, "old", fleet.Dead, start, lost)
 	successor := member(3, "other", fleet.Alive, lost, lost)
 	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}}
-	var kept targetSet
-	kept.update(lost, []*fleet.Member{previousOwner, old, successor}, nil, good)
-	if kept.finalEvidence[probe.KeyOf(old)].Verdict != probe.Replaced {
-		t.Error("the lost registrar keeps the address")
+	for fate, previousOwner := range map[string]*fleet.Member{
+		"left":                          member(1, "other", fleet.Left, start.Add(-time.Minute), start.Add(-time.Second)),
+		"died, and gossip noticed late": member(1, "other", fleet.Dead, start.Add(-time.Minute), start.Add(time.Second)),
+	} {
+		var kept targetSet
+		kept.update(lost, []*fleet.Member{previousOwner, old, successor}, nil, good)
+		if kept.finalEvidence[probe.KeyOf(old)].Verdict != probe.Replaced {
+			t.Errorf("the lost registrar keeps the address if the previous owner %s", fate)
+		}
 	}
 }
