@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -118,6 +119,27 @@ func TestPinShowsExcludedEndpoints(t *testing.T) {
 	svc, ok := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Pin)}}).Find("myservice")
 	if !ok || svc.Mode != override.Pin || len(svc.Endpoints) != 1 || svc.Endpoints[0].Served {
 		t.Errorf("got %+v", svc)
+	}
+}
+
+// The registration that has taken the address may already have ended, so nothing else would displace the old one.
+func TestOverdueRegistrationIsNotKeptOnceItsRecordIsReplaced(t *testing.T) {
+	m := upstream(1)
+	m.Liveness = fleet.Dead
+	m.Probe.OnBehalf = true
+	m.Probe.Kind = fleet.ProbeTCP
+	m.Registered.By = "alice"
+	in := Input{
+		Now: time.Unix(1000, 0), Settled: true, Members: []*fleet.Member{m},
+		Evidence: map[probe.Key]probe.Evidence{probe.KeyOf(m): {Verdict: probe.Good, Probed: true}},
+	}
+	r := New(Options{})
+	if snap, _ := r.Decide(in); !snap.Serves(m) {
+		t.Fatal("the overdue registration is not served")
+	}
+	in.Members = nil
+	if snap, _ := r.Decide(in); len(snap.Members) != 0 {
+		t.Error("the replaced registration is kept")
 	}
 }
 

@@ -190,7 +190,9 @@ func (r *Registry) withForgottenMembers(members []*fleet.Member) []*fleet.Member
 	}
 	forgotten := slices.DeleteFunc(missingMembers(r.last.Members, members), func(m *fleet.Member) bool {
 		ep, _ := r.last.findEndpoint(m.Service, probe.KeyOf(m))
-		return m.Liveness != fleet.Dead || !ep.Served
+		// An overdue registration disappears only when another one has taken its address.
+		isReplaced := m.Registered != (fleet.Registered{}) && !m.Registered.Refused
+		return m.Liveness != fleet.Dead || !ep.Served || isReplaced
 	})
 	if len(forgotten) > 0 {
 		members = slices.Concat(members, forgotten)
