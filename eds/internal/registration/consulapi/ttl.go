@@ -36,19 +36,24 @@ type countdown struct {
 	ttl     time.Duration
 	updated time.Time // The last update from the application.
 	start   time.Time // Later than updated if the countdown was restarted because updates may have been lost.
-	// The updates went to a server that has stopped. The times are zero until the machine is in contact with this one.
-	isAdopted bool
+	// The stopped server that the updates went to, if any. The times are zero until the machine is in contact with this
+	// one.
+	adoptedFrom uuid.UUID
 }
 
-// adopt gives a check a countdown that starts at the next contact with its machine, unless it has one.
-func (t *ttlTable) adopt(machine netip.Addr, checkID string, ttl time.Duration) {
+func (c *countdown) isAdopted() bool { return c.adoptedFrom != uuid.Nil }
+
+// adopt gives a check a countdown that starts at the next contact with its machine, unless it has one. One that
+// was adopted from another server is replaced, because it has missed the updates that arrived in between.
+func (t *ttlTable) adopt(machine netip.Addr, checkID string, ttl time.Duration, from uuid.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.machines[machine] == nil {
 		t.machines[machine] = &machineTTLs{byCheckID: make(map[string]*countdown)}
 	}
-	if checks := t.machines[machine].byCheckID; checks[checkID] == nil {
-		checks[checkID] = &countdown{ttl: ttl, isAdopted: true}
+	checks := t.machines[machine].byCheckID
+	if c := checks[checkID]; c == nil || (c.isAdopted() && c.adoptedFrom != from) {
+		checks[checkID] = &countdown{ttl: ttl, adoptedFrom: from}
 	}
 }
 
@@ -171,7 +176,7 @@ func (a *Agent) adoptTTLs(servers roster.List) {
 		}
 		for _, c := range rec.Checks {
 			if !c.isProbed() && c.Status != critical {
-				a.ttls.adopt(machine, c.ID, c.TTL)
+				a.ttls.adopt(machine, c.ID, c.TTL, reg.Stamp.Server)
 			}
 		}
 	}
@@ -193,7 +198,7 @@ func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
 	for id, c := range a.ttls.recordContact(machine, heardAt, a.opts.WasPaused) {
 		reg, _, known := a.opts.Store.Find(checkLeaseName(machine, id))
 		key := probe.Key{ID: reg.ID, Addr: reg.Addr}
-		isResponsible := a.receivesUpdates(key) || (c.isAdopted && lacksReceiver(reg, a.opts.Self, a.opts.Roster.Servers()))
+		isResponsible := a.receivesUpdates(key) || (c.isAdopted() && lacksReceiver(reg, a.opts.Self, a.opts.Roster.Servers()))
 		if !known || !isResponsible {
 			continue
 		}

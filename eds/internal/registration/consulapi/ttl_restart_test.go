@@ -1,6 +1,7 @@
 package consulapi
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -38,5 +39,25 @@ func TestTTLIsAdoptedOnlyFromAServerThatIsKnownToHaveStopped(t *testing.T) {
 		if got := lacksReceiver(reg, uuid.UUID{1}, roster.List{{Member: receiver, State: state}}); got != want {
 			t.Errorf("the receiver is %s: got %t, want %t", state, got, want)
 		}
+	}
+}
+
+// The application has renewed at a second server in between, which this server cannot see.
+func TestCountdownStartsAgainWhenASecondServerStops(t *testing.T) {
+	table := ttlTable{machines: make(map[netip.Addr]*machineTTLs)}
+	machine, start := netip.MustParseAddr("10.0.0.7"), time.Unix(1000, 0)
+	hasExpired := func(seconds time.Duration) bool {
+		return len(table.recordContact(machine, start.Add(seconds*time.Second), func(time.Time) bool { return false })) > 0
+	}
+	table.adopt(machine, "web", 10*time.Second, uuid.UUID{2})
+	hasExpired(0)
+	hasExpired(8)
+	table.adopt(machine, "web", 10*time.Second, uuid.UUID{3})
+	if hasExpired(12) || hasExpired(20) {
+		t.Fatal("the TTL has expired although it was renewed until the second server stopped")
+	}
+	table.adopt(machine, "web", 10*time.Second, uuid.UUID{3})
+	if !hasExpired(23) {
+		t.Error("the TTL has not expired")
 	}
 }
