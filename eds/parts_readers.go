@@ -89,6 +89,7 @@ func newXDSServer(
 ) *xds.Server {
 	trustClientsDeadline := trustClientsUntil(base.self.Started, stores.registrations.LeaseTerms,
 		cluster.otherServers.AnyStartedBefore)
+	isRestored := stores.registrations.IsRestored() || base.restoreMonitor().Unconfirmed() != nil
 	return xds.New(xds.Options{
 		TLS:             base.access.xdsTLS,
 		Policy:          base.access.policy,
@@ -103,8 +104,8 @@ func newXDSServer(
 		MaxRequestBytes: base.opts.Access.RequestBytes,
 		CutExpired:      base.opts.Access.CutExpired,
 		MaxLongPolls:    max(1, base.opts.Access.Connections/2), // Each long poll occupies a connection.
-		PriorsEnd:       base.extendTrustAfterRestore(trustClientsDeadline),
-		Restored:        stores.registrations.IsRestored() || base.restoreMonitor().Unconfirmed() != nil,
+		PriorsEnd:       base.extendTrustAfterRestore(trustClientsDeadline, isRestored),
+		Restored:        isRestored,
 		Subsets:         base.opts.Subsets,
 		Lean:            base.opts.LeanEndpoints,
 		Aperture:        base.opts.Aperture,

@@ -23,10 +23,10 @@ func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {
 	return b.verifier.Restore
 }
 
-// extendTrustAfterRestore returns deadline, but extended to trustClientsAfterRestore if this server has started with a
-// restore that is not confirmed.
-func (b *baseParts) extendTrustAfterRestore(deadline func() time.Time) func() time.Time {
-	if b.restoreMonitor().Unconfirmed() == nil {
+// extendTrustAfterRestore returns deadline, but extended to trustClientsAfterRestore if this server has started from a
+// backup.
+func (b *baseParts) extendTrustAfterRestore(deadline func() time.Time, isRestored bool) func() time.Time {
+	if !isRestored {
 		return deadline
 	}
 	return func() time.Time { return cmpx.Later(deadline(), b.self.Started.Add(trustClientsAfterRestore)) }
