@@ -51,12 +51,11 @@ type app struct {
 
 	registration *upstream.Registration // Nil unless it is or has a member of the gossip pool.
 	// registering is cancelled when the application stops renewing its registration.
-	registering        context.Context
-	stopRegistering    context.CancelFunc
-	nextServer         int       // The server that it tries first.
-	registeredAt       time.Time // When a server first acknowledged a registration request.
-	servedAt           time.Time // When an Envoy first added it.
-	deregisteringSince time.Time
+	registering     context.Context
+	stopRegistering context.CancelFunc
+	nextServer      int       // The server that it tries first.
+	registeredAt    time.Time // When a server first acknowledged a registration request.
+	servedAt        time.Time // When an Envoy first added it.
 	// write is the latest acknowledged registration or deregistration.
 	write write
 

@@ -61,11 +61,18 @@ func (w *world) expectBackup() {
 	}
 }
 
-// confirmLoss runs `rollcall dismiss` if the problem is one that asks for it, because the revocations may be lost.
+// confirmLoss dismisses a problem that says that the revocations may be lost. As the manual asks, it does so on the
+// servers' own machines, because a server that has lost its database accepts no change from an operator's machine.
 func (w *world) confirmLoss(problemKind string) {
-	if w.hasEverLostAll && (problemKind == "restored" || problemKind == "revocations_lost") {
-		_, err := w.operate(request{method: http.MethodPost, path: "/dismissals", body: object{"kind": problemKind}})
-		w.tracef("the operator confirms %s: %s", problemKind, outcome(err))
+	asksForConfirmation := problemKind == "restored" || problemKind == "revocations_lost"
+	if !w.hasEverLostAll || !asksForConfirmation {
+		return
+	}
+	for _, s := range w.servers {
+		command := w.newProcess(s.machine, "rollcall")
+		err := w.call(command, request{server: s, method: http.MethodPost, path: "/dismissals", body: object{"kind": problemKind}})
+		command.kill()
+		w.tracef("the operator confirms %s on %s: %s", problemKind, s.machine.name, outcome(err))
 	}
 }
 

@@ -76,6 +76,17 @@ func (w *world) isAccountedFor(e *envoy) bool {
 	if s.process != e.source && mayLackRecord && time.Since(s.startedAt) > failoverTime {
 		return false
 	}
+	// Without any data, nothing tells a server that it is not the first of a new fleet.
+	if s.process != e.source && len(w.round.lostDisks) == len(w.servers) {
+		return false
+	}
+	// A drain waits only 5 s for "a client whose stream has closed" (docs/internals/deciding.md). After a partition the
+	// server learns that the Envoy has closed its connection, and a lossy network may delay the next one for longer.
+	const closedStreamGrace = 5 * time.Second
+	isSlowToReconnect := !e.disconnectedAt.IsZero() && time.Since(e.disconnectedAt) > closedStreamGrace
+	if isSlowToReconnect && e.source.isRunning() && w.round.has("bad-network") {
+		return false
+	}
 	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
 	const maxShutdownTime = 3 * time.Second
 	return !e.source.hasExitedCleanly || time.Since(e.source.endedAt) < failoverTime-maxShutdownTime
@@ -103,7 +114,9 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	// A server that has lost all data only waits until it knows as many endpoints as the Envoy, served or not, and only for
 	// as long as applications need to renew their registrations (docs/failure.md, "Start and return").
 	hasLostAll := len(w.round.lostDisks) == len(w.servers)
-	if hasLostAll && (shortfall <= 0 || a.kind == registeredOnce) {
+	lacksAgent := (a.kind == throughAgent || a.kind == inContainer) && !a.machine.agent.isRunning()
+	cannotRenew := a.kind == registeredOnce || lacksAgent
+	if hasLostAll && (shortfall <= 0 || cannotRenew) {
 		return
 	}
 	if w.looksSilentTo(e.source.machine, a) {
@@ -143,8 +156,20 @@ func (w *world) countOutOfService(services []string) int {
 	countsDead := !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
 		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
-		return isCounted && slices.Contains(services, a.service) && (!a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine))
+		isOut := !a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine)
+		isDrainedInBackup := w.seemsAliveAfterRestore(a) && w.mayBeDrained(a.target())
+		return slices.Contains(services, a.service) && ((isCounted && isOut) || isDrainedInBackup)
 	}))
+}
+
+// seemsAliveAfterRestore reports whether the restored server cannot tell yet that an application from its backup has
+// exited, because its TTL starts again or another application answers at its port (docs/reference/backup.md).
+func (w *world) seemsAliveAfterRestore(a *app) bool {
+	if !w.round.has("restore") || !a.kind.usesHTTP() || a.isRunning() {
+		return false
+	}
+	isInBackup := a.startedAt.Before(w.backup.madeAt) && a.process.endedAt.After(w.backup.madeAt)
+	return isInBackup && (a.kind == throughConsul || !a.machine.isPortFree(a.addr.Port()))
 }
 
 func (w *world) isHarmed(m *machine) bool {
@@ -181,6 +206,12 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 		if f.recovery > 0 && !isFromBackup {
 			isNoticeable = isNoticeable && !f.isActive()
 			noticeableAt = latestOf(noticeableAt, f.endedAt.Add(f.recovery))
+		}
+	}
+	for _, s := range w.servers {
+		// A full disk delays a start beyond the end of the fault that stopped the server.
+		if s.startedAt.After(w.round.beganAt) && w.round.has("full-disk") {
+			noticeableAt = latestOf(noticeableAt, s.startedAt.Add(afterServerStart))
 		}
 	}
 	if isNoticeable && c.sentAt.Sub(noticeableAt) > noticeTime {
@@ -307,6 +338,11 @@ func (w *world) outageHasLasted(f *fault) {
 		return
 	}
 	if e := f.victims[0].envoy; e != nil && !w.mustBeReportedMissing(e) {
+		return
+	}
+	// A server that has shut down cleanly is no problem (docs/failure.md), and it cannot start again on a full disk.
+	hasShutDown := func(other *fault) bool { return other.kind == "restart" || other.kind == "reboot" }
+	if f.kind == "full-disk" && slices.ContainsFunc(w.faultsOf(f.victims[0]), hasShutDown) {
 		return
 	}
 	var verdict client.Verdict

@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // knownViolation is a fault of the product that has been confirmed against the manual, but has not been fixed. It is
 // counted in the summary, and does not fail the test. Delete its entry together with the fault.
@@ -30,11 +27,17 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
-		name:       "the 5 s for unobserved requests count from the deregistration, although an Envoy gets it late",
+		name:       "the open request of a process that has lost power takes over when its successor deregisters",
 		invariants: []*invariant{waitsAreTrue},
-		matches: func(_ *world, v violation) bool {
-			isOnlyInFlight := v.app != nil && !v.envoy.routesTo(v.app.service, v.app.addr)
-			return isOnlyInFlight && v.app.kind.usesHTTP() && time.Since(v.app.deregisteringSince) >= 5*time.Second
+		matches: func(w *world, v violation) bool {
+			if v.app == nil || v.app.kind != holding {
+				return false
+			}
+			return slices.ContainsFunc(w.apps, func(a *app) bool {
+				endedInThisRound := !a.isRunning() && a.process.endedAt.After(w.round.beganAt)
+				endedBeforeBoot := endedInThisRound && a.process.endedAt.Before(a.machine.bootedAt)
+				return a.kind == holding && a.target() == v.app.target() && endedBeforeBoot
+			})
 		},
 	},
 	{

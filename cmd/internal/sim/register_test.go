@@ -156,7 +156,6 @@ func (w *world) keepConsulCheckPassing(a *app) {
 // deregister tries each server once, and reports whether one has acknowledged the request.
 func (w *world) deregister(a *app) bool {
 	a.stopRegistering()
-	a.deregisteringSince = time.Now()
 	for range w.servers {
 		var answer client.Deregistration
 		r := w.registerRequest(a, http.MethodDelete, "?wait=acked")

@@ -67,6 +67,7 @@ func (w *world) startServer(s *server) {
 		var err error
 		for delay := time.Duration(0); w.sleepUnlessDone(p.ctx, delay); delay = time.Second {
 			isDiskFull := p.net.DiskError() != nil
+			s.startedAt = time.Now()
 			w.blocking(func() { err = eds.Run(p.ctx, opts) })
 			if !isDiskFull { // A server may refuse to start on a full disk. Its service manager then tries again.
 				break
