@@ -196,7 +196,8 @@ func (w *world) leavePool(a *app) {
 func (w *world) retireApp(a *app) {
 	w.tracef("%s deregisters, and keeps running", a)
 	a.isStopping = true
-	if !w.deregister(a) {
+	// If it has never registered, its port keeps a dead predecessor's health check passing, as the manual says.
+	if !w.deregister(a) || a.registeredAt.IsZero() {
 		w.endApp(a)
 		return
 	}

@@ -13,7 +13,7 @@ type knownViolation struct {
 
 var knownViolations = []knownViolation{
 	{
-		name:       "a reboot goes unnoticed while the server that the machine's agent was connected to is away",
+		name:       "a reboot goes unnoticed while the servers that would have to watch it are away",
 		invariants: []*invariant{requestsReachTheirService},
 		matches: func(w *world, v violation) bool {
 			m := v.app.machine
@@ -23,7 +23,11 @@ var knownViolations = []knownViolation{
 				})
 			}
 			isUnconfirmed := v.app.kind == inContainer && v.app.startedAt.Before(m.bootedAt) && !m.agent.isRunning()
-			return isUnconfirmed && m.server == nil && slices.ContainsFunc(w.servers, wasAway)
+			away := len(filter(w.servers, wasAway))
+			mayHaveLostItsServer := m.server == nil && away > 0
+			// A server confirms its own machine's containers by itself, unless another server vouches for them.
+			hadNoWatcher := away > 1 && away == len(w.servers)
+			return isUnconfirmed && (mayHaveLostItsServer || hadNoWatcher)
 		},
 	},
 	{
