@@ -124,13 +124,18 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security.md).
 	isRotatingKey := time.Now().Before(w.lockOutEndsAt)
-	if a.kind == inContainer && !a.machine.agent.isRunning() && isRotatingKey {
+	if a.kind == inContainer && isRotatingKey && w.isAgentStoppedOrStopping(a.machine) {
 		return
 	}
 	w.report(violation{
 		invariant: healthyEndpointsStay, envoy: e, app: a,
 		text: fmt.Sprintf("%s has removed %s from %s", e.source.name, a, e),
 	})
+}
+
+func (w *world) isAgentStoppedOrStopping(m *machine) bool {
+	stopsAgent := func(f *fault) bool { return f.kind == "agent-restart" && f.isActive() }
+	return !m.agent.isRunning() || slices.ContainsFunc(w.faultsOf(m), stopsAgent)
 }
 
 // looksSilentTo reports whether a server must take an application for dead (docs/failure.md, "When an endpoint does not
