@@ -64,14 +64,17 @@ class Fleet:
             threading.Thread(target=server.serve_forever, daemon=True).start()
 
     def start_server(self) -> bool:
-        """Starts the first EDS server, and returns whether it became ready."""
+        """Starts the first EDS server, and returns whether its API answers."""
         flags = ["--ip", "127.0.0.1", "--route-policy", "route-policy.yaml"]
         flags += ["--max-failed", "0.05", "--consul-http", self.address("consul")]
         for name in ("http", "xds", "gossip"):
             flags += [f"--{name}", self.address(name)]
         self.server = self.start("eds-1", "eds", *flags, log=self.log_name)
-        ready = until(lambda: self.server.poll() is not None or self.ask("eds-1", "GET", "/readyz")[0] == 200)
-        return ready and self.server.poll() is None
+        return self.server_answers("/healthz")
+
+    def server_answers(self, path: str) -> bool:
+        answered = until(lambda: self.server.poll() is not None or self.ask("eds-1", "GET", path)[0] == 200)
+        return answered and self.server.poll() is None
 
     def start_agent(self, container_started: int) -> subprocess.Popen[str]:
         """Starts the agent of web-1, and a container engine that runs the application billing."""

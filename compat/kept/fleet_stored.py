@@ -53,8 +53,9 @@ class ReopenedFleet:
         if not self.holds(started, f"the EDS server does not start: {last(self.run.log(fleet.log_name))}"):
             return
         self.check_stored_container()
-        # The container is on the server's own machine, so it stays in service only if its agent confirms it.
+        # The container is on the server's own machine, so the server waits for its agent to confirm it.
         fleet.start_agent(self.manifest["started"])
+        self.holds(fleet.server_answers("/readyz"), "the EDS server does not become ready")
         self.check_records()
         first_metrics = fleet.ask("eds-1", "GET", "/metrics")[2]
         self.check_readable(first_metrics)

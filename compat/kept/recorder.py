@@ -35,7 +35,7 @@ def record(run: Run, release: str) -> None:
     (directory / "route-policy.yaml").write_text("shop: [shop.example.org]\n")
     fleet = Fleet(run, directory, {name: run.port() for name in PORTS})
     fleet.start_applications()
-    if not fleet.start_server():
+    if not (fleet.start_server() and fleet.server_answers("/readyz")):
         raise RecordingError(f"the EDS server did not start: {last(run.log(fleet.log_name))}")
     invitations = join_machines(fleet)
     agent = fleet.start_agent(started)
