@@ -17,19 +17,25 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 //go:embed boot.sh
 var bootScript string
 
 // Machine is a running instance of systemd. It shares the clock and the kernel with the real machine, and also the
-// network unless Options.PrivateNetwork is set.
+// network unless Options selects another.
 type Machine struct {
+	options Options
+	thread  chan func() // See serveThread.
+	discard sync.Once   // Closes thread.
+
 	init   *exec.Cmd
-	exited chan struct{}
-	log    bytes.Buffer // Output of systemd. Read it only after exited is closed.
+	log    bytes.Buffer // Output of systemd. Read it only after powerOff.
 	cgroup string
 }
 
@@ -37,6 +43,7 @@ type Machine struct {
 type Options struct {
 	Dir            string // An empty directory, on which the in-memory file system for the machine's writes is mounted.
 	PrivateNetwork bool   // If true, the machine gets its own network namespace, with only a loopback device.
+	Network        string // The name of an existing network namespace to use instead, as in ip netns.
 }
 
 // Boot starts systemd and waits until services can be started. The caller must call Kill when it is done.
@@ -47,24 +54,80 @@ func Boot(ctx context.Context, o Options) (*Machine, error) {
 	if _, err := os.Stat("/lib/systemd/systemd"); err != nil {
 		return nil, fmt.Errorf("systemd must be installed on this machine (Debian: systemd): %w", err)
 	}
-	m := &Machine{}
-	if err := m.start(o); err != nil {
-		return nil, errors.Join(fmt.Errorf("namespaces for systemd: %w", err), m.removeCgroup())
+	m := &Machine{options: o, thread: make(chan func())}
+	go m.serveThread()
+	if err := m.onThread(m.prepareThread); err != nil {
+		close(m.thread)
+		return nil, fmt.Errorf("namespaces for systemd: %w", err)
+	}
+	if err := m.boot(ctx); err != nil {
+		return nil, fmt.Errorf("%w\n%s", err, m.Kill())
+	}
+	return m, nil
+}
+
+// Reboot kills all processes, as a power cut would, and boots again with the same files. It starts the enabled units.
+func (m *Machine) Reboot(ctx context.Context) error {
+	if err := m.powerOff(); err != nil {
+		return err
+	}
+	return m.boot(ctx)
+}
+
+// serveThread runs functions on a thread that lives as long as the machine. Its mount namespace holds the machine's
+// writes across a reboot. It must also outlive systemd, because the kernel sends the parent-death signal when the thread
+// that started a child exits.
+func (m *Machine) serveThread() {
+	runtime.LockOSThread() // It is never unlocked, so that Go discards the thread with its namespaces.
+	for f := range m.thread {
+		f()
+	}
+}
+
+func (m *Machine) onThread(f func() error) error {
+	done := make(chan error)
+	m.thread <- func() { done <- f() }
+	return <-done
+}
+
+func (m *Machine) prepareThread() error {
+	if m.options.Network != "" {
+		namespace, err := os.Open("/run/netns/" + m.options.Network)
+		if err != nil {
+			return err
+		}
+		defer namespace.Close()
+		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+	}
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return err
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return err
+	}
+	return unix.Mount("tmpfs", m.options.Dir, "tmpfs", 0, "mode=755")
+}
+
+func (m *Machine) boot(ctx context.Context) error {
+	if err := m.start(); err != nil {
+		return fmt.Errorf("namespaces for systemd: %w", err)
 	}
 	for {
 		out, err := m.Run(ctx, "systemctl", "is-system-running")
 		if state := strings.TrimSpace(out); state == "running" || state == "degraded" {
-			return m, nil
+			return nil
 		}
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("boot systemd: %w: %w\n%s", ctx.Err(), err, m.Kill())
+			return fmt.Errorf("boot systemd: %w: %w", ctx.Err(), err)
 		}
 	}
 }
 
-func (m *Machine) start(o Options) error {
+func (m *Machine) start() error {
 	hierarchy := "/sys/fs/cgroup"
 	if _, err := os.Stat(hierarchy + "/unified"); err == nil { // Hybrid layout with cgroup v1 and v2.
 		hierarchy += "/unified"
@@ -73,30 +136,20 @@ func (m *Machine) start(o Options) error {
 	if m.cgroup, err = os.MkdirTemp(hierarchy, "rollcall-test-"); err != nil {
 		return err
 	}
-	m.init = exec.Command("/bin/sh", "-c", bootScript, bootScript, o.Dir, m.cgroup)
-	m.init.Stdout, m.init.Stderr = &m.log, &m.log
-	m.init.SysProcAttr = &syscall.SysProcAttr{
+	cmd := exec.Command("/bin/sh", "-c", bootScript, bootScript, m.options.Dir, m.cgroup)
+	cmd.Stdout, cmd.Stderr = &m.log, &m.log
+	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Setsid: true, Pdeathsig: syscall.SIGKILL,
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNS | syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS,
 	}
-	if o.PrivateNetwork {
-		m.init.SysProcAttr.Cloneflags |= syscall.CLONE_NEWNET
+	if m.options.PrivateNetwork {
+		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWNET
 	}
-	m.exited = make(chan struct{})
-	started := make(chan error, 1)
-	// Lock the thread, because the kernel sends the parent-death signal when the thread that started the child exits,
-	// even if this process is still running.
-	go func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer close(m.exited)
-		err := m.init.Start()
-		started <- err
-		if err == nil {
-			_ = m.init.Wait()
-		}
-	}()
-	return <-started
+	if err := m.onThread(cmd.Start); err != nil {
+		return err
+	}
+	m.init = cmd
+	return nil
 }
 
 // Run runs a command on the machine and returns its combined output.
@@ -136,12 +189,21 @@ func (m *Machine) Pause(d time.Duration) error {
 
 // Kill kills all processes of the machine and returns systemd's output.
 func (m *Machine) Kill() string {
-	_ = m.init.Process.Kill() // It may have exited already.
-	<-m.exited
-	if err := m.removeCgroup(); err != nil {
+	err := m.powerOff()
+	m.discard.Do(func() { close(m.thread) })
+	if err != nil {
 		return m.log.String() + "\n" + err.Error()
 	}
 	return m.log.String()
+}
+
+func (m *Machine) powerOff() error {
+	if m.init != nil {
+		// Both fail if systemd has exited already.
+		_ = m.init.Process.Kill()
+		_ = m.init.Wait()
+	}
+	return m.removeCgroup()
 }
 
 func (m *Machine) removeCgroup() error {

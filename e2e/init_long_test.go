@@ -1,0 +1,315 @@
+//go:build long
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+const goToProductionPage = "docs/go-to-production.md"
+
+// dockerUnit uses the storage driver vfs, because a machine's files are on an overlay already.
+const dockerUnit = `[Service]
+Type=notify
+ExecStart=/usr/bin/dockerd --storage-driver vfs --exec-opt native.cgroupdriver=cgroupfs --log-level warn
+Delegate=yes
+
+[Install]
+WantedBy=multi-user.target
+`
+
+// rentedMachine is a machine with systemd and Docker on a host of an acmeFleet. It has the images my/shop, my/shop:1 and
+// my/shop:2, and the packages are in root's home directory.
+type rentedMachine struct {
+	*systemdhost.Machine
+	fleet *acmeFleet
+	host  string
+}
+
+// rent boots a machine. The caller must hold systemds. app is the binary for the images.
+func (f *acmeFleet) rent(host, name, app string) *rentedMachine {
+	t := f.t
+	t.Helper()
+	programs, err := exec.CommandContext(t.Context(), "../scripts/fetch-docker.sh").Output()
+	if err != nil {
+		prereq.Missing(t, "this test needs Docker, which scripts/fetch-docker.sh could not fetch: %v", err)
+	}
+	options := systemdhost.Options{Dir: t.TempDir(), Network: f.network.Namespace(f.index[host])}
+	m := &rentedMachine{mustFunc(systemdhost.Boot(testContext(t, waitTimeout), options))(t), f, host}
+	t.Cleanup(func() {
+		if t.Failed() {
+			journal, _ := m.Run(context.Background(), "journalctl", "--no-pager", "-n", "50", "-t", "rollcall")
+			t.Logf("the journal of %s:\n%s", name, journal)
+		}
+		m.Kill()
+	})
+	copyPackages(t, m.Machine, "/root")
+	copyToMachine(t, m.Machine, "/root", filepath.Join(f.dir, "acme-ca.pem"))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/root/release", 0o755, mustFunc(os.ReadFile(app))(t)))
+	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/systemd/system/docker.service", 0o644, []byte(dockerUnit)))
+	m.sh(fmt.Sprintf(`echo %s >/etc/hostname; hostname %[1]s
+rm -f /etc/resolv.conf /etc/apt/sources.list /etc/apt/sources.list.d/*; echo nameserver %s >/etc/resolv.conf
+ln -sf %s/* /usr/bin/
+systemctl enable --quiet --now docker
+for tag in latest 1 2; do
+	tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"$tag\"]" -c "EXPOSE 8080" - my/shop:$tag
+done`, name, acmeHost, strings.TrimSpace(string(programs))))
+	return m
+}
+
+// try runs lines of shell as root. As for every test, the environment points rollcall init at Pebble.
+func (m *rentedMachine) try(ctx context.Context, lines string) (string, error) {
+	environment := "export ROLLCALL_ACME_DIRECTORY=" + m.fleet.directory() + " ROLLCALL_ACME_CA=/root/acme-ca.pem"
+	return m.Run(ctx, "sh", "-ec", environment+"\ncd /root\n"+m.fleet.renames.Replace(lines))
+}
+
+func (m *rentedMachine) sh(lines string) string {
+	t := m.fleet.t
+	t.Helper()
+	out := mustFunc(m.try(testContext(t, 3*waitTimeout), lines))(t)
+	if strings.HasPrefix(lines, "rollcall") {
+		t.Logf("%s# %s\n%s", m.host, lines, out)
+	}
+	return strings.TrimSpace(out)
+}
+
+// mentions runs lines of shell, and checks that their output has all the texts.
+func (m *rentedMachine) mentions(lines string, texts ...string) string {
+	m.fleet.t.Helper()
+	out := m.sh(lines)
+	for _, text := range texts {
+		assertMentions(m.fleet.t, out, m.fleet.renames.Replace(text))
+	}
+	return out
+}
+
+// leavesUnchanged is like mentions, and also checks that the configuration and the units' processes stay the same.
+func (m *rentedMachine) leavesUnchanged(lines string, texts ...string) {
+	m.fleet.t.Helper()
+	const state = "stat -c '%n %i %y' /etc/rollcall/*.*; systemctl show -p MainPID,UnitFileState rollcall-eds rollcall-agent rollcall-envoy"
+	before := m.sh(state)
+	m.mentions(lines, texts...)
+	if after := m.sh(state); after != before {
+		m.fleet.t.Errorf("%s has changed the machine from\n%s\nto\n%s", lines, before, after)
+	}
+}
+
+// refuses checks that a command exits with 1, prints all the texts and changes nothing.
+func (m *rentedMachine) refuses(command string, texts ...string) {
+	m.fleet.t.Helper()
+	m.leavesUnchanged(command+" || echo exit code $?", append(texts, "exit code 1")...)
+}
+
+// awaitSuccess repeats lines of shell until they succeed.
+func (m *rentedMachine) awaitSuccess(lines string) {
+	m.fleet.t.Helper()
+	m.fleet.eventually(func(ctx context.Context) error {
+		time.Sleep(200 * time.Millisecond)
+		_, err := m.try(ctx, lines)
+		return err
+	})
+}
+
+// caller returns an outside caller of the machine's Envoy, which verifies the certificate.
+func (m *rentedMachine) caller() *localfleet.Client {
+	c := localfleet.NewSecureClient(shopHost, true, m.fleet.roots, m.fleet.dialEnvoy(m.host))
+	m.fleet.t.Cleanup(c.Close)
+	return c
+}
+
+// awaitSite waits until 20 requests in a row succeed and reach the given number of containers. It returns how long after
+// since the first of them was sent.
+func (m *rentedMachine) awaitSite(containers int, since time.Time) (took time.Duration) {
+	m.fleet.t.Helper()
+	caller := m.caller().WithTimeout(2 * time.Second)
+	m.fleet.eventually(func(ctx context.Context) error {
+		time.Sleep(100 * time.Millisecond)
+		took = time.Since(since)
+		seen := make(map[string]bool)
+		for range 20 {
+			answer := caller.Get(ctx)
+			if err := answer.Failure(); err != nil {
+				return err
+			}
+			seen[answer.ID()] = true
+		}
+		if len(seen) != containers {
+			return fmt.Errorf("%d containers answer, want %d", len(seen), containers)
+		}
+		return nil
+	})
+	return took.Round(100 * time.Millisecond)
+}
+
+// startLoad returns a function that ends the load, and fails the test if any request has failed.
+func (m *rentedMachine) startLoad() (assertNoFailures func()) {
+	t := m.fleet.t
+	load := localfleet.StartLoad(testContext(t, 10*waitTimeout), m.caller(), 20)
+	t.Cleanup(func() { load.Stop() })
+	return func() {
+		t.Helper()
+		answers := load.Stop()
+		t.Logf("%s has answered %d requests", m.host, len(answers))
+		if failed := answers.Failed(); len(failed) > 0 {
+			t.Errorf("%d requests to %s failed, the first at %s: %v", len(failed), m.host, failed[0].Sent, failed[0].Failure())
+		}
+	}
+}
+
+// openPorts returns the TCP ports of the machine that accept a connection from another host of the test's network.
+func (m *rentedMachine) openPorts() (ports []int) {
+	f := m.fleet
+	must(f.t, 0, f.network.Within(f.index[acmeHost], func() error {
+		for port := 1; port <= 65535; port++ {
+			if conn, err := net.DialTimeout("tcp", net.JoinHostPort(f.addr(m.host), strconv.Itoa(port)), waitTimeout); err == nil {
+				ports = append(ports, port)
+				_ = conn.Close()
+			}
+		}
+		return nil
+	}))
+	return ports
+}
+
+// TestLongFromAnEmptyMachineToProduction starts with one machine on loopback, grows from there, and on the way runs every
+// command of the page "Go to production".
+func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "systemctl", "systemd")
+	prereq.Program(t, "iptables", "iptables")
+	app := filepath.Join(t.TempDir(), "release")
+	must(t, 0, runBuildStep(".", []string{"CGO_ENABLED=0"}, "go", "build", "-o", app, "./testdata/release"))
+	systemds.Lock()
+	t.Cleanup(systemds.Unlock)
+	f := newACMEFleet(t, acmeFirst)
+	first, second := f.rent(acmeFirst, "web-1", app), f.rent(acmeOther, "web-2", app)
+
+	unused := commandsOf(t, goToProductionPage)
+	page := func(prefix string) string {
+		command := commandsStarting(t, goToProductionPage, prefix)[0]
+		unused = slices.DeleteFunc(unused, func(c string) bool { return c == command })
+		return command
+	}
+	withPorts := func(command, ports string) string { return strings.Replace(command, "-p 10.0.0.5::8080", ports, 1) }
+	found, run, update := page("rollcall init --ip"), page("docker run"), page("rollcall replace")
+
+	// The README's three commands give HTTPS on a single machine.
+	readme := func(prefix string) string { return commandsStarting(t, "README.md", prefix)[0] }
+	start := time.Now()
+	first.sh(readme("apt install"))
+	first.mentions(readme("rollcall init"), "Founded a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
+	container := first.sh(readme("docker run"))
+	t.Log("the three commands gave HTTPS after", first.awaitSite(1, start))
+	name := first.sh("docker ps --format '{{.Names}}' --filter id=" + container)
+	if ports := first.openPorts(); !slices.Equal(ports, []int{80, 443}) {
+		t.Errorf("the ports %v are open, want 80 and 443", ports)
+	}
+	if udp := first.sh("ss -Hlun | grep -v ' 127.0.0.1:' || true"); udp != "" {
+		t.Errorf("UDP ports are open:\n%s", udp)
+	}
+	first.leavesUnchanged("rollcall init --domain example.org", "Nothing needed to be changed")
+
+	start = time.Now()
+	must(t, 0, first.Reboot(testContext(t, waitTimeout)))
+	t.Log("the site was back", first.awaitSite(1, start), "after the power cut")
+
+	// The fleet moves to a real address.
+	assertFirstNeverFailed := first.startLoad()
+	first.refuses(found, "\n    "+name+"\n", "both -p 127.0.0.1::8080 and -p 10.0.0.5::8080")
+	first.sh("rollcall replace shop --settle 1s -- " + withPorts(run, "-p 127.0.0.1::8080 -p 10.0.0.5::8080"))
+	first.mentions(found, "Moved the fleet to 10.0.0.5", "18000 on 10.0.0.5", "rollcall-envoy is running")
+	first.leavesUnchanged(found, "Nothing needed to be changed")
+	first.awaitSuccess(`curl -sS http://127.0.0.1:9901/clusters | grep ^shop >endpoints
+		grep ::10.0.0.5: endpoints
+		! grep ::127.0.0.1: endpoints`)
+
+	second.sh(page("apt install"))
+	foundByMistake(second, strings.ReplaceAll(found, acmeFirst, acmeOther))
+
+	// The second machine joins.
+	invitation := first.sh(page("rollcall invite") + " --yes")
+	second.sh(strings.Replace(page("rollcall join"), "TOKEN", invitation[strings.LastIndex(invitation, " ")+1:], 1))
+	must(t, 0, f.network.Cut(t.Context(), f.index[acmeOther], true))
+	second.refuses("rollcall init", "cannot fetch the fleet's settings")
+	must(t, 0, f.network.Cut(t.Context(), f.index[acmeOther], false))
+	unused = slices.DeleteFunc(unused, func(c string) bool { return c == "rollcall init" })
+	second.mentions("rollcall init", "-p 10.0.0.6::8080", "rollcall.route=shop.example.org")
+	assertSecondNeverFailed := second.startLoad()
+	second.sh(withPorts(run, "-p 10.0.0.6::8080"))
+	first.awaitSite(2, start)
+	second.awaitSite(2, start)
+	must(t, 0, first.Write(testContext(t, waitTimeout), "/root/site-ca.pem", 0o644, []byte(f.script(acmeHost,
+		"curl -sSf --noproxy '*' --cacert "+f.dir+"/acme-ca.pem https://"+acmeHost+":15000/roots/0"))))
+	first.sh("CURL_CA_BUNDLE=site-ca.pem " + page("curl") + " --fail")
+	first.awaitSuccess("rollcall status")
+	if status := first.mentions(page("rollcall status"), "all is well"); strings.Contains(status, "127.0.0.1") {
+		t.Errorf("the status reports something from before the move:\n%s", status)
+	}
+
+	const settleBriefly = "export ROLLCALL_SETTLE=1s; "
+	first.sh(settleBriefly + update)
+	second.sh(settleBriefly + withPorts(update, "-p 10.0.0.6::8080"))
+	if release := second.caller().Get(t.Context()).Header.Get("X-Release"); release != "2" {
+		t.Errorf("release %q answers after the update, want 2", release)
+	}
+	first.sh(page("rollcall backup"))
+	first.mentions(page("tar")+"; tar -tf config.tar.gz", "eds.yaml", "route-policy.yaml")
+
+	// A further domain needs no restart, and survives an edit of the server's file.
+	first.sh("echo 'near: zone' >>/etc/rollcall/eds.yaml")
+	first.mentions("rollcall init --domain example.net", "example.org, example.net", "rollcall-eds is running", "EDS servers: 10.0.0.6")
+	first.sh("grep -q 'near: zone' /etc/rollcall/eds.yaml")
+	second.leavesUnchanged("rollcall init", "Nothing needed to be changed")
+	assertFirstNeverFailed()
+	assertSecondNeverFailed()
+
+	for _, pair := range [][2]*rentedMachine{{first, second}, {second, first}} {
+		lost, survivor := pair[0], pair[1]
+		survivor.awaitSite(2, start)
+		survivor.awaitSuccess("rollcall status")
+		must(t, 0, f.network.Cut(t.Context(), f.index[lost.host], true))
+		t.Log(survivor.host, "served the site alone", survivor.awaitSite(1, time.Now()), "after the loss")
+		must(t, 0, f.network.Cut(t.Context(), f.index[lost.host], false))
+	}
+	if orders := strings.Count(f.pebble.Log(), "Added order"); orders != 1 {
+		t.Errorf("the CA has received %d orders, want 1", orders)
+	}
+	if len(unused) > 0 {
+		t.Errorf("these commands of %s were not run: %q", goToProductionPage, unused)
+	}
+}
+
+// foundByMistake meets the refusals of init on a machine that has not joined, founds a fleet there, and undoes that in the
+// way that init advises.
+func foundByMistake(m *rentedMachine, found string) {
+	m.refuses("runuser -u nobody -- rollcall init --acme-ca ''", "needs root", "rollcall demo")
+	m.leavesUnchanged(found+" --dry-run", "Would found a new fleet at 10.0.0.6", "https: true", "Would start rollcall-agent")
+
+	m.sh("systemd-run --quiet --unit blog python3 -m http.server 80; until ss -Hltn | grep -q ':80 '; do sleep 0.1; done")
+	m.sh("cp /etc/rollcall/envoy.yaml .; echo '# mine' >>/etc/rollcall/envoy.yaml")
+	m.refuses(found, "port 80 is in use by python3", "blog.service", "envoy.yaml has been edited", "\n    https: true\n")
+	m.sh("systemctl stop blog; cp envoy.yaml /etc/rollcall; systemctl start rollcall-eds")
+	m.sh(`curl -sSf -H 'Content-Type: application/json' -d '{"hosts": [{"ip_address": "127.0.0.1", "port": 9000}]}' \
+		http://127.0.0.1:8080/edsservice/legacy`)
+	m.refuses(found, "did not set up has 1 endpoint and 1 override")
+	m.sh("rollcall unpin legacy --yes")
+
+	output := m.mentions(found, "Founded a new fleet at 10.0.0.6", "Restarted rollcall-eds", "-p 10.0.0.6::8080")
+	_, undo, _ := strings.Cut(output, "undo this first:\n")
+	undo, _, _ = strings.Cut(undo, "\nPorts:")
+	m.sh(undo)
+}
