@@ -51,6 +51,8 @@ type agent struct {
 	endpoints    map[netip.AddrPort]*endpoint
 	// Endpoints that are not served yet, with the cause that the agent was last sent.
 	undecided map[netip.AddrPort]string
+	// The registrations from the agent's time on loopback that are waiting for their replacement. See moved.go.
+	onLoopback []regstore.Registration
 }
 
 // endpoint is the state of one address that the agent has reported.
@@ -328,6 +330,8 @@ func (a *agent) onListComplete() {
 		}
 	}
 	a.Store.ConfirmAgent(a.registrar, a.engine)
+	a.onLoopback = a.Store.LoopbackRegistrations(a.machineIP, a.engine)
+	a.endLoopbackRegistrations()
 }
 
 // isStillRunning reports whether the process that r registered is still running. A process that drained and came back

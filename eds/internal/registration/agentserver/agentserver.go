@@ -63,6 +63,7 @@ type Store interface {
 	IsActive(service string, addr netip.AddrPort) bool
 	RevisionAt(addr netip.AddrPort) uint64
 	AgentRegistrations(registrar string, engine json.RawMessage) []regstore.Registration
+	LoopbackRegistrations(machine netip.Addr, engine json.RawMessage) []regstore.Registration
 	ConfirmAgent(registrar string, engine json.RawMessage)
 	LatestSession(registrar string, engine json.RawMessage) (latest int64)
 }

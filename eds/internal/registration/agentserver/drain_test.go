@@ -47,7 +47,10 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		logger := slog.New(slog.DiscardHandler)
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: logger})
+		store, err := regstore.New(regstore.Options{
+			Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: logger,
+			OwnMachine: regstore.OwnMachine{HasAddr: func(addr netip.Addr) bool { return addr == home }},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

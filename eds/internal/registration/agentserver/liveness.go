@@ -148,6 +148,7 @@ func (a *agent) reportDecisions() {
 	for addr := range a.undecided {
 		a.reportDecision(addr)
 	}
+	a.endLoopbackRegistrations()
 }
 
 // reportDecision does so for one undecided endpoint, if the registry has seen its registration. The caller holds mu.

@@ -28,6 +28,7 @@ const (
 	// Observations about the endpoint's agent and its machine.
 
 	AgentAbsent        // The agent does not check the endpoint, so the EDS servers have to.
+	AgentMoved         // The agent has moved from loopback to a real address, and registers its endpoints there.
 	MachineVanished    // The agent has stopped responding, and so has everything else on its machine.
 	MachineUnreachable // The machine is unreachable while its agent is not connected, so it may be rebooting.
 	MachineReturned    // The machine answers again, and it is not yet known whether it has rebooted.
@@ -127,6 +128,8 @@ const (
 //	NotReached, NoPeers suspected                                            Gone
 //	AgentAbsent         Renewed              this server wrote it, not held  Overdue
 //	MachineVanished     Renewed, Overdue     the same, and not vanished yet  Overdue, vanished
+//	AgentMoved          Renewed, Overdue     no live peer wrote it, not held Left
+//	                    Gone, vanished       the same                        Left
 //	agentLockedOut      Overdue, via agent   no live peer wrote it           Gone
 //	MachineUnreachable  Overdue, no outage                                   unconfirmed
 //	MachineReturned     unconfirmed                                          withdrawn
@@ -186,6 +189,11 @@ func transition(l liveness, o Observation, c circumstances) (next liveness, isNe
 		isNews := l.state == Renewed || (l.state == Overdue && !l.vanished)
 		if mayReportAgent && isNews {
 			return l.enterVanished(Overdue, c.now), true
+		}
+	case AgentMoved:
+		mayBeRunning := !l.state.isEnded() || l.hasEndedUnconfirmed()
+		if mayBeRunning && c.writer != livePeer && !c.isHeld {
+			return l.enter(Left, c.now), true
 		}
 	case agentLockedOut:
 		if l.state == Overdue && c.viaAgent && c.writer != livePeer {

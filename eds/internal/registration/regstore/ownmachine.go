@@ -74,6 +74,19 @@ func (s *Store) ConfirmAgent(machine string, engine json.RawMessage) {
 	delete(s.start.sessions, agentKey{machine, string(engine)})
 }
 
+// LoopbackRegistrations returns what the agent at the address machine has registered while it was on loopback. Only an
+// agent on this server's machine can have done so.
+func (s *Store) LoopbackRegistrations(machine netip.Addr, engine json.RawMessage) []Registration {
+	if machine.IsLoopback() || s.opts.OwnMachine.HasAddr == nil {
+		return nil
+	}
+	list := append(s.AgentRegistrations("127.0.0.1", engine), s.AgentRegistrations("::1", engine)...)
+	if len(list) == 0 || !s.opts.OwnMachine.HasAddr(machine) {
+		return nil
+	}
+	return list
+}
+
 // checkOwnMachine waits until the containers on this machine are confirmed, or ends their registrations.
 func (s *Store) checkOwnMachine(ctx context.Context) {
 	if s.start.done == nil {
