@@ -139,10 +139,11 @@ func TestLongOnlyPermittedMachinesGetTheSitesKeys(t *testing.T) {
 
 	f.awaitOutput(acmeFirst, "rollcall status || true", "plain may not receive the sites' keys")
 	ordinary := f.script(acmeFirst, "rollcall invite --role envoy")
-	f.expectOutput(acmeEdge2, ordinary, "has joined a fleet already", "exit code 1")
+	f.expectOutput(acmeEdge2, ordinary, "Nothing needed to be changed", "exit code 0")
 	f.script(acmeSpare, ordinary+" --name spare") // The attempt has not used up the invitation.
 	permission := f.script(acmeFirst, "rollcall invite --https")
 	f.expectOutput(acmeEdge2, permission, "may receive the sites' private keys", "exit code 0")
+	f.expectOutput(acmeEdge2, permission, "Nothing needed to be changed", "exit code 0")
 	f.expectOutput(acmeSpare, permission, "the invitation was used", "exit code 1")
 	f.awaitCertificate(shopHost, nil, acmeEdge, acmeEdge2)
 	f.requireOutput(acmeFirst, "rollcall machines | grep ^plain", "envoy+https")

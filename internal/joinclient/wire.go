@@ -130,6 +130,8 @@ type Response struct {
 	RevokedServers []netip.Addr `json:"revoked_servers,omitempty"`
 	// The request's invitation has allowed the machine to receive the sites' private keys.
 	GrantsHTTPS bool `json:"grants_https,omitempty"`
+	// In a renewal: the request's invitation and name would change nothing. The invitation was left unused.
+	IsRedundant bool `json:"redundant,omitempty"`
 	// All known EDS servers, starting with the one to contact first.
 	Servers []Server  `json:"servers"`
 	Now     time.Time `json:"now"` // The time on the server's clock.

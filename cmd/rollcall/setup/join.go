@@ -29,12 +29,15 @@ func newJoin() *cobra.Command {
 		Use:   "join [HOST[:PORT] [TOKEN]]",
 		Short: "Join this machine to a fleet",
 		Long: `Redeems an invitation. Run rollcall invite on an EDS server to get the complete command.
-The token is only ever sent to the server that issued it.
+The token is only ever sent to an EDS server of the fleet that issued it.
 
 The machine receives a certificate and, if it runs upstreams, the gossip keys. They are
 stored in /etc/rollcall/machine for root and in ~/.config/rollcall/machine for other
 users. From then on, all rollcall commands on this machine use them by default. If the
 certificate has expired, a new invitation replaces it.
+
+You can repeat the command. It succeeds if an EDS server accepts the machine's certificate
+and the command would change nothing.
 
 A machine that has already joined can redeem an invitation with --https. It keeps its role,
 and may then receive the sites' private keys.
@@ -85,11 +88,7 @@ func joinMachine(c *cobra.Command, o joinclient.Options) error {
 	dir, out := cli.MachineDir(c), c.OutOrStdout()
 	r, err := dir.Join(c.Context(), o)
 	if errors.Is(err, joinclient.ErrJoined) {
-		if err := dir.GainHTTPS(c.Context(), o.Server, o.Token); err != nil {
-			return err
-		}
-		_, err := fmt.Fprintln(out, gainedHTTPS+"\nNext: "+runEnvoyWithHTTPS)
-		return err
+		return joinAgain(c, o)
 	}
 	if err != nil {
 		return err
@@ -106,6 +105,21 @@ func joinMachine(c *cobra.Command, o joinclient.Options) error {
 		}
 	}
 	return printNextStep(out, r)
+}
+
+// joinAgain presents an invitation on a machine that has already joined, so that provisioning can be repeated.
+func joinAgain(c *cobra.Command, o joinclient.Options) error {
+	r, err := cli.MachineDir(c).JoinAgain(c.Context(), o)
+	if err != nil {
+		return err
+	}
+	if r.GainedHTTPS {
+		_, err = fmt.Fprintln(c.OutOrStdout(), gainedHTTPS+"\nNext: "+runEnvoyWithHTTPS)
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s, at %s, is already in the fleet %s as %s. Nothing needed to be changed.\n",
+		r.Name, r.Address, r.Fleet, r.Role)
+	return err
 }
 
 // renewMachine renews the credentials of a machine that has joined, and saves the server, addresses and location in o.

@@ -200,7 +200,8 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
 	}
 	req := requester{Machine: m, public: public, isServer: isServer}
-	if request.Secret != "" && !isServer {
+	if request.Secret != "" && !isServer && hasName(m, request.Name) {
+		req.isRedundant = h.Store.isRedundant(m, request.Secret)
 		if req.Machine, req.gainsHTTPS, err = h.grantHTTPS(m, request.Secret); err != nil {
 			return err
 		}
@@ -303,6 +304,8 @@ type requester struct {
 	grant    authorityGrant
 	// The request has redeemed an invitation with the permission HTTPS.
 	gainsHTTPS bool
+	// The request is a repeated join, which would change nothing.
+	isRedundant bool
 }
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
@@ -319,6 +322,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		Now:       time.Now().UTC(),
 
 		GrantsHTTPS: req.gainsHTTPS,
+		IsRedundant: req.isRedundant,
 	}
 	if req.public != nil {
 		leaf := certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key)), Unit: req.grant.unit}

@@ -73,6 +73,9 @@ func (h *Handler) grantHTTPS(m Machine, encodedSecret string) (_ Machine, grante
 	if err != nil || !h.Store.isHTTPSInvitation(secret) {
 		return m, false, nil
 	}
+	if m.HTTPS { // The invitation stays unused, because another machine may need it.
+		return m, true, nil
+	}
 	invitation, _, err := h.Store.Redeem(secret, Use{Key: m.Key, Name: m.Name, Address: m.Address, At: time.Now().UTC()})
 	if rejection, ok := errors.AsType[RejectedError](err); ok {
 		return m, false, problem.Errorf(http.StatusForbidden, "%s", rejection)
