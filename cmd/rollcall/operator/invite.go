@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -69,6 +70,10 @@ machine with the role eds or with --https.`,
 			resp, err := c.Invite(ctx, invite)
 			if err != nil {
 				return err
+			}
+			if server, err := netip.ParseAddrPort(resp.Value.Server); err == nil && server.Addr().IsLoopback() {
+				flags.warn("other machines cannot reach this fleet, because it is on " + server.Addr().String() +
+					": move it with `rollcall init --ip ADDRESS`, and then invite again")
 			}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 				invitation := resp.Value
