@@ -258,12 +258,16 @@ func runGeneratedBootstrap(
 		}
 		fmt.Fprintf(out, "rollcall: Envoy takes requests at %s, its admin interface is at http://%s/\n", address, admin)
 	}
-	err := envoyreport.Run(runCtx, reports, opts, runEnvoy)
-	switch {
-	case ctx.Err() != nil:
+	err := envoyreport.Run(ctx, reports, opts, func(opts envoy.RunOptions) error {
+		err := runEnvoy(runCtx, opts)
+		if ctx.Err() == nil { // The Ready callback may have stopped Envoy because a listener had not opened.
+			return errors.Join(context.Cause(runCtx), err)
+		}
 		return err
-	case runCtx.Err() != nil: // The Ready callback stopped Envoy because a listener had not opened.
-		return errors.Join(context.Cause(runCtx), err)
+	})
+	switch {
+	case runCtx.Err() != nil:
+		return err
 	case err != nil: // An address that is in use is a common reason for Envoy to fail.
 		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin),
 			checkTCPAddressesFree(o.TCP), err)

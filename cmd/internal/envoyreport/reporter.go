@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
@@ -27,6 +28,8 @@ const (
 	// deniedPause is how long a server that has rejected the credentials gets no report, because it logs a warning for each
 	// attempt.
 	deniedPause = 10 * time.Minute
+	// maxCauseLen is in bytes. The servers refuse a report with a longer text.
+	maxCauseLen = 256
 )
 
 // Options describe an Envoy, and how to reach its EDS servers.
@@ -42,12 +45,7 @@ type Options struct {
 
 // Run calls run, which runs an Envoy with the options that it is given, and reports on that Envoy in the meantime. It
 // returns the result of run, at most a second after it. An exit is unexpected unless ctx was done before it.
-func Run(
-	ctx context.Context,
-	o Options,
-	runOptions envoy.RunOptions,
-	run func(context.Context, envoy.RunOptions) error,
-) error {
+func Run(ctx context.Context, o Options, runOptions envoy.RunOptions, run func(envoy.RunOptions) error) error {
 	// Envoy keeps working while it drains, so the reports outlast ctx.
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReporting()
@@ -69,7 +67,7 @@ func Run(
 		}
 	}
 
-	err := run(ctx, runOptions)
+	err := run(runOptions)
 	exit := &client.EnvoyExit{Requested: ctx.Err() != nil, Cause: describeExit(err)}
 	stopReporting()
 	reporting.Wait()
@@ -80,10 +78,13 @@ func Run(
 	return err
 }
 
-// describeExit returns the cause of an exit, given the result of envoy.Run.
+// describeExit returns the cause of an exit, given the result of running Envoy.
 func describeExit(err error) string {
 	if exit, failed := errors.AsType[*exec.ExitError](err); failed {
 		return exit.String()
+	}
+	if err != nil {
+		return sanitize.Clip(err.Error(), maxCauseLen)
 	}
 	return "exit status 0"
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// runFor stands in for an Envoy that never becomes ready, and exits with err after d or when it is told to.
-func runFor(d time.Duration, err error) func(context.Context, envoy.RunOptions) error {
-	return func(ctx context.Context, o envoy.RunOptions) error {
+// runFor stands in for an Envoy that never becomes ready, and exits with err after d or when ctx is done.
+func runFor(ctx context.Context, d time.Duration, err error) func(envoy.RunOptions) error {
+	return func(o envoy.RunOptions) error {
 		o.Started(os.Getpid())
 		select {
 		case <-time.After(d):
@@ -43,7 +43,7 @@ func TestAServerThatHangsDelaysTheExitByASecond(t *testing.T) {
 		const lifetime = client.EnvoyReportEvery + time.Second // A regular report is still under way by then.
 		failure := errors.New("envoy failed")
 		began := time.Now()
-		err := Run(t.Context(), o, envoy.RunOptions{}, runFor(lifetime, failure))
+		err := Run(t.Context(), o, envoy.RunOptions{}, runFor(t.Context(), lifetime, failure))
 		if delay := time.Since(began) - lifetime; !errors.Is(err, failure) || delay != time.Second {
 			t.Errorf("Run returned %v, %s after Envoy", err, delay)
 		}
@@ -67,7 +67,7 @@ func TestPersistentFailuresGetOneWarning(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
-		if err := Run(ctx, o, envoy.RunOptions{}, runFor(time.Hour, nil)); err != nil || warnings != 1 {
+		if err := Run(ctx, o, envoy.RunOptions{}, runFor(ctx, time.Hour, nil)); err != nil || warnings != 1 {
 			t.Errorf("Run returned %v after %d warnings", err, warnings)
 		}
 		if exit == nil || !exit.Requested {
@@ -88,7 +88,7 @@ func TestAServerThatDeniesAccessIsRarelyAskedAgain(t *testing.T) {
 			},
 			Warn: func(err error) { warning = err },
 		}
-		if err := Run(t.Context(), o, envoy.RunOptions{}, runFor(25*time.Minute, nil)); err != nil {
+		if err := Run(t.Context(), o, envoy.RunOptions{}, runFor(t.Context(), 25*time.Minute, nil)); err != nil {
 			t.Fatal(err)
 		}
 		if attempts != 3 || !isDenial(warning) {
