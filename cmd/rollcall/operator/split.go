@@ -93,7 +93,7 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 			"to 0%: guard (the service's guard is active), endpoint (an endpoint of the group is dead or "+
 			"failing), nack (an Envoy rejects an update), errors (see --max-errors), or none")
 	c.Flags().Float64Var(&maxErrors, "max-errors", 5, "roll back when more than this percentage of the group's "+
-		"requests fail, and that is at least twice the error rate of the other endpoints")
+		"attempts fail, and that is at least twice the error rate of the other endpoints")
 	_ = c.RegisterFlagCompletionFunc("ramp", cobra.NoFileCompletions)
 	_ = c.RegisterFlagCompletionFunc("max-errors", cobra.NoFileCompletions)
 	_ = c.RegisterFlagCompletionFunc("abort-on", cobra.FixedCompletions(
