@@ -17,14 +17,15 @@ import (
 type appKind string
 
 const (
-	withLibrary    appKind = "upstream"  // It uses package upstream, and so is a member of the gossip pool.
-	withRegistrar  appKind = "registrar" // A member announces it on its behalf, as `rollcall register` does.
-	inContainer    appKind = "container" // The machine's agent registers it.
-	renewing       appKind = "renewing"  // It repeats PUT /register.
-	holding        appKind = "holding"   // It keeps PUT /register?hold=true open.
-	throughAgent   appKind = "relayed"   // It repeats PUT /register at its machine's agent.
-	registeredOnce appKind = "once"      // A deployment script sends one PUT /register.
-	throughConsul  appKind = "consul"    // It registers through Consul's API, and renews a TTL check.
+	withLibrary    appKind       = "upstream"  // It uses package upstream, and so is a member of the gossip pool.
+	closing        chan struct{}               // Holds a value while the registration is being closed.
+	withRegistrar  appKind       = "registrar" // A member announces it on its behalf, as `rollcall register` does.
+	inContainer    appKind       = "container" // The machine's agent registers it.
+	renewing       appKind       = "renewing"  // It repeats PUT /register.
+	holding        appKind       = "holding"   // It keeps PUT /register?hold=true open.
+	throughAgent   appKind       = "relayed"   // It repeats PUT /register at its machine's agent.
+	registeredOnce appKind       = "once"      // A deployment script sends one PUT /register.
+	throughConsul  appKind       = "consul"    // It registers through Consul's API, and renews a TTL check.
 )
 
 const (
@@ -147,10 +148,19 @@ func (w *world) joinPool(a *app, lis net.Listener) {
 		a.registration, err = upstream.Register(a.process.ctx, lis, service, opts...)
 	}
 	w.must(err)
+	a.closing = make(chan struct{}, 1)
 	w.goroutines.Go(func() {
 		<-a.process.ctx.Done()
-		_ = a.registration.Close()
+		a.closeRegistration()
 	})
+}
+
+// closeRegistration lets one caller at a time into Close. A second one would wait on a mutex there, which stops the
+// virtual clock that the first one needs.
+func (a *app) closeRegistration() {
+	a.closing <- struct{}{}
+	defer func() { <-a.closing }()
+	_ = a.registration.Close()
 }
 
 // endApp ends the process at once.
@@ -189,7 +199,7 @@ func (w *world) leavePool(a *app) {
 	if isClean {
 		w.drainWasConfirmed(a, w.useOf(a))
 	}
-	w.blocking(func() { _ = a.registration.Close() })
+	w.blocking(a.closeRegistration)
 }
 
 // retireApp deregisters an application but leaves its port open, so that only the deregistration keeps requests away.
