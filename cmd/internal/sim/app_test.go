@@ -17,15 +17,14 @@ import (
 type appKind string
 
 const (
-	withLibrary    appKind       = "upstream"  // It uses package upstream, and so is a member of the gossip pool.
-	closing        chan struct{}               // Holds a value while the registration is being closed.
-	withRegistrar  appKind       = "registrar" // A member announces it on its behalf, as `rollcall register` does.
-	inContainer    appKind       = "container" // The machine's agent registers it.
-	renewing       appKind       = "renewing"  // It repeats PUT /register.
-	holding        appKind       = "holding"   // It keeps PUT /register?hold=true open.
-	throughAgent   appKind       = "relayed"   // It repeats PUT /register at its machine's agent.
-	registeredOnce appKind       = "once"      // A deployment script sends one PUT /register.
-	throughConsul  appKind       = "consul"    // It registers through Consul's API, and renews a TTL check.
+	withLibrary    appKind = "upstream"  // It uses package upstream, and so is a member of the gossip pool.
+	withRegistrar  appKind = "registrar" // A member announces it on its behalf, as `rollcall register` does.
+	inContainer    appKind = "container" // The machine's agent registers it.
+	renewing       appKind = "renewing"  // It repeats PUT /register.
+	holding        appKind = "holding"   // It keeps PUT /register?hold=true open.
+	throughAgent   appKind = "relayed"   // It repeats PUT /register at its machine's agent.
+	registeredOnce appKind = "once"      // A deployment script sends one PUT /register.
+	throughConsul  appKind = "consul"    // It registers through Consul's API, and renews a TTL check.
 )
 
 const (
@@ -51,6 +50,7 @@ type app struct {
 	startedAt time.Time
 
 	registration *upstream.Registration // Nil unless it is or has a member of the gossip pool.
+	closing      chan struct{}          // Holds a value while the registration is being closed.
 	// registering is cancelled when the application stops renewing its registration.
 	registering     context.Context
 	stopRegistering context.CancelFunc

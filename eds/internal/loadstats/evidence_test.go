@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,11 +58,11 @@ func TestFailureRunLastsUntilARequestSucceeds(t *testing.T) {
 	} {
 		count := TargetCount{Target{Addr: hostA}, Count{Done: step.done, Failed: step.failed}}
 		edge.Report(web(count), start.Add(time.Duration(step.second)*time.Second))
-		got := ""
+		var runs []string
 		for _, run := range table.FailureRuns() {
-			got += fmt.Sprintf("%.0f-%.0f", run.Since.Sub(start).Seconds(), run.Last.Sub(start).Seconds())
+			runs = append(runs, fmt.Sprintf("%.0f-%.0f", run.Since.Sub(start).Seconds(), run.Last.Sub(start).Seconds()))
 		}
-		if got != step.want {
+		if got := strings.Join(runs, " "); got != step.want {
 			t.Errorf("after %d s the runs are %q, want %q", step.second, got, step.want)
 		}
 	}
