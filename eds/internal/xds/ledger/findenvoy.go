@@ -8,7 +8,7 @@ import (
 )
 
 // FindEnvoy reports whether an Envoy with the given node ID and address is a client of this server, or has arrived
-// after since. The name of its machine is known only while it is connected.
+// after since. It also returns the name of its machine, if that is known.
 func (l *Ledger) FindEnvoy(node string, addr netip.Addr, since time.Time) (machine string, found bool) {
 	node = sanitize.Shorten(node, MaxNode)
 	streaming := ClientKey{node, addr, KindEnvoy}
@@ -25,5 +25,10 @@ func (l *Ledger) FindEnvoy(node string, addr netip.Addr, since time.Time) (machi
 			return c.host, true
 		}
 	}
-	return "", l.arrivals[streaming].After(since) || l.arrivals[polling].After(since)
+	for _, key := range []ClientKey{streaming, polling} {
+		if a := l.arrivals[key]; a.at.After(since) {
+			return a.host, true
+		}
+	}
+	return "", false
 }

@@ -49,9 +49,9 @@ type Ledger struct {
 
 	processes map[process]int // Number of identified clients of each process.
 
-	nacked   map[*Account]struct{}   // The clients that have ever sent a NACK.
-	arrivals map[ClientKey]time.Time // When each client last opened a stream or polled.
-	vanished map[ClientKey]Vanished  // The next result of TakeVanished.
+	nacked   map[*Account]struct{} // The clients that have ever sent a NACK.
+	arrivals map[ClientKey]arrival
+	vanished map[ClientKey]Vanished // The next result of TakeVanished.
 
 	count          Count // Without NACKing, which is computed on demand.
 	census         Census
@@ -86,7 +86,7 @@ func New(maxClients, maxNames int) *Ledger {
 		pollers:          make(map[Poller]*Account),
 		pollersByID:      make(map[string]*Account),
 		nacked:           make(map[*Account]struct{}),
-		arrivals:         make(map[ClientKey]time.Time),
+		arrivals:         make(map[ClientKey]arrival),
 		vanished:         make(map[ClientKey]Vanished),
 		streamsByAddress: make(map[netip.Addr]int),
 		pollUsage:        make(map[netip.Addr]pollUsage),

@@ -139,6 +139,9 @@ func (l *Ledger) SetHostName(c *Account, reported string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.host = name
+	if a, known := l.arrivals[c.key()]; known {
+		l.arrivals[c.key()] = arrival{at: a.at, host: name}
+	}
 }
 
 // HostName returns the name of the machine of a connected client, or "".
@@ -169,6 +172,12 @@ func (c *Account) isPoller() bool { return IsREST(c.Transport) }
 // IsREST reports whether clients with this transport poll instead of keeping a stream open.
 func IsREST(transport string) bool { return transport == TransportREST || transport == TransportRESTv2 }
 
+// arrival is the last time at which a client opened a stream or polled. It outlasts the client's connection.
+type arrival struct {
+	at   time.Time
+	host string // The name of the client's machine, if that is known.
+}
+
 // recordArrival records that c has opened a stream or has polled. The caller must hold mu.
 func (l *Ledger) recordArrival(c *Account, now time.Time) {
 	key := c.key()
@@ -178,7 +187,7 @@ func (l *Ledger) recordArrival(c *Account, now time.Time) {
 			break
 		}
 	}
-	l.arrivals[key] = now
+	l.arrivals[key] = arrival{at: now, host: c.host}
 }
 
 // HasReturned reports whether a client with the key of v has opened a stream or polled since v was last heard from,
@@ -186,14 +195,14 @@ func (l *Ledger) recordArrival(c *Account, now time.Time) {
 func (l *Ledger) HasReturned(v Vanished) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.arrivals[v.ClientKey].After(v.Heard)
+	return l.arrivals[v.ClientKey].at.After(v.Heard)
 }
 
 // ForgetArrivals forgets the arrivals that happened before a time.
 func (l *Ledger) ForgetArrivals(before time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.arrivals, func(_ ClientKey, at time.Time) bool { return at.Before(before) })
+	maps.DeleteFunc(l.arrivals, func(_ ClientKey, a arrival) bool { return a.at.Before(before) })
 }
 
 // RecordTimeout records that the connection of a stream timed out, and when it was last heard from.
