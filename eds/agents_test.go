@@ -129,6 +129,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	var running sync.WaitGroup
 	w.t.Cleanup(func() { hears.Close(); cancel(); running.Wait() })
 	running.Go(func() { hears.Run(ctx) })
+	s.subscribe(hears.Update)
 	for range n {
 		lines, to := io.Pipe()
 		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{Out: to}}

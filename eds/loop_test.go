@@ -114,6 +114,7 @@ type node struct {
 
 	mu       sync.Mutex
 	snapshot []*registry.Snapshot // every published Snapshot
+	readers  []func(*registry.Snapshot)
 }
 
 func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
@@ -200,6 +201,19 @@ func (s *node) record(snap *registry.Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.snapshot = append(s.snapshot, snap)
+	for _, read := range s.readers {
+		read(snap)
+	}
+}
+
+// subscribe passes the latest Snapshot and every later one to read.
+func (s *node) subscribe(read func(*registry.Snapshot)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readers = append(s.readers, read)
+	if len(s.snapshot) > 0 {
+		read(s.snapshot[len(s.snapshot)-1])
+	}
 }
 
 // forget resets least.
