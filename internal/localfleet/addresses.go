@@ -101,11 +101,16 @@ func FreePort() (int, error) {
 	defer reservedPorts.Unlock()
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort+1)
-		if reservedPorts.ports[port] != nil || CheckFree(LoopbackAddr(port)) != nil {
+		if reservedPorts.ports[port] != nil {
 			continue
 		}
 		reservation, err := reservePort(port)
 		if err != nil {
+			continue
+		}
+		// The check binds the port, so it must not touch one that another process has reserved.
+		if CheckFree(LoopbackAddr(port)) != nil {
+			_ = reservation.Close()
 			continue
 		}
 		reservedPorts.ports[port] = reservation
