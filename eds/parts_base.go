@@ -54,6 +54,8 @@ type baseParts struct {
 	priorStates registry.PriorStates
 	departed    []*fleet.Member
 	dismissals  *dismissal.Store
+
+	foreignGossip joinserver.ForeignGossip
 }
 
 // openBase acquires the ports and the database, registers their release with stops, and loads the stored state.
@@ -159,6 +161,8 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 		Forget:     base.opts.Forget,
 		Panicked:   base.catcher.Count,
 		Logger:     base.opts.Logger,
+
+		Undecryptable: base.foreignGossip.Observe,
 	})
 	if err != nil {
 		return nil, opterr.Rename(err, map[string]string{"Bind": "option Gossip"})

@@ -79,6 +79,7 @@ func openStatus(
 			Files:            reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
 			CA:               base.access.caSuccession(now),
 			Clones:           clonedMachines(cluster.joinHandler, now),
+			OtherFleet:       base.otherFleet(now),
 			Restore:          base.restoreStatus(),
 			EdgeCertProblems: base.access.edgeCerts.Problems(now),
 			SiteCerts:        cluster.siteCerts.Findings(now),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -27,15 +28,23 @@ var levelPrefixes = []struct {
 }
 
 // newMemberlistLogger returns a logger for memberlist that forwards each line to slog, at the level given by the line's
-// prefix. isDraining reports whether a member has announced that it is leaving.
-func newMemberlistLogger(logger *slog.Logger, limiter *logThrottle, isDraining func(name string) bool) *log.Logger {
-	return log.New(memberlistLogWriter{log: logger, throttle: limiter, isDraining: isDraining}, "", 0)
+// prefix. isDraining reports whether a member has announced that it is leaving. undecryptable is
+// Options.Undecryptable, whose events memberlist reports only in its log.
+func newMemberlistLogger(
+	logger *slog.Logger,
+	limiter *logThrottle,
+	isDraining func(name string) bool,
+	undecryptable func(from netip.Addr),
+) *log.Logger {
+	w := memberlistLogWriter{log: logger, throttle: limiter, isDraining: isDraining, undecryptable: undecryptable}
+	return log.New(w, "", 0)
 }
 
 type memberlistLogWriter struct {
-	log        *slog.Logger
-	throttle   *logThrottle
-	isDraining func(name string) bool
+	log           *slog.Logger
+	throttle      *logThrottle
+	isDraining    func(name string) bool
+	undecryptable func(from netip.Addr) // May be nil.
 }
 
 // Write logs one line from memberlist.
@@ -49,8 +58,23 @@ func (w memberlistLogWriter) Write(p []byte) (int, error) {
 	if strings.HasSuffix(msg, ": operation was canceled") {
 		level = slog.LevelDebug // A dial was in progress when this member left.
 	}
+	if from, ok := undecryptableSender(msg); ok && w.undecryptable != nil {
+		w.undecryptable(from)
+	}
 	w.log.Log(noContext, w.throttle.level(throttleKey(msg), level), msg)
 	return len(p), nil
+}
+
+// undecryptableSender returns the sender of a packet or stream that msg reports as encrypted with an unknown key. It
+// matches the whole line, because other lines contain text that a sender controls.
+func undecryptableSender(msg string) (from netip.Addr, ok bool) {
+	for _, prefix := range []string{"memberlist: Decrypt packet failed: ", "memberlist: failed to receive: "} {
+		if sender, found := strings.CutPrefix(msg, prefix+"no installed keys could decrypt the message from="); found {
+			addr, err := netip.ParseAddrPort(sender)
+			return addr.Addr().Unmap(), err == nil
+		}
+	}
+	return from, false
 }
 
 func parseLine(line string) (slog.Level, string) {

@@ -90,6 +90,10 @@ type Options struct {
 	// Forget is how long [Pool.Members] keeps listing a member after it left or died. The default is [DefaultForget].
 	Forget time.Duration
 
+	// Undecryptable, if not nil, is called with the sender of each message that has this fleet's name but that no key
+	// decrypts. It must not block.
+	Undecryptable func(from netip.Addr)
+
 	// Panicked, if not nil, is called for each recovered panic that a message caused.
 	Panicked func(where string)
 	Logger   *slog.Logger // Logger receives the pool's logs. The default is [slog.Default].

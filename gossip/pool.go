@@ -185,7 +185,7 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.tunnels = newTunnelListener(p.ctx, opts.Bind)
 	if p.memberlist, err = opts.createMemberlist(p,
-		newMemberlistLogger(opts.Logger, limiter, p.members.isDraining)); err != nil {
+		newMemberlistLogger(opts.Logger, limiter, p.members.isDraining, opts.Undecryptable)); err != nil {
 		p.cancel()
 		return nil, err
 	}

@@ -129,7 +129,7 @@ func TestMemberlistsLevelsAreKept(t *testing.T) {
 func TestAFloodOfLinesIsLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		book := newLogRecorder(slog.LevelDebug)
-		out := newMemberlistLogger(book.logger(), newLogThrottle(), nil)
+		out := newMemberlistLogger(book.logger(), newLogThrottle(), nil, nil)
 		for port := range 1000 {
 			out.Printf("[ERR] memberlist: Decrypt packet failed: No installed keys could decrypt the message from=10.0.0.1:%d", port)
 			out.Printf("[ERR] memberlist: discarding packet with unacceptable label \"%d\": from=10.0.0.1:%d", port, port)
@@ -154,7 +154,7 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := (&net.Dialer{}).DialContext(ctx, "tcp", "127.0.0.1:1")
-	newMemberlistLogger(book.logger(), newLogThrottle(), nil).Printf("[ERR] memberlist: Push/Pull with x failed: %s", err)
+	newMemberlistLogger(book.logger(), newLogThrottle(), nil, nil).Printf("[ERR] memberlist: Push/Pull with x failed: %s", err)
 	if lines := book.grep("level=DEBUG"); len(lines) != 1 {
 		t.Errorf("want a line at debug level, got %q", lines)
 	}
@@ -162,7 +162,7 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 
 func TestThatAMemberThatLeavesIsSilentIsNoNews(t *testing.T) {
 	book := newLogRecorder(slog.LevelDebug)
-	out := newMemberlistLogger(book.logger(), newLogThrottle(), func(name string) bool { return name == "leaver" })
+	out := newMemberlistLogger(book.logger(), newLogThrottle(), func(name string) bool { return name == "leaver" }, nil)
 	for _, name := range []string{"leaver", "other"} {
 		out.Printf("[INFO] memberlist: Suspect %s has failed, no acks received", name)
 	}

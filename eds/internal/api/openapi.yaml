@@ -3064,7 +3064,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, envoy, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, site_certificate, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
+          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, envoy, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, site_certificate, exposed, refounded, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }

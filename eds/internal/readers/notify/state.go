@@ -48,6 +48,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
 	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
 	status.KindRestored:          {"RollcallServerRestored", "warning", time.Minute},
+	status.KindOtherFleet:        {"RollcallSecondFleet", "critical", time.Minute},
 	status.KindDisk:              {"RollcallDiskFails", "warning", time.Minute},
 	status.KindFile:              {"RollcallFileNotFollowed", "warning", time.Minute},
 	status.KindCertExpired:       {"RollcallCertificateExpired", "critical", time.Minute},
@@ -122,7 +123,8 @@ func conditionsOf(s client.Status, server string) (conditions []Condition) {
 		subject := p.Name
 		switch kind {
 		// These concern the reporting server itself, so each server gets its own alert.
-		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindDisk, status.KindChecksSkipped:
+		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindOtherFleet, status.KindDisk,
+			status.KindChecksSkipped:
 			subject = server
 		case status.KindServerDisagrees, status.KindClockSkew:
 			subject = ""

@@ -207,6 +207,9 @@ func partsOfAFleet() []part {
 					{"10.0.0.6:7946", now.Add(-time.Hour), map[string]string{"--near": "off"}},
 				}
 			}), "problem flags: --near"},
+			{"it was rebuilt and has founded a second fleet", inputIs(func(in *Input) {
+				in.OtherFleet = OtherFleet{FoundedAt: now, Senders: []netip.Addr{netip.MustParseAddr("10.0.0.6")}}
+			}), "problem refounded: another fleet's gossip from 10.0.0.6"},
 			{"its clock is wrong", otherServerIs(Server{Reached: true, Agrees: true, Offset: time.Hour}), "problem clock: differ by 1h"},
 			{"it lacks the servers' key", rejected("", "it is not signed"), "note refused: it is not signed"},
 			{"it has too few file descriptors", inputIs(func(in *Input) { in.CheckSkippedAt = now }), "problem descriptors: skips"},

@@ -71,6 +71,7 @@ func findAll(in Input) statusBuilder {
 	s.checkFlags(in)
 	s.checkCertificates(in, KindCertExpiring)
 	s.checkCAExpiry(in.CA)
+	s.checkOtherFleet(in.OtherFleet)
 	s.checkRestore(in.Restore)
 	s.checkJoinedMachines(in.Now, in.JoinedMachines)
 	s.checkOverdueRenewals(in.Snapshot)

@@ -335,7 +335,7 @@ type findingSet struct {
 // perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
 // servers can have the same problem independently.
 var perServerKinds = []Kind{
-	KindRestored,
+	KindRestored, KindOtherFleet,
 	KindUnsettled, KindIsolated, KindDisk, KindChecksSkipped, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
 	KindRevocationsLost,
 }

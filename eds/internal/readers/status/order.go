@@ -12,7 +12,7 @@ import (
 // kindOrder is the order in which problems are listed: causes shared by several services, then operators' changes,
 // services, single endpoints, clients, and finally EDS servers.
 var kindOrder = []Kind{
-	KindExposed, KindIsolated, KindEnvoyFailing, KindUnconfirmed, KindDrainMissed,
+	KindExposed, KindOtherFleet, KindIsolated, KindEnvoyFailing, KindUnconfirmed, KindDrainMissed,
 	KindZoneDown, KindMachineDown, KindCrashLoop, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
 	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,

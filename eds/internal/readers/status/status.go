@@ -53,7 +53,8 @@ type Input struct {
 	// What `rollcall envoy run` has reported about the Envoys of the whole fleet.
 	ReportedEnvoys []client.ReportedEnvoy
 	// The machine keys that are in use on several machines at once.
-	Clones []Clone
+	Clones     []Clone
+	OtherFleet OtherFleet
 	// Why the last notification could not be sent. Empty if it was sent.
 	NotifyError  string
 	FailingPaths loadstats.FailingPaths       // The clients of all servers whose requests to an endpoint all fail.
@@ -136,6 +137,7 @@ const (
 	KindClientBehind      Kind = "behind"     // A client has not acknowledged an update.
 	KindClientNACK        Kind = "refusing"   // A client rejected an update.
 	KindClientDenied      Kind = "denied"     // A client subscribes to services that it may not read.
+	KindOtherFleet        Kind = "refounded"  // A new fleet keeps receiving the gossip of another.
 	KindClonedMachine     Kind = "cloned"     // Several machines share one key.
 	KindEdgeCert          Kind = "https"      // An Envoy's edge certificate is missing or expiring.
 	KindServerUnreachable Kind = "silent"     // Another EDS server does not respond.
