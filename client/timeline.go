@@ -11,6 +11,9 @@ type Timeline struct {
 	Since   time.Time `json:"since"`
 	Outages []Outage  `json:"outages"` // Newest first.
 	Marks   []Mark    `json:"marks"`   // Newest first, and at most 300.
+
+	// Envoys has the history's entries about Envoys, whose failures affect all services. Newest first, and at most 300.
+	Envoys []StateChange `json:"envoys,omitempty"`
 }
 
 // Outage is a period in which a service had no endpoint in service, or many attempts to reach it failed.

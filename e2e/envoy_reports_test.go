@@ -66,6 +66,31 @@ func TestStatusNamesAnEnvoyThatKeepsBeingKilled(t *testing.T) {
 	p.awaitVerdictAt("all is well", 0, 1)
 }
 
+// Envoy survives a listener that does not open, so it is rollcall envoy run that ends it.
+func TestHistoryShowsAnEnvoyWhosePortIsTaken(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.awaitOutput(0, nil, "status")
+	callers := h.https()
+	callers.issue("shop.test")
+	other := mustFunc(net.Listen("tcp", h.Addresses.Listener))(t)
+	defer other.Close()
+	command := mustFunc(h.StartDynamicEnvoy(string(envoy.DeltaADS),
+		"--node-id", "edge", "--server", h.Addresses.HTTP, "--tls-dir", callers.live()))(t)
+	if err := command.Wait(testContext(t, waitTimeout)); err == nil {
+		t.Fatal("the command succeeded although its port is taken")
+	}
+	h.awaitOutput(0, []string{"(Envoy edge@", "exited", "is in use by another process"}, "history")
+
+	api := mustFunc(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(t)
+	defer api.Close()
+	timeline := mustFunc(api.Timeline(testContext(t, waitTimeout), "", "1h"))(t).Value
+	if len(timeline.Envoys) != 1 || timeline.Envoys[0].State != "exited" {
+		t.Errorf("the timeline has %+v, want one exit", timeline.Envoys)
+	}
+}
+
 func TestStatusNamesAnEnvoyThatIsOutOfFileDescriptors(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -63,7 +63,7 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 	must(t, 0, m.Net.Partition(ctx, edge, blocked))
 	defer localfleet.StartLoad(ctx, caller, 40).Stop()
 	found := awaitProblem("machine "+m.Net.Addr(blocked), "all requests from Envoy edge-one", "5xx responses or cannot connect")
-	t.Logf("after %s: %s", time.Since(began), found.Text)
+	requireNoticedInTime(t, began)
 	if strings.Contains(found.Text, "firewall") {
 		t.Errorf("the path is blamed although no other Envoy has tried: %s", found.Text)
 	}
@@ -71,7 +71,7 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 	began = time.Now()
 	defer localfleet.StartLoad(ctx, callerAt(0), 20).Stop()
 	found = awaitProblem("all requests from Envoy edge-one to "+m.Net.Addr(blocked), "other Envoys succeed", "firewalls")
-	t.Logf("after %s: %s", time.Since(began), found.Text)
+	requireNoticedInTime(t, began)
 }
 
 // The application listens on another port than the one that rollcall run checks.

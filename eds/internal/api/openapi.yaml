@@ -4119,7 +4119,7 @@ components:
                 type: integer
                 minimum: 0
                 description: >-
-                  How many of the failed requests are estimated from the preceding minute's traffic. An estimate is
+                  How many of the failed attempts are estimated from the preceding minute's traffic. An estimate is
                   needed because Envoy does not report requests to a service that has no endpoints.
         marks:
           type: array
@@ -4135,6 +4135,11 @@ components:
               text: { type: string, example: drain 10.0.0.7:8081 }
               actor: { type: string }
               reason: { type: string }
+        envoys:
+          type: array
+          maxItems: 300
+          description: The history's entries about Envoys, newest first. Absent if there are none.
+          items: { $ref: "#/components/schemas/StateChange" }
 
     Duration:
       type: string

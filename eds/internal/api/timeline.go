@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -16,8 +17,8 @@ const (
 	maxTimelineEndpoints = 50_000 // Reading stops once the entries have contained this many endpoints.
 )
 
-// getTimeline handles GET /timeline. It returns the outages and the operators' changes of at most the last 24 hours, so
-// that the console can show them side by side.
+// getTimeline handles GET /timeline. It returns the outages, the Envoys' failures and the operators' changes of at most
+// the last 24 hours, so that the console can show them side by side.
 func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service", "since")
 	if err != nil {
@@ -39,6 +40,7 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 		Since:   since.UTC().Truncate(time.Second),
 		Outages: a.TimeSeries.Outages(query.Get("service"), since),
 		Marks:   marks,
+		Envoys:  a.History(history.Query{OnlyEnvoys: true, Since: since, Limit: maxMarks}),
 	})
 }
 

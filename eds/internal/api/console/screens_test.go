@@ -168,15 +168,20 @@ func TestEnvoysScreenShowsTheWholeFleetAndItsCallers(t *testing.T) {
 	t.Parallel()
 	elsewhere := object{"node": "edge-1", "transport": "ads", "peer": "10.0.0.2:4000", "server": "10.0.0.6:7946", "connected": ago(time.Hour)}
 	report := object{
-		"node": "edge-2", "address": "10.0.0.3", "exits": 4, "problem": "keeps exiting",
-		"usage": object{"last_minute": object{"requests": 4510, "server_errors": 3, "no_route": 40}, "open_files": 61, "file_limit": 1024},
+		"node": "edge-2", "address": "10.0.0.3", "listener": "0.0.0.0:443", "running": true, "exits": 4, "problem": "keeps exiting",
+		"usage": object{
+			"last_minute": object{"requests": 4510, "server_errors": 3, "no_route": 40, "refused_connections": 0},
+			"open_files":  61, "file_limit": 1024,
+		},
 	}
+	stopped := withField(withField(report, "node", "edge-3"), "running", false)
 	c := openShop(t, "#/envoys", object{
 		"clients":          object{"clients": []object{}, "elsewhere": 1},
-		"clients?all=true": object{"clients": []object{elsewhere}, "envoys": []object{report}, "unreachable": []string{"10.0.0.9:7946"}},
+		"clients?all=true": object{"clients": []object{elsewhere}, "envoys": []object{report, stopped}, "unreachable": []string{"10.0.0.9:7946"}},
 	})
 	c.shows("edge-1 ✓ all 0 ads 10.0.0.2:4000 10.0.0.6:7946")
-	c.shows("edge-2 on 10.0.0.3 ✕ keeps exiting 4,510 3 40 0 61 of 1,024 4")
+	c.shows("edge-2 on 10.0.0.3 0.0.0.0:443 ✕ keeps exiting 4,510 3 40 0 61 of 1,024 4")
+	c.shows("edge-3 on 10.0.0.3 0.0.0.0:443 ✕ keeps exiting – – – – – 4")
 	c.shows("did not answer: 10.0.0.9:7946")
 }
 
@@ -197,6 +202,15 @@ func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
 		c.open(screen)
 		c.shows(header)
 	}
+}
+
+func TestTimelineShowsTheFailuresOfEnvoys(t *testing.T) {
+	t.Parallel()
+	exit := object{"at": ago(time.Hour), "envoy": "edge@10.0.0.7:443", "state": "exited", "cause": "signal: killed"}
+	recovery := object{"at": ago(time.Minute), "envoy": "edge@10.0.0.7:443", "state": "up", "cause": "a cause"}
+	c := openShop(t, "#/timeline", object{"timeline": object{"envoys": []object{recovery, exit}}})
+	c.shows("✕ Envoy edge@10.0.0.7:443 exited: signal: killed")
+	c.shows("✓ Envoy edge@10.0.0.7:443 recovered: a cause")
 }
 
 func TestTimelineDoesNotCallFailedAttemptsAnOutage(t *testing.T) {

@@ -169,6 +169,8 @@ type Query struct {
 	ID       uuid.UUID
 	Since    time.Time
 	Limit    int
+
+	OnlyEnvoys bool
 }
 
 // find returns the records that match q, newest first.
@@ -176,6 +178,9 @@ func (r *ring) find(q Query) []record {
 	var found []record
 	for s, records := range r.subjects {
 		if (q.Service != "" && s.service != q.Service) || (q.Endpoint.IsValid() && s.endpoint != q.Endpoint) {
+			continue
+		}
+		if q.OnlyEnvoys && s.envoy == "" {
 			continue
 		}
 		for _, rec := range records {

@@ -54,14 +54,15 @@ function fleetClients(app) {
  * @param {Report[]} reports
  */
 function callers(reports) {
+  // The figures of an Envoy that is not running are out of date.
   /** @type {(name: keyof Counts) => (r: Report) => string} */
-  const lastMinute = (name) => (r) => (r.usage?.last_minute?.[name] ?? 0).toLocaleString('en')
+  const lastMinute = (name) => (r) => (r.running ? r.usage.last_minute[name].toLocaleString('en') : '–')
   /** @param {Report} r */
-  const openFiles = ({ usage }) => (usage?.file_limit ? `${usage.open_files.toLocaleString('en')} of ${usage.file_limit.toLocaleString('en')}` : '–')
+  const openFiles = ({ running, usage }) => (running && usage.file_limit ? `${usage.open_files.toLocaleString('en')} of ${usage.file_limit.toLocaleString('en')}` : '–')
   return reports.length > 0 && [
     h('h2', {}, 'Callers’ requests in the last minute'),
     table([
-      ['Envoy', (r) => `${r.node} on ${r.machine ?? r.address}`, 'text'],
+      ['Envoy', (r) => `${r.node} on ${r.machine ?? r.address}`, 'text'], ['Listener', (r) => r.listener, 'wide'],
       ['State', (r) => (r.problem ? `✕ ${r.problem}` : r.running ? '✓ running' : '⊘ not running'), 'text'],
       ['Requests', lastMinute('requests'), 'number'], ['5xx', lastMinute('server_errors'), 'number'],
       ['No route', lastMinute('no_route'), 'number'], ['Refused connections', lastMinute('refused_connections'), 'number'],

@@ -1,4 +1,4 @@
-// The morning after: outages of services, and what operators changed before and during them.
+// The morning after: outages of services, failures of Envoys, and what operators changed before and during them.
 
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
@@ -11,15 +11,17 @@ const spans = [['1h', 1], ['8h', 8], ['24h', 24]]
 
 /** @typedef {{ service: string, begin: string, end?: string, cause: string, failed: number, estimated?: number, partial?: boolean }} Outage */
 /** @typedef {{ at: string, service?: string, text: string, actor?: string, reason?: string }} Mark */
+/** @typedef {{ at: string, envoy: string, state: string, cause: string }} EnvoyChange */
 
 export function timeline(app) {
   const [span, hours] = spans.find(([id]) => id === app.route.query.since) ?? spans[1]
   const { server, line } = seenBy(app)
   const { value, problem } = app.ask(at(server, 'timeline?' + new URLSearchParams({ since: span })))
-  const { outages = [], marks = [] } = value ?? {}
+  const { outages = [], marks = [], envoys = [] } = value ?? {}
   const x = (when) => Math.min(Math.max(1000 * (1 - (app.now - Date.parse(when)) / 3_600_000 / hours), 0), 1000)
   const lanes = [...Map.groupBy(outages, (o) => o.service)].sort(([a], [b]) => byName(a, b)).slice(0, 100)
-  const all = [...outages.map((o) => [o.begin, o.service, outage(app, o)]), ...marks.map((m) => [m.at, m.service, mark(m)])]
+  const all = [...outages.map((o) => [o.begin, o.service, outage(app, o)]), ...marks.map((m) => [m.at, m.service, mark(m)]),
+    ...envoys.map((e) => [e.at, '', envoyChange(e)])]
     .sort(([a], [b]) => Date.parse(b) - Date.parse(a)).slice(0, 500)
   return [
     h('h1', {}, 'Timeline'), line,
@@ -30,6 +32,8 @@ export function timeline(app) {
     all.length > 0 && h('div', { class: 'lanes' },
       lane('', '', timeAxis(app.now - hours * 3_600_000, app.now)),
       lane('', 'Operator changes', strip(`${count(marks.length, 'change')} by operators`, marks.map((m, i) => h('rect', { key: m.at + i, class: 'out', x: x(m.at), y: 2, width: 3, height: 16 }, h('title', {}, `${moment(m.at)}: ${m.text}`))))),
+      envoys.length > 0 && lane(link(['envoys']), 'Envoys', strip(count(envoys.length, 'change'), envoys.map((e, i) =>
+        h('rect', { key: e.at + i, class: e.state === 'up' ? 'good' : 'bad', x: x(e.at), y: 2, width: 3, height: 16 }, h('title', {}, `${moment(e.at)}: ${e.envoy}: ${e.cause}`))))),
       lanes.map(([name, own]) => lane(link(['services', name], { tab: 'history' }), name, strip(`${name}: ${summarize(own)}`, own.map((o) =>
         h('rect', { key: o.begin, class: o.partial ? 'held' : 'bad', x: x(o.begin), y: 4, height: 12, width: Math.max((o.end ? x(o.end) : 1000) - x(o.begin), 3) }, h('title', {}, `${moment(o.begin)}: ${o.cause}`))))))),
     h('ul', { class: 'plain entries' }, all.map(([at, service, text], i) => h('li', { key: at + i }, h('time', { datetime: at, title: moment(at) }, moment(at).slice(5, 19)), ' ',
@@ -58,6 +62,12 @@ function summarize(list) {
   const partial = list.filter((o) => o.partial).length
   const outages = count(list.length - partial, 'outage')
   return partial > 0 ? `${outages}, ${count(partial, 'period')} with failed attempts` : outages
+}
+
+/** @param {EnvoyChange} e */
+function envoyChange(e) {
+  const heading = e.state === 'up' ? h('b', { class: 'good' }, `✓ Envoy ${e.envoy} recovered`) : h('b', { class: 'bad' }, `✕ Envoy ${e.envoy} ${e.state}`)
+  return [heading, `: ${e.cause}`]
 }
 
 /** @param {Mark} m */
