@@ -40,19 +40,19 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 	began := time.Now()
 	switch {
 	case *seedFlag != 0:
-		runSeed(t, *seedFlag, total)
+		runSeed(t, *seedFlag, total, (*world).playRound)
 	case *durationFlag > 0:
 		failsFast := flag.Lookup("test.failfast").Value.String() == "true"
 		for time.Since(began) < *durationFlag && !(failsFast && t.Failed()) {
-			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total)
+			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total, (*world).playRound)
 		}
 	case testing.Short():
 		for seed := range uint64(fixedShortSeeds) {
-			runSeed(t, seed+1, total)
+			runSeed(t, seed+1, total, (*world).playRound)
 		}
 	default:
 		for seed := range uint64(fixedSeeds) {
-			runSeed(t, seed+1, total)
+			runSeed(t, seed+1, total, (*world).playRound)
 		}
 	}
 	fmt.Print(total.summary(time.Since(began)))
@@ -74,7 +74,7 @@ func requireKnownFaults(t *testing.T) {
 	}
 }
 
-func runSeed(t *testing.T, seed uint64, total *tally) {
+func runSeed(t *testing.T, seed uint64, total *tally, playRound func(*world)) {
 	watchdog := time.AfterFunc(realTimeLimit, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d has not finished after %s of real time", seed, realTimeLimit))
@@ -84,7 +84,7 @@ func runSeed(t *testing.T, seed uint64, total *tally) {
 	defer os.RemoveAll(dir)
 	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			newWorld(t, seed, dir, total).run()
+			newWorld(t, seed, dir, total).run(playRound)
 		})
 	})
 }

@@ -62,7 +62,8 @@ func newWorld(t *testing.T, seed uint64, dir string, total *tally) *world {
 	}
 }
 
-func (w *world) run() {
+// run starts the fleet, and calls playRound for each round.
+func (w *world) run(playRound func(*world)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer w.shutDown()
@@ -71,7 +72,7 @@ func (w *world) run() {
 	w.startFleet()
 	w.awaitRecovery()
 	for i := 0; i < roundsPerSeed && !w.hasStopped; i++ {
-		w.playRound()
+		playRound(w)
 	}
 }
 
