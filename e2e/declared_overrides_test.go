@@ -43,7 +43,7 @@ func TestDeclaredOverridesAreSharedAndReachEnvoy(t *testing.T) {
 	p.awaitUpstreams(stays, drained)
 
 	for _, example := range codeBlocks(t, declaredPage, "yaml") {
-		write(strings.ReplaceAll(example, "10.0.0.", "127.0.0."))
+		write(strings.ReplaceAll(example, "10.0.0.7, port: 8081", fmt.Sprintf("127.0.0.1, port: %d", stays.Port)))
 		at(0, 0, "created", "apply", "-f", file, "--actor", "reader", "--yes")
 		at(0, 0, "nothing to change", "diff", "-f", file, "--actor", "reader")
 	}

@@ -117,7 +117,7 @@ func TestLongDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	engine.sh("packages=" + packages + "\n" + importDjangoImage)
 	engine.typeCommand(fleetAgent)
 
-	engine.sh(commandsStarting(t, programsPage, "docker run -d -p 10.0.0.7::8000")[0])
+	engine.sh(commandsStarting(t, programsPage, "docker run")[0])
 	m.awaitEndpoint(server, m.api(fleetServer), "site", m.addr(fleetMachine))
 	awaitExit(t, m.startOn(fleetServer, "rollcall route set "+djangoHost+" site"), 0)
 	dial := m.network.Dialer(m.index[fleetServer])

@@ -155,10 +155,10 @@ func runStep(t *testing.T, home string, step pageStep) {
 	}
 }
 
-// declareFile writes the first file of the page about overrides in a file, with addresses of this machine.
+// declareFile writes the first file of the page about overrides in a file.
 func declareFile(t *testing.T, home string) {
 	t.Helper()
-	text := strings.ReplaceAll(codeBlocks(t, declaredPage, "yaml")[0], "10.0.0.", "127.0.0.")
+	text := codeBlocks(t, declaredPage, "yaml")[0]
 	must(t, 0, os.WriteFile(filepath.Join(home, "fleet.yaml"), []byte(text), 0o600))
 }
 
@@ -232,7 +232,7 @@ func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
 	declareFile(t, m.home)
 	pipeline := typedOf(t, declaredPage)
 	p := m.startOn(server, "sh -c '"+strings.Join(slices.Insert(pipeline, 2, "test $? = 5 || exit 1"), "\n")+"'")
-	if err := p.Wait(testContext(t, waitTimeout)); err != nil || !strings.Contains(p.Log(), "4 created") {
+	if err := p.Wait(testContext(t, waitTimeout)); err != nil || !strings.Contains(p.Log(), "3 created") {
 		t.Errorf("%v:\n%s", err, p.Log())
 	}
 }

@@ -53,11 +53,12 @@ var pageCommands = map[string]map[string]string{
 		"rollcall run --service shop --port 9000 --health /healthz -- " +
 			"uvicorn --workers 2 --port 9000 app:app": "TestClientsInWebFrameworksStopWithoutAFailedRequest",
 
-		"rollcall run --service myservice --port 9000 --health / -- python3 -m http.server 9000": "TestProgramsPageRunsItsPrograms",
+		"rollcall run --service myservice --port 9000 --health / -- " +
+			"python3 -m http.server --bind 127.0.0.1 9000": "TestProgramsPageRunsItsPrograms",
 
 		"rollcall run --service site --port 8000 --health /healthz -- " +
 			"gunicorn --bind 127.0.0.1:8000 mysite.wsgi": "TestLongDjangoWithProductionSettingsIsServedUnderRun",
-		"docker run -d -p 10.0.0.7::8000 --label rollcall.service=site " +
+		"docker run -d --restart unless-stopped -p 10.0.0.7::8000 --label rollcall.service=site " +
 			"--label rollcall.health=/healthz my/site": "TestLongDjangoWithProductionSettingsIsServedInAContainer",
 
 		"go mod init example.org/hello":                                       "TestProgramsPageRunsItsPrograms",

@@ -103,8 +103,8 @@ func TestServiceAndMachineAreRetired(t *testing.T) {
 	removeRoute := commandsStarting(t, retirePage, "rollcall route rm")[0]
 	printed(t, retirePage, removeRoute).check(t, j.script(server, removeRoute))
 	awaitStatus("shop.example.org", "404")
-	j.script(server, commandsStarting(t, retirePage, "rollcall undo")[0])
 	must(t, 0, shop.Stop(testContext(t, waitTimeout)))
+	j.script(server, commandsStarting(t, retirePage, "rollcall undo")[0])
 	awaitStatus("shop", "404")
 
 	j.script(web, machinesCommand(t, "rollcall leave"))

@@ -79,7 +79,7 @@ func (h *harness) startRedis() *redisInstance {
 	command := commandsStarting(t, routingPage, "rollcall run --service cache")[0]
 	r := &redisInstance{addr: "127.0.0.1:" + port}
 	r.wrapper = mustFunc(localfleet.Start(localfleet.Command{
-		Name: "redis", Path: binary, Args: strings.Fields(strings.ReplaceAll(command, "7001", port) + " --bind 127.0.0.1")[1:],
+		Name: "redis", Path: binary, Args: strings.Fields(strings.ReplaceAll(command, "7001", port))[1:],
 		Dir: dir, LogFile: filepath.Join(dir, "log"),
 		// Redis 7.2 and later exit if the environment names a locale that is not installed.
 		Env: []string{"LC_ALL=C", "ROLLCALL_JOIN=" + h.Addresses.Gossip, "ROLLCALL_FLEET=" + h.Pool},

@@ -48,7 +48,7 @@ The health check is one of:
   tcp            the port accepts connections
   grpc           grpc.health.v1 on the port reports SERVING
   exec:COMMAND   the shell command exits with code 0`,
-		Example: `  rollcall run --service myservice --port 9000 --health / -- python3 -m http.server 9000
+		Example: `  rollcall run --service myservice --port 9000 --health / -- python3 -m http.server --bind 127.0.0.1 9000
   rollcall run --service users --port 9001 --health grpc --restart on-failure -- ./users --port 9001`,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {

@@ -31,7 +31,7 @@ func NewInit(run func(context.Context, provision.Request, joinclient.Dir, io.Wri
 		Long: `Writes the configuration files in /etc/rollcall, enables the systemd units of the OS
 packages, and waits until they work. It needs root.
 
-On a machine that has not joined a fleet, it founds one. It starts an EDS server, an Envoy,
+On a machine that has not joined a fleet, it creates one. It starts an EDS server, an Envoy,
 and the agent if there is a container engine. The fleet is on 127.0.0.1 unless you pass
 --ip, and a later run with --ip moves it to that address so that other machines can join.
 
