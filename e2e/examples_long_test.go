@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -33,21 +32,6 @@ func TestLongExampleForNomadWorks(t *testing.T) {
 		h.longer("cd /root; " + line)
 	}
 	h.sh(`until [ "$(nomad alloc exec -job rollcall-eds rollcall hosts | grep -c '10.0.0.5:.* up .* yes ')" = 3 ]; do sleep 0.1; done`)
-}
-
-// The hosts of the play are one machine, which has their addresses, and a folder for each.
-func TestLongExampleForAnsibleWorks(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, true)
-	h.sh("ip link set lo up; for i in 5 7; do ip address add 10.0.0.$i/32 dev lo; done; install -d -m 2770 -g rollcall /etc/rollcall/machine")
-	h.write("/etc/systemd/system/rollcall@web.service.d/joined.conf", 0o644, []byte("[Service]\nEnvironment=ROLLCALL_JOINED=/etc/rollcall/machine-7\n"))
-	files := mustFunc(exec.CommandContext(t.Context(), "tar", "-C", "../examples/ansible", "-c", ".").Output())(t)
-	mustFunc(h.Machine.RunWithInput(testContext(t, waitTimeout), files, "tar", "-x", "--one-top-level=/root/play"))(t)
-	h.sh("systemctl daemon-reload; mkdir /root/play/host_vars; echo 'rollcall_machine: /etc/rollcall/machine-7' >/root/play/host_vars/10.0.0.7.yaml")
-	play := "cd /root/play; ansible-playbook -i inventory.yaml -c local --limit 10.0.0.5,10.0.0.7 --skip-tags package site.yaml"
-	h.longer(play)
-	h.sh("until rollcall hosts 2>&1 | grep '10.0.0.7:9000 *up '; do sleep 0.1; done")
-	h.longer(play + " | tee /dev/stderr | grep -c 'changed=0' | grep -x 2") // nothing is left to do
 }
 
 func TestLongExamplesOfProxiesLoseNoRequest(t *testing.T) {

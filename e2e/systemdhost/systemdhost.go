@@ -152,6 +152,9 @@ func (m *Machine) start() error {
 	return nil
 }
 
+// PID returns the process ID of the machine's systemd, through which nsenter can enter the machine.
+func (m *Machine) PID() int { return m.init.Process.Pid }
+
 // Run runs a command on the machine and returns its combined output.
 func (m *Machine) Run(ctx context.Context, command ...string) (string, error) {
 	return m.RunWithInput(ctx, nil, command...)
@@ -159,7 +162,7 @@ func (m *Machine) Run(ctx context.Context, command ...string) (string, error) {
 
 // RunWithInput is like Run, but passes input on stdin.
 func (m *Machine) RunWithInput(ctx context.Context, input []byte, command ...string) (string, error) {
-	args := append([]string{"--target", strconv.Itoa(m.init.Process.Pid), "--all", "--root", "--wd", "env", "-i",
+	args := append([]string{"--target", strconv.Itoa(m.PID()), "--all", "--root", "--wd", "env", "-i",
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}, command...)
 	cmd := exec.CommandContext(ctx, "nsenter", args...)
 	cmd.Stdin = bytes.NewReader(input)

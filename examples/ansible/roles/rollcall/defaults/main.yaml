@@ -1,3 +1,6 @@
-rollcall_unit: "{{ 'rollcall-eds' if rollcall_name == 'eds' else 'rollcall@' + rollcall_name }}"
-rollcall_role: upstream # what the machine is for: rollcall invite --help
-rollcall_machine: /etc/rollcall/machine # what it has of its fleet
+rollcall_packages: [rollcall.deb, rollcall-envoy.deb]
+# What the machine may do in the fleet. See rollcall invite --help.
+rollcall_role: upstream
+rollcall_domains: []
+# The flags of rollcall run for each application, by the name of its unit.
+rollcall_applications: {}

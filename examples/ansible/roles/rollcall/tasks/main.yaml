@@ -1,46 +1,59 @@
-# rollcall_name is eds for an EDS server, or the name of a program: /etc/rollcall has a file of flags for each.
-- name: Copy the package
+- name: Copy the packages
   ansible.builtin.copy:
-    src: "{{ rollcall_package }}"
-    dest: /var/cache/rollcall.deb
+    src: "{{ item }}"
+    dest: /var/cache/rollcall/
     mode: "0644"
-  tags: package
+  loop: "{{ rollcall_packages }}"
 
-- name: Install the package
-  ansible.builtin.apt:
-    deb: /var/cache/rollcall.deb
-  notify: Restart
-  tags: package
+- name: Install the packages
+  ansible.builtin.command:
+    argv: "{{ ['dpkg', '--skip-same-version', '--install'] + rollcall_packages | map('basename') | list }}"
+    chdir: /var/cache/rollcall
+  environment:
+    LC_ALL: C
+  register: rollcall_installation
+  changed_when: "'Setting up' in rollcall_installation.stdout"
 
-- name: Look whether it has joined
+- name: Check whether the machine has joined
   ansible.builtin.stat:
-    path: "{{ rollcall_machine }}/machine.yaml"
-  register: rollcall_joined
+    path: /etc/rollcall/machine/machine.yaml
+  register: rollcall_machine
 
-- name: Invite it at the first EDS server, whose own machine joins by itself
-  ansible.builtin.command: "rollcall invite --role {{ rollcall_role }} --from {{ inventory_hostname }} --yes"
-  delegate_to: "{{ groups.eds_servers[0] }}"
-  register: rollcall_invitation
-  until: rollcall_invitation is succeeded
-  retries: 10
-  delay: 1
-  no_log: true # a token
-  when: not rollcall_joined.stat.exists and inventory_hostname != groups.eds_servers[0]
+- name: Join the fleet, if there is one
+  ansible.builtin.include_tasks: join.yaml
+  when: not rollcall_machine.stat.exists
 
-- name: Join
-  ansible.builtin.command: "{{ rollcall_invitation.stdout }} --address {{ inventory_hostname }} --joined {{ rollcall_machine }}"
-  no_log: true
-  when: rollcall_invitation is not skipped
+# Envoy is left out, because it refuses connections while it restarts.
+- name: Restart what still runs the old version
+  ansible.builtin.command: rollcall rolling-restart rollcall-eds rollcall-agent rollcall@*
+  register: rollcall_restart
+  failed_when: rollcall_restart.rc not in [0, 3] # 3 means that none of the units runs.
+  when: rollcall_installation is changed and rollcall_machine.stat.exists
 
-- name: Write the flags
+# On a machine that still has not joined, this founds the fleet.
+- name: Set up the machine
+  ansible.builtin.command:
+    argv: "{{ ['rollcall', 'init', '--ip', inventory_hostname] + domain_flags }}"
+  vars:
+    domain_flags: "{{ rollcall_domains | map('regex_replace', '^', '--domain=') | list }}"
+  register: rollcall_init
+  changed_when: "'Nothing needed to be changed.' not in rollcall_init.stdout"
+
+- name: Write the applications' flags
   ansible.builtin.copy:
-    content: "{{ rollcall_flags | to_nice_yaml }}"
-    dest: "/etc/rollcall/{{ rollcall_name }}.yaml"
+    content: "{{ item.value | to_nice_yaml }}"
+    dest: "/etc/rollcall/{{ item.key }}.yaml"
     mode: "0644"
-  notify: Restart
+  loop: "{{ rollcall_applications | dict2items }}"
+  loop_control:
+    label: "{{ item.key }}"
+  register: rollcall_files
 
-- name: Start it now and at each boot
+- name: Start the applications, or restart them if their flags have changed
   ansible.builtin.systemd_service:
-    name: "{{ rollcall_unit }}"
+    name: "rollcall@{{ item.item.key }}"
     enabled: true
-    state: started
+    state: "{{ 'restarted' if item is changed else 'started' }}"
+  loop: "{{ rollcall_files.results }}"
+  loop_control:
+    label: "{{ item.item.key }}"

@@ -1,4 +1,0 @@
-- name: Restart
-  ansible.builtin.systemd_service:
-    name: "{{ rollcall_unit }}"
-    state: restarted

@@ -1,3 +1,0 @@
-ip: 10.0.0.5
-data-dir: /var/lib/rollcall
-near: zone

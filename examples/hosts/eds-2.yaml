@@ -1,2 +1,0 @@
-data-dir: /var/lib/rollcall
-near: zone
