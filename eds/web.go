@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
@@ -60,7 +61,7 @@ func newHTTPServer(
 		TLSConfig:         access.httpTLS,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       15 * time.Second,
-		WriteTimeout:      30 * time.Second,
+		WriteTimeout:      xds.MaxLongPoll + 25*time.Second, // The time includes the wait of a long poll.
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		// This limits what is buffered before a body is charged to the budget.
@@ -113,7 +114,7 @@ func newTunnelServer(
 		ErrorLog:          newHTTPErrorLog(opts.Logger, access.countRefusal),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxTunnelRequests,
-			SendPingTimeout:      agentPingInterval,
+			SendPingTimeout:      agentserver.PingInterval,
 			PingTimeout:          agentPingTimeout,
 		},
 	}
@@ -125,9 +126,8 @@ func newTunnelServer(
 }
 
 const (
-	agentPingInterval = 400 * time.Millisecond // Idle time after which an agent is pinged.
-	agentPingTimeout  = 15 * time.Second       // An agent's tunnel is closed if a ping is unanswered for this long.
-	maxTunnelRequests = 1000                   // Limit on the concurrent requests of one agent.
+	agentPingTimeout  = 15 * time.Second // An agent's tunnel is closed if a ping is unanswered for this long.
+	maxTunnelRequests = 1000             // Limit on the concurrent requests of one agent.
 )
 
 // advertisedAddr returns the address at which other machines reach a listener, or "" if they cannot.

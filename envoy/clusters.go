@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // Timing of Envoy's connections to the EDS servers.
@@ -26,7 +27,7 @@ const (
 
 	// With its default backoff of 500 ms to 30 s, Envoy would keep stale endpoints long after an EDS server restarts.
 	reconnectBase = 200 * time.Millisecond
-	reconnectMax  = 2 * time.Second
+	reconnectMax  = draintime.MaxReconnectBackoff
 
 	// REST uses long polling: an EDS server with no changes responds one second before this timeout. Longer polls mean
 	// fewer requests, and Envoy learns of changes sooner.

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	crashReportInterval = 5 * time.Second // EDS servers forget a report that is not repeated.
+	// crashReportInterval must be well below the gossip package's crashReportTTL, after which EDS servers forget a report.
+	crashReportInterval = 5 * time.Second
 	// minRecoveryTime is the shortest time for which a program must stay healthy before its crashes are no longer
 	// reported.
 	minRecoveryTime = 10 * time.Second

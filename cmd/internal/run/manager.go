@@ -25,8 +25,9 @@ const (
 	statusInterval = 2 * time.Second
 
 	// timeoutExtension is the extra time requested from systemd. During a drain it is requested repeatedly, which is
-	// safe because the drain has its own timeout.
-	timeoutExtension = 10 * time.Second
+	// safe because the drain has its own timeout. It spans several status intervals, so that it does not run out before
+	// the next request.
+	timeoutExtension = 5 * statusInterval
 )
 
 // extendStartTimeout asks systemd for all the time that a start may take, because the unit's timeout may be shorter. It

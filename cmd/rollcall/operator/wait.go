@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // waitFlags make a command wait until every Envoy has acknowledged its change, so that a script can safely stop the
@@ -26,7 +27,7 @@ type waitFlags struct {
 	waitResult *client.Waited // The outcome of waiting, or nil if the write did not wait.
 }
 
-const defaultWaitTimeout = 10 * time.Second
+const defaultWaitTimeout = draintime.DefaultWait
 
 func (w *waitFlags) add(c *cobra.Command) {
 	fs := c.Flags()

@@ -12,7 +12,9 @@ import (
 )
 
 const (
-	heartbeatInterval  = 15 * time.Second // Heartbeats on idle streams reveal broken connections.
+	// Heartbeats on idle streams reveal broken connections. Released versions of package client expect this interval, and
+	// close a stream after three missing heartbeats.
+	heartbeatInterval  = 15 * time.Second
 	streamWriteTimeout = 10 * time.Second // Time allowed for the client to receive one write.
 )
 

@@ -20,11 +20,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // Timeouts for a write that waits for clients to acknowledge it.
 const (
-	defaultWait          = 10 * time.Second
+	defaultWait          = draintime.DefaultWait
 	maxWait              = 10 * time.Minute
 	responseWriteTimeout = 30 * time.Second // Time allowed for sending the response after the wait.
 )

@@ -17,11 +17,14 @@ import (
 // clients. A server that remembers a fleet but reaches none of its members keeps waiting. It may be on the wrong side
 // of a partition, so its Envoys' current configuration is better than its own.
 const (
-	settleQuietPeriod    = 2 * time.Second  // After joining, no further member may join for this long.
-	maxSettleTime        = 10 * time.Second // The longest wait for gossip.
-	overrideSyncTimeout  = 3 * time.Second  // The wait for overrides from other EDS servers.
-	firstProbeTimeout    = time.Second      // The wait for the result of an endpoint's first probe, once it is due.
-	reconnectGracePeriod = 4 * time.Second  // After an isolation, the time in which every endpoint can be reached again.
+	settleQuietPeriod    = 2 * time.Second // After joining, no further member may join for this long.
+	overrideSyncTimeout  = 3 * time.Second // The wait for overrides from other EDS servers.
+	firstProbeTimeout    = time.Second     // The wait for the result of an endpoint's first probe, once it is due.
+	reconnectGracePeriod = 4 * time.Second // After an isolation, the time in which every endpoint can be reached again.
+
+	// maxSettleTime is the longest wait for gossip. It spans several quiet periods, so that it ends the wait only if
+	// members keep joining.
+	maxSettleTime = 5 * settleQuietPeriod
 )
 
 // settleTracker decides when a server that has just started has settled, meaning that it knows enough of the fleet to

@@ -22,9 +22,9 @@ const (
 	// How long the list of candidates is reused, because challenges come in bursts.
 	relayCacheTTL = 100 * time.Millisecond
 
-	// relayTimeout limits an indirect challenge, including its time in the queue. A failed probe needs the answer
-	// before the next probe does.
-	relayTimeout = 400 * time.Millisecond
+	// relayTimeout limits an indirect challenge, including its time in the queue. The answer must arrive before
+	// the next probe times out, so that the verdict does not have to wait for it.
+	relayTimeout = DefaultTimeout * 4 / 5
 )
 
 // Relays chooses and asks relays: members that challenge another member (ask it to prove that it is running) on this

@@ -13,12 +13,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Defaults for Options. A probe that is lost just before the network heals costs its timeout, which is at its longest
-// then, plus the wait for the next tick. With one probe per second, a round of two seconds would be slightly too short.
+// Defaults for Options.
 const (
-	DefaultGuard      = 0.5
-	DefaultGuardHold  = 10 * time.Minute
-	DefaultProbeRound = 3 * time.Second
+	DefaultGuard     = 0.5
+	DefaultGuardHold = 10 * time.Minute
+
+	// DefaultProbeRound allows for a probe that is lost just before the network heals. That probe costs its timeout,
+	// which is at its longest then, plus the wait for the next tick, so two intervals would be slightly too short.
+	DefaultProbeRound = 3 * probe.DefaultInterval
 )
 
 // gossipRecoveryTime is how long gossip needs to find all members again after this server was cut off.

@@ -16,10 +16,12 @@ const (
 	timeoutHeader    = "X-Envoy-Expected-Rq-Timeout-Ms"
 	minTimeoutMillis = 100 // Long polling is pointless with a shorter timeout.
 	timeoutMargin    = time.Second
-	maxLongPoll      = 5 * time.Second // This must stay below the HTTP server's timeouts.
 	// Deadlines are aligned to this, because waking up is the largest cost of a poll.
 	wakeupGranularity = 50 * time.Millisecond
 )
+
+// MaxLongPoll is the longest that a poll waits for a change.
+const MaxLongPoll = 5 * time.Second
 
 // longPollDuration returns how long a poll with these headers may wait, or 0 if it must be answered immediately.
 func longPollDuration(h http.Header) time.Duration {
@@ -27,8 +29,8 @@ func longPollDuration(h http.Header) time.Duration {
 	if err != nil || ms < minTimeoutMillis {
 		return 0
 	}
-	timeout := time.Duration(min(ms, 2*maxLongPoll.Milliseconds())) * time.Millisecond
-	return min(max(timeout/2, timeout-timeoutMargin), maxLongPoll)
+	timeout := time.Duration(min(ms, 2*MaxLongPoll.Milliseconds())) * time.Millisecond
+	return min(max(timeout/2, timeout-timeoutMargin), MaxLongPoll)
 }
 
 // longPoll waits for a change on behalf of an up-to-date client, and reports whether there was one. It returns

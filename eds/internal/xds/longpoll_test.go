@@ -103,7 +103,7 @@ func holding(t *testing.T, opts Options, test func(t *testing.T, s *Server, vers
 		s.Update(settled(service("web", hostA), service("other", hostA)))
 		version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
 		test(t, s, version)
-		time.Sleep(maxLongPoll) // at most
+		time.Sleep(MaxLongPoll) // at most
 		s.nobodyWaits(t)
 	})
 }
@@ -286,7 +286,7 @@ func TestShutdownDoesNotWaitForHeldPolls(t *testing.T) {
 	s.eventuallyHolds(t, 1)
 	began := time.Now()
 	must(t, server.Config.Shutdown(t.Context()))
-	if took := time.Since(began); took > maxLongPoll/2 {
+	if took := time.Since(began); took > MaxLongPoll/2 {
 		t.Errorf("it took %s", took)
 	}
 	if got := <-status; got != http.StatusNotModified {

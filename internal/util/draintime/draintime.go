@@ -1,5 +1,6 @@
-// Package draintime holds the durations of a drain on which EDS servers, agents and upstreams have to agree. Each side
-// derives its own timeouts from them, so that one side never gives up before the other is due to answer.
+// Package draintime holds the durations of drains and other waits for clients on which EDS servers, Envoys, agents,
+// upstreams and commands have to agree. Each side derives its own timeouts from them, so that one side never gives up
+// before the other is due to answer.
 package draintime
 
 import "time"
@@ -9,10 +10,21 @@ const (
 	// acknowledged the removal. Measured times are a fraction of this.
 	EnvoyWorkerDelay = 25 * time.Millisecond
 
+	// MaxReconnectBackoff is the longest that an Envoy with rollcall's bootstrap waits before it reconnects.
+	MaxReconnectBackoff = 2 * time.Second
+
+	// ReconnectGrace is how long an EDS server keeps waiting for an Envoy whose stream has broken. It allows for one
+	// backoff and for a slow network.
+	ReconnectGrace = MaxReconnectBackoff + 3*time.Second
+
+	// DefaultWait is how long an operator's change waits for clients by default. It outlasts ReconnectGrace, so that an
+	// Envoy that never comes back does not make the wait time out.
+	DefaultWait = 2 * ReconnectGrace
+
 	// FastFailover is how long an Envoy may take to connect to another EDS server after the pool has detected the loss
 	// of its own. It covers the longest backoff in rollcall's bootstrap, the rest of the keepalive timeout if a whole
 	// machine was lost, and a margin. Until then, no EDS server knows which endpoints that Envoy has.
-	FastFailover = 4 * time.Second
+	FastFailover = MaxReconnectBackoff + 2*time.Second
 
 	// SlowFailover limits the wait for all Envoys of a lost EDS server to appear at the other servers. It is longer than
 	// FastFailover because an Envoy with a slow keepalive, or none, notices the loss later.

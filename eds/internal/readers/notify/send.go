@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	// Must be less than peerDelay, after which another EDS server sends the same notifications.
 	sendTimeout    = 10 * time.Second
 	resendInterval = time.Minute        // How often all alerts are resent to Alertmanager.
 	alertTTL       = 4 * resendInterval // Alertmanager resolves an alert that is not resent within this time.

@@ -17,8 +17,9 @@ const (
 	// Limits a notification from a peer, in bytes, so that all notifications fit in one sync message.
 	maxNotificationSize = 1500
 	maxPeers            = 100 // Limits the tracked EDS servers.
-	// The delay per server that is ahead in the sending order. It is longer than a send can take.
-	peerDelay         = 15 * time.Second
+	// The delay per server that is ahead in the sending order. It is longer than a send can take, because
+	// otherwise two servers would send the same notifications.
+	peerDelay         = sendTimeout + 5*time.Second
 	peerTTL           = time.Minute      // How long a peer's observations remain valid.
 	resolvedRetention = 15 * time.Minute // How long a resolved alert is remembered.
 	maxClockSkew      = 24 * time.Hour   // How far a peer's timestamp may be ahead of this server's clock.

@@ -15,10 +15,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
+// PingInterval is the idle time after which the HTTP server must ping an agent, so that a running agent keeps sending.
+const PingInterval = 400 * time.Millisecond
+
 const (
 	livenessInterval = 100 * time.Millisecond
-	// An agent responds within half of this, unless its machine or the network is in trouble.
-	agentTimeout = 800 * time.Millisecond
+	// An idle agent sends nothing until it is pinged, and then has as long again to answer.
+	agentTimeout = 2 * PingInterval
 	// Applies if the agent's machine responds, or if many agents time out at once, which points to this server.
 	extendedAgentTimeout = 5 * time.Second
 	machineProbeTimeout  = 400 * time.Millisecond // How long to wait for any other response from an agent's machine.

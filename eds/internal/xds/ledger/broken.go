@@ -3,6 +3,8 @@ package ledger
 import (
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // An Envoy whose stream breaks keeps routing with the last configuration that it received, and reconnects by itself.
@@ -14,8 +16,8 @@ import (
 // applies. The Envoy reaches another server after a single backoff, which is at most 2 s with our bootstrap and 1 s
 // with its defaults.
 const (
-	reconnectGrace = 5 * time.Second
-	redirectGrace  = 2500 * time.Millisecond
+	reconnectGrace = draintime.ReconnectGrace
+	redirectGrace  = draintime.MaxReconnectBackoff + 500*time.Millisecond
 	maxBroken      = 10_000
 )
 
