@@ -36,7 +36,7 @@ const (
 	agentServices  = 1000 // at most
 )
 
-// watchedMachine is a machine with its programs, as an EDS server hears its agent.
+// watchedMachine is a machine with its programs, as an EDS server sees it through its agent.
 type watchedMachine struct {
 	net.Conn // nil: nothing is read of it but Heard
 	ip       netip.Addr
@@ -100,10 +100,10 @@ func (a *watchedMachine) served(s *node) (n int) {
 	return n
 }
 
-// unheard takes the answers to an agent.
-type unheard struct{ *httptest.ResponseRecorder }
+// agentResponseWriter collects the responses to an agent.
+type agentResponseWriter struct{ *httptest.ResponseRecorder }
 
-func (unheard) SetWriteDeadline(time.Time) error { return nil }
+func (agentResponseWriter) SetWriteDeadline(time.Time) error { return nil }
 
 // agents has s hear n machines, which have said nothing yet.
 func (w *world) agents(s *node, n int) (all []*watchedMachine) {
@@ -114,7 +114,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 		}
 		return conn.Close()
 	}
-	hears := agentserver.New(agentserver.Options{
+	agentServer := agentserver.New(agentserver.Options{
 		Store: s.programs, MaxEndpoints: agentEndpoints, Logger: slog.New(slog.DiscardHandler), CheckNow: func(probe.Key) {}, WasPaused: func(time.Time) bool { return false },
 		RegistrationService: &registration.Service{
 			Store: s.programs,
@@ -127,21 +127,21 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	w.t.Cleanup(func() { hears.Close(); cancel(); running.Wait() })
-	running.Go(func() { hears.Run(ctx) })
-	s.subscribe(hears.Update)
+	w.t.Cleanup(func() { agentServer.Close(); cancel(); running.Wait() })
+	running.Go(func() { agentServer.Run(ctx) })
+	s.subscribe(agentServer.Update)
 	for range n {
 		lines, to := io.Pipe()
 		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{Out: to}}
 		r := httptest.NewRequestWithContext(agentserver.WithConn(ctx, a), http.MethodPost, agentproto.Path+"?"+agentproto.ParamSession+"=1", lines)
 		r.RemoteAddr = netip.AddrPortFrom(a.ip, 1).String()
-		running.Go(func() { hears.ServeHTTP(unheard{httptest.NewRecorder()}, r) })
+		running.Go(func() { agentServer.ServeHTTP(agentResponseWriter{httptest.NewRecorder()}, r) })
 		all = append(all, a)
 	}
 	return all
 }
 
-// Each of two servers hears half of the machines. The network and the processors take no time.
+// Each of two servers is connected to half of the machines. The network and the processors take no time.
 func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)

@@ -145,7 +145,7 @@ func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 	return &client.Registered{
 		By:      r.By,
 		Renewed: r.At.UTC().Truncate(time.Millisecond),
-		Late:    r.Late,
+		Late:    r.Overdue,
 		Server:  r.Server.String(),
 	}
 }

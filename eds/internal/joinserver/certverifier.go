@@ -59,8 +59,8 @@ type trackedConn struct {
 	key    string // The machine's key ID.
 	closed bool
 	// The machine as its certificate describes it. It is zero for an EDS server's own certificate.
-	certified  Machine
-	spareUntil time.Time // See CertVerifier.Spare.
+	certified     Machine
+	keepOpenUntil time.Time // See CertVerifier.DelayClose.
 }
 
 // NetConn returns the underlying connection, like the method of tls.Conn.
@@ -106,7 +106,7 @@ func (c *trackedConn) CloseWrite() error {
 
 const (
 	connSweepInterval = 250 * time.Millisecond
-	maxSpareTime      = 30 * time.Second // Limit on the time that a revocation may take to be written.
+	maxCloseDelay     = 30 * time.Second // Limit on the time that a revocation may take to be written.
 	responseTime      = time.Second      // Time allowed for sending the response after that.
 )
 
@@ -117,16 +117,16 @@ func (v *CertVerifier) Run(ctx context.Context) {
 	defer sweep.Stop()
 	hourly := time.NewTicker(time.Hour)
 	defer hourly.Stop()
-	spared := false // A connection that must be closed was left open for now.
+	closeDelayed := false // A connection that must be closed was left open for now.
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-v.Store.Revoked():
-			spared = v.closeRejected()
+			closeDelayed = v.closeRejected()
 		case <-sweep.C:
-			if spared || v.IsRetired() {
-				spared = v.closeRejected()
+			if closeDelayed || v.IsRetired() {
+				closeDelayed = v.closeRejected()
 			}
 			v.RecordContacts()
 		case <-hourly.C:
@@ -135,29 +135,29 @@ func (v *CertVerifier) Run(ctx context.Context) {
 	}
 }
 
-// Spare keeps a connection open until shortly after done is called, even if its machine is revoked, so that a machine
-// which revokes itself gets the response. Only the first call for a connection has any effect.
-func (v *CertVerifier) Spare(conn net.Conn) (done func()) {
+// DelayClose keeps a connection open until shortly after done is called, even if its machine is revoked, so that a
+// machine which revokes itself gets the response. Only the first call for a connection has any effect.
+func (v *CertVerifier) DelayClose(conn net.Conn) (done func()) {
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn()
 	}
 	v.conns.mu.Lock()
 	defer v.conns.mu.Unlock()
 	c, ok := conn.(*trackedConn)
-	if !ok || !c.spareUntil.IsZero() {
+	if !ok || !c.keepOpenUntil.IsZero() {
 		return func() {}
 	}
-	c.spareUntil = time.Now().Add(maxSpareTime)
+	c.keepOpenUntil = time.Now().Add(maxCloseDelay)
 	return func() {
 		v.conns.mu.Lock()
 		defer v.conns.mu.Unlock()
-		c.spareUntil = time.Now().Add(responseTime)
+		c.keepOpenUntil = time.Now().Add(responseTime)
 	}
 }
 
 // closeRejected closes the connections of revoked machines, or all connections if this server has retired. It reports
-// whether it has spared any.
-func (v *CertVerifier) closeRejected() (spared bool) {
+// whether it has left any open for now.
+func (v *CertVerifier) closeRejected() (closeDelayed bool) {
 	now := time.Now()
 	v.conns.mu.Lock()
 	var closing []*trackedConn
@@ -166,8 +166,8 @@ func (v *CertVerifier) closeRejected() (spared bool) {
 			continue
 		}
 		for c := range list {
-			if now.Before(c.spareUntil) {
-				spared = true
+			if now.Before(c.keepOpenUntil) {
+				closeDelayed = true
 			} else {
 				closing = append(closing, c)
 			}
@@ -177,7 +177,7 @@ func (v *CertVerifier) closeRejected() (spared bool) {
 	for _, c := range closing {
 		_ = c.Conn.Close() // The connection's owner will call Close too, which unregisters it.
 	}
-	return spared
+	return closeDelayed
 }
 
 var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to remove its credentials")

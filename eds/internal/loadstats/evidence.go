@@ -170,7 +170,7 @@ type Verdict struct {
 	Addr         netip.AddrPort
 	Zone         fleet.Locality // The zone whose clients the verdict applies to. Zero means all clients.
 	Fails        bool
-	Few          bool       // The failed requests are too few to prove anything without a failed probe.
+	Inconclusive bool       // The failed requests are too few to prove anything without a failed probe.
 	Corroborated bool       // Requests fail from more than one machine.
 	From         netip.Addr // The machine whose requests fail, if there is only one.
 }
@@ -212,7 +212,7 @@ func (e Evidence) verdicts() (verdicts []Verdict) {
 		}
 	}
 	if len(succeedingZones) == 0 && e.FewFailed {
-		return []Verdict{{Addr: e.Endpoint, Fails: true, Few: true}}
+		return []Verdict{{Addr: e.Endpoint, Fails: true, Inconclusive: true}}
 	}
 	for zone, machines := range failingByZone {
 		if !succeedingZones[zone] && zone != (fleet.Locality{}) {

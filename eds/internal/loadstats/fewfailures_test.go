@@ -14,7 +14,7 @@ func TestFewFailuresAreReportedOnlyOnRequestAndWithoutASuccess(t *testing.T) {
 	if got := table.Evidence(nil); len(got) > 0 {
 		t.Errorf("without a request, the evidence is %+v", got)
 	}
-	want := []Verdict{{Addr: hostA, Fails: true, Few: true}}
+	want := []Verdict{{Addr: hostA, Fails: true, Inconclusive: true}}
 	if got := Verdicts(table.Evidence(requested)["web"]); !slices.Equal(got, want) {
 		t.Errorf("the verdicts are %+v, want %+v", got, want)
 	}

@@ -70,7 +70,7 @@ type detector struct {
 	connBroken      bool          // A connection has broken since the last response, as happens when a process exits.
 	closedCleanly   bool          // The host closed the last connection cleanly, which this endpoint does not normally do.
 	closesIdleConns bool          // The endpoint is known to close idle connections and accept new ones.
-	early           bool          // The verdict is that the host has vanished, and timeouts have not confirmed it yet.
+	unconfirmed     bool          // The verdict is that the host has vanished, and timeouts have not confirmed it yet.
 	pingResult      witnessResult // What gossip found about the current timeouts. resultUnknown if there is no fresh result.
 
 	failures       int // Consecutive failed health checks.
@@ -212,14 +212,14 @@ func (d *detector) needsCaution() bool {
 
 // markReachable resets the state that tracks timeouts and broken connections.
 func (d *detector) markReachable() {
-	d.down, d.timedOut, d.connBroken, d.early, d.timeouts, d.pingResult = false, false, false, false, 0, resultUnknown
+	d.down, d.timedOut, d.connBroken, d.unconfirmed, d.timeouts, d.pingResult = false, false, false, false, 0, resultUnknown
 }
 
 // onHostVanished records that the endpoint's host gave no sign of life for a short time while other hosts did. Its
 // timeouts continue to be counted.
 func (d *detector) onHostVanished() {
 	if d.verdict == Good {
-		d.verdict, d.down, d.early = Silent, true, true
+		d.verdict, d.down, d.unconfirmed = Silent, true, true
 	}
 }
 
@@ -288,5 +288,5 @@ func (d *detector) concludeTimeouts() {
 	default:
 		d.setInconclusive(Silent)
 	}
-	d.down, d.early, d.timeouts, d.pingResult = true, false, 0, resultUnknown
+	d.down, d.unconfirmed, d.timeouts, d.pingResult = true, false, 0, resultUnknown
 }

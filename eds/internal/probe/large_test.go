@@ -29,7 +29,7 @@ func TestVanishedHostIsFoundWithinASecond(t *testing.T) {
 					}
 				}
 				e := s.evidence(3)
-				if e.Verdict != Silent || !e.Early {
+				if e.Verdict != Silent || !e.Unconfirmed {
 					t.Fatalf("%s: %+v", name, e)
 				}
 				out = append(out, e.Since.Sub(since))
@@ -37,7 +37,7 @@ func TestVanishedHostIsFoundWithinASecond(t *testing.T) {
 				since = time.Now()
 				s.do(3, "light")
 				s.pass(time.Second)
-				if e = s.evidence(3); e.Verdict != Good || e.Early {
+				if e = s.evidence(3); e.Verdict != Good || e.Unconfirmed {
 					t.Fatalf("%s, back: %+v", name, e)
 				}
 				back = append(back, e.Since.Sub(since))
@@ -173,7 +173,7 @@ func TestMachinesThatVanishTogetherAreLeftToTimeouts(t *testing.T) {
 				t.Fatal(name)
 			}
 			s.pass(5 * time.Second)
-			if e := s.evidence(5); e.Verdict != Silent || e.Early {
+			if e := s.evidence(5); e.Verdict != Silent || e.Unconfirmed {
 				t.Errorf("%s: %+v", name, e)
 			}
 		})

@@ -29,7 +29,7 @@ func wrapped(s *testbed) {
 	}
 }
 
-// An early verdict is enough where another endpoint can take over. Time-outs confirm it as soon
+// An unconfirmed verdict is enough where another endpoint can take over. Time-outs confirm it as soon
 // as they would have led to one.
 func TestEarlyVerdictIsConfirmed(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
@@ -37,7 +37,7 @@ func TestEarlyVerdictIsConfirmed(t *testing.T) {
 		s.pass(1100 * time.Millisecond)
 		was := s.evidence(5)
 		s.pass(1500 * time.Millisecond)
-		if e := s.evidence(5); !was.Early || e.Verdict != Silent || e.Early || !e.Since.Equal(was.Since) {
+		if e := s.evidence(5); !was.Unconfirmed || e.Verdict != Silent || e.Unconfirmed || !e.Since.Equal(was.Since) {
 			t.Errorf("after 2.5 s: %+v, before %+v", e, was)
 		}
 	})

@@ -293,7 +293,7 @@ func (w *watcher) publish(now time.Time) {
 		NoStream:    w.streamBackoff > 0,
 		WrapperGone: w.wrapperGone && w.detector.verdict == Good,
 		TimedOut:    hasTimedOut || willTimeOut,
-		Early:       w.detector.early,
+		Unconfirmed: w.detector.unconfirmed,
 		Since:       w.reported.Since,
 	}
 	if e.Verdict != w.reported.Verdict {

@@ -173,7 +173,7 @@ type suspect struct {
 func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earliestDeadline) {
 	reports := in.Reports[svc.name]
 	state := r.states[svc.name]
-	isFailure := func(v loadstats.Verdict) bool { return v.Fails && !v.Few }
+	isFailure := func(v loadstats.Verdict) bool { return v.Fails && !v.Inconclusive }
 	hasOutliers := state != nil && len(state.outliers) > 0
 	if !hasOutliers && !slices.ContainsFunc(reports, isFailure) {
 		return
@@ -280,14 +280,14 @@ func matchReports(cand *rankedCandidate, states []outlierState, reports []loadst
 	states = slices.Clip(states)
 	for _, v := range reports {
 		isNew := !slices.ContainsFunc(states, func(state outlierState) bool { return state.zone == v.Zone })
-		if v.Fails && !v.Few && isNew {
+		if v.Fails && !v.Inconclusive && isNew {
 			states = append(states, outlierState{zone: v.Zone})
 		}
 	}
 	for _, state := range states {
 		suspected := suspect{rankedCandidate: cand, outlierState: state}
 		for _, v := range reports {
-			if v.Zone == state.zone && !v.Few {
+			if v.Zone == state.zone && !v.Inconclusive {
 				suspected.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Corroborated}
 			}
 		}

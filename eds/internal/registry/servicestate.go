@@ -128,7 +128,7 @@ func (r *Registry) applyGuard(now time.Time, svc *serviceCandidates, due *earlie
 		}
 		distrustGossip := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
 		// The endpoint has been silent for less than a second, and no other endpoint can take over.
-		tooEarly := cand.evidence.Early && others != someAnswering
+		tooEarly := cand.evidence.Unconfirmed && others != someAnswering
 		isDecidedIndividually := cand.silence != nil && (cand.silence.contradicted || cand.proposal.reason == reasonHanging)
 		switch {
 		case isDecidedIndividually && !cand.excluded:

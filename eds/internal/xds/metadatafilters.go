@@ -30,7 +30,7 @@ func newMetadataFilters(opts Options) *metadataFilters {
 		interned: make(map[assignment.MetadataFilter]assignment.MetadataFilter),
 	}
 	if opts.Lean {
-		f.fallback = assignment.NewMetadataFilter(f.subsets).Imposed()
+		f.fallback = assignment.NewMetadataFilter(f.subsets).AsOperatorDefault()
 	}
 	return f
 }

@@ -224,7 +224,7 @@ func TestResultOfACheckIsNotARenewal(t *testing.T) {
 		r.apps.set(webAddr, http.StatusServiceUnavailable)
 		sleep(6 * time.Second)
 		after, _, _ := r.store.Lookup(before.Addr)
-		if renewal, _ := r.store.Renewal(probe.KeyOf(r.only())); !renewal.Late || after.Stated != before.Stated {
+		if renewal, _ := r.store.Renewal(probe.KeyOf(r.only())); !renewal.Overdue || after.Stated != before.Stated {
 			t.Errorf("the renewal is %+v, and the last statement has moved from %v to %v", renewal, before.Stated, after.Stated)
 		}
 		r.servesNone()

@@ -12,10 +12,10 @@ import (
 
 // Renewal describes the last time that an application repeated its registration request to extend its lease.
 type Renewal struct {
-	By     string    // Who registered the endpoint.
-	At     time.Time // Zero if another server receives the renewals, or did until it went away.
-	Server uuid.UUID // The EDS server that receives the renewals.
-	Late   bool
+	By      string    // Who registered the endpoint.
+	At      time.Time // Zero if another server receives the renewals, or did until it went away.
+	Server  uuid.UUID // The EDS server that receives the renewals.
+	Overdue bool      // The next renewal has not arrived in time.
 }
 
 // Renewal returns the last renewal of an endpoint's registration, and false if there is no registration.
@@ -27,10 +27,10 @@ func (s *Store) Renewal(endpoint probe.Key) (Renewal, bool) {
 		return Renewal{}, false
 	}
 	return Renewal{
-		By:     e.By,
-		At:     e.lastRequest,
-		Server: e.Stamp.Server,
-		Late:   e.State == Overdue,
+		By:      e.By,
+		At:      e.lastRequest,
+		Server:  e.Stamp.Server,
+		Overdue: e.State == Overdue,
 	}, true
 }
 

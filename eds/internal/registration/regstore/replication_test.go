@@ -252,7 +252,7 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		send()
 		for _, s := range []*Store{a, b} {
-			if r, _ := s.Renewal(key); !r.Late || !r.At.Equal(last) {
+			if r, _ := s.Renewal(key); !r.Overdue || !r.At.Equal(last) {
 				t.Errorf("it came at %s, and is shown as %+v", last, r)
 			}
 			if _, late, longest := s.countOverdue(time.Now()); late != 1 || longest[registrar{"shop", "alice"}] != 5*time.Minute {

@@ -31,8 +31,9 @@ func NewMetadataFilter(keys []string) MetadataFilter {
 	return MetadataFilter{enabled: true, keys: "\x00" + strings.Join(slices.Compact(all), "\x00") + "\x00"}
 }
 
-// Imposed marks the filter as chosen by the operator, for clients that do not declare which metadata they use.
-func (f MetadataFilter) Imposed() MetadataFilter {
+// AsOperatorDefault returns a copy of the filter that the operator imposes on clients that do not declare which
+// metadata they use.
+func (f MetadataFilter) AsOperatorDefault() MetadataFilter {
 	f.imposed = true
 	return f
 }

@@ -89,7 +89,7 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 			if b, err := deterministic.Marshal(want); err != nil || !bytes.Equal(b, lean.ensureEncoded().value.Materialize()) {
 				t.Fatalf("it is not encoded as protobuf does: %v", err)
 			}
-			if given := a.ZoneView(c).Lean(uses.Imposed()).Version(); given == whole.Version() || given != uses.Imposed().Version(whole.Version()) {
+			if given := a.ZoneView(c).Lean(uses.AsOperatorDefault()).Version(); given == whole.Version() || given != uses.AsOperatorDefault().Version(whole.Version()) {
 				t.Fatalf("a client that may use more receives %s, and all as %s", given, whole.Version())
 			}
 			before = a

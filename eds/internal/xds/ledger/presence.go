@@ -46,9 +46,11 @@ func (k ClientKey) Name() string { return sanitize.Name(k.Node) + "@" + k.Addr.S
 // the last configuration that it received.
 type Vanished struct {
 	ClientKey
-	Host  string    `json:"host,omitempty"` // The name of its machine, if known.
-	Heard time.Time `json:"heard"`          // When it last sent anything. A later arrival means that it is back.
-	Since time.Time `json:"since"`          // When the EDS server declared it timed out.
+	Host string `json:"host,omitempty"` // The name of its machine, if known.
+	// Heard is when an EDS server last received data from the client. If the client opens a stream or polls after this
+	// time, it has returned.
+	Heard time.Time `json:"heard"`
+	Since time.Time `json:"since"` // When the EDS server declared it timed out.
 
 	Services []string `json:"services,omitempty"` // Its subscriptions, sorted. Empty if All is set.
 	All      bool     `json:"all,omitempty"`      // Whether it may have subscribed to any service.
