@@ -73,14 +73,14 @@ func printAddResults(w io.Writer, measured map[string]*addResult, rawWrites []ti
 	report("cluster, endpoints and route", &routes.added)
 	fmt.Fprintf(w, "  %-43s %s\n",
 		fmt.Sprintf("just writing those %d KB to each stream", routes.added.size>>10), formatPercentiles(rawWrites))
-	printVerdict(w, "times the time of an endpoint change, at most", maxAddTimeRatio,
+	printVerdict(w, "latency relative to an endpoint change, at most", maxAddTimeRatio,
 		medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
 	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
-	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage,
+	printVerdict(w, "CPU time of LinearCache and MuxCache relative to rollcall, at least", minAddCPUAdvantage,
 		medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
-	printVerdict(w, "times the time of just writing, with the route, at most",
+	printVerdict(w, "latency with the route relative to just writing, at most",
 		maxAddTimeRatio, medianRatio(routes.added.latencies, rawWrites) <= maxAddTimeRatio)
-	printVerdict(w, "times the memory of EDS only, at most", maxAddMemoryRatio,
+	printVerdict(w, "memory relative to EDS only, at most", maxAddMemoryRatio,
 		float64(routes.added.peak)/float64(endpointsOnly.changed.peak) <= maxAddMemoryRatio)
 }
 

@@ -85,7 +85,7 @@ func measureStalledClient(ctx context.Context, b *bench, w io.Writer) error {
 		fmt.Fprintf(w, "\n1 of %d clients stops reading, 1 service of 1,000 endpoints\n  the others before: "+
 			"%s\n  the others after:  %s\n  live heap %+.2f MB\n",
 			f.clients, formatPercentiles(before), formatPercentiles(after), grown)
-		printVerdict(w, "times the earlier median, at most",
+		printVerdict(w, "latency relative to the earlier median, at most",
 			maxStalledSlowdown, medianRatio(after, before) <= maxStalledSlowdown)
 		printVerdict(w, "MB more at most", maxStalledHeapGrowth, grown <= maxStalledHeapGrowth)
 		return nil

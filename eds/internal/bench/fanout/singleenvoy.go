@@ -70,15 +70,15 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n",
 				endpoints, setup.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
 			if setup.extraClients > 0 {
-				fmt.Fprintf(w, "    with %d other clients, until they have it too; "+
+				fmt.Fprintf(w, "    with %d other clients, until they have acknowledged too; "+
 					"the server's CPU %.1f ms, its memory %d MB\n", setup.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
 		// The targets compare the last two setups with plain rollcall, which is costs[1].
 		if endpoints == 10_000 {
-			printVerdict(w, "times Envoy's CPU time with all metadata, at most",
+			printVerdict(w, "Envoy's CPU time with lean metadata relative to all metadata, at most",
 				maxLeanCPURatio, float64(costs[2].cpu) <= maxLeanCPURatio*float64(costs[1].cpu))
-			printVerdict(w, "times the figure for 10%, at most", maxApertureCPURatio,
+			printVerdict(w, "Envoy's CPU time with 10% of the endpoints relative to all, at most", maxApertureCPURatio,
 				float64(costs[3].cpu) <= maxApertureCPURatio*float64(costs[1].cpu))
 		}
 	}

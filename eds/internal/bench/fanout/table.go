@@ -60,15 +60,15 @@ func (l targets) printVerdicts(w io.Writer, ours, linear *result) {
 		report("peak MB at most", l.peak, ours.peak>>20 <= l.peak)
 	}
 	if l.minSpeedup > 0 {
-		report("times faster than LinearCache",
+		report("speedup over LinearCache, at least",
 			l.minSpeedup, medianRatio(linear.latencies, ours.latencies) >= l.minSpeedup)
 	}
 	if l.maxTimeRatio > 0 {
-		report("times LinearCache's time at most",
+		report("latency relative to LinearCache, at most",
 			l.maxTimeRatio, medianRatio(ours.latencies, linear.latencies) <= l.maxTimeRatio)
 	}
 	if l.minMemoryAdvantage > 0 {
-		report("times less memory than LinearCache",
+		report("memory of LinearCache relative to rollcall, at least",
 			l.minMemoryAdvantage, float64(linear.peak)/float64(ours.peak) >= l.minMemoryAdvantage)
 	}
 }

@@ -28,11 +28,11 @@ func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 	}
 	report("zones ignored", zoneUnaware)
 	report("zone-aware", zoneAware)
-	printVerdict(w, "times the time at most", maxZoneCostRatio,
+	printVerdict(w, "latency relative to no zone preference, at most", maxZoneCostRatio,
 		medianRatio(zoneAware.latencies, zoneUnaware.latencies) <= maxZoneCostRatio)
-	printVerdict(w, "times the CPU at most", maxZoneCostRatio,
+	printVerdict(w, "CPU time relative to no zone preference, at most", maxZoneCostRatio,
 		medianRatio(zoneAware.cpu, zoneUnaware.cpu) <= maxZoneCostRatio)
-	printVerdict(w, "times the memory at most", maxZoneCostRatio,
+	printVerdict(w, "memory relative to no zone preference, at most", maxZoneCostRatio,
 		float64(zoneAware.peak) <= maxZoneCostRatio*float64(zoneUnaware.peak))
 	return nil
 }

@@ -102,7 +102,7 @@ func newRefusalCounter() metric.Counts {
 		causes[i] = string(c)
 	}
 	return metric.NewCounts("rollcall_members_refused_total",
-		"Members that were refused an endpoint, by cause.", "cause", causes...)
+		"Rejections of a member's endpoint, by cause.", "cause", causes...)
 }
 
 // RoutePolicy returns the hosts that each service may claim, or nil if there is no policy. It is safe for concurrent use.
@@ -191,7 +191,7 @@ func (a *Admission) Metrics() []prometheus.Collector {
 }
 
 var descRefused = prometheus.NewDesc("rollcall_members_refused",
-	"Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
+	"Members whose endpoint is currently rejected, by cause.", []string{"cause"}, nil)
 
 // nextRefusalLogLevel counts one rejection, and returns the level at which to log it.
 func (a *Admission) nextRefusalLogLevel(now time.Time) slog.Level {

@@ -36,10 +36,10 @@ func (s *Store) Renewal(endpoint probe.Key) (Renewal, bool) {
 
 var (
 	descRegistrations = prometheus.NewDesc("rollcall_registrations",
-		"Endpoints that are registered by requests, at all EDS servers: renewed in time, or late.",
+		"Endpoints registered over HTTP at any EDS server, by state: renewed, or late if the renewal is overdue.",
 		[]string{"state"}, nil)
 	descLate = prometheus.NewDesc("rollcall_registration_late_seconds",
-		"Time since the last renewal of registrations that are late, by who has registered them: the longest.",
+		"The longest time since the last renewal among overdue registrations, by service and by who registered them.",
 		[]string{"service", "by"}, nil)
 )
 
