@@ -15,6 +15,11 @@ func (l *Ledger) FindEnvoy(node string, addr netip.Addr, since time.Time) (machi
 	polling := ClientKey{node, addr, KindPoller}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// A recent arrival usually has the answer, which avoids a scan of all clients under the lock.
+	machine, arrivedRecently := l.findArrival(since, streaming, polling)
+	if machine != "" {
+		return machine, true
+	}
 	for c := range l.streams {
 		if c.key() == streaming {
 			return c.host, true
@@ -25,7 +30,13 @@ func (l *Ledger) FindEnvoy(node string, addr netip.Addr, since time.Time) (machi
 			return c.host, true
 		}
 	}
-	for _, key := range []ClientKey{streaming, polling} {
+	return "", arrivedRecently
+}
+
+// findArrival returns the machine's name from the first of the keys that has arrived after since. The caller must hold
+// mu.
+func (l *Ledger) findArrival(since time.Time, keys ...ClientKey) (machine string, found bool) {
+	for _, key := range keys {
 		if a := l.arrivals[key]; a.at.After(since) {
 			return a.host, true
 		}
