@@ -120,9 +120,12 @@ func (r *ring) drop(old record) {
 func (r *ring) attachExposure(s subject, id uuid.UUID, pushedAt time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
+		precedesPush := rec.at < pushedAt.Truncate(time.Millisecond).UnixNano()
+		if rec.id != id || precedesPush {
+			continue
+		}
 		var e client.StateChange
-		if rec.id != id || rec.at < pushedAt.Truncate(time.Millisecond).UnixNano() ||
-			json.Unmarshal(rec.body, &e) != nil || e.Served {
+		if json.Unmarshal(rec.body, &e) != nil || e.Served {
 			continue
 		}
 		e.Exposure = exposure
@@ -177,14 +180,18 @@ type Query struct {
 func (r *ring) find(q Query) []record {
 	var found []record
 	for s, records := range r.subjects {
-		if (q.Service != "" && s.service != q.Service) || (q.Endpoint.IsValid() && s.endpoint != q.Endpoint) {
+		isOtherService := q.Service != "" && s.service != q.Service
+		isOtherEndpoint := q.Endpoint.IsValid() && s.endpoint != q.Endpoint
+		if isOtherService || isOtherEndpoint {
 			continue
 		}
 		if q.OnlyEnvoys && s.envoy == "" {
 			continue
 		}
 		for _, rec := range records {
-			if (q.ID == uuid.Nil || rec.id == q.ID) && (q.Since.IsZero() || rec.at >= q.Since.UnixNano()) {
+			matchesID := q.ID == uuid.Nil || rec.id == q.ID
+			isRecentEnough := q.Since.IsZero() || rec.at >= q.Since.UnixNano()
+			if matchesID && isRecentEnough {
 				found = append(found, rec)
 			}
 		}
