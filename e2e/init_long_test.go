@@ -71,6 +71,19 @@ done`, name, acmeHost, strings.TrimSpace(string(programs))))
 	return m
 }
 
+// rentTwoMachines boots web-1 and web-2 on the hosts acmeFirst and acmeOther of a new acmeFleet.
+func rentTwoMachines(t *testing.T) (first, second *rentedMachine) {
+	t.Helper()
+	prereq.Program(t, "systemctl", "systemd")
+	prereq.Program(t, "iptables", "iptables")
+	app := filepath.Join(t.TempDir(), "release")
+	must(t, 0, runBuildStep(".", []string{"CGO_ENABLED=0"}, "go", "build", "-o", app, "./testdata/release"))
+	systemds.Lock()
+	t.Cleanup(systemds.Unlock)
+	f := newACMEFleet(t, acmeFirst)
+	return f.rent(acmeFirst, "web-1", app), f.rent(acmeOther, "web-2", app)
+}
+
 // try runs lines of shell as root. As for every test, the environment points rollcall init at Pebble.
 func (m *rentedMachine) try(ctx context.Context, lines string) (string, error) {
 	environment := "export ROLLCALL_ACME_DIRECTORY=" + m.fleet.directory() + " ROLLCALL_ACME_CA=/root/acme-ca.pem"
@@ -133,9 +146,15 @@ func (m *rentedMachine) caller() *localfleet.Client {
 
 // awaitSite waits until 20 requests in a row succeed and reach the given number of containers. It returns how long after
 // since the first of them was sent.
-func (m *rentedMachine) awaitSite(containers int, since time.Time) (took time.Duration) {
+func (m *rentedMachine) awaitSite(containers int, since time.Time) time.Duration {
 	m.fleet.t.Helper()
-	caller := m.caller().WithTimeout(2 * time.Second)
+	return m.awaitInstances(m.caller(), containers, since)
+}
+
+// awaitInstances is like awaitSite for any caller.
+func (m *rentedMachine) awaitInstances(caller *localfleet.Client, instances int, since time.Time) (took time.Duration) {
+	m.fleet.t.Helper()
+	caller = caller.WithTimeout(2 * time.Second)
 	m.fleet.eventually(func(ctx context.Context) error {
 		time.Sleep(100 * time.Millisecond)
 		took = time.Since(since)
@@ -147,8 +166,8 @@ func (m *rentedMachine) awaitSite(containers int, since time.Time) (took time.Du
 			}
 			seen[answer.ID()] = true
 		}
-		if len(seen) != containers {
-			return fmt.Errorf("%d containers answer, want %d", len(seen), containers)
+		if len(seen) != instances {
+			return fmt.Errorf("%d instances answer, want %d", len(seen), instances)
 		}
 		return nil
 	})
@@ -156,9 +175,12 @@ func (m *rentedMachine) awaitSite(containers int, since time.Time) (took time.Du
 }
 
 // startLoad returns a function that ends the load, and fails the test if any request has failed.
-func (m *rentedMachine) startLoad() (assertNoFailures func()) {
+func (m *rentedMachine) startLoad() (assertNoFailures func()) { return m.startLoadFrom(m.caller()) }
+
+// startLoadFrom is like startLoad for any caller.
+func (m *rentedMachine) startLoadFrom(caller *localfleet.Client) (assertNoFailures func()) {
 	t := m.fleet.t
-	load := localfleet.StartLoad(testContext(t, 10*waitTimeout), m.caller(), 20)
+	load := localfleet.StartLoad(testContext(t, 10*waitTimeout), caller, 20)
 	t.Cleanup(func() { load.Stop() })
 	return func() {
 		t.Helper()
@@ -189,14 +211,8 @@ func (m *rentedMachine) openPorts() (ports []int) {
 // command of the page "Go to production".
 func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	t.Parallel()
-	prereq.Program(t, "systemctl", "systemd")
-	prereq.Program(t, "iptables", "iptables")
-	app := filepath.Join(t.TempDir(), "release")
-	must(t, 0, runBuildStep(".", []string{"CGO_ENABLED=0"}, "go", "build", "-o", app, "./testdata/release"))
-	systemds.Lock()
-	t.Cleanup(systemds.Unlock)
-	f := newACMEFleet(t, acmeFirst)
-	first, second := f.rent(acmeFirst, "web-1", app), f.rent(acmeOther, "web-2", app)
+	first, second := rentTwoMachines(t)
+	f := first.fleet
 
 	unused := commandsOf(t, goToProductionPage)
 	page := func(prefix string) string {

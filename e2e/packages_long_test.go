@@ -24,6 +24,13 @@ var (
 	rollcallDeb = sync.OnceValues(func() (string, error) {
 		return packageRollcall("..", filepath.Dir(binary), "1.2.3")
 	})
+	latestReleaseDeb = sync.OnceValues(func() (string, error) {
+		rollcall, err := latestRelease()
+		if err != nil {
+			return "", err
+		}
+		return packageRollcall(filepath.Dir(rollcall), filepath.Dir(rollcall), "0.3.0")
+	})
 	envoyDeb = sync.OnceValues(func() (string, error) {
 		nfpm, err := nfpmBinary()
 		if err != nil {

@@ -3,17 +3,18 @@
 package e2e
 
 import (
-	"path/filepath"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 	t.Parallel()
-	oldCheckout := filepath.Dir(mustFunc(latestRelease())(t))
-	oldDeb := mustFunc(packageRollcall(oldCheckout, oldCheckout, "0.3.0"))(t)
+	oldDeb := mustFunc(latestReleaseDeb())(t)
 	mustFunc(envoyDeb())(t) // Other tests wait while this one has a machine, so everything is built first.
 	m, sh := bare(t)
 	copyPackages(t, m, "/root")
@@ -49,4 +50,98 @@ func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 			t.Errorf("the upgrade says:\n%s", said)
 		}
 	})
+}
+
+// TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
+// 0.3.0. Each has an EDS server, an Envoy, a container and an application under rollcall run.
+func TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
+	t.Parallel()
+	oldDeb := mustFunc(latestReleaseDeb())(t)
+	first, second := rentTwoMachines(t)
+	machines := []*rentedMachine{first, second}
+
+	for _, m := range machines {
+		copyToMachine(t, m.Machine, "/root/old", oldDeb)
+		m.sh("dpkg -i old/*.deb; dpkg-deb -x rollcall-envoy_*.deb envoy; cp envoy/usr/libexec/rollcall/envoy /usr/local/bin")
+	}
+	first.sh("echo 'ip: 10.0.0.5' >>/etc/rollcall/eds.yaml; systemctl enable --quiet --now rollcall-eds")
+	invitation := first.sh("rollcall invite --role eds --from 10.0.0.6 --yes")
+	second.sh("rollcall join 10.0.0.5 " + invitation[strings.LastIndex(invitation, " ")+1:])
+	for _, m := range machines {
+		m.sh(fmt.Sprintf(`echo 'listen: %s:10000' >>/etc/rollcall/envoy.yaml
+mkdir /opt/shop; head -c 36 /proc/sys/kernel/random/uuid >/opt/shop/index.html
+echo '{service: shop, port: 9000, health: /, program: [python3, -m, http.server, 9000, -d, /opt/shop]}' >/etc/rollcall/shop.yaml
+systemctl enable --quiet --now rollcall-eds rollcall-agent rollcall-envoy rollcall@shop
+docker run -d -p %[1]s::8080 -l rollcall.service=shop -l rollcall.health=/ my/shop`, m.host))
+	}
+	second.awaitSuccess("rollcall route set shop.example.org shop --wait")
+	first.sh("rollcall set shop --request-timeout 2m --wait; rollcall merge legacy 10.0.0.9:80 --reason 'not migrated'; rollcall invite")
+
+	// The containers' endpoints are registrations, which keep their UUIDs.
+	const records = `rollcall export --server $HOST
+rollcall audit --server $HOST -o json | grep -c '"legacy"'
+rollcall machines --server $HOST -o json | grep '"name"' | sort
+rollcall hosts shop --server $HOST -o json | python3 -c 'import json, sys
+print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] if "registered" in h])'
+[ $HOST != 10.0.0.5 ] || rollcall invitations --server $HOST -o json | grep '"id"'`
+	recordsOf := func(m *rentedMachine) string { return m.sh("HOST=" + m.host + "\n" + records) }
+	stored := make(map[*rentedMachine]string)
+	awaitHealth := func() {
+		t.Helper()
+		for _, m := range machines {
+			m.awaitSuccess(fmt.Sprintf("rollcall status --server %s; ! rollcall hosts --server %[1]s 2>&1 | grep 'not settled'", m.host))
+		}
+	}
+	assertNothingLost := func() {
+		t.Helper()
+		awaitHealth()
+		for _, m := range machines {
+			if now := recordsOf(m); now != stored[m] {
+				t.Errorf("%s had these records:\n%s\nNow it has:\n%s", m.host, stored[m], now)
+			}
+		}
+	}
+	assertNoFailures := make(map[*rentedMachine]func())
+	moveCallersTo := func(m *rentedMachine) {
+		caller := m.plainCaller()
+		m.awaitInstances(caller, 4, time.Now())
+		assertNoFailures[m] = m.startLoadFrom(caller)
+	}
+	for _, m := range machines {
+		moveCallersTo(m)
+	}
+	awaitHealth()
+	for _, m := range machines {
+		stored[m] = recordsOf(m)
+		t.Logf("%s has these records:\n%s", m.host, stored[m])
+	}
+
+	for _, m := range machines {
+		m.sh("dpkg --refuse-confold --refuse-confdef -i rollcall_*.deb; systemctl restart rollcall-eds")
+		assertNothingLost()
+	}
+	for _, m := range machines {
+		m.sh("systemctl restart rollcall-agent; rollcall rolling-restart rollcall@shop")
+		assertNothingLost()
+	}
+	for _, m := range machines {
+		assertNoFailures[m]()
+		m.sh("systemctl restart rollcall-envoy")
+		moveCallersTo(m)
+		assertNothingLost()
+	}
+
+	second.sh("dpkg -i old/*.deb; systemctl restart rollcall-eds")
+	assertNothingLost()
+	for _, m := range machines {
+		assertNoFailures[m]()
+	}
+}
+
+// plainCaller returns an outside caller of the machine's plain Envoy.
+func (m *rentedMachine) plainCaller() *localfleet.Client {
+	f := m.fleet
+	c := localfleet.NewClientVia(f.addr(m.host)+":10000", true, f.network.Dialer(f.index[acmeHost])).WithHost(shopHost)
+	f.t.Cleanup(c.Close)
+	return c
 }
