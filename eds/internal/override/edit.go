@@ -27,6 +27,10 @@ type Edit struct {
 // an earlier write that this server has not received yet (see repeat.go).
 var ErrUnchanged = errors.New("the override is unchanged")
 
+// errSkipped is returned by Edit.Change for a write that this server makes on its own and that no longer applies. As
+// with ErrUnchanged, the edit succeeds without a change, but no repetition is recorded.
+var errSkipped = errors.New("the write no longer applies")
+
 // Edit creates, changes or revokes an override. It returns the new override or tombstone, and the first revision that
 // includes it, which is 0 if nothing changed. An error from Change is returned unwrapped. ErrStale means that IfMatch
 // returned false.

@@ -115,7 +115,7 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 	s, _ := open(t, filepath.Join(dir, "db"))
 	again, db := open(t, filepath.Join(dir, "again"))
 	synctest.Test(t, func(t *testing.T) {
-		s.changed, s.expiryMoved, again.changed, again.expiryMoved = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+		s.changed, s.wakeRun, again.changed, again.wakeRun = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -28,7 +28,7 @@ func (s *Store) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.expiryMoved: // The timer has to fire earlier.
+		case <-s.wakeRun: // The timer has to fire earlier.
 		case <-timer.C:
 			s.expireAndLog()
 		}

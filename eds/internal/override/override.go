@@ -131,7 +131,7 @@ type Override struct {
 
 	Split   *split.Split `json:"Split,omitempty"`   // For KindSplit.
 	Step    int          `json:"-"`                 // The step that the split's ramp has reached at this server.
-	Control *RampControl `json:"Control,omitempty"` // For KindCourse and KindRollback.
+	Control *RampControl `json:"Control,omitempty"` // Pauses, continues or rolls back a ramp.
 
 	// Who declared the override in a file. Kept when another actor changes or revokes it.
 	Owner       string    `json:"Owner,omitempty"`
@@ -184,7 +184,8 @@ func (o Override) IsDeclared() bool { return o.Owner != "" && o.Owner == o.Actor
 // ETag returns the strong ETag of o.
 func (o Override) ETag() string { return o.Stamp.String() }
 
-// HasEffect reports whether o sets an endpoint's state, weight or tags, a service setting, or a split.
+// HasEffect reports whether o sets an endpoint's state, weight or tags, a service setting, or a split. It ignores
+// manual lists and routes.
 func (o Override) HasEffect() bool {
 	has := o.usedFields()
 	return has.endpoint || has.settings || has.split

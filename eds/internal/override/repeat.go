@@ -1,26 +1,24 @@
 package override
 
-import (
-	"errors"
+import "github.com/rollcall-fleet/rollcall/eds/internal/replica"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
-)
-
-// A write that changes nothing at this server may still change something in the fleet, because this server may have
-// missed an earlier write while it was paused or cut off. It must win against that write, and otherwise look as if it
-// had not happened: the override keeps its actor, time and ETag, and the audit log gets no entry.
+// A repetition is a write that asks for an override which this server already has. It changes nothing here, but may
+// still change something in the fleet, because this server may have missed a write while it was paused or cut off:
 //
-// The repetition is therefore only noted in the record, which is saved but not replicated. If the missed write arrives
-// later, the repetition turns out to have been a change, and is stored and replicated as one.
+//  1. An endpoint is drained, and servers A and B both have that override.
+//  2. An operator revokes the drain at B. The revocation does not reach A yet.
+//  3. An operator drains the endpoint again at A, where this is a repetition.
+//  4. The revocation reaches A. The endpoint must stay drained, because step 3 was the last write.
+//
+// Usually no write was missed, and a repetition must then look as if it had not happened: the override keeps its actor,
+// time and ETag, and the audit log gets no entry. Step 3 therefore only notes the repetition in the record, which is
+// saved but not replicated (recordRepetition). Step 4 turns it into a real write (promoteRepetition).
 
 // repetition is the latest write that left an override as it was.
 type repetition struct {
 	Stamp replica.Stamp `json:"Stamp"`
 	Actor string        `json:"Actor,omitempty"`
 }
-
-// errSkipped is like ErrUnchanged, for a write that this server makes on its own and that does not apply any more.
-var errSkipped = errors.New("the write no longer applies")
 
 // recordRepetition notes that actor has asked for the active override prev again.
 func (b *batch) recordRepetition(prev record, actor string) {
@@ -34,7 +32,9 @@ func (b *batch) recordRepetition(prev record, actor string) {
 // the key, if there is one.
 func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 	tombstone := Override{Key: e.Key, Revoked: true, Actor: e.Actor, Reason: reason}
-	if prev.Revoked && prev.Owner != "" { // The next declared plan has to know who first revoked the owner's override.
+	// If the override was declared in a file, keep who first revoked it. When the owner applies the file again, a
+	// revocation by someone else is reported as a conflict.
+	if prev.Revoked && prev.Owner != "" {
 		tombstone.Owner = prev.Owner
 		tombstone.Actor = prev.Actor
 		tombstone.Reason = prev.Reason
@@ -43,18 +43,22 @@ func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 	return err
 }
 
-// wasRepeatedAfter reports whether a write has asked for r again after o was made. A repetition that lies in the future
-// was stamped by a wrong clock, and does not count.
-func (b *batch) wasRepeatedAfter(r record, o Override) bool {
-	return r.Repeated != nil && r.Repeated.Stamp.Compare(o.Stamp) > 0 && r.Repeated.Stamp.Wall <= b.now.UnixMilli()
+// wasRepeatedAfter reports whether prev has a repetition that is later than missed, a write from another server.
+func (b *batch) wasRepeatedAfter(prev record, missed Override) bool {
+	if prev.Repeated == nil {
+		return false
+	}
+	isLater := prev.Repeated.Stamp.Compare(missed.Stamp) > 0
+	isFromWrongClock := prev.Repeated.Stamp.Wall > b.now.UnixMilli()
+	return isLater && !isFromWrongClock
 }
 
-// promoteRepetition stores the repetition of prev as a write of its own, which overtakes missed.
+// promoteRepetition stores the repetition of prev as a write of its own, and audits missed as having lost to it.
 func (b *batch) promoteRepetition(prev record, missed Override) {
 	o := prev.Override
 	o.Stamp = prev.Repeated.Stamp
 	o.Actor = prev.Repeated.Actor
 	b.clock.Observe(o.Stamp)
 	b.auditOvertaken(missed, record{Override: o})
-	b.apply(o, true)
+	b.apply(o, true /* local */)
 }

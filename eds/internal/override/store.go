@@ -84,7 +84,7 @@ type Store struct {
 	clocksAgree func(within time.Duration) bool
 	clockLead   func() (lead time.Duration, hasPeers bool)
 	changed     latest.Signal
-	expiryMoved latest.Signal // Signaled when the next expiry moves earlier, or a change has to be saved again.
+	wakeRun     latest.Signal // Signaled when the next expiry moves earlier, or a change has to be saved again.
 
 	unreadable func(kind string)
 	skipped    skippedKeys
@@ -130,19 +130,19 @@ type record struct {
 // NewStore loads the overrides from db. The caller owns db, and closes it after the last call to the Store.
 func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	s := &Store{
-		db:          db,
-		now:         opts.Now,
-		logger:      opts.Logger,
-		maxActive:   cmp.Or(opts.MaxActive, DefaultMaxActive),
-		reserved:    opts.Reserved,
-		changed:     latest.NewSignal(),
-		expiryMoved: latest.NewSignal(),
-		clock:       replica.Clock{Server: opts.Server},
-		outbox:      replica.NewOutbox[Override](maxOutbox),
-		byID:        make(map[string]Key),
-		etags:       make(map[string]etag),
-		stale:       make(map[Key]bool),
-		ramps:       make(map[Key]bool),
+		db:        db,
+		now:       opts.Now,
+		logger:    opts.Logger,
+		maxActive: cmp.Or(opts.MaxActive, DefaultMaxActive),
+		reserved:  opts.Reserved,
+		changed:   latest.NewSignal(),
+		wakeRun:   latest.NewSignal(),
+		clock:     replica.Clock{Server: opts.Server},
+		outbox:    replica.NewOutbox[Override](maxOutbox),
+		byID:      make(map[string]Key),
+		etags:     make(map[string]etag),
+		stale:     make(map[Key]bool),
+		ramps:     make(map[Key]bool),
 	}
 	if s.now == nil {
 		s.now = time.Now
@@ -253,7 +253,7 @@ func (s *Store) put(r record) {
 	s.updateTotals(r, 1)
 	s.expiry.addExpired(r)
 	if r.active && s.expiry.add(r.Override) {
-		s.expiryMoved.Set()
+		s.wakeRun.Set()
 	}
 }
 

@@ -81,7 +81,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 			"the clock of an EDS server was wrong", "overrides", b.restamped)
 	}
 	for i, w := range queue {
-		w.revision = baseRevision + uint64(min(ends[i], len(b.changes)))
+		w.revision = baseRevision + uint64(ends[i])
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *Store) markUnsaved(changes []recordChange) {
 			s.unsaved = make(map[Key]bool)
 		}
 		s.unsaved[change.Key] = true
-		s.expiryMoved.Set()
+		s.wakeRun.Set()
 	}
 }
 
@@ -125,14 +125,17 @@ func (s *Store) publish(b *batch) uint64 {
 	baseRevision := s.revision
 	s.clock.Last = b.clock.Last
 	s.highestEvicted = b.highestEvicted
-	s.overtaken += b.countOvertaken()
+	s.overtaken += b.countOvertaken() // Overrides that arrived after a later one for the same key.
 	for _, change := range b.changes {
 		if change.remove {
 			s.remove(change.Key)
 		} else {
 			s.put(change.record)
 		}
-		if change.Stamp.Server == s.clock.Server && change.local {
+		// Correcting the stamp of another server's record is a local change too, but it is not sent, because every
+		// server computes the same correction.
+		isOwnRecord := change.Stamp.Server == s.clock.Server
+		if change.local && isOwnRecord {
 			s.outbox.Add(change.Override)
 		}
 	}
