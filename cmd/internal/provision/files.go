@@ -60,12 +60,27 @@ func (s settings) lacking(wanted settings) settings {
 	return missing
 }
 
-// file is a configuration file as init has found it. One that is missing has no settings.
+// file is a configuration file as init has found it. A missing file has no settings.
+//
+//	The file is                               isOurs   isEdited
+//	missing, or as the package installed it   false    false
+//	as init wrote it                          true     false
+//	written by init, and edited since         true     true
+//	written or edited by the user only        false    true
 type file struct {
 	path     string
 	settings settings
 	isOurs   bool // init has written it, although the user may have edited it since.
 	isEdited bool // It is neither missing, nor as the package or init has left it.
+}
+
+// unlessEdited returns a setting that init writes by default, or no settings if the user has edited f. The user is free
+// to change or remove such a setting.
+func (f file) unlessEdited(key, value string) settings {
+	if f.isEdited {
+		return settings{}
+	}
+	return settings{key: {value}}
 }
 
 // readFile reads the file at path, and passes its text to parse.

@@ -31,7 +31,8 @@ type plan struct {
 type step struct {
 	unit   string
 	writes []write
-	// The flags that an edited file sets. They may replace the default addresses.
+	// The flags in the unit's configuration file before this run. The user may have added one, such as http, that makes
+	// the unit listen somewhere other than at its default address.
 	flags settings
 
 	needsEnable bool
@@ -81,11 +82,11 @@ func decide(request Request, m machine) (p plan, err error) {
 	if m.isServer() {
 		errs = append(errs, p.addServer(m))
 	}
+	mayRunAgent := m.isServer() || m.role == joinclient.Upstream
 	switch {
-	case !m.isServer() && m.role != joinclient.Upstream:
-	case m.engine != "":
+	case mayRunAgent && m.engine != "":
 		errs = append(errs, p.addAgent(m))
-	default:
+	case mayRunAgent:
 		p.notes = append(p.notes, "There is no container engine, so the agent is not enabled. If you need it, install "+
 			"Docker or enable podman.socket, and run rollcall init again.")
 	}
@@ -97,7 +98,7 @@ func decide(request Request, m machine) (p plan, err error) {
 }
 
 // isFounder reports whether init founds a fleet on the machine, or has done so. Only such a machine has its address in
-// eds.yaml. The other servers use the one that rollcall join has saved.
+// an eds.yaml that init has written. The other servers use the address that rollcall join has saved.
 func isFounder(m machine) bool {
 	if !m.isJoined() {
 		return true
@@ -128,8 +129,9 @@ func decideAddress(request Request, m machine) (netip.Addr, error) {
 	return request.IP, nil
 }
 
-// publishFlag returns an example of -p that publishes a container's port on any free port of one address.
-func publishFlag(addr netip.Addr) string { return net.JoinHostPort(addr.String(), ":8080") }
+// publishFlag returns an example of -p that publishes a container's port on any free port of one address, such as
+// 10.0.0.5::8080. The host port between the two colons is empty.
+func publishFlag(addr netip.Addr) string { return net.JoinHostPort(addr.String(), "") + ":8080" }
 
 // allServices is the entry of a route policy that applies to every service.
 const allServices = "*"
@@ -182,11 +184,10 @@ func domains(setup client.Setup) (names []string) {
 	return names
 }
 
+// addServer adds the step for the EDS server. Like addAgent and addEnvoy, it collects the settings that the unit's file
+// must have in wanted. init never overwrites an edited file, and fails if such a file lacks one of them.
 func (p *plan) addServer(m machine) error {
-	wanted := settings{}
-	if !m.eds.isEdited {
-		wanted["data-dir"] = []string{defaultDataDir}
-	}
+	wanted := m.eds.unlessEdited("data-dir", defaultDataDir)
 	if isFounder(m) || p.isMoving {
 		wanted["ip"] = []string{p.address.String()}
 	}
@@ -200,8 +201,9 @@ func (p *plan) addServer(m machine) error {
 	}
 	if p.setup.ACMEDirectory != "" {
 		wanted["auto-https"] = []string{"true"}
-		// An edited file may rely on the default.
-		if p.setup.ACMEDirectory != LetsEncrypt || m.eds.settings.get("acme-directory") != "" || !m.eds.isEdited {
+		// An edited file may leave out Let's Encrypt, because that is the flag's default.
+		reliesOnDefault := m.eds.isEdited && m.eds.settings.get("acme-directory") == ""
+		if !reliesOnDefault || p.setup.ACMEDirectory != LetsEncrypt {
 			wanted["acme-directory"] = []string{p.setup.ACMEDirectory}
 		}
 	}
@@ -213,7 +215,9 @@ func (p *plan) addServer(m machine) error {
 	// The server reloads the route policy by itself.
 	changesFiles := len(config) > 0 || len(roots) > 0
 	isOutdated := changesFiles || p.isFounding || p.isMoving
-	if m.foreignData != "" && (isOutdated || configErr != nil) {
+	// A server that was set up by hand and holds data is accepted only if it already is as init wants it.
+	needsOtherSettings := isOutdated || configErr != nil // The error means that an edited file lacks a setting.
+	if m.foreignData != "" && needsOtherSettings {
 		return fmt.Errorf("an EDS server that rollcall init did not set up %s: keep configuring it by hand, or stop it "+
 			"and move %s away to start afresh", m.foreignData, m.dataDir())
 	}
@@ -227,10 +231,7 @@ func (p *plan) addServer(m machine) error {
 }
 
 func (p *plan) addAgent(m machine) error {
-	wanted := settings{}
-	if !m.agent.isEdited {
-		wanted["containers"] = []string{m.engine}
-	}
+	wanted := m.agent.unlessEdited("containers", m.engine)
 	config, err := m.agent.update(wanted, flagRenderer("agent", agentUnit))
 	// A move that was interrupted, or that the user began by editing eds.yaml, leaves the agent on loopback.
 	var isOnLoopback, isElsewhere bool
@@ -249,10 +250,7 @@ func (p *plan) addEnvoy(m machine) error {
 	if !m.hasEnvoy && !m.units[envoyUnit].IsRunning {
 		return errors.New("there is no Envoy: install the package rollcall-envoy, or put the binary in /usr/local/bin")
 	}
-	wanted := settings{}
-	if !m.envoy.isEdited {
-		wanted["dynamic"] = []string{"true"}
-	}
+	wanted := m.envoy.unlessEdited("dynamic", "true")
 	ports := map[string]netip.AddrPort{"admin": envoyAdmin, "listen": plainListener}
 	if p.servesHTTPS {
 		wanted["https"] = []string{"true"}
