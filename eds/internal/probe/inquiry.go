@@ -49,11 +49,13 @@ const (
 // after an overdue response (searchHost).
 //
 // The witnesses concern the endpoint's member, the process that takes part in gossip. For a third-party application,
-// which does not use rollcall's library, that member is a separate process called its registrar.
+// which does not use rollcall's library, that member is a separate process called its registrar. In modeMemberStream,
+// the failed probe did not go to the endpoint's own port. It used a stream to the member's gossip port, on which the
+// member reports the endpoint's health.
 type inquiry struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
-	kind    eventKind // The kind of event that delivers the results.
+	kind    eventKind // Which of the three kinds this is, given as the event that delivers its results.
 	since   time.Time
 	results refusalEvidence // The results so far. Only used for eventRefusalWitness.
 	isRetry bool            // This inquiry repeats one whose results were outdated by the time it finished.
@@ -95,6 +97,15 @@ func (w *watcher) cancelInquiry() {
 
 // investigateTimeout checks concurrently whether the member answers pings, whether its gossip port accepts connections,
 // and whether it answers other members. For an endpoint without a member, it asks the other EDS servers instead.
+//
+//	Ping         Further evidence                                      Result
+//	answered     The stream timed out, but the endpoint's port works   resultServing
+//	answered     The gossip port refuses or times out                  resultNetworkFault
+//	answered     The gossip port has just closed, or cannot be dialed  resultUnknown
+//	answered     The gossip port works, and belongs to a registrar     resultNoWitness
+//	answered     The gossip port works                                 resultAnswered
+//	unanswered   The member answers other members                      resultNetworkFault
+//	unanswered   None                                                  resultNoAnswer
 func (w *watcher) investigateTimeout() {
 	w.startInquiry(eventPingResult)
 	usesStream := w.mode() == modeMemberStream
@@ -160,8 +171,9 @@ func (w *watcher) investigateRefusal() {
 	port, usesStream := w.target.Gossip, w.mode() == modeMemberStream
 	switch {
 	case w.target.Registered:
-		// An endpoint that was registered over HTTP or by an agent has no gossip port. Treat that port as refusing,
-		// so that the challenge alone decides.
+		// An endpoint that was registered over HTTP or by an agent has no member, and so no gossip port. Its challenge
+		// goes to those that are in contact with the application in another way (see Target.Registered).
+		// refusalEvidence.verdict lets the challenge decide only if the gossip port refuses too, so report that it does.
 		w.askWitness(witnessTCP, func(context.Context) witnessResult { return resultRefused })
 		w.askWitness(witnessChallenge, w.challenge)
 		return
@@ -182,8 +194,12 @@ func (w *watcher) investigateRefusal() {
 		}
 	})
 	w.askWitness(witnessChallenge, w.challenge)
-	if w.target.ThirdParty && w.orphanedAt.IsZero() {
-		return // Without a persistent connection, its death cannot be told from a firewall.
+	// The last two witnesses allow the verdict Dead before the challenge has finished. That is too hasty for a
+	// third-party application, unless its registrar was seen to exit. The prober keeps no connection to such an
+	// application, so there is no closed connection that would tell a crash from a firewall that rejects connections.
+	hasRegistrarExited := !w.orphanedAt.IsZero()
+	if w.target.ThirdParty && !hasRegistrarExited {
+		return
 	}
 	w.askWitness(witnessUDP, func(ctx context.Context) witnessResult { return w.checkUDPPort(ctx, port) })
 	challengeTimeout := min(max(minChallengeTimeout, 2*w.roundTrip, 2*w.slowest), maxChallengeTimeout)
@@ -245,11 +261,14 @@ func (w *watcher) checkTCPPort(ctx context.Context, port netip.AddrPort) witness
 			return resultNoAnswer
 		}
 	}
-	return resultAnswered
+	return resultAnswered // The port closes each connection at once, but a dying process would be refusing by now.
 }
 
 // checkRegistrar checks whether the host of a third-party application accepts connections on its registrar's gossip
-// port. If it does, the application itself refused the connection, and no further witness is needed.
+// port. If it does, no firewall is in the way, so the application itself refused the connection. The result is then
+// resultNoWitness, which makes the detector believe the refusal without waiting for other witnesses. The same applies
+// if this process lacks the resources to dial. Any other failure is resultRefused, which leaves the verdict to the
+// challenge.
 func (w *watcher) checkRegistrar(ctx context.Context) witnessResult {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", w.target.Gossip.String())
 	switch {
@@ -304,7 +323,8 @@ func (w *watcher) checkUDPPort(ctx context.Context, port netip.AddrPort) witness
 	return resultNoAnswer
 }
 
-// challengeIndirectly calls Options.ChallengeIndirectly. It returns false if that is nil.
+// challengeIndirectly calls Options.ChallengeIndirectly, which uses the prober's evidence to choose reachable members
+// as relays. It returns false if that option is nil.
 func (p *Prober) challengeIndirectly(ctx context.Context, t Target) bool {
 	return p.opts.ChallengeIndirectly != nil && p.opts.ChallengeIndirectly(ctx, t, p.Evidence)
 }

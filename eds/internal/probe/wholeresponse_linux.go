@@ -12,9 +12,9 @@ import (
 )
 
 // parseWholeResponse parses the response to a health check from the data of a single read. It returns whether the check
-// passed, and the process ID in the headers, if any. The result ok is true only if b is exactly one final response that
-// keeps the connection open.
-func parseWholeResponse(b []byte) (good bool, id uuid.UUID, ok bool) {
+// passed, and the responder's member ID from the headers, if any. isWhole is true only if b is exactly one final
+// response that keeps the connection open.
+func parseWholeResponse(b []byte) (passed bool, id uuid.UUID, isWhole bool) {
 	data := bytes.NewReader(b)
 	r := bufio.NewReaderSize(data, bufferSize)
 	resp, err := http.ReadResponse(r, nil)

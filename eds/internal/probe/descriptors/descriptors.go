@@ -106,7 +106,9 @@ func (b *Budget) Dial(ctx context.Context, network, address string) (net.Conn, e
 	}
 	counted := &countedConn{Conn: conn, release: release}
 	if _, hasDescriptor := conn.(syscall.Conn); !hasDescriptor {
-		return struct{ net.Conn }{counted}, nil // This hides Detach, so that the prober does not start its poller.
+		// The prober polls the descriptors of connections that have a Detach method. Options.Dial may return one without
+		// a descriptor, such as a simulated connection, so hide the method.
+		return struct{ net.Conn }{counted}, nil
 	}
 	return counted, nil
 }
@@ -127,15 +129,17 @@ func (b *Budget) Acquire() (release func(), err error) {
 	return sync.OnceFunc(func() { b.used.Add(-1) }), nil
 }
 
-// AcquireOptional reserves a descriptor for a connection to a member that this server can do without. Such connections
-// may only use a small part of the budget. Calling release more than once is harmless.
+// AcquireOptional reserves a descriptor for a connection to a member that this server can do without, such as one
+// that only speeds up noticing the member's exit. Such connections may only use a small part of the budget. Calling
+// release more than once is harmless.
 func (b *Budget) AcquireOptional() (release func(), err error) {
 	release = sync.OnceFunc(func() {
 		b.used.Add(-1)
 		b.optional.Add(-1)
 	})
-	if used, optional := b.used.Add(1), b.optional.Add(1); used > int64(b.maxProbes) ||
-		optional > int64(b.maxProbes/optionalDivisor) {
+	used := b.used.Add(1)
+	optional := b.optional.Add(1)
+	if used > int64(b.maxProbes) || optional > int64(b.maxProbes/optionalDivisor) {
 		release()
 		return nil, fmt.Errorf("%d spare connections at most: %w", b.maxProbes/optionalDivisor, syscall.EMFILE)
 	}
