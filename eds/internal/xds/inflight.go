@@ -8,21 +8,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
+// A drain uses this file to learn when the endpoint's process can stop (see membersync.Receipts):
+//
+//  1. It waits until Idle is true, which means that no client reports a request in flight to the endpoint.
+//  2. It calls UnconfirmedMachines, because some clients have requests that they do not report. If there are no such
+//     clients, the drain is complete.
+//  3. Otherwise it calls StopLingering, and the member waits until those machines have closed their connections.
+//
+// An Envoy reports requests only for the endpoints in its assignment. A draining endpoint therefore lingers: it stays
+// in the assignment, marked as unhealthy.
+
 // clusterWarmupTime is how long an Envoy may take to start using a cluster after it was sent. It first waits for the
 // endpoints, which follow immediately.
 const clusterWarmupTime = 2 * time.Second
 
-// Idle reports whether no client reports a request in flight to a draining endpoint. A drain uses this to learn when
-// the endpoint's process can stop. The reports come from the clients' load reporting (LRS) streams, and loadstats.Table
-// evaluates them. Idle tells it which reporters were never sent the endpoint, because none of their streams has it in
-// its subset of the service.
+// Idle reports whether no client reports a request in flight to a draining endpoint. The reports come from the clients'
+// load reporting (LRS) streams, and loadstats.Table evaluates them. Idle tells it which reporters were never sent the
+// endpoint, because none of their streams has it in its subset of the service.
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	notSentTo := make(map[loadstats.Reporter]bool)
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
 		reporter := loadstats.Reporter{Node: sub.Node, From: sub.Machine}
-		othersExclude, known := notSentTo[reporter]
 		// A reporter may have several streams, and all of them must exclude the endpoint.
-		notSentTo[reporter] = sub.Excludes(e.Addr) && (othersExclude || !known)
+		allExclude, hasEarlierStream := notSentTo[reporter]
+		if !hasEarlierStream || allExclude {
+			notSentTo[reporter] = sub.Excludes(e.Addr)
+		}
 	}
 	e.NotSentTo = notSentTo
 	return s.loads.Idle(e, now)
@@ -31,24 +42,28 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // UnconfirmedMachines returns the machines (see fleet.Party) whose clients may still have requests in flight to an
 // endpoint, even though none are reported.
 //
-// An Envoy's reports omit the requests of a cluster that has been replaced (seen with 1.40.0). They also omit requests
-// to an endpoint that is no longer in its assignment, so they can only be trusted while the endpoint lingers there as
-// unhealthy. That is not guaranteed for an Envoy that receives only a subset (a part) of the service. Other clients
-// count by locality, or do not report at all.
+// A client is confirmed to have no request in flight only if all of these hold:
+//   - Its reports rule out a request. Clients other than Envoy count only by locality, or do not report at all.
+//   - The endpoint lingers in its assignment. That is not guaranteed if it receives only a subset (a part) of the
+//     service.
+//   - Its cluster has not been replaced since the endpoint went into service, because Envoy's reports omit the requests
+//     of a replaced cluster (seen with 1.40.0).
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
-	confirmedIdle, lingersByNoPanic := s.loads.ConfirmedIdle(e), make(map[bool]bool)
-	// Whether the endpoint stays in a client's assignment depends on whether the client has disabled Envoy's panic
-	// threshold, so look up both cases.
-	for _, noPanic := range []bool{false, true} {
-		lingersByNoPanic[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
-	}
+	confirmedIdle := s.loads.ConfirmedIdle(e)
+	// In panic mode, which begins when too few endpoints are healthy, Envoy sends requests to unhealthy endpoints too.
+	// An endpoint whose lingering would cause that lingers only for the clients that have disabled panic mode.
+	lingersIfPanicEnabled := s.publisher.IsLingering(e.Service, e.Addr, false /* noPanic */)
+	lingersIfPanicDisabled := s.publisher.IsLingering(e.Service, e.Addr, true /* noPanic */)
 	var machines []netip.Addr
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
-		// Trust a client that reports no requests only if it still has the endpoint, receives the whole service, and
-		// has not had its cluster replaced since the endpoint went into service.
+		lingers := lingersIfPanicEnabled
+		if sub.NoPanic {
+			lingers = lingersIfPanicDisabled
+		}
 		isIdle := confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}]
-		hasEndpoint := lingersByNoPanic[sub.NoPanic] && !sub.HasPart()
-		hasSameCluster := e.ServedSince.After(sub.Since.Add(clusterWarmupTime))
+		hasEndpoint := lingers && !sub.HasPart()
+		clusterInUseAt := sub.Since.Add(clusterWarmupTime) // Since is when the client was last sent the cluster.
+		hasSameCluster := e.ServedSince.After(clusterInUseAt)
 		if isIdle && hasEndpoint && hasSameCluster {
 			continue
 		}

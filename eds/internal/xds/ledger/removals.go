@@ -22,8 +22,8 @@ const (
 	maxSlowClients     = 5
 )
 
-// Removed identifies an endpoint that a push (an update that this server publishes) took out of service. In the results
-// of Ledger.TakeChanges, it may also be an endpoint that was added or changed.
+// Removed identifies an endpoint that a push (a numbered update that this server publishes) took out of service. In the
+// results of Ledger.TakeChanges, it may also be an endpoint that was added or changed.
 type Removed struct {
 	Addr netip.AddrPort
 	ID   uuid.UUID // ID identifies the process that was at Addr.
@@ -61,7 +61,7 @@ type clientLatency struct {
 	took   time.Duration
 }
 
-// latencyTracker measures how long clients take to acknowledge a push (a numbered update that this server publishes).
+// latencyTracker measures how long clients take to acknowledge a push.
 // begin opens a measurement when the push is made, recordAck adds a sample for each client that acknowledges it, and
 // takeFinished closes the measurement once all clients have done so or it has timed out. The mutex must be locked after
 // all others.
@@ -97,7 +97,7 @@ func (r *latencyTracker) begin(service string, seq uint64, endpoints []Removed) 
 // added ones.
 func (r *latencyTracker) recordAck(c *Account, service string, prevSeq, newSeq uint64) {
 	if r == nil {
-		return
+		return // Ledger.changes is nil unless MeasureChanges was called.
 	}
 	isRelevant := prevSeq > 0 || r.includeAdded
 	if !isRelevant || !r.anyOpen.Load() {
@@ -121,7 +121,8 @@ func (r *latencyTracker) isWaitingFor(m *measurement, c *Account, seq uint64) bo
 }
 
 func (m *measurement) addSample(c *Account, took time.Duration) {
-	if m.Clients++; m.Clients%m.stride == 0 {
+	m.Clients++
+	if m.Clients%m.stride == 0 {
 		m.samples = append(m.samples, took)
 	}
 	if len(m.samples) == maxSamples {
@@ -136,7 +137,8 @@ func (m *measurement) addSample(c *Account, took time.Duration) {
 	m.slowest = append(m.slowest, clientLatency{c, took})
 }
 
-// takeFinished removes and returns the measurements that all clients have acknowledged or that have timed out.
+// takeFinished removes and returns the measurements that all clients have acknowledged or that have timed out. acked
+// has, for each service, the latest push that all of its clients have acknowledged.
 func (r *latencyTracker) takeFinished(now time.Time, acked map[string]uint64) (finished []*measurement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,7 +152,8 @@ func (r *latencyTracker) takeFinished(now time.Time, acked map[string]uint64) (f
 			}
 			return over
 		})
-		if r.open[service] = open; len(open) == 0 {
+		r.open[service] = open
+		if len(open) == 0 {
 			delete(r.open, service)
 		}
 	}
