@@ -40,7 +40,8 @@ func getJSON(ctx context.Context, transport http.RoundTripper, address string, i
 	}
 }
 
-// queryTimeout limits a query on a control socket.
+// queryTimeout limits a query on a control socket. It must be longer than rolloutTimeout, because the agent queries its
+// EDS server before it answers a query about a container.
 const queryTimeout = 2 * rolloutTimeout
 
 // QueryStatus asks the agent at a control socket for its status.
@@ -63,10 +64,11 @@ func QueryContainer(ctx context.Context, socket, id string) (s ContainerStatus, 
 }
 
 // CheckHealth returns an error if the agent for an engine has lost that engine. An empty engine is the default one. An
-// agent without a control socket still registers containers, so it is considered healthy.
+// agent that cannot be queried is considered healthy, because it registers containers even without a control socket.
 func CheckHealth(ctx context.Context, engine string) error {
 	sockets, _ := ControlSockets()
-	// The socket's name depends on symbolic links, which may have gone together with the engine.
+	// Query only this engine's agent if its socket is found, and otherwise every agent on the machine. The socket's name
+	// is derived from the engine's path with symbolic links resolved, and the links may have vanished with the engine.
 	if own := ControlSocket(cmp.Or(engine, containers.AnySocket)); slices.Contains(sockets, own) {
 		sockets = []string{own}
 	}

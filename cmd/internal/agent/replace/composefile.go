@@ -89,6 +89,7 @@ func (p composeProject) serviceName(service string) (string, error) {
 
 // registersAs returns the rollcall services that a service's labels in the Compose file name.
 func (p composeProject) registersAs(name string) []string {
+	// Compose adds this label to each container. An empty rollcall.service label takes its value.
 	labels := map[string]string{containers.ComposeServiceLabel: name}
 	maps.Copy(labels, p.Services[name].Labels)
 	return containers.ServicesOf(labels)
@@ -117,7 +118,8 @@ func (s composeService) replicas() (n int, isGiven bool) {
 	}
 }
 
-// checkOverlap returns an error if a new container of the service could not run while the old ones do.
+// checkOverlap returns an error if a new container of the service could not run while the old ones do. old must
+// not be empty.
 func (s composeService) checkOverlap(old []containers.Info) error {
 	if s.ContainerName != "" {
 		return fmt.Errorf("only one container can have the name %s: remove container_name", s.ContainerName)
@@ -127,14 +129,16 @@ func (s composeService) checkOverlap(old []containers.Info) error {
 		return fmt.Errorf("with network_mode: %s, both would listen on the same port: publish the port instead", s.NetworkMode)
 	}
 	for _, port := range s.Ports {
-		if port.Published != nil && isFixedPort(fmt.Sprint(port.Published), "") {
+		if port.Published != nil && isFixedPort(fmt.Sprint(port.Published), fmt.Sprint(port.Target)) {
 			return fmt.Errorf("the ports entry %v:%d publishes a fixed port, which only one container can have: "+
 				"write \"ADDRESS::%[2]d\" with the machine's private address, so that the engine picks a free port",
 				port.Published, port.Target)
 		}
 	}
 	for _, address := range s.fixedAddresses() {
-		if len(old) > 1 || hasAddress(old[0], address) {
+		// A fixed address works only if there will be one new container, and the old one has a different address.
+		needsSeveralNew := len(old) > 1
+		if needsSeveralNew || hasAddress(old[0], address) {
 			return fmt.Errorf("only one container can have the address %s: leave it to the engine to pick one", address)
 		}
 	}

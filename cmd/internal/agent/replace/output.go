@@ -65,7 +65,7 @@ func (r *replacer) printState(ctx context.Context, remaining []containers.Info) 
 	var stopped, fresh []containers.Info
 	for _, s := range r.done {
 		if s.old.ID == "" {
-			continue
+			continue // The step has added a missing container, so there is nothing to go back to.
 		}
 		r.printf("already replaced: %s by %s", s.old.Name, s.fresh.Name)
 		if s.old.AutoRemove || r.plan.removesEarly {
@@ -95,7 +95,8 @@ func (r *replacer) engineProgram() string {
 // printLeftovers points out stopped containers of the service that the engine will start again, such as those of an
 // earlier run that did not finish. They are not removed, because the user may have stopped them for another reason.
 func (r *replacer) printLeftovers(ctx context.Context) {
-	stopped, _ := r.serviceContainers(ctx, false) // The replacement has succeeded, with or without this hint.
+	// The error is ignored, because the replacement has succeeded with or without this hint.
+	stopped, _ := r.serviceContainers(ctx, false /* active */)
 	for _, c := range stopped {
 		if c.RestartPolicy == "always" {
 			r.printf("%s is stopped, but its restart policy will start it with the engine: remove it with %s rm %[1]s",
