@@ -36,7 +36,7 @@ import (
 type Options struct {
 	HTTP      netip.AddrPort // Listen address for the API, the console and xDS over REST.
 	XDS       netip.AddrPort // Listen address for xDS over gRPC.
-	Gossip    netip.AddrPort
+	Gossip    netip.AddrPort // Listen address for gossip.
 	Advertise netip.AddrPort // The gossip address that other members use. The default is Gossip.
 	Seeds     []string       // Gossip addresses (HOST:PORT) of members to join.
 	Fleet     string         // The name of the fleet.
@@ -45,7 +45,7 @@ type Options struct {
 	// A file of gossip keys, used if Keys is empty. It is reloaded when it changes, and rewritten when keys are
 	// rotated.
 	KeyFile  string
-	Profile  gossip.Profile
+	Profile  gossip.Profile // Selects the gossip timers.
 	Trust    Trust
 	DataDir  string // The directory of the database. It is created if it is missing.
 	Recover  bool   // Move a damaged database aside and start with a new one.
@@ -125,7 +125,7 @@ type Access struct {
 	HTTP, XDS TLSFiles
 
 	Tokens string // A file of bearer tokens. May be empty.
-	// Client certificates with these roles on the HTTP port, by SPIFFE ID or common name.
+	// The client certificates that have the role viewer or operator on the HTTP port, by SPIFFE ID or common name.
 	Viewers, Operators []string
 	Registrars         []string // Client certificates that may only register endpoints.
 	Hosts              []string // Additional values of the Host header that the HTTP port accepts. "*" accepts any.
@@ -155,7 +155,7 @@ type Trust struct {
 	AgentEndpoints int            // Limit on the endpoints of one agent. The default is 1000.
 	ServiceKeys    string         // A file of service keys. If it is empty, any member may serve any service.
 	// A file that lists the host names that services may claim. If it is empty, services without a key may claim none,
-	// except on loopback.
+	// unless this server gossips on a loopback address.
 	RoutePolicy string
 	// The key with which EDS servers prove their role. If it is nil, they need no proof.
 	EDSKey       ed25519.PrivateKey

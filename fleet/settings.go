@@ -91,8 +91,8 @@ func FindHTTPSetting(name string) (HTTPSetting, bool) {
 func (d HTTPSetting) Flag() string { return strings.ReplaceAll(d.Name, "_", "-") }
 
 const (
-	settingOn  = "true"
-	settingOff = "off"
+	settingTrue = "true"
+	settingOff  = "off"
 
 	maxRequestTimeout = 24 * time.Hour
 	maxRetryStatuses  = 10
@@ -135,8 +135,8 @@ func (d HTTPSetting) Parse(text string) (value string, err error) {
 		value, err = parseRequestTimeout(lower)
 	case d.Kind == SettingStatuses:
 		value, err = parseStatuses(lower)
-	case lower == settingOn || lower == "on":
-		value = settingOn
+	case lower == settingTrue || lower == "on":
+		value = settingTrue
 	default:
 		err = errors.New("want true or false")
 	}
@@ -190,13 +190,13 @@ func (s HTTPSettings) Check() error {
 }
 
 // StripsPrefix reports whether Envoy removes a route's prefix from the path.
-func (s HTTPSettings) StripsPrefix() bool { return s.StripPrefix == settingOn }
+func (s HTTPSettings) StripsPrefix() bool { return s.StripPrefix == settingTrue }
 
 // IsInternal reports whether the service is hidden from HTTPS listeners.
-func (s HTTPSettings) IsInternal() bool { return s.Internal == settingOn }
+func (s HTTPSettings) IsInternal() bool { return s.Internal == settingTrue }
 
 // IsSticky reports whether a cookie keeps each caller on one endpoint.
-func (s HTTPSettings) IsSticky() bool { return s.Sticky == settingOn }
+func (s HTTPSettings) IsSticky() bool { return s.Sticky == settingTrue }
 
 // Timeout returns the request timeout, or zero if there is none.
 func (s HTTPSettings) Timeout() time.Duration {

@@ -41,6 +41,9 @@ func unsupportedUpgradeReply() *hcmv3.ResponseMapper {
 
 // misdirectedReply turns the 403 for a host that the connection does not serve into 421. A browser that reused another
 // host's connection then opens a new one (RFC 9110, section 15.5.20).
+//
+// It matches every 403 of Envoy's own, and Envoy uses the first mapper that matches, so it must come after
+// unsupportedUpgradeReply.
 func misdirectedReply() *hcmv3.ResponseMapper {
 	return &hcmv3.ResponseMapper{
 		Filter:     refusedByEnvoy(),

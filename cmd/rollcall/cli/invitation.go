@@ -34,9 +34,11 @@ func joinFromEnvironment(c *cobra.Command) error {
 	err := redeemInvitation(c, text)
 	switch {
 	case err == nil, errors.Is(err, joinclient.ErrJoined): // Another process may have joined in the meantime.
-		FromMachine(c)
+		FromMachine(c) // Fill in the flags from what the join has saved.
 		return nil
-	case isExpired: // The variable may still hold the first invitation, and gossip works without a certificate.
+	case isExpired:
+		// The variable may still hold the invitation of the first join, which is no longer valid. The command can run
+		// anyway, because gossip works without a certificate.
 		flagLogger(c).Warn("the invitation cannot replace this machine's expired certificate", "err", err)
 		return nil
 	default:

@@ -16,10 +16,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// childPointer returns the JSON pointer (RFC 6901) to a field or element of the value at pointer.
-//
 // The helpers in this file walk the JSON of a declared state, the document that stateReader parses. They record each
 // mistake together with its pointer and carry on, so that the user sees all mistakes at once.
+
+// childPointer returns the JSON pointer (RFC 6901) to a field or element of the value at pointer.
 func childPointer(pointer jsontext.Pointer, name string) jsontext.Pointer {
 	return pointer.AppendToken(name)
 }

@@ -25,9 +25,11 @@ const (
 func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var warnings []string
 	var unregistered []netip.AddrPort
+	// The source Gossip covers every way of registering.
+	isRegistered := func(e *registry.Endpoint) bool { return e.Source == registry.Gossip }
 	for _, listed := range o.Endpoints {
 		atAddress := s.EndpointsAt(listed.Addr)
-		i := slices.IndexFunc(atAddress, func(h *registry.Endpoint) bool { return h.Source == registry.Gossip })
+		i := slices.IndexFunc(atAddress, isRegistered)
 		switch {
 		case i < 0:
 			unregistered = append(unregistered, listed.Addr)
