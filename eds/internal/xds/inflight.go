@@ -43,7 +43,7 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // endpoint, even though none are reported.
 //
 // A client is confirmed to have no request in flight only if all of these hold:
-//   - Its reports rule out a request. Clients other than Envoy count only by locality, or do not report at all.
+//   - It reports by endpoint, as Envoy does, and reports none. Other clients count by locality, or do not report.
 //   - The endpoint lingers in its assignment. That is not guaranteed if it receives only a subset (a part) of the
 //     service.
 //   - Its cluster has not been replaced since the endpoint went into service, because Envoy's reports omit the requests
