@@ -47,20 +47,23 @@ const (
 // outlierState is the outlier detection state of one endpoint, either for the clients of one zone or, if zone is zero,
 // for all clients.
 type outlierState struct {
-	zone        fleet.Locality
-	phase       outlierPhase
-	since       time.Time // When clients began to report failures.
-	until       time.Time // When the phase ends. Zero while clients keep reporting failures.
-	ejections   int       // Number of times that the endpoint has been ejected.
-	onTrial     bool      // The endpoint is on trial, and gets a reduced weight.
-	keptByLimit bool      // The endpoint stays in service because too many of the service's endpoints are outliers.
+	zone  fleet.Locality
+	phase outlierPhase
+	since time.Time // When clients began to report failures.
+	// When the phase ends. Zero while clients keep reporting failures. A cleared state is forgotten at this time.
+	until     time.Time
+	ejections int // Number of times that the endpoint has been ejected.
+	// The endpoint gets a reduced weight. In phaseTrial, this is false only if the endpoint may not be ejected.
+	hasTrialWeight bool
+	keptByLimit    bool // The endpoint stays in service because too many of the service's endpoints are outliers.
 }
 
 func (s outlierState) ejectionTime() time.Duration {
 	if s.ejections == 0 {
 		return 0
 	}
-	return min(baseEjectionTime<<min(s.ejections-1, 5), maxEjectionTime)
+	doublings := min(s.ejections-1, 5) // Five reach maxEjectionTime, and many more would overflow.
+	return min(baseEjectionTime<<doublings, maxEjectionTime)
 }
 
 // isPhaseOver reports whether the current phase has run its time.
@@ -136,7 +139,7 @@ func (s outlierState) outcome() outcome {
 	o := outcome{
 		served:  s.phase != phaseEjected,
 		lying:   s.phase != phaseCleared,
-		onTrial: s.onTrial,
+		onTrial: s.hasTrialWeight,
 		since:   s.since,
 	}
 	switch {
@@ -179,9 +182,10 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 		return
 	}
 	state = r.ensureState(svc.name)
-	suspects, usable, unavailable := state.findSuspects(in.Now, svc, func(cand *rankedCandidate) []loadstats.Verdict {
+	suspects, usable, damped := state.findSuspects(in.Now, svc, func(cand *rankedCandidate) []loadstats.Verdict {
 		return r.trustedReports(in.Now, state, cand, reports, due)
 	})
+	unavailable := damped // Damping keeps an endpoint out of service, so it counts towards the limit too.
 	for _, suspected := range suspects {
 		if suspected.zone == (fleet.Locality{}) && suspected.countsAsFailing(in.Now, suspected.report) {
 			unavailable++
@@ -208,7 +212,7 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 			continue
 		}
 		due.add(next.until)
-		next.onTrial = next.phase == phaseTrial && mayEject
+		next.hasTrialWeight = next.phase == phaseTrial && mayEject
 		next.keptByLimit = r.opts.EjectOutliers && tooMany
 		if state.outliers == nil {
 			state.outliers = make(map[probe.Key][]outlierState)
@@ -226,7 +230,8 @@ func (state *serviceState) findSuspects(
 ) (list []suspect, usable, damped int) {
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
-		if cand.excluded || cand.proposal.reason != reasonNone {
+		isFitToServe := !cand.excluded && cand.proposal.reason == reasonNone
+		if !isFitToServe {
 			continue
 		}
 		usable++
@@ -245,7 +250,8 @@ func (state *serviceState) findSuspects(
 
 // trustedReports returns the reports about an endpoint. It ignores them for Options.ReportWindow after the endpoint
 // entered its state, because they may describe the previous process at the address, or requests that failed while the
-// endpoint was out of service.
+// endpoint was out of service. An endpoint that already has an outlier state is exempt, so that the reports keep
+// advancing that state.
 func (r *Registry) trustedReports(
 	now time.Time,
 	state *serviceState,
