@@ -71,7 +71,7 @@ func completeInitRequest(request *provision.Request, rootsFile string) (err erro
 	if request.IP.IsValid() && !request.IP.IsGlobalUnicast() && !request.IP.IsLoopback() {
 		return fmt.Errorf("--ip is %s: want one address at which other machines reach this one, such as 10.0.0.5", request.IP)
 	}
-	// An empty value is an error, because it usually comes from a variable that a script has not set.
+	// Keep empty values for parseDomain to reject, because they usually come from an unset variable in a script.
 	if len(request.Domains) > 0 {
 		request.Domains = strings.Split(strings.Join(request.Domains, ","), ",")
 	}
@@ -95,11 +95,12 @@ func completeInitRequest(request *provision.Request, rootsFile string) (err erro
 
 func parseDomain(text string) (string, error) {
 	domain := strings.ToLower(strings.TrimSuffix(strings.TrimSpace(text), "."))
-	_, notAnAddress := netip.ParseAddr(domain)
+	_, err := netip.ParseAddr(domain)
+	isIPAddress := err == nil
 	switch {
 	case strings.HasPrefix(domain, "*."):
 		return "", errors.New(`leave out "*.", because a domain includes the names below it`)
-	case !fleet.IsHostName(domain), !strings.Contains(domain, "."), strings.Contains(domain, "_"), notAnAddress == nil:
+	case !fleet.IsHostName(domain), !strings.Contains(domain, "."), strings.Contains(domain, "_"), isIPAddress:
 		return "", errors.New("want a domain such as example.org, in Punycode if it is not ASCII")
 	}
 	return domain, nil

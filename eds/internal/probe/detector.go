@@ -31,7 +31,7 @@ type witnessResult uint8
 
 const (
 	resultUnknown   witnessResult = iota
-	resultNoWitness               // There is no witness to consult.
+	resultNoWitness               // There is no witness to consult, or its answer cannot contradict the failed probe.
 	// The process is alive and the network is at fault: it answers others, or answers pings while all TCP fails.
 	resultNetworkFault
 	resultRefused    // This port refuses connections too.
