@@ -130,6 +130,11 @@ func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
 
 // recordResult passes the result of a health check to the detector, and schedules the next check.
 func (w *watcher) recordResult(good bool, id uuid.UUID) {
+	if w.diedWithRegistrar {
+		w.endWait()
+		w.investigateRefusalOnce()
+		return
+	}
 	now := time.Now()
 	outcome := outcomeGood
 	if !good {
@@ -180,6 +185,10 @@ func (w *watcher) onRefused(pc *probeConn) {
 		w.loop.opts.OnProbe(outcomeRefused, time.Since(w.sentAt))
 	}
 	w.endWait()
+	w.investigateRefusalOnce()
+}
+
+func (w *watcher) investigateRefusalOnce() {
 	if w.inquiry == nil || w.inquiry.kind != eventRefusalWitness {
 		w.investigateRefusal()
 	}
@@ -236,6 +245,8 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	if v != Unknown {
 		w.probed = true
 		w.verified = false
+		hasRegistrar := w.target.ThirdParty && !w.target.Registered
+		w.diedWithRegistrar = hasRegistrar && v == Dead && q.results.tcp == resultRefused
 	}
 	if v == Dead {
 		w.wrapperGone = false // Any process that accepts connections from now on is a different one.

@@ -17,6 +17,10 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 		"the registrar long before":              "leave ended 300ms =good quit 300ms =dead 1m =dead",
 		"the program is closing as it is asked":  "leave accepts/1 ended quit 20ms =dead 1m =dead",
 		"the registrar alone":                    "leave ended 1m =good quit 3s =dead",
+		"another process takes the port":         "die ended 2s =dead unquit 1m =dead",
+		"the same without a stream":              "die 5s =dead unquit 1m =dead",
+		"the program restarts by itself":         "quit 5s =dead unquit 5s =good",
+		"both ports were only blocked":           "walled 5s =dead passed 5s =good",
 		"a stream that broke, and then a reject": "ended 10s rejected walled 3s =dead",
 		"a stream that broke, and is back":       "ended 10s rejected 3s =contradicted passed 3s =good others walled 3s =contradicted",
 	} {

@@ -212,6 +212,8 @@ func (s *testbed) do(i int, word string) {
 		port.set(func(h *host) { h.syn = func() time.Duration { return d } })
 	case "quit":
 		port.set(func(h *host) { h.refusing = true })
+	case "unquit":
+		port.set(func(h *host) { h.refusing = false })
 	case "accepts": // again, after it died
 		both(func(h *host) { h.accepts = n })
 	case "freeze": // as by SIGSTOP

@@ -61,6 +61,9 @@ type watcher struct {
 	streamBackoff        time.Duration // Delay before retrying a member that does not accept streams. Zero if it does.
 
 	orphanedAt time.Time // When the member's host closed the stream to the member. Zero while its process is alive.
+	// A third-party application and its registrar have both exited. The application sends no ID, so only a sign of life
+	// from the registrar shows that a later response is not from another process.
+	diedWithRegistrar bool
 
 	lastAnswer     Answer        // The most recent response.
 	oneShotLatency time.Duration // Duration of the last answered one-shot check.
