@@ -135,7 +135,7 @@ const (
 //	MachineReturned     unconfirmed                                          withdrawn
 //	MachineKeptRunning  any                                                  no outage
 //	MachineRebooted     in an outage                                         Gone, vanished
-//	agentNeverCame      active                                               Gone, vanished
+//	agentNeverCame      Renewed, Overdue                                     Gone, vanished
 //	renewedHere         Overdue, Lost                                        Renewed
 //	servedHere          Lost                                                 Overdue
 //	deregistered        not deregistered                                     Leaving
@@ -215,7 +215,7 @@ func transition(l liveness, o Observation, c circumstances) (next liveness, isNe
 			return l.enterVanished(Gone, c.now), true
 		}
 	case agentNeverCame:
-		if l.isActive() {
+		if !l.state.isEnded() {
 			return l.enterVanished(Gone, c.now), true
 		}
 	case renewedHere:

@@ -115,11 +115,19 @@ func (s *Store) countRestored() int {
 	return len(s.restore.sessions)
 }
 
-// pruneConfirmed deletes the registrations that are inactive or that a later session has repeated. The caller holds mu.
+// pruneConfirmed deletes the registrations that have ended or that a later session has repeated. It ends those that are
+// suspected or withdrawn, because they could otherwise return to service without their agent. The caller holds mu.
 func (s *Store) pruneConfirmed(sessions map[probe.Key]int64) {
 	maps.DeleteFunc(sessions, func(endpoint probe.Key, session int64) bool {
 		e := s.entryOf(endpoint)
-		return !e.isActive() || e.Session != session
+		if e == nil || e.Session != session {
+			return true
+		}
+		if e.isActive() {
+			return false
+		}
+		s.apply(time.Now(), e, agentNeverCame)
+		return true
 	})
 }
 

@@ -150,3 +150,16 @@ func TestRestoredStoreDoesNotWaitForApplications(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredRegistrationDoesNotReturnWhenAnotherServerReachesItsPort(t *testing.T) {
+	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, endpoint probe.Key) {
+		s, _ := startStore(t, db)
+		s.Observe(endpoint, AnyRevision, Unanswered)
+		s.Observe(endpoint, AnyRevision, PortRefused)
+		<-s.ContainersChecked()
+		s.Observe(endpoint, AnyRevision, Reached)
+		if s.IsActive("shop", addr) {
+			t.Error("the port from the backup is in service, although no agent has confirmed it")
+		}
+	})
+}
