@@ -30,7 +30,7 @@ type Registrations interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
 	IsSaveFailing() bool
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
-	HoldInstance(addr netip.AddrPort, instance string) (release func())
+	HoldInstance(addr netip.AddrPort, instance string, isStalled func() bool) (release func())
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
@@ -119,7 +119,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	state, watch := a.RegistrationService.WaitDecided(r.Context(), service, result.Key)
 	defer watch.Close()
 	if hold {
-		defer a.Registrations.HoldInstance(addr, req.Instance)()
+		defer a.Registrations.HoldInstance(addr, req.Instance, func() bool { return sender.IsStalled(r) })()
 		return a.holdRegistration(w, r, result.Key, result.Terms, watch, state)
 	}
 	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, result.Terms))

@@ -38,7 +38,7 @@ func New(opts Options) (*Store, error) {
 		byName:          make(map[string]*entry),
 		unsaved:         newPendingWrite(),
 		openRequests:    make(map[probe.Key]int),
-		openInstances:   make(map[instanceKey]int),
+		openInstances:   make(map[instanceKey][]*openRequest),
 		suspects:        make(map[*entry]bool),
 		draining:        make(map[*entry]bool),
 		activeByMachine: make(map[netip.Addr]int),

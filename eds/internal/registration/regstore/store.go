@@ -75,17 +75,18 @@ type Store struct {
 	activeViaAgent  int                // Active registrations made by agents.
 	activeByMachine map[netip.Addr]int // activeDirect, broken down by the endpoint's IP address.
 	sessions        map[agentKey]*session
-	members         memberList          // Active and recently ended registrations.
-	revision        uint64              // Increases whenever members changes.
-	unsaved         pendingWrite        // The next disk write.
-	saving          pendingWrite        // The disk write in progress, if any.
-	isSaveFailing   bool                // The last disk write failed.
-	openRequests    map[probe.Key]int   // Number of long-lived requests to this server, by endpoint. See Hold.
-	openInstances   map[instanceKey]int // The same, by instance. See HoldInstance.
-	suspects        map[*entry]bool     // The entries that are suspected. See doubts.
-	draining        map[*entry]bool     // The entries in the state Leaving.
-	refused         []probe.Key         // Endpoints that DrainRefusals has not returned yet.
+	members         memberList        // Active and recently ended registrations.
+	revision        uint64            // Increases whenever members changes.
+	unsaved         pendingWrite      // The next disk write.
+	saving          pendingWrite      // The disk write in progress, if any.
+	isSaveFailing   bool              // The last disk write failed.
+	openRequests    map[probe.Key]int // Number of long-lived requests to this server, by endpoint. See Hold.
+	suspects        map[*entry]bool   // The entries that are suspected. See doubts.
+	draining        map[*entry]bool   // The entries in the state Leaving.
+	refused         []probe.Key       // Endpoints that DrainRefusals has not returned yet.
 	lastSweep       time.Time
+	// The long-lived requests to this server, by instance. See HoldInstance.
+	openInstances map[instanceKey][]*openRequest
 	// The other EDS servers that are alive according to gossip. The map is replaced, never modified.
 	liveServers map[uuid.UUID]bool
 }

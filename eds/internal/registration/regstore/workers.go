@@ -28,18 +28,22 @@ type instanceKey struct {
 	instance string
 }
 
-// HoldInstance records that an instance keeps a request open to this server, which shows that it is alive, until
-// release is called.
-func (s *Store) HoldInstance(addr netip.AddrPort, instance string) (release func()) {
-	key := instanceKey{addr, instance}
+// openRequest is a request that an instance keeps open to this server.
+type openRequest struct{ isStalled func() bool }
+
+// HoldInstance records that an instance keeps a request open to this server, until release is called. That shows that
+// the instance is alive, unless the connection is stalled, because a machine that loses power closes no connection.
+// isStalled must not block.
+func (s *Store) HoldInstance(addr netip.AddrPort, instance string, isStalled func() bool) (release func()) {
+	key, request := instanceKey{addr, instance}, &openRequest{isStalled}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.openInstances[key]++
+	s.openInstances[key] = append(s.openInstances[key], request)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.openInstances[key]--
-		if s.openInstances[key] == 0 {
+		s.openInstances[key] = slices.DeleteFunc(s.openInstances[key], func(r *openRequest) bool { return r == request })
+		if len(s.openInstances[key]) == 0 {
 			delete(s.openInstances, key)
 		}
 	}
@@ -86,7 +90,9 @@ func (s *Store) handOver(now time.Time, r Registration, service string) (Registr
 		return r, false
 	}
 	for _, w := range slices.Backward(r.Workers) {
-		alive := s.openInstances[instanceKey{r.Addr, w.Instance}] > 0 || now.Sub(w.Seen) <= s.leaseTerms().TTL
+		requests := s.openInstances[instanceKey{r.Addr, w.Instance}]
+		isConnected := slices.ContainsFunc(requests, func(open *openRequest) bool { return !open.isStalled() })
+		alive := isConnected || now.Sub(w.Seen) <= s.leaseTerms().TTL
 		if alive && !r.hasEnded(service, w.Instance, r.Claimed) {
 			r.Instance = w.Instance
 			r.Workers = r.workersWithout(w.Instance)

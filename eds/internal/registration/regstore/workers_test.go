@@ -58,13 +58,22 @@ func TestOnlyALiveWorkerTakesOverFromTheHolder(t *testing.T) {
 	for held, want := range map[bool]Outcome{true: Kept, false: Ended} {
 		withStore(t, func(t *testing.T, s *Store) {
 			put(t, s, newRequest("shop", "alice", "first"))
-			if release := s.HoldInstance(addr, "first"); !held {
+			if release := s.HoldInstance(addr, "first", func() bool { return false }); !held {
 				release()
 			}
 			put(t, s, newRequest("shop", "alice", "second"))
 			endInstance(t, s, "second", want)
 		})
 	}
+}
+
+func TestWorkerWhoseOpenRequestIsStalledDoesNotTakeOver(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		put(t, s, newRequest("shop", "alice", "before the power cut"))
+		defer s.HoldInstance(addr, "before the power cut", func() bool { return true })()
+		put(t, s, newRequest("shop", "alice", "after the boot"))
+		endInstance(t, s, "after the boot", Ended)
+	})
 }
 
 func TestDeleteWithoutAnInstanceEndsAllWorkers(t *testing.T) {

@@ -1,10 +1,13 @@
 package sender
 
 import (
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 )
@@ -30,5 +33,54 @@ func TestSilenceIsKnownBelowTLSAndLimits(t *testing.T) {
 	}
 	if d := SinceLastAck(httptest.NewRequest(http.MethodGet, "/", nil)); d != 0 {
 		t.Errorf("without a connection it is %s", d)
+	}
+}
+
+func TestConnectionIsStalledOnceItsPeerDropsPackets(t *testing.T) {
+	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lis.Close()
+	caller, err := net.Dial("tcp", lis.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer caller.Close()
+	conn, err := lis.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	r := httptest.NewRequestWithContext(WithConn(t.Context(), conn), http.MethodGet, "/", nil)
+	if IsStalled(r) {
+		t.Error("a new connection is stalled")
+	}
+
+	dropIncomingPackets(t, caller.(*net.TCPConn))
+	if _, err := conn.Write([]byte("\n")); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(30 * time.Second); !IsStalled(r); {
+		if time.Now().After(end) {
+			t.Fatal("the connection is not stalled, although nothing is acknowledged")
+		}
+		time.Sleep(10 * time.Millisecond) // This paces the poll until the kernel retransmits.
+	}
+}
+
+func dropIncomingPackets(t *testing.T, c *net.TCPConn) {
+	t.Helper()
+	raw, err := c.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	var filterErr error
+	err = raw.Control(func(fd uintptr) {
+		filterErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+	})
+	if err != nil || filterErr != nil {
+		t.Fatal(err, filterErr)
 	}
 }

@@ -2,10 +2,7 @@
 
 package sender
 
-import (
-	"net"
-	"time"
-)
+import "net"
 
-// tcpSinceLastAck returns 0, because the value is available only on Linux.
-func tcpSinceLastAck(*net.TCPConn) time.Duration { return 0 }
+// readTCPState returns the zero value, because the state is available only on Linux.
+func readTCPState(*net.TCPConn) tcpState { return tcpState{} }
