@@ -57,14 +57,16 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 }
 
 // mayHaveStartedAfterDeath allows for the fact that Since is when gossip declared a member dead, which may be some time
-// after it died.
+// after it died. An application's lease can expire any time later, because it starts again whenever a server does.
 func mayHaveStartedAfterDeath(m, dead *fleet.Member) bool {
-	return m.Started.After(dead.Started) && m.Started.After(dead.Since.Add(-maxGossipDetectionTime))
+	hadOwnLease := dead.Registered.By != "" && !dead.Registered.Watched
+	isRecent := m.Started.After(dead.Since.Add(-maxGossipDetectionTime))
+	return m.Started.After(dead.Started) && (hadOwnLease || isRecent)
 }
 
 // isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address, which
 // ran alongside the lost one. In that case, its application already had the address. Gossip remembers members for an
-// hour, so an earlier one may also be a previous owner of the port, which proves nothing.
+// hour, so an earlier one may also have had the port before or after the lost one, which proves nothing.
 func isRestartedRegistrar(m, lost *fleet.Member, plans []probePlan) bool {
 	return slices.ContainsFunc(plans, func(plan probePlan) bool {
 		before := plan.member
@@ -72,6 +74,7 @@ func isRestartedRegistrar(m, lost *fleet.Member, plans []probePlan) bool {
 			before.Started.Before(m.Started)
 		ranAlongside := before.Liveness == fleet.Alive || before.Since.After(lost.Started)
 		lostItsPort := before.Liveness == fleet.Dead && mayHaveStartedAfterDeath(lost, before)
-		return isPredecessor && ranAlongside && !lostItsPort && before.Probe.OnBehalf
+		tookThePort := mayHaveStartedAfterDeath(before, lost)
+		return isPredecessor && ranAlongside && !lostItsPort && !tookThePort && before.Probe.OnBehalf
 	})
 }

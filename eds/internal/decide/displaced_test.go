@@ -100,3 +100,29 @@ func TestLostRegistrarYieldsToAServiceThatHadItsPortBefore(t *testing.T) {
 		}
 	}
 }
+
+// The application died long before its lease expired, because the server was down or has been restored from a backup.
+func TestOverdueRegistrationYieldsToAMemberThatStartedLongBeforeItExpired(t *testing.T) {
+	start, expired := time.Unix(500, 0), time.Unix(5000, 0)
+	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
+		return &fleet.Member{
+			ID: uuid.UUID{n}, Role: fleet.RoleUpstream, Service: service, Liveness: live, Since: expired, Started: started,
+			Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Health: fleet.Healthy},
+			Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true},
+		}
+	}
+	overdue := member(1, "old", fleet.Dead, start)
+	overdue.Registered.By = "10.0.0.1"
+	successor := member(3, "other", fleet.Alive, start.Add(2*time.Minute))
+	good := map[probe.Key]probe.Evidence{probe.KeyOf(overdue): {Verdict: probe.Good, Probed: true, Since: start}}
+	for name, members := range map[string][]*fleet.Member{
+		"the first successor":    {overdue, successor},
+		"one that has restarted": {overdue, member(2, "other", fleet.Left, start.Add(time.Minute)), successor},
+	} {
+		var kept targetSet
+		kept.update(expired, members, nil, good)
+		if kept.finalEvidence[probe.KeyOf(overdue)].Verdict != probe.Replaced {
+			t.Errorf("the overdue registration keeps the address from %s", name)
+		}
+	}
+}
