@@ -257,6 +257,15 @@ func (p *plan) addEnvoy(m machine) error {
 		ports["listen"] = netip.AddrPortFrom(netip.IPv6Unspecified(), 443)
 		ports["redirect"] = netip.AddrPortFrom(netip.IPv6Unspecified(), 80)
 	}
+	servedPlain := m.units[envoyUnit].IsRunning && !m.envoy.isEdited && m.envoy.settings.get("https") == ""
+	switch {
+	case p.servesHTTPS && servedPlain:
+		p.notes = append(p.notes, fmt.Sprintf("Envoy serves HTTPS instead of %s, so callers of that address must "+
+			"switch to a routed host name.", plainListener))
+	case !p.servesHTTPS && p.setup.ACMEDirectory != "":
+		p.notes = append(p.notes, "Envoy does not serve HTTPS, because this machine may not receive the sites' keys. To "+
+			"change that, join again with an invitation from `rollcall invite --role envoy --https`, and run rollcall init.")
+	}
 	config, err := m.envoy.update(wanted, flagRenderer("envoy run", envoyUnit))
 	s := step{unit: envoyUnit, writes: config, flags: m.envoy.settings}
 	return errors.Join(err, p.add(m, s, len(config) > 0 || p.isFounding, ports))

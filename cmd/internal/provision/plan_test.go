@@ -173,6 +173,30 @@ func TestALaterRunRestartsOnlyWhatItMust(t *testing.T) {
 	}
 }
 
+func TestNotesExplainWhichListenerEnvoyLacks(t *testing.T) {
+	domain := Request{Domains: []string{"example.org"}}
+	for name, c := range map[string]struct {
+		machine machine
+		request Request
+		want    string // Empty if there must be no note.
+	}{
+		"a first domain":         {afterInit(t, Request{}, emptyMachine()), domain, "instead of 127.0.0.1:10000"},
+		"a new fleet":            {emptyMachine(), domain, ""},
+		"a second run":           {afterInit(t, domain, emptyMachine()), domain, ""},
+		"envoy without keys":     {joinedMachine(joinclient.Envoy, exampleOrg), Request{}, "invite --role envoy --https"},
+		"envoy without a domain": {joinedMachine(joinclient.Envoy, client.Setup{}), Request{}, ""},
+	} {
+		p, err := decide(c.request, c.machine)
+		if err != nil {
+			t.Fatal(err)
+		}
+		notes := strings.Join(p.notes, "\n")
+		if !strings.Contains(notes, c.want) || (notes == "") != (c.want == "") {
+			t.Errorf("%s: the notes are %q, want %q", name, notes, c.want)
+		}
+	}
+}
+
 func TestRefusalsSayWhatIsInTheWay(t *testing.T) {
 	onLoopback := afterInit(t, Request{}, emptyMachine())
 	domain := Request{Domains: []string{"example.net"}}
