@@ -11,9 +11,12 @@ import (
 )
 
 const (
-	readyTimeout        = time.Minute // Longer than DefaultInitialFetchTimeout.
 	readyPollInterval   = 50 * time.Millisecond
 	readyRequestTimeout = time.Second
+
+	// An Envoy may wait for its EDS servers for up to an hour. After slowStartAfter, it is therefore polled less often.
+	slowStartAfter        = time.Minute
+	slowStartPollInterval = time.Second
 
 	maxAdminResponse = 1 << 20
 )
@@ -22,6 +25,7 @@ const (
 func awaitReady(ctx context.Context, adminAddrFile string, ready func(admin string)) {
 	tick := time.NewTicker(readyPollInterval)
 	defer tick.Stop()
+	slowStart := time.After(slowStartAfter)
 	for {
 		if admin, ok := readAdminAddress(adminAddrFile); ok && isReady(ctx, admin) {
 			ready(admin)
@@ -30,6 +34,8 @@ func awaitReady(ctx context.Context, adminAddrFile string, ready func(admin stri
 		select {
 		case <-ctx.Done():
 			return
+		case <-slowStart:
+			tick.Reset(slowStartPollInterval)
 		case <-tick.C:
 		}
 	}

@@ -51,8 +51,7 @@ type RunOptions struct {
 
 	// Started is called with Envoy's process ID once the process exists. It must not block, and it may be nil.
 	Started func(pid int)
-	// Ready is called once, with the admin interface's address, if Envoy starts accepting requests within a minute. It
-	// may be nil.
+	// Ready is called once, with the admin interface's address, when Envoy starts accepting requests. It may be nil.
 	Ready func(admin string)
 }
 
@@ -99,7 +98,7 @@ func (o RunOptions) check() error {
 // run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to adminAddrFile.
 func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 	if o.Ready != nil {
-		waiting, cancel := context.WithTimeout(ctx, readyTimeout)
+		waiting, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
