@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-var loadHeaders = []string{"REQ/S", "FAILED", "IN FLIGHT"}
+var loadHeaders = []string{"REQ/S", "FAILED ATTEMPTS", "IN FLIGHT"}
 
 // loadCells returns the cells for the columns in loadHeaders. They are empty if l is nil.
 func loadCells(l *client.Load) []string {

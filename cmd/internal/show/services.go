@@ -184,6 +184,9 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 	t = newTable(hostColumns(withService, withLoad, "SERVICE",
 		headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
 	t.optionalColumns = 4
+	if withLoad {
+		t.optionalColumns++ // Without IN FLIGHT, one service's table fits into 80 columns for any IPv4 address.
+	}
 	for _, h := range all {
 		cells := []string{
 			h.Addr().String(), h.status, age(now, h.since), servedLabel(h.Host),

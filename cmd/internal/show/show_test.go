@@ -174,6 +174,17 @@ SERVICE                ENDPOINT               STATE    SINCE  SERVED  ACKED
 		})
 }
 
+func TestTerminalOf80ColumnsShowsFailedAttempts(t *testing.T) {
+	web := map[string]client.Service{"web": {Served: 1, Of: 1, Hosts: []client.Host{testHost(1, func(h *client.Host) {
+		h.IPAddress = netip.MustParseAddr("192.168.100.100")
+		h.Load = &client.Load{Requests: 50, Failed: 1}
+	})}}}
+	assertOutput(t, `
+ENDPOINT            STATE  SINCE  SERVED  ACKED  REQ/S  FAILED ATTEMPTS
+192.168.100.100:80  up     3m     yes     2/3    50     2%
+`, func(w io.Writer) error { return Hosts(Terminal{Writer: w, Width: 80}, now, web, false) })
+}
+
 func TestDecisionsAreATable(t *testing.T) {
 	list := client.Override{ID: "f", Service: "web", Mode: "pin", Hosts: make([]client.ListedHost, 2), Since: now.Add(-72 * time.Hour)}
 	tags := client.Override{ID: "a", Service: "web", Host: "h", Tags: map[string]any{"canary": true, "az": "b"}, Since: now, Until: now.Add(-time.Second)}
