@@ -31,6 +31,9 @@ func soak(ctx context.Context, o options, dir string) (err error) {
 	if err := f.awaitRecovery(ctx); err != nil {
 		return fmt.Errorf("before the first fault: %w", err)
 	}
+	if err := f.playRoutine(ctx); err != nil {
+		return fmt.Errorf("during ordinary restarts, before the first fault: %w", err)
+	}
 	return f.playAndReport(ctx, o)
 }
 
