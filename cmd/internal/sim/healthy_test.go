@@ -14,7 +14,7 @@ import (
 	envoyprocess "github.com/rollcall-fleet/rollcall/envoy"
 )
 
-var routineIsNoProblem = &invariant{"`rollcall status` reports no problem while applications and Envoys restart cleanly."}
+var routineIsNoProblem = &invariant{"`rollcall status` reports no problem while processes restart cleanly."}
 
 // The rounds of TestFleetKeepsItsPromises read the status only after a recovery. These rounds have no faults, so the
 // status must be free of problems throughout.
@@ -25,11 +25,13 @@ func TestAHealthyFleetReportsNoProblem(t *testing.T) {
 }
 
 // playRoutineRound restarts some applications in turn, as a deploy does, and then every Envoy. The rounds of a seed
-// together restart every application.
+// together restart every application. The first round also restarts an agent and the last EDS server.
 func (w *world) playRoutineRound() {
 	w.round = round{number: w.round.number + 1, beganAt: time.Now()}
 	roundCtx, endRound := context.WithCancel(context.Background())
-	watching := w.spawn(func() { w.watchForProblems(roundCtx) })
+	last := len(w.servers) - 1
+	restarted := w.servers[last]
+	watching := w.spawn(func() { w.watchForProblems(roundCtx, w.servers[:last]) })
 	var reporters []*process
 	for _, e := range w.envoys {
 		reporters = append(reporters, w.startReporter(e))
@@ -41,6 +43,9 @@ func (w *world) playRoutineRound() {
 		w.startApp(s, s.machine.lowestFreePort())
 		w.sleep(3 * time.Second)
 	}
+	if w.round.number == 1 {
+		w.restartAgentAndServer(restarted)
+	}
 	w.sleep(client.EnvoyReportEvery)
 	w.requireReports()
 	for i, e := range w.envoys {
@@ -51,6 +56,17 @@ func (w *world) playRoutineRound() {
 	w.awaitRecovery()
 	endRound()
 	w.await(watching)
+}
+
+func (w *world) restartAgentAndServer(s *server) {
+	m := pick(w.plan, filter(w.machines, func(m *machine) bool { return m.hasAgent }))
+	m.agent.terminate()
+	w.await(m.agent.exited)
+	w.startAgent(m)
+	w.sleep(3 * time.Second)
+	w.stopServer(s)
+	w.startServer(s)
+	w.sleep(client.EnvoyReportEvery)
 }
 
 // startReporter runs the reporting part of `rollcall envoy run`. The Envoy ends when that process is terminated.
@@ -103,10 +119,10 @@ func (w *world) requireReports() {
 	}
 }
 
-// watchForProblems asks the servers in turn for the status, until ctx is done.
-func (w *world) watchForProblems(ctx context.Context) {
+// watchForProblems asks the given servers in turn for the status, until ctx is done.
+func (w *world) watchForProblems(ctx context.Context, servers []*server) {
 	for i := 0; w.sleepUnlessDone(ctx, time.Second); i++ {
-		s := w.servers[i%len(w.servers)]
+		s := servers[i%len(servers)]
 		var verdict client.Verdict
 		if err := w.ask(s, "/verdict", &verdict); err != nil || len(verdict.Problems) > 0 {
 			text := fmt.Sprintf("%s has the problems %+v: %s", s.machine.name, verdict.Problems, outcome(err))
