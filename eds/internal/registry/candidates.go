@@ -278,10 +278,12 @@ func (svc *serviceCandidates) rank(start, end int) {
 		cand := &svc.ranked[i]
 		isDuplicate := i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr
 		cand.superseded = isDuplicate && svc.ranked[i-1].base.Source == Gossip
+		// A manual endpoint sorts just before the best member at its address. It takes that member's override, unless
+		// only its own override sets a state. If it is not probed, it also shows that member's health.
 		applied, member := cand.ownOverride, (*candidate)(nil)
 		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].key.Addr == cand.key.Addr {
 			if memberOverride := svc.ranked[i+1].ownOverride; memberOverride.setsState() || !applied.setsState() {
-				applied = memberOverride // An override for the process also applies to the manual entry at its address.
+				applied = memberOverride
 			}
 			if cand.isUnprobedManual() {
 				member = svc.ranked[i+1].candidate

@@ -130,6 +130,7 @@ func (r *Registry) Confirm(service string) bool {
 	if state == nil {
 		return false
 	}
+	// The states are copied before they are changed, because a Fork may share them.
 	silences := make(map[probe.Key]*silenceState, len(state.silences))
 	for key, s := range state.silences {
 		silences[key] = new(*s)
@@ -242,6 +243,7 @@ func (r *Registry) recordRemovals(now time.Time, svc *serviceCandidates) {
 		if !isFault || cand.silence.isHeld() || cand.forced {
 			continue
 		}
+		// Another candidate has taken over the address, and this registrar's report may only concern the registrar.
 		if cand.isDecliningRegistrar() && cand.superseded {
 			continue
 		}

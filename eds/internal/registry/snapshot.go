@@ -203,7 +203,8 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 }
 
 // findEndpoint returns the endpoint with the given key, or the zero value. It also reports whether the endpoint is in
-// service, or would be if no override kept it out.
+// service, or would be if no override kept it out. A member at the same address that ranks higher would keep it out
+// anyway, whereas a manual endpoint there counts as an override.
 func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inService bool) {
 	svc, _ := s.Find(service)
 	addressTaken := false

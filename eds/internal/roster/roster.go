@@ -169,8 +169,10 @@ func (r *Roster) serversInPool() []*fleet.Member {
 	return r.poolServers
 }
 
-// successorOf returns the server that has taken over the address of m, or nil. Gossip takes a few seconds to notice that
-// the previous process at an address has exited. Start times come last, because a clock may have been set back.
+// successorOf returns the server that has taken over the address of m, or nil. Gossip takes a few seconds to notice
+// that the previous process at an address has exited, so it may list both. Of two servers at one address, the successor
+// is this server itself, or else the only one that is alive, or else the one that started later. Start times come last,
+// because a clock may have been set back.
 func (r *Roster) successorOf(m *fleet.Member, inPool []*fleet.Member) *fleet.Member {
 	for _, other := range inPool {
 		isAlive := other.Liveness == fleet.Alive

@@ -244,6 +244,7 @@ func (s *hostState) observe(in hostInput) {
 	case !in.isReady():
 		s.readySince = time.Time{}
 	case s.readySince.IsZero(), s.readyAfter != in.Attempt:
+		// After each attempt the servers' turns begin again. See hostInput.delay.
 		s.readySince = in.now
 		s.readyAfter = in.Attempt
 	}

@@ -70,6 +70,7 @@ func (m *Manager) order(ctx context.Context, in hostInput) {
 	m.store.merge(Record{Host: in.Host, Attempt: claim})
 	m.flush()
 	m.pullFrom(ctx, m.respondingPeers())
+	// The pull replaces the claim if another server has claimed the host first, or already has the certificate.
 	if m.store.get(in.Host).Attempt != claim {
 		return
 	}

@@ -111,6 +111,7 @@ func (s *Server) configAckStatus(
 		}
 		status.Total += len(group.clients)
 	}
+	// An Envoy whose stream has just broken is in no group, but may still be routing requests, so it is counted too.
 	for _, c := range s.ledger.BrokenEnvoys(typeName) {
 		status.Total++
 		if tableIsCurrent && hasWholeTable(c, s.feed.latestTable()) {

@@ -190,7 +190,7 @@ func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 }
 
 // watchConfigSotw opens a state-of-the-world watch. A request that is neither an ACK nor a NACK is answered with all
-// subscribed resources, unless it is the first request and its version is current.
+// subscribed resources, unless it is the first request, is a wildcard, and its version is current.
 func (s *stream) watchConfigSotw(
 	req *cachev3.Request,
 	sub cachev3.Subscription,

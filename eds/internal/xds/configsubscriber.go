@@ -269,6 +269,8 @@ func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) confi
 		if sub.includesRoutes() {
 			routes = s.feed.routeConfigs.get(next, s.visibleTable).Resources
 		}
+		// State of the world sends r.all, and delta sends r.changed. Each needs an empty configuration for the unknown
+		// names that its client waits for.
 		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(sub.names)),
 			slices.Concat(routes, emptyRouteConfigs(sub.missingRoutes)), nil
 	}

@@ -51,5 +51,5 @@ func (f *metadataFilters) forNode(node *corev3.Node) assignment.MetadataFilter {
 	if _, known := f.interned[filter]; !known && len(f.interned) < maxMetadataFilters {
 		f.interned[filter] = filter
 	}
-	return f.interned[filter]
+	return f.interned[filter] // Beyond the limit this is the zero filter, which keeps all metadata.
 }

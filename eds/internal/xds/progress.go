@@ -61,7 +61,8 @@ func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) b
 			return p.maxChanges > 0 && changes > p.maxChanges
 		}
 	})
-	// A partial first response would remove resources that the client got from another server.
+	// A partial first response would remove resources that the client got from another server. A first response that
+	// the client has rejected cannot be bisected either (see nack), so it is not sent again until it changes.
 	isFirstResponse := p.accepted.Version == ""
 	repeatsRejected := want.Version == p.rejectedResponse && !p.mustRespond
 	if isFirstResponse && (waiting || repeatsRejected) {

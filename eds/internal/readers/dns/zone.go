@@ -142,6 +142,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 		var target recordSet
 		target.add(address)
 		built.targets[host] = target
+		// A process can also be looked up as UUID.SERVICE.DOMAIN. A manual endpoint has no UUID.
 		if e.ID != uuid.Nil {
 			built.targets[e.ID.String()] = target
 		}

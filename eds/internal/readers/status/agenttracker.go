@@ -204,7 +204,8 @@ func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
 }
 
 // dropReplaced forgets the missing agents that have a successor. If the successor is lost too, it inherits the earlier
-// MissingSince, so that an agent in a crash loop is one continuous problem.
+// MissingSince, so that an agent in a crash loop is one continuous problem. left holds the agents that have shut down
+// or were revoked. Such an agent still counts as a successor.
 func (t *AgentTracker) dropReplaced(left map[string]bool) {
 	missing := t.Missing()
 	if len(missing) == 0 {

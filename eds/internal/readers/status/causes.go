@@ -272,7 +272,7 @@ func (c *cause) subject() string {
 func (s *statusBuilder) reportSharedCauses(in Input) {
 	causesProblem := make(map[string]bool)
 	for _, p := range s.Problems {
-		// Requests may be failing for an unrelated reason.
+		// A high error rate does not make its cause a problem, because the requests may fail for an unrelated reason.
 		causesProblem[p.Because] = causesProblem[p.Because] || p.Kind != string(KindFailing)
 	}
 	for _, c := range s.causes.found {

@@ -32,7 +32,8 @@ func (usedUntil earlyReplacements) claim(
 	lost *registry.Endpoint,
 	m *fleet.Member,
 ) bool {
-	if m.Registered.By == "" || m.Registered.Watched {
+	isRegisteredWithoutAgent := m.Registered.By != "" && !m.Registered.Watched
+	if !isRegisteredWithoutAgent {
 		return false
 	}
 	var oldest *registry.Endpoint

@@ -81,6 +81,7 @@ func findAll(in Input) statusBuilder {
 	s.checkDNSGaps(in.DNS)
 	s.checkOverrides(in)
 	s.checkMaintenance(in.Snapshot)
+	// These steps come last, because they read or change the findings that the checks above have added.
 	s.reportSharedCauses(in)
 	s.checkCrashLoops(in.Snapshot)
 	s.checkFailedStarts(in)
@@ -129,7 +130,8 @@ func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
 }
 
 // addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
-// beyond maxListedPerKind are dropped, because the totals in the status cover them.
+// beyond maxListedPerKind are dropped, because the totals in the status cover them. A caller that always passes 1 has
+// all of its notes listed.
 func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
 	f.Kind = string(kind)
 	if ordinal <= maxListedPerKind {

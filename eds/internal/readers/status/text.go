@@ -19,7 +19,8 @@ func roundDuration(d time.Duration) time.Duration {
 }
 
 // shellQuote makes a service name safe to paste into a shell command. Members choose their own service names, so the
-// names are untrusted.
+// names are untrusted. A name that needs quotes also gets "--" in front, so that it cannot be read as a flag. No flag
+// can follow it then.
 func shellQuote(name string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 	if !strings.HasPrefix(name, "-") && strings.Trim(name, plain) == "" {

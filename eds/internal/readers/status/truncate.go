@@ -96,5 +96,6 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 	return listed
 }
 
-// isOverflowSummary reports whether f is an "N more" summary made by truncateProblems.
+// isOverflowSummary reports whether f is an "N more" summary made by truncateProblems. It is also true for the few
+// kinds of findings that never have a service or a name, such as KindIsolated.
 func isOverflowSummary(f *client.Finding) bool { return f.Service == "" && f.Name == "" }

@@ -166,9 +166,11 @@ func causeOf(s registry.Service, now time.Time) string {
 
 // archiveOutage stores a finished outage. The caller must hold mu.
 func (store *Store) archiveOutage(o *outage, end, now time.Time) {
+	// Any state but Out makes view include its estimate of the lost requests.
 	v := o.view(Up, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
 	past := maps.Clone(store.pastOutages)
+	// The keys sort by time, so the first one belongs to the oldest outage.
 	past[v.Begin.Format("2006-01-02T15:04:05.000Z ")+v.Service] = v
 	maps.DeleteFunc(past, func(_ string, o client.Outage) bool { return now.Sub(o.End) > outageRetention })
 	if keys := slices.Sorted(maps.Keys(past)); len(keys) > maxOutages {

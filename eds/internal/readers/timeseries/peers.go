@@ -174,7 +174,10 @@ func (store *Store) addPeerCounts(replies []peerReply) {
 		if peer == nil {
 			peer = &peerState{missed: 1, backfilled: reply.Points <= store.knownPoints}
 			store.peers[reply.from.ID] = peer
-			if reply.Points > 1 || !peer.backfilled { // The peer's history already includes these requests.
+			// A peer's counters are cumulative, so its first response is normally only the baseline: the history
+			// already has those requests, or gets them by backfilling. The exception is a peer that has just started,
+			// whose requests are all new.
+			if reply.Points > 1 || !peer.backfilled {
 				peer.counts = reply.Counts
 			}
 		}

@@ -116,6 +116,8 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 			delete(store.series, a.Name)
 			return
 		case a == nil:
+			// A service in the first Snapshot is assumed to have been served before this server started, so that an
+			// outage that is already under way gets recorded.
 			store.series[b.Name] = &serviceSeries{everServed: first}
 		}
 		series := store.series[b.Name]

@@ -334,8 +334,11 @@ func (a *agent) onListComplete() {
 	a.endLoopbackRegistrations()
 }
 
-// isStillRunning reports whether the process that r registered is still running. A process that drained and came back
-// has a new instance ID, which starts with its original one. The caller holds mu.
+// isStillRunning reports whether the process that r registered is still running. The caller holds mu.
+//
+// That is so if this session has registered the address, or lists the same instance. After a cancelled drain an agent
+// adds a suffix to the instance, as in "ID+1". An agent that has restarted since then lists plain "ID", so only the
+// prefix is compared.
 func (a *agent) isStillRunning(r regstore.Registration) bool {
 	ep := a.endpoints[r.Addr]
 	return ep != nil && (ep.release != nil || strings.HasPrefix(r.Instance, ep.instance))

@@ -119,6 +119,7 @@ func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (time
 			a.unreachable = false
 			a.handleRecovery()
 		case ago > agentTimeout:
+			// If handleTimeout has given the agent more time, its machine is probed again only after agentTimeout.
 			if !a.unreachable && now.Sub(a.machineSeenAt) > agentTimeout {
 				timedOut = append(timedOut, a)
 			}

@@ -53,11 +53,11 @@ func (a *Agent) lookUpHost(ctx context.Context, name string, machine netip.Addr)
 	found, _ := a.opts.LookupHost(ctx, "ip", name) // The caller treats a failure like a name without addresses.
 	var addrs []netip.Addr
 	for _, ip := range found {
-		// A loopback address in DNS or in this server's hosts file says nothing about the caller's machine.
 		ip = ip.Unmap()
 		if ip == machine {
 			return []netip.Addr{machine}
 		}
+		// A loopback address in DNS or in this server's hosts file says nothing about the caller's machine.
 		if !ip.IsLoopback() {
 			addrs = append(addrs, ip)
 		}

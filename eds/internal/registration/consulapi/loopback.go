@@ -126,6 +126,7 @@ func (s *checkStream) check(ctx context.Context, spec healthcheck.Spec) healthch
 	s.waiting[request.ID] = reply
 	s.mu.Unlock()
 	defer s.takeWaiter(request.ID)
+	// Once the request is sent, the nil channel disables that case, and the loop only waits for the reply.
 	for requests := s.requests; ; requests = nil {
 		select {
 		case requests <- request:

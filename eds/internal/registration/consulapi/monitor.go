@@ -167,8 +167,10 @@ func (r *checkRunner) attempt(ctx context.Context) checkAttempt {
 	if attempt.Outcome.Connected() {
 		return attempt
 	}
-	// The port may listen only on the machine's external address, even if the check specifies a loopback address.
+	// Any result of a loopback check comes from the machine itself, and so proves that the machine answers.
 	attempt.machineAnswers = attempt.Outcome != healthcheck.Skipped
+	// The port may listen only on the machine's external address, even if the check specifies a loopback address. A
+	// loopback check keeps its first result unless this run connects.
 	if direct := a.runner.Run(ctx, run.Spec, machine.String()); direct.Outcome.Connected() || !attempt.machineAnswers {
 		attempt.Result = direct
 	}

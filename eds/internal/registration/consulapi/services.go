@@ -151,9 +151,15 @@ func (a *Agent) expireOverdue(machine netip.Addr, prev *regstore.Registration, c
 	}
 }
 
-// carryOver copies the maintenance mode and check statuses from the service's previous record. If the service has
-// moved, the results of probes do not apply to its new address. Unless replace is set, carryOver also keeps the checks
-// that the new definition omits, except that new probed checks replace those of the old definition.
+// carryOver copies the maintenance mode and the checks from old, the service's previous record, into the new definition
+// r. For each old check, the first row that matches applies:
+//
+//	The old check                                      Result
+//	is in r too, is probed, and the service has moved  It starts afresh, because its result was for another address.
+//	is in r too                                        It keeps its status.
+//	is not in r, and replace is set                    It is dropped.
+//	is probed and came with the old definition         It is dropped if r has a probed check of its own.
+//	is any other check                                 It is kept.
 func (r *record) carryOver(old record, replace, moved bool) {
 	r.Maintenance = old.Maintenance
 	hasProbed := slices.ContainsFunc(r.Checks, check.isProbed)

@@ -46,11 +46,21 @@ type checkHistory struct {
 	distrustUntil time.Time
 }
 
-// apply updates the status and output of c with the result of an attempt.
+// apply updates the status and output of c with the result of an attempt. The first row that matches applies:
+//
+//	The attempt                                    Effect on the status
+//	was skipped                                    none
+//	passed, or returned a warning                  a success, see applySuccess
+//	connected, but failed                          a failure, see applyFailure
+//	could not connect, within contradictionHold    none, because this server's own path is suspected
+//	could not connect, and the process has exited  critical at once
+//	could not connect, but the machine answers     a failure
+//	could not connect otherwise                    none, because the network may be at fault
 func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 	if attempt.Outcome == healthcheck.Skipped {
 		return
 	}
+	// This server made the check critical and it no longer is, so another server must have connected since.
 	if h.reportedNoConnection && c.Status != critical {
 		h.reportedNoConnection = false
 		h.distrustUntil = attempt.at.Add(contradictionHold)

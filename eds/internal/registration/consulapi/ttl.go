@@ -107,6 +107,13 @@ func (t *ttlTable) isRunning(machine netip.Addr, checkID string) bool {
 }
 
 // recordContact notes that something has arrived from a machine. It removes and returns the checks that have expired.
+// For each countdown, the first row that matches applies:
+//
+//	The countdown                                                             Result
+//	was adopted, and this is the first contact                                It starts.
+//	has time left                                                             It continues.
+//	has run out, but the machine may have been cut off or this server paused  It starts again.
+//	has run out                                                               The check expires.
 func (t *ttlTable) recordContact(
 	machine netip.Addr,
 	now time.Time,

@@ -171,6 +171,7 @@ func (t *Tracker) completeDrains(ctx context.Context, previous map[probe.Key]*dr
 	return current
 }
 
+// hasFinalReceipt reports whether all of this server's clients have removed the endpoint.
 func (t *Tracker) hasFinalReceipt(endpoint probe.Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

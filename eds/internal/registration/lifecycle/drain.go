@@ -143,7 +143,8 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 }
 
 // statusFromFinalReceipt returns what a final receipt says, unless a client has connected since, such as one of a lost
-// server. Another receipt follows once that client has finished too.
+// server. Another receipt follows once that client has finished too. A receipt is final if its state is ReceiptGone:
+// all clients that this server had at the time have removed the endpoint.
 func (t *Tracker) statusFromFinalReceipt(endpoint probe.Key, r fleet.Receipt) DrainStatus {
 	acks := t.ServiceAcks(t.serviceOf(endpoint)).StatusAt(endpoint.Addr)
 	hasNewClients := acks.Total > r.Clients

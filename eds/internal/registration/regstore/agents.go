@@ -97,7 +97,7 @@ func (s *Store) indexSession(e *entry, delta int) {
 	}
 }
 
-// DeregisterInstance is like Deregister, but only for the instance in req. It reports false if the address was never
+// DeregisterInstance starts draining the registration of the instance in req. It reports false if the address was never
 // registered for that instance or now belongs to another.
 func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	s.mu.Lock()

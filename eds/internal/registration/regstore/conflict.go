@@ -125,8 +125,8 @@ func (v version) wasObservedAfter(other version) bool {
 	return lacksRequest && isLaterThanRequest && v.hasSameContent(other.Registration)
 }
 
-// finality ranks the states from which a registration never becomes active again. Lost is not one of them, because the
-// server that receives the renewals can restore a lost registration.
+// finality ranks the states from which a registration never becomes active again. All other states rank lowest, as -1.
+// That includes Lost, because the server that receives the renewals can restore a lost registration.
 func (s State) finality() int {
 	return slices.Index([]State{Gone, Leaving, Left}, s)
 }

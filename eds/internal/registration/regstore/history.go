@@ -120,6 +120,18 @@ func (s *Store) advanceClock(r Registration) {
 
 // recordStatement fills in the History of r, which req is about to store in place of prev. prev may be nil. isRenewal
 // says that req leaves the contents as they are. The caller holds mu.
+//
+// Every request advances Stated, except an amendment (Request.Amends) by the same process that changes nothing. For
+// Claimed, the first row that matches applies:
+//
+//	The request                   Claims the address
+//	is the first for the address  yes
+//	is an amendment               no
+//	comes from a new process      yes
+//	comes from a known worker     no, and the holder stays the holder
+//	comes from a new instance     yes, and the previous holder becomes a worker
+//	has no instance               yes, because it may come from a new process
+//	comes from the holder         no
 func (s *Store) recordStatement(now time.Time, r *Registration, req Request, prev *entry, isRenewal bool) {
 	if prev == nil {
 		stamp := s.clock.Next(now)

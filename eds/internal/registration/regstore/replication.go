@@ -98,6 +98,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	}
 	s.advanceClock(r)
 	ours := prev.Registration
+	// A new claim makes this server's holder win against r, whose stamp is misleadingly late.
 	if prev.postdatesLegacyEnd(r) {
 		ours.Claimed = s.clock.Next(now)
 	}

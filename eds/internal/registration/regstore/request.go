@@ -114,7 +114,9 @@ func (e *entry) hasDeregistered(now time.Time, req Request) bool {
 }
 
 // competesWith reports whether req is for another service whose process may be running alongside that of e. If both
-// were accepted, each renewal would replace the other registration.
+// were accepted, each renewal would replace the other registration. There are two exceptions. A different instance is a
+// new process, which takes the address over. Registrations with a name (see Lease) are also accepted, because in
+// Consul's API the later one replaces the earlier one.
 func (e *entry) competesWith(req Request) bool {
 	bothAreUnnamed := e.name() == "" && req.name() == ""
 	return e.member.Service != req.Member.Service && e.Instance == req.Instance && bothAreUnnamed

@@ -358,6 +358,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	}
 	s.markUnsaved(r.Addr)
 	s.queueRefusal(seen)
+	// The revision advances only if the registry sees a change, so a new stamp does not outdate an observation.
 	if prev != nil && prev.member == m {
 		e.listed = prev.listed
 		e.revision = prev.revision

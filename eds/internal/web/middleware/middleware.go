@@ -55,6 +55,7 @@ const (
 )
 
 // Refusals lists the reasons for rejecting a request or a connection, for initializing the metric's labels.
+// RefusedBytes is missing because xds.Refusals has the same value.
 var Refusals = []string{
 	RefusedRate, RefusedHost, RefusedCrossOrigin, RefusedIdentity, RefusedRole,
 	RefusedHTTPConnections, RefusedXDSConnections, RefusedDNSConnections,

@@ -79,6 +79,7 @@ func ResolveEndpoint(
 	}
 	senderIP := ExternalAddr(from, machineIP)
 	addr = netip.AddrPortFrom(ExternalAddr(addr.Addr(), senderIP), addr.Port())
+	// The sender also owns the further addresses that its agent has proved to belong to its machine (see WithTunnel).
 	if addr.Addr() == senderIP || hasProved(r, addr.Addr()) {
 		from = addr.Addr() // Behind NAT, this address may not be on any local interface.
 	}
