@@ -76,6 +76,7 @@ func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// The parameter without a value, as in /clients?all, means true.
 	all, err := strconv.ParseBool(cmp.Or(query.Get("all"), strconv.FormatBool(query.Has("all"))))
 	if err != nil {
 		return problemf(http.StatusBadRequest, "all is %.60q: want true or false", query.Get("all"))

@@ -154,6 +154,7 @@ func (r *stateReader) readAsPatch(pointer jsontext.Pointer, o override.Override,
 		err = errors.New("nothing is set")
 	}
 	if err != nil {
+		// An error about the whole object, such as "nothing is set", may only be the result of a mistake inside it.
 		if location := pointerForError(pointer, fields, err); location != pointer || !r.hasMistakeIn(pointer) {
 			r.addMistake(location, err)
 		}

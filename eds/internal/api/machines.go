@@ -148,6 +148,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s",
 			len(found), name, strings.Join(keys, ", "))
 	}
+	// The caller may be revoking its own machine, and must still get the response.
 	defer a.JoinServer.DelayClose(sender.Conn(r))()
 	m, err := a.JoinServer.Revoke(found[0].Key, actor)
 	if err != nil {

@@ -65,6 +65,8 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 			return prev, err
 		}
 	}
+	// Removing the last setting revokes the override. A patch that only gives a reason or an expiry to an override that
+	// does not exist removes nothing, and Check rejects it below.
 	if !o.HasEffect() && (p.changesServing() || prev.HasEffect()) {
 		return p.tombstone(o)
 	}

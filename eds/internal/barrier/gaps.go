@@ -61,6 +61,14 @@ type Gaps struct {
 
 // Gaps returns the current gaps of a service, sorted by text. An empty name selects the clients that subscribe to routes.
 // A caller that has queried the other servers itself passes those that did not answer.
+//
+// It completes the gaps from Barrier.Missing with the roster. For each other server, the first row that matches applies:
+//
+//	The server                              Gap                A drain waits for it until
+//	is dismissed, or unknown to gossip      none is added
+//	has Envoys that Missing reports         Missing's          slowFailoverTime after it stopped
+//	stopped less than reconnectTime ago     "it stopped"       reconnectTime after it stopped
+//	is active, but is in unanswered         "no answer"        (it does not wait)
 func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 	now := time.Now()
 	if b.Missing != nil {
@@ -75,7 +83,9 @@ func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 			gaps.Blocking[i].failoverEnd = s.StoppedAt.Add(slowFailoverTime)
 		case s.State != roster.Active && now.Before(reconnectEnd):
 			failoverEnd := reconnectEnd
-			if s.Liveness == fleet.Dead && reconnectEnd.Sub(s.Since) > slowFailoverTime { // Its successor came late.
+			// A crashed server's StoppedAt moves to the start of its successor, which may be much later than the crash
+			// (s.Since). That must not make drains wait longer than they would for the crash itself.
+			if s.Liveness == fleet.Dead && reconnectEnd.Sub(s.Since) > slowFailoverTime {
 				failoverEnd = s.Since.Add(slowFailoverTime)
 			}
 			gaps.Blocking = append(gaps.Blocking, Gap{

@@ -56,8 +56,10 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	return displaced
 }
 
-// mayHaveStartedAfterDeath allows for the fact that Since is when gossip declared a member dead, which may be some time
-// after it died. An application's lease can expire any time later, because it starts again whenever a server does.
+// mayHaveStartedAfterDeath reports whether m may have started after the process of dead had exited. The time of that exit
+// is unknown, because dead.Since is only when the death was noticed. Gossip takes up to maxGossipDetectionTime for that.
+// For an application that renewed its own registration there is no such limit, because its lease starts afresh whenever
+// an EDS server restarts.
 func mayHaveStartedAfterDeath(m, dead *fleet.Member) bool {
 	hadOwnLease := dead.Registered.By != "" && !dead.Registered.Watched
 	isRecent := m.Started.After(dead.Since.Add(-maxGossipDetectionTime))

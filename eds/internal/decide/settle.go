@@ -107,7 +107,8 @@ func (s *settleTracker) trySettle(now time.Time, extraWait time.Duration, isolat
 	return s.settled, due
 }
 
-// isIsolated reports whether there are endpoints to probe and none of them answers.
+// isIsolated reports whether there are endpoints to probe and none of them answers. A member that does not accept streams
+// (Evidence.NoStream) cannot be probed, so no answer is expected from it.
 func (l *Loop) isIsolated(evidence map[probe.Key]probe.Evidence) bool {
 	expected := false
 	for _, t := range l.targets.list {

@@ -200,6 +200,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
 	}
 	req := requester{Machine: m, public: public, isServer: isServer}
+	// A renewal has an invitation's secret if somebody repeats `rollcall join` on a machine that has already joined.
 	if request.Secret != "" && !isServer && hasName(m, request.Name) {
 		req.isRedundant = h.Store.isRedundant(m, request.Secret)
 		if req.Machine, req.gainsHTTPS, err = h.grantHTTPS(m, request.Secret); err != nil {

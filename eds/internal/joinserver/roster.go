@@ -237,7 +237,7 @@ func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
 	}
 	// The registration was made with a token, which may have been removed since. A token does not identify a machine,
 	// so the endpoint's address is used instead. A registration from after the revocation belongs to whoever uses that
-	// address now.
+	// address now, and so does one from after the machine's last contact, which is only known to within seenResolution.
 	revoked, others := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
 	return len(others) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
 		return reg.Started.Before(m.RevokedAt) && reg.Started.Before(m.lastSeen().Add(seenResolution))
@@ -256,6 +256,7 @@ func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Reg
 }
 
 // couldHaveMade reports whether m could be the registrar of reg, rather than the revoked machine with the same name.
+// That requires that m's certificate had not expired when the revoked machine joined.
 func (m Machine) couldHaveMade(reg Registration, revoked *Machine) bool {
 	switch {
 	case m.CertExpiry.Before(revoked.JoinedAt):

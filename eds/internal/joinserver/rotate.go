@@ -24,7 +24,8 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 	// If this server's own machine is revoked, another server creates the key, so that this server never sees it.
 	if m.Role.HasGossipKeys() && !m.isLockedOut() && !h.isSupplanted() {
 		rotation := m.Rotation
-		// Use the latest rotation, because a machine that was revoked since then knows this rotation's key.
+		// If the machine already has a rotation, it is being revoked again and may need no further key. Use the latest
+		// rotation then, because a machine that was revoked in the meantime knows the key of the earlier one.
 		if rotation != nil {
 			_, rotation = h.Store.KeysVersion()
 		}

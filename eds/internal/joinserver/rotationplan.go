@@ -159,8 +159,9 @@ func (r *Roster) awaitingRotation() (machines []*Machine) {
 	return machines
 }
 
-// isKeyExposed reports whether a revoked machine may know the key of target, which may be nil. That happens if the
-// machine fetched the key from a server that had not received the revocation yet.
+// isKeyExposed reports whether a revoked machine may know the key of target, the newest rotation. That happens if the
+// machine fetched the key from a server that had not received the revocation yet, or if its revocation has no rotation
+// yet. target is nil only if no machine has a rotation.
 func (r *Roster) isKeyExposed(target *Rotation) bool {
 	return slices.ContainsFunc(r.awaitingRotation(), func(m *Machine) bool {
 		return m.Rotation == nil || m.KeysVersion >= target.Version

@@ -85,6 +85,7 @@ func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
 }
 
 // HasJustRemoved reports whether the key with the given fingerprint was removed by a current or recent rotation.
+// The `rollcall revoke` of an earlier release removes the old keys itself, and must not fail if a Rotator was faster.
 func (r *Rotator) HasJustRemoved(fingerprint string) bool {
 	r.Handler.noticeKeyChanges()
 	_, target := r.Handler.Store.KeysVersion()

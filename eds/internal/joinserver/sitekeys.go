@@ -51,6 +51,7 @@ func (h *Handler) AuthorizeSiteKeys(r *http.Request) (isServer bool, err error) 
 		}
 		return true, err
 	}
+	// If this server knows the machine only by its certificate, it may have lost a revocation (see recovery.go).
 	if m := h.Store.machine(certified.Key); m.Key == "" || !m.AdoptedAt.IsZero() {
 		if err := h.checkRevocationsKnown(); err != nil {
 			return false, err

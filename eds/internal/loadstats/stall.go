@@ -89,6 +89,8 @@ func (t *Table) Stalled(now time.Time) map[string][]StalledEndpoint {
 	return all
 }
 
+// stalledEndpoints compares each suspect, an endpoint that keeps getting requests and finishes none, with the working
+// endpoints over the time of its stall. Requests to any suspect are left out of the working endpoints' counts.
 func (s *serviceStats) stalledEndpoints(now time.Time) (list []StalledEndpoint) {
 	var suspects []*targetStats
 	var working, workingActive uint64 // The number of other endpoints, and their requests in flight.
@@ -109,6 +111,7 @@ func (s *serviceStats) stalledEndpoints(now time.Time) (list []StalledEndpoint) 
 		// For the comparison, a request counts as failed if it has not finished.
 		own, others := Requests{st.issued, st.issued}, Requests{issued, issued - finished}
 		hasLasted := now.Sub(st.since) >= minStallTime && finished >= minTurnover*workingActive
+		// It must also have more unfinished requests than the average working endpoint.
 		if hasLasted && own.Failed*working > others.Failed && own.FailsSignificantlyMore(others) {
 			list = append(list, StalledEndpoint{stats.target.Addr, st.since, st.issued})
 		}

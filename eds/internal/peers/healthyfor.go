@@ -74,7 +74,7 @@ func (p *Peers) AnyReachedThroughout(
 		if r.Value > period.Milliseconds() {
 			return true, true
 		}
-		// Release e473a016 treats an unknown query as a query about acknowledgements, and replies with an object.
+		// Release 0.2.0 treats an unknown query as a query about acknowledgements, and replies with an object.
 		_, isOtherReply := errors.AsType[*json.UnmarshalTypeError](r.Err)
 		hasReplied := r.Err == nil || r.Empty || isOtherReply
 		complete = complete && hasReplied

@@ -35,6 +35,7 @@ import (
 //   - "acks": what its clients have acknowledged
 //   - "holders": which of its clients have been sent an endpoint
 //   - "reaches": whether it can connect to an endpoint
+//   - "healthy_for": for how long it has found an endpoint healthy
 //   - "has_agent": whether the agent of an endpoint is connected to it
 //   - "gone": whether its clients have stopped using a draining endpoint
 //   - "polls": which versions some REST clients have reported to it

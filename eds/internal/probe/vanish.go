@@ -64,6 +64,7 @@ func (w *watcher) onOverdue(now time.Time) {
 	case m.vanished:
 		w.vanish(now)
 	case !m.lastSignOfLife.Before(w.silence.since), m.isBeingSearched():
+		// The machine is known to be up, or another watcher is already searching.
 	case !w.target.Gossip.IsValid():
 		w.loop.markQuiet(m, now) // There is no port to search, but the check's own handshake has not completed.
 	case w.detector.verdict == Good && w.inquiry == nil && w.otherMachines().overdue < maxOverdue:
@@ -129,7 +130,14 @@ func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 	return true
 }
 
-// onHostResult acts on the result of searchHost.
+// onHostResult acts on the result of searchHost. The first row that matches applies:
+//
+//	Situation                                                         Action
+//	There was a sign of life                                          The machine is alive
+//	The endpoint is already down, or its silence overlaps an outage   None
+//	Packets may be getting lost, and this was the first search        Search again, more densely
+//	This server was short of CPU time, or received no response        Extend the search, up to maxSearchTime
+//	Otherwise                                                         The machine has vanished
 func (w *watcher) onHostResult(result witnessResult) {
 	now := time.Now()
 	since := w.inquiry.since

@@ -440,6 +440,8 @@ func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEn
 		QuietSince:  state.quietSince,
 		RequestedAt: state.revisionSeenAt,
 	}
+	// Load reports may miss requests that were sent long ago, and here no connection can show them either. Requests that
+	// were older than the grace period when the drain began are therefore disregarded.
 	if graceStart := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden &&
 		e.ServedSince.Before(graceStart) {
 		e.ServedSince = graceStart
@@ -474,7 +476,8 @@ func (r *Receipts) deliver(ctx context.Context, m *fleet.Member, state *receiptS
 		slots = r.denialSlots
 	}
 	if m.Liveness != fleet.Alive || !slots.TryAcquire(1) {
-		state.done = state.done && m.Liveness != fleet.Alive // Retry when a slot is free.
+		// A live member is tried again when a slot is free. Any other member goes without its receipt.
+		state.done = state.done && m.Liveness != fleet.Alive
 		return
 	}
 	go func() {

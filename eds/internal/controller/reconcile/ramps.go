@@ -208,6 +208,7 @@ func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string 
 // "".
 func checkEndpoints(s registry.Service, groups *split.Split, createdAt time.Time) string {
 	for ep := range s.Each() {
+		// A damped endpoint is healthy again, and only waits because it has been flapping.
 		hasGoneDown := ep.IsDown() && ep.State != registry.StateDamped && ep.Since.After(createdAt)
 		// Group 0 is the ramped group.
 		if hasGoneDown && groups.GroupOf(groups.TagValue(&ep.Endpoint)) == 0 {

@@ -49,7 +49,7 @@ func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
 	e.needsProof = false
 	e.unchallenged = false
 	if e.member != nil && !sameMetadata(e.member, m) {
-		e.keys = nil
+		e.keys = nil // The signature covers the metadata, so it must be checked again.
 	}
 	e.ownVerdict = verdict{}
 	if m.Role == fleet.RoleUpstream && m.Quarantine == "" {
@@ -216,6 +216,7 @@ func (g *gate) assignSlots() {
 		case m.Liveness == fleet.Alive:
 			e.cause, e.reason = g.takeSlot(e)
 		case e.cause == Services || e.cause == Endpoints:
+			// It has departed without ever getting a slot, and stays rejected.
 			e.reason = "a limit on services or endpoints was reached while it was alive"
 		default:
 			e.cause, e.reason = "", ""

@@ -147,7 +147,7 @@ func startedBefore(a, b *fleet.Member) bool {
 // protocols lists the protocols that a service can use, by the names that operators see.
 var protocols = [...]string{override.HTTP1, override.HTTP2, override.HTTPS}
 
-// protocolIndex returns the index in protocols of a protocol as members announce it.
+// protocolIndex returns the index in protocols of a protocol as members announce it. They announce HTTP/1.1 as "".
 func protocolIndex(protocol string) int { return max(slices.Index(protocols[:], protocol), 0) }
 
 // mayServe reports whether the endpoint of m may be served, now or later.

@@ -129,6 +129,7 @@ func (d *Detector) nextStreaks(s registry.Service, now time.Time) map[probe.Key]
 	}
 	usualFailureRate := float64(usual.Failed) / float64(usual.Done+assumedSuccesses)
 	for key, st := range next {
+		// This estimates how likely it is that some endpoint fails that many requests in a row at the usual rate.
 		chance := float64(served) * math.Pow(usualFailureRate, float64(st.score))
 		st.active = st.score >= minStreakScore && (st.active || chance <= maxStreakChance)
 		next[key] = st

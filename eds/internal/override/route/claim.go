@@ -51,6 +51,8 @@ func (c *claim) compare(o *claim) int {
 func (c *claim) isIncumbent() bool { return c.recordedHolder || c.previousHolder }
 
 // blocker returns the accepted claim of another service that c has to yield to, or nil if there is none.
+// For example, if shop holds example.org/ and cart claims example.org/cart, cart yields unless the operator has granted
+// it the host. Even then it yields if shop is signed, or if the host is a service's name.
 func (c *claim) blocker(accepted map[fleet.Route]*claim) *claim {
 	holder, taken := longestPrefixMatch(accepted, c.Route)
 	switch {

@@ -36,6 +36,7 @@ func (t *Table) applySettings(services []Service) {
 		settings.applyTo(r)
 		hasPublicService := slices.ContainsFunc(r.To, func(to Target) bool { return !settings.isInternal(to) })
 		if !hasPublicService {
+			// The route is internal, so outside callers are not meant to use it and there is no rejection to report.
 			r.Settings.Internal = settings[r.To[0].Service].Internal
 			r.PublicRejection = ""
 		}

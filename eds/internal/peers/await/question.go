@@ -96,6 +96,7 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 		// A manually listed address matches any process.
 		isSameProcess := q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID
 		served := st.InService && isSameProcess
+		// Clients keep a draining endpoint, marked as unhealthy, for a while before it is removed.
 		isAboutToBeRemoved := !st.InService && !st.Removed
 		switch {
 		case served != wantServed || isAboutToBeRemoved:

@@ -103,7 +103,8 @@ func (t *Tracker) learn(from uuid.UUID, m message, now time.Time) {
 	if s == nil {
 		return
 	}
-	// Requests and responses can overtake each other.
+	// Requests and responses can overtake each other, but only briefly. A larger step back means that the other server's
+	// clock was set, and its messages still apply.
 	wasOvertaken := m.Now.Before(s.takenAt) && s.takenAt.Sub(m.Now) < idleInterval
 	if wasOvertaken {
 		return

@@ -179,7 +179,7 @@ func (t *Tracker) forgetReturns(before time.Time) {
 }
 
 // refresh applies what this server has observed itself. It returns the servers to exchange messages with, and how often
-// to do so.
+// to do so. An interval of zero means at once.
 func (t *Tracker) refresh(now time.Time) (alive []*fleet.Member, interval time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -268,6 +268,7 @@ func (t *Tracker) adopt(v ledger.Vanished, now time.Time) {
 		}
 		delete(t.cutOff, least.ClientKey)
 	}
+	// Merging with an empty record sorts the services and limits their number.
 	t.cutOff[v.ClientKey], t.unsaved = &cutOffClient{Vanished: v.Merge(ledger.Vanished{}), learned: now}, true
 }
 

@@ -143,6 +143,7 @@ func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if q.index == index {
+		// The zero listVersion is never superseded, so this blocks for the query's whole wait time.
 		if apiErr := s.block(w, r, q, listVersion{}); apiErr != nil {
 			http.Error(w, apiErr.text, apiErr.status)
 			return
