@@ -82,7 +82,7 @@ func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *stopper) erro
 		return err
 	}
 	manager, err := sitecerts.Open(sitecerts.Options{
-		Self:       joinHandler.Servers()[0].Gossip,
+		Self:       joinHandler.Servers()[0].Gossip, // Servers lists this server first.
 		Directory:  config.Directory,
 		Thumbprint: thumbprint,
 		CA:         ca,

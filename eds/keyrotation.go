@@ -84,8 +84,8 @@ func (r *revocationParts) newKeyring() api.Keyring {
 }
 
 // rotatingKeyring is the keyring of a fleet in which the EDS servers rotate the key after a revocation. An operator
-// uses it to force a rotation that is blocked. The `rollcall revoke` of earlier releases uses it to perform the same
-// steps as the servers.
+// uses it to force a rotation that is blocked. In earlier releases, `rollcall machines revoke` uses it to perform the
+// same steps as the servers.
 type rotatingKeyring struct {
 	keyring
 	gossip  *gossip.Pool

@@ -215,6 +215,7 @@ func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver
 	if opts.Machines.Here == nil {
 		return
 	}
+	// Servers lists this server first.
 	server := localAPI(opts, joinHandler.Servers()[0].HTTP)
 	// If there is no address, other machines cannot reach this server, which Invite reports.
 	addr, _ := netip.ParseAddrPort(server)

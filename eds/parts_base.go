@@ -52,7 +52,7 @@ type baseParts struct {
 	states     *checkpoint.States
 	// Each endpoint's state before the restart, and when it entered that state.
 	priorStates registry.PriorStates
-	departed    []*fleet.Member
+	departed    []*fleet.Member // The members that had left or died before the restart.
 	dismissals  *dismissal.Store
 
 	foreignGossip joinserver.ForeignGossip

@@ -194,6 +194,7 @@ func newDecisionLoop(
 		Pool:          cluster.pool,
 		Registrations: stores.registrations,
 		Overrides:     stores.overrides,
+		// Despite their names, these two options cover both replicated stores.
 		OverridesBehind: func() bool {
 			return stores.overrideReplicator.IsBehind() || stores.registrationReplicator.IsBehind()
 		},

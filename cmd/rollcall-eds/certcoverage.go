@@ -82,8 +82,8 @@ func (cov *certCoverage) uncoveredHosts(
 	}), nil
 }
 
-// routeCount extracts the number of routes from a route configuration's version, where it appears between the two
-// hyphens.
+// routeCount extracts the number of routes from a route configuration's version, which an EDS server writes as
+// REVISION-COUNT-HASH. It returns 0 for any other text.
 func routeCount(version string) int {
 	parts := strings.Split(version, "-")
 	if len(parts) != 3 {

@@ -75,6 +75,8 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options, timeout
 		return err.Error() + " (--tls-ca must contain its CA, and --tls-name must match its name)"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "it does not use TLS (leave out --tls-ca)"
+	// In TLS 1.3, a server rejects a certificate after the client has finished its handshake, so the rejection
+	// arrives as a failed read or write.
 	case errors.As(err, new(tls.AlertError)),
 		errors.As(err, new(*net.OpError)) && len(answer) == 0 && speaksTLS(ctx, server):
 		return fmt.Sprintf("it rejects this Envoy's certificate: %v (check --tls-cert and --tls-key)", err)

@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options) error {
 		parts.Go(func() { table.serveControl(ctx, control) })
 	}
 	if o.EngineSocket == "" {
-		table.setContainers(nil, nil)
+		table.setContainers(nil, nil) // Without an engine, the empty table is already complete.
 	} else {
 		parts.Go(func() {
 			containers.Watch(ctx, containers.Options{

@@ -144,7 +144,8 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 	defer t.mu.Unlock()
 	reportExpected := t.server.Load() != nil && time.Since(d.began) < firstDrainReportTimeout
 	for _, ep := range t.endpoints {
-		if ep.Instance == d.instance && !(ep.drainStatus.Drained && len(ep.drainStatus.UnconfirmedClients) == 0) {
+		isUnused := ep.drainStatus.Drained && len(ep.drainStatus.UnconfirmedClients) == 0
+		if ep.Instance == d.instance && !isUnused {
 			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus, reportExpected})
 		}
 	}

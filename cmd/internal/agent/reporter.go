@@ -50,7 +50,7 @@ type reporter struct {
 	relay  *relay // Shares the reporter's connection.
 	logger *slog.Logger
 
-	session int64       // Number of the latest session. It only ever increases.
+	session int64       // Number of the latest session. It increases, so that a server can ignore an earlier one.
 	failed  []uuid.UUID // Servers whose connection failed. They are skipped until all others have been tried.
 	compat  compatChecker
 }
@@ -180,6 +180,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	})
 	writing.Go(func() { r.compat.run(ctx, server.ID) })
 	err = agentproto.Read(resp.Body, func(status agentproto.Reply) error {
+		// If the clock was set back, the server reports the higher number that the next session must exceed.
 		r.session = max(r.session, status.Session)
 		r.table.applyStatus(status)
 		return nil

@@ -123,6 +123,8 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 	<-t.ctxReady
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// Once the table is complete, the EDS server ends the registrations that it does not list. A container that could
+	// not be inspected may still be in service, so it keeps the table incomplete.
 	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.InspectFailed })
 	t.logRefusals(refused)
 	t.refused = refused

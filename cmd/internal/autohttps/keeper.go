@@ -261,6 +261,7 @@ func (k *Keeper) removeUnused(now time.Time) {
 		return s.hosts != nil
 	})
 	for host, c := range k.certificates {
+		// A host has a thumbprint for as long as any server lists it.
 		if knowsRoutes && now.After(c.leaf.NotAfter) && k.thumbprint(host) == "" {
 			delete(k.certificates, host)
 			k.isUnsaved = true

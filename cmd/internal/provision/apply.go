@@ -125,7 +125,9 @@ func hasPort(listeners []listener, port uint16) bool {
 	return slices.ContainsFunc(listeners, func(l listener) bool { return l.addr.Port() == port })
 }
 
-// checkEnvoy requires port 443 only if the fleet has a certificate, because the port opens with the first one.
+// checkEnvoy requires Envoy to be connected to an EDS server and to have opened its default ports. It skips an address
+// that flags, the settings in Envoy's file, have replaced. It requires port 443 only if the fleet has a certificate,
+// because the port opens with the first one.
 func checkEnvoy(ctx context.Context, api *client.Client, listeners []listener, flags settings, servesHTTPS bool) error {
 	if flags.get("admin")+flags.get("bootstrap") != "" {
 		return nil // The admin interface is not where init would look.

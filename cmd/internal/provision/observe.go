@@ -49,8 +49,11 @@ type machine struct {
 	otherServers []string     // The IP addresses of the fleet's other EDS servers.
 }
 
-func (m machine) isJoined() bool  { return m.role != "" }
-func (m machine) isServer() bool  { return !m.isJoined() || m.role == joinclient.EDS }
+func (m machine) isJoined() bool { return m.role != "" }
+
+// isServer includes a machine that has not joined, because init founds a new fleet there.
+func (m machine) isServer() bool { return !m.isJoined() || m.role == joinclient.EDS }
+
 func (m machine) dataDir() string { return cmp.Or(m.eds.settings.get("data-dir"), defaultDataDir) }
 
 // hasOwnSetup reports whether this machine's files define the fleet's settings. Files that init wrote do not once the

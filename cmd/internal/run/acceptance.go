@@ -32,6 +32,7 @@ type acceptance struct {
 //	NotServing  no server has accepted it in time
 //	Pending     otherwise
 func (a *acceptance) judge(s upstream.Status, now time.Time, isOverdue bool) string {
+	// Unlinked lists the servers that have not connected. Ready means that a server has sent a receipt.
 	linked := s.EDSServers - len(s.Unlinked)
 	isAccepted := linked > 0 || s.Ready
 	if isAccepted && a.firstAt.IsZero() {

@@ -72,7 +72,7 @@ func (s *supervisor) awaitServers(ctx context.Context) {
 	for time.Now().Before(deadline) && !s.isStopping(ctx) {
 		status := s.member.Status()
 		isAdmitted := status.EDSServers > 0 && len(status.Unlinked) == 0
-		if isAdmitted || len(status.Seeds) == 0 {
+		if isAdmitted || len(status.Seeds) == 0 { // Without seeds, there is no server to wait for.
 			return
 		}
 		if err := s.sleep(ctx, acceptanceInterval); err != nil {

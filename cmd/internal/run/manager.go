@@ -45,7 +45,7 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	if m.Manager == nil {
 		return
 	}
-	started := member.Joined()
+	started := member.Joined() // Closed when the service is ready. The loop then sets it to nil.
 	if m.Serving {
 		started = member.Ready()
 	}

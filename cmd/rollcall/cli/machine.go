@@ -40,7 +40,7 @@ var machineFlagGroups = [][]string{
 	{"eds", "tls-ca", "tls-cert", "tls-key"}, // The xDS connection.
 }
 
-// apiFlagGroup lists the flags for the HTTP API.
+// apiFlagGroup lists the flags for the HTTP API: first the servers, and then the credentials.
 var apiFlagGroup = []string{"server", "token-file", "ca", "cert", "key"}
 
 // FromMachine sets flags that were not given to the values in the machine directory, where `rollcall join` saved the

@@ -63,6 +63,9 @@ var keepsQuotes = map[string]bool{
 
 // setFromUserInput sets a flag to text, without surrounding spaces and quotes. name is the variable or flag that gave
 // the value. A variable with nothing but spaces and quotes is treated as unset.
+//
+// There are two exceptions. The flags in keepsQuotes get the text unchanged. So do paths, because pathValue.Set removes
+// their quotes and records the mistake itself.
 func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error {
 	value, quoted := userinput.Unquote(strings.TrimSpace(text))
 	keepQuotes := keepsQuotes[f.Name]

@@ -46,7 +46,7 @@ func (p *pathValue) ReferencedFiles() []File {
 // Set removes quotes and expands ~, unless something already exists at the literal path. Earlier versions treated ~ and
 // quotes as part of the name, so they may have stored data there.
 func (p *pathValue) Set(text string) error {
-	delete(p.flag.Annotations, mistakesAnnotation)
+	delete(p.flag.Annotations, mistakesAnnotation) // They concern a value that text replaces.
 	name := "--" + p.flag.Name
 	plain, quoted := userinput.Unquote(strings.TrimSpace(text))
 	expanded := userinput.ExpandHome(plain)

@@ -65,7 +65,9 @@ Exit codes:
 		Args: cli.NArgs(1, -1),
 		RunE: func(c *cobra.Command, args []string) error {
 			o.Service, o.Command, o.Out, o.ErrOut = args[0], args[1:], c.OutOrStdout(), c.ErrOrStderr()
-			if c.ArgsLenAtDash() == 0 || compose == (len(o.Command) > 0) {
+			lacksService := c.ArgsLenAtDash() == 0
+			hasBothOrNeither := compose == (len(o.Command) > 0)
+			if lacksService || hasBothOrNeither {
 				return cli.Usage(errors.New("give the service, and then either --compose or a command after --, " +
 					"as in: rollcall replace shop -- docker run -d -p 10.0.0.7::8080 --label rollcall.service=shop " +
 					"--label rollcall.health=/healthz my/shop:2"))

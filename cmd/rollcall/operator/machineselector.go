@@ -102,8 +102,13 @@ func selectorsToDrain(ctx context.Context, c *client.Client, s client.Selector) 
 }
 
 // coverMachine chooses between the machine tag in s and the addresses of the joined machines with that name. It prefers
-// the tag, which survives a change of address. Both are needed if the machine has containers with addresses of their
-// own in addition to untagged endpoints, or if it has no endpoints yet.
+// the tag, which survives a change of address.
+//
+//	The machine's endpoints                                  One address       Several addresses
+//	all have the tag                                         the tag           the tag
+//	some lack the tag, and all are at its address            the address       an error
+//	some lack the tag, and others have their own addresses   tag and address   an error
+//	none yet                                                 tag and address   the tag
 func coverMachine(s client.Selector, ips []string, hosts []client.Host) ([]client.Selector, error) {
 	var anyTagged, needsTag, needsAddress bool
 	for _, h := range hosts {

@@ -79,6 +79,7 @@ func (r *revokeCommand) confirmIfSelf(ctx context.Context, c *client.Client, nam
 		return err
 	}
 	if !slices.ContainsFunc(machines.Value, func(m client.Machine) bool {
+		// This is the rule by which the EDS server finds the machine.
 		matchesKey := len(name) >= 6 && strings.HasPrefix(m.Key, name)
 		return m.You && (m.Name == name || matchesKey)
 	}) {

@@ -28,7 +28,7 @@ type commandStarter struct{ Options }
 
 func (s commandStarter) plan(_ context.Context, running, _ []containers.Info) (plan, error) {
 	if len(running) == 0 {
-		return plan{steps: make([]containers.Info, 1)}, nil
+		return plan{steps: make([]containers.Info, 1)}, nil // One step, which has no old container.
 	}
 	run, _ := parseRunCommand(s.Command)
 	if err := run.checkOverlap(); err != nil {
@@ -104,6 +104,7 @@ func (o Options) newCommand(ctx context.Context, command []string) *exec.Cmd {
 		host = "unix://" + host
 	}
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+host, "DOCKER_CONTEXT=", "DOCKER_TLS=", "DOCKER_TLS_VERIFY=")
+	// When ctx is done, the command gets no signal, and is killed only after the grace period.
 	cmd.Cancel, cmd.WaitDelay = func() error { return nil }, interruptGracePeriod
 	return cmd
 }

@@ -114,6 +114,10 @@ func lookUpInEnvFiles(paths []string, name string) (value string) {
 // checkOrigin returns an error if this run would leave out a file with which an old container was started, or would
 // start the service a second time in another project. A variable that is set is the user's choice, and is not checked.
 //
+// Only two kinds of old containers are checked: those of this run's project, and neighbors. A neighbor belongs to
+// another project, which the user probably means. For example, it was started in this directory with -p prod, and this
+// run lacks COMPOSE_PROJECT_NAME=prod.
+//
 // project is empty if Compose could not read the files. rerun is the command line that the error repeats.
 func (s composeSelection) checkOrigin(project string, old []containers.Info, rerun string) (warnings []string, err error) {
 	isOwn := func(c containers.Info) bool {

@@ -73,7 +73,8 @@ type starter interface {
 	start(ctx context.Context, old containers.Info) (ids []string, err error)
 }
 
-// swap is a completed step. Its old container has no ID if the step has added a missing one.
+// swap is a completed step. Its old container has no ID if the step has added a missing one. Its new container has no
+// ID if undoEarlier has discarded it, which tells abandon to restart the old one.
 type swap struct{ old, fresh containers.Info }
 
 // replacer holds the state of one run.
