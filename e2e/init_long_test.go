@@ -131,7 +131,6 @@ func (m *rentedMachine) refuses(command string, texts ...string) {
 func (m *rentedMachine) awaitSuccess(lines string) {
 	m.fleet.t.Helper()
 	m.fleet.eventually(func(ctx context.Context) error {
-		time.Sleep(200 * time.Millisecond)
 		_, err := m.try(ctx, lines)
 		return err
 	})
