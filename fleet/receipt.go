@@ -51,8 +51,8 @@ type Receipt struct {
 // entries of [Machines], which match no machine.
 const warningSeparator = "    "
 
-// hasProgramCount reports whether the encoded receipt includes the Programs field. Members that run older versions
-// parse those bytes as part of the Behind field, which they ignore in these states.
+// hasProgramCount reports whether the encoded receipt includes the Programs field. Members from before that field
+// existed parse those bytes as part of the Behind field, which they ignore in these states.
 func (r Receipt) hasProgramCount() bool { return r.State == ReceiptServing || r.State == ReceiptGone }
 
 // EncodeReceipt returns the wire form of r. It omits r.Server.

@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// lockOutTime is longer than an EDS server takes to find out which members and agents a removed key has locked out.
+// lockOutTime is longer than an EDS server takes to find out which members and agents a removed key has locked out,
+// meaning that they have none of the remaining keys and can no longer gossip.
 const lockOutTime = time.Minute
 
 // keyRemovalLog records the gossip keys that an operator removed while this process was running. An EDS server repeats

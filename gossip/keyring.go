@@ -304,6 +304,8 @@ func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
 	if a.Saved = saved; err != nil {
 		a.Problem = err.Error()
 	}
+	// A removal is judged by its result, not by err. It takes effect even if the key had already been deleted from the
+	// file, but not if the key has stayed because it is the primary one.
 	if a.Keys = p.keyring.fingerprints(); q.Op == RemoveKey && !slices.Contains(a.Keys, q.Fingerprint) {
 		p.tunnels.onKeyRemoved()
 		p.keyRemoved.Set()

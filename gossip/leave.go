@@ -138,6 +138,7 @@ func (p *Pool) handOffLeave(ctx context.Context) bool {
 	serverAnswers, peerAnswers := make(chan struct{}, len(servers)), make(chan bool, len(others))
 	for _, m := range servers {
 		asking.Go(func() {
+			// Any answer will do, because even a server that declines has applied the final metadata by then.
 			if _, err := p.requestHandoff(ctx, m); err == nil {
 				serverAnswers <- struct{}{}
 			}

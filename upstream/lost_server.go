@@ -95,6 +95,8 @@ func (l *receiptLedger) missingClients(s serverSet, countClients func(fleet.Rece
 	// Start from the largest total number of clients at the time of any crash.
 	missing := 0
 	for _, lost := range s.lost {
+		// n counts the clients of every server that was running at that time, which includes this lost server and those
+		// that crashed after it.
 		crashedAt, n := l.estimateCrashTime(lost, s), 0
 		for _, other := range s.lost {
 			if !l.estimateCrashTime(other, s).Before(crashedAt) {
@@ -122,6 +124,10 @@ const maxDetectionDelay = 10 * time.Second
 // seconds later, and by then the server's clients may already have moved and would be counted twice. Two things show
 // that the crash was earlier: the first sample from a server that had no clients before, and the first sample from a
 // new server at the same address.
+//
+// A server sends ReceiptServing, and so provides a sample, only once it has a client of the service. For example, A has
+// the only Envoy and crashes at 0 s, B sends its first sample at 2 s, and gossip reports the crash at 5 s. The result
+// is a nanosecond before 2 s, so that B's sample is left out and the Envoy is counted once. The caller must hold mu.
 func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Time {
 	lostSamples, crashedBy := l.samples[lost.id], lost.since
 	for _, id := range s.active {

@@ -296,6 +296,7 @@ func (r *Registration) update(f func(*fleet.Member)) (uint64, error) {
 	m.Endpoint.Health = r.effectiveHealth()
 	interim.Endpoint.Health = m.Endpoint.Health
 	// Store the new health first, because a server that receives the announcement may run a health check immediately.
+	// The other changes are stored only after Announce has validated them.
 	r.member.Store(&interim)
 	revision, err := r.pool.Load().Announce(m)
 	if errors.Is(err, gossip.ErrClosed) || errors.Is(err, gossip.ErrWedged) {

@@ -83,6 +83,8 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 	if err := d.checkNotReplaced(); err != nil {
 		return err
 	}
+	// The inner recoverFaults turns a panic in fn into an error, so that bbolt rolls back as usual. The outer one
+	// catches a panic in bbolt itself, which leaves finished unset.
 	finished := false
 	defer func() {
 		if !finished { // bbolt itself panicked during a commit or rollback.

@@ -27,6 +27,8 @@ func Cluster(name, service string, eds *corev3.ConfigSource, connectTimeout time
 		EdsClusterConfig:     &clusterv3.Cluster_EdsClusterConfig{ServiceName: service, EdsConfig: eds},
 		ConnectTimeout:       durationpb.New(connectTimeout),
 		CommonLbConfig: &clusterv3.Cluster_CommonLbConfig{
+			// By default, Envoy also uses unhealthy endpoints once fewer than half are healthy, and may delay a change
+			// of health or weight by a second.
 			HealthyPanicThreshold: &typev3.Percent{Value: 0},
 			UpdateMergeWindow:     durationpb.New(0),
 		},

@@ -61,11 +61,14 @@ func (l addressLoss) isUnambiguous() bool {
 	// The machine still has the address, but this process cannot see it, as in a container that shares the directory.
 	case l.seen == l.saved, l.role == EDS && l.server == l.saved:
 		return false
+	// The server was reached through a tunnel or on this machine, which says nothing about the machine's address.
 	case l.source.IsLoopback():
 		return false
 	case !l.role.HasGossipKeys(): // Nothing connects to such a machine, so any address will do.
 		return true
 	default:
+		// A chosen address may come back, as a floating address does that is assigned late. With an alternative, it is
+		// unclear which address is meant.
 		return !l.wasChosen && !l.hasAlternative
 	}
 }

@@ -38,6 +38,7 @@ func (d Dir) StartRenewingOn(host hostos.OS, logger *slog.Logger) (stop func()) 
 			_ = r.renewIfWritable(ctx) // After an error, the loop retries shortly.
 		}
 		renewLoop(ctx, logger, func() error {
+			// Something else renews this read-only directory. If that stops, renewIfWritable fails, and the loop warns.
 			if !d.IsAbandoned() && !d.IsWritable() {
 				return nil
 			}

@@ -97,13 +97,18 @@ func (u update) apply(previous Settings, book addressBook, keysVersion int64) (S
 	oldAddress, oldAlias := previous.Address(), book.Alias
 	address := cmp.Or(u.address, oldAddress, u.local)
 	book.PublicIP = *cmp.Or(u.publicIP, &book.PublicIP)
+	// Only a connection from the machine's address shows whether the kernel would have picked that address.
 	if u.local == address {
 		book.IsChosen = u.Role.HasGossipKeys() && !isDefaultSource(u.host, address, u.remote)
 	}
 	if u.isNewServer || u.server == oldAlias.Server.HTTP {
 		book.Alias = aliasFor(u.reply)
 	}
-	// newSettings keeps the previous servers if the response lists only one, so remove those that are known to be gone.
+	// newSettings keeps the previous servers if the response lists only one, so first remove:
+	//   - The old alias, which is added again below if it still applies, and the server behind it if it does not.
+	//   - Revoked servers.
+	//   - On an EDS server's machine, that server, if the user has specified a server or the address has changed.
+	//   - On any other machine, all servers, if the user has specified one.
 	previous.removeServers(func(api string) bool {
 		switch {
 		case api == oldAlias.Server.HTTP, api == oldAlias.Target && book.Alias != oldAlias:

@@ -39,6 +39,7 @@ func (d Dir) WatchServers() *ServerWatcher {
 			case servers := <-w.announced:
 				w.learn(servers)
 			case <-ctx.Done():
+				// Stop promises to save a list that is still pending, so go round again if there is one.
 				if len(w.announced) == 0 {
 					return
 				}

@@ -52,6 +52,8 @@ func (f *BrowserFilter) AllowsHost(host string) bool {
 // CheckOrigin returns an error if r is a state-changing request from a page of another site.
 func (f *BrowserFilter) CheckOrigin(r *http.Request) error {
 	err := f.crossOrigin.Check(r)
+	// Browsers send Sec-Fetch-Site only over HTTPS and to their own machine, and then it decides. Without it, Check
+	// compares Origin with Host, which fails behind a reverse proxy.
 	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && f.isAllowedOrigin(r.Header.Get("Origin")) {
 		return nil
 	}

@@ -75,6 +75,7 @@ func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs [
 		}
 		key, keyRequired := keyFileFor(name)
 		switch {
+		// A pair such as ca.crt and ca.key is a CA, and not the certificate of a site.
 		case key != "" && has[key] && !strings.HasPrefix(name, "ca."):
 			pairs = append(pairs, pair{path, filepath.Join(dir, key)})
 		case keyRequired && !isCAFile(name, path):
@@ -97,6 +98,7 @@ func keyFileFor(name string) (key string, required bool) {
 }
 
 // isCAFile reports whether a file contains a CA certificate, which lego and cert-manager write alongside the others.
+// It also returns true for a file that cannot be found, such as a dangling link, so that no key is demanded for it.
 func isCAFile(name, path string) bool {
 	if strings.HasSuffix(name, ".issuer.crt") || strings.HasPrefix(name, "ca.") {
 		return true

@@ -102,6 +102,7 @@ func (tracker *Connections) Poll(clients []Clients, now time.Time) (addrs []stri
 	if len(clients) == 0 {
 		return nil
 	}
+	// A different list of clients starts over, because the connections of added clients have not been recorded.
 	isFirstPoll := !slices.Equal(tracker.clients, clients)
 	if isFirstPoll || !now.Before(tracker.nextPoll) {
 		began := time.Now()

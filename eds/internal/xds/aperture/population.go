@@ -41,6 +41,7 @@ func (p *Population) PartSize(minSize, endpoints int) int {
 	// clients, and 1 for n identical clients.
 	clients := p.total * p.total / max(1, p.sumOfSquares)
 	needed, ample := sufficientSize(minSize, endpoints, clients), sufficientSize(minSize, endpoints, clients*15/16)
+	// Grow to needed at once, but shrink from the last size only as far as ample.
 	size := needed
 	for size < min(p.lastSize, ample) {
 		size = nextSize(size)

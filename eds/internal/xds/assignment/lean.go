@@ -25,6 +25,7 @@ type MetadataFilter struct {
 func NewMetadataFilter(keys []string) MetadataFilter {
 	all := make([]string, 0, 2*len(keys))
 	for _, key := range keys {
+		// A request's header is compared with a different key in the case of the canary tag, so keep that key too.
 		all = append(all, key, envoyconfig.HeaderKey(key))
 	}
 	slices.Sort(all)
@@ -53,6 +54,7 @@ func (f MetadataFilter) Version(fullVersion string) string {
 // field, such as the zone.
 func (f MetadataFilter) SelectsOnly(tags []string) bool {
 	for key := range strings.SplitSeq(f.keys, "\x00") {
+		// The empty key is what splitting leaves before the first zero byte and after the last.
 		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) &&
 			!slices.Contains(tags, key) {
 			return false
@@ -85,6 +87,9 @@ func (f MetadataFilter) trim(e *endpointv3.LbEndpoint) {
 // Lean returns a lean copy of the assignment, which has only the metadata that filter keeps. The copy is built once for
 // all clients with the same filter. Unless the operator imposed the filter, the version does not change, so a client
 // that received more metadata from another server is not sent the assignment again.
+//
+// The copy has no Settings and no zone placements, so GRPC must not be called on it. Proxyless gRPC clients always have
+// the zero filter.
 func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 	if !filter.enabled || a.Encode() != nil {
 		return a

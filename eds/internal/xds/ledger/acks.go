@@ -117,7 +117,7 @@ func (a *Acks) RecordSent(resp Response, replaces bool) {
 	if replaces {
 		a.pending = a.pending[:0]
 	}
-	// The client keeps sending requests without acknowledging, so its oldest response stays unacknowledged.
+	// If the client does not acknowledge, forget its oldest response. A late ACK of that response is then ignored.
 	if len(a.pending) == maxPending {
 		a.pending = slices.Delete(a.pending, 0, 1)
 	}
@@ -239,7 +239,8 @@ func (a *Acks) RecordPollResponse(version string, response Response) {
 	if version == response.Version { // A "not modified" response needs no acknowledgement.
 		a.accept(response)
 	}
-	// Keep only the response that the client is using, and the response that it may use next.
+	// Keep only the response that the client is using, and the response that it may use next. If they have the same
+	// version, the new one replaces the old.
 	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool {
 		return s.Version != version || s.Version == response.Version
 	})

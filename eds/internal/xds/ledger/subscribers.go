@@ -45,7 +45,8 @@ func (l *Ledger) ListSubscribers(service string) (subscribers []Subscriber) {
 	return subscribers
 }
 
-// clusterUpdates records when a client last received an updated cluster for each service.
+// clusterUpdates records when a client last received an updated cluster for each service. Drains need this, because an
+// Envoy replaces a cluster that is updated, and stops reporting the requests that are still in flight on the old one.
 type clusterUpdates struct {
 	anyService time.Time // Time of the latest update that could have affected any service.
 	byService  map[string]time.Time

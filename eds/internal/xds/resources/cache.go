@@ -28,7 +28,7 @@ type Cache struct {
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
 	mu sync.Mutex
-	// The latest snapshot is complete enough to be sent to clients. See registry.Snapshot.Ready.
+	// The latest snapshot is complete enough to be sent to clients. See registry.Knowledge.MayServe.
 	settled  bool
 	seq      uint64 // The push sequence number. It starts at 1 and counts the updates that changed something.
 	entries  map[string]*entry
@@ -82,6 +82,7 @@ func (c *Cache) update(settled bool, changed []*resource, deletedServices []stri
 		toNotify = c.set(emptyResource(name), false, before+1, toNotify)
 		c.prune(name)
 	}
+	// Nothing was sent while the cache was not ready, so any watcher may have something to collect.
 	if settled && !c.settled {
 		toNotify = slices.Collect(maps.Keys(c.watchers))
 	}
@@ -164,6 +165,8 @@ func (c *Cache) set(r *resource, inSnapshot bool, seq uint64, toNotify []*Watche
 			mark(w)
 		}
 	}
+	// A wildcard subscriber must also learn of a new service without endpoints, although its empty assignment equals
+	// the one that the cache holds for an unknown name.
 	if differs || discovered {
 		for w := range c.wildcard {
 			if w.isVisibleToWildcard(r.Name) {

@@ -22,6 +22,7 @@ func (p *Publisher) finishDepartures(now time.Time) {
 	acked := p.Ledger.AckedByAll(slices.Collect(maps.Keys(p.leaving)))
 	for name, svc := range p.leaving {
 		isAcked := func(_ netip.AddrPort, seq uint64) bool { return seq <= acked[name] }
+		// Only the streams whose part contains the endpoint need to acknowledge its departure.
 		if svc.current.HasParts() {
 			isAcked = p.Ledger.Streams(name).AllAcked
 		}

@@ -222,6 +222,7 @@ func (c *Cache) reviewPriors() {
 		for name := range strings.SplitSeq(names, "\xff") {
 			known += c.priors.known.services[name]
 		}
+		// A version without a count cannot be compared with known, so it stays listed until priors expire.
 		if p.endpoints == 0 || p.endpoints > known {
 			recordShortfall(shortfalls, p, known)
 		} else {

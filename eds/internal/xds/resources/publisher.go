@@ -135,6 +135,9 @@ func (p *Publisher) applyService(service registry.Service, now time.Time, depart
 	if !same {
 		svc.settings = settings
 	}
+	// Three tests for an unchanged service follow, cheapest first: the same slice of endpoints, the same served
+	// endpoints, and the same valid endpoints. The second is skipped while invalidReason is set, so that
+	// logInvalidEndpoints clears it once the invalid endpoint has gone.
 	if same && service.Same(svc.source) {
 		return nil
 	}
@@ -204,6 +207,7 @@ func (p *Publisher) publish(touched []*serviceState) {
 			continue
 		}
 		delete(p.leaving, svc.name)
+		// A deleted service is kept for as long as REST clients may need its finished departures (see forPoller).
 		if !svc.known && len(svc.gone) == 0 {
 			delete(p.services, svc.name)
 			gone = append(gone, svc.name)

@@ -206,7 +206,7 @@ func (c *Cache) subscribe(w *Watcher, change WatchRequest) {
 	if change.Initial != nil {
 		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.InitialIsPrior
 	}
-	// Names that are subscribed later are not covered by that version.
+	// The prior covers the names of the first request that has any, and not those that are subscribed later.
 	if w.prior = cmp.Or(change.Prior, w.prior); w.prior != "" && len(w.priorNames) == 0 {
 		w.priorNames = w.Names
 	}

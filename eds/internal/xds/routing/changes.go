@@ -30,6 +30,8 @@ func (s Set) HoldBack(clientSet Set, shouldHold func(*Resource) bool) Set {
 	}
 	// Previous versions of the held resources, by name. The value is nil for a new resource.
 	var held map[string]*Resource
+	// If every change is held, the result is clientSet. The zero Set must not be returned like that, because it means
+	// "no response".
 	hasUnheldChange := clientSet.Version == ""
 	slicediff.SortedPointers(clientSet.Resources, s.Resources,
 		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {

@@ -72,6 +72,8 @@ func appendBytes[T string | []byte](b []byte, num protowire.Number, content T) [
 // another server, its version tells that server how many services the client knows.
 const encodingRevision = "1"
 
+// versionOf returns the version of content that stands for the given number of services: 1 for a cluster, the number of
+// rules for a virtual host, 0 for a listener, and the sum for a Set.
 func versionOf(services int, content []byte) string {
 	sum := sha256.Sum256(content)
 	return fmt.Sprintf("%s-%d-%s", encodingRevision, services, hex.EncodeToString(sum[:8]))
