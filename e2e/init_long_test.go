@@ -226,7 +226,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	readme := func(prefix string) string { return commandsStarting(t, "README.md", prefix)[0] }
 	start := time.Now()
 	first.sh(readme("apt install"))
-	first.mentions(readme("rollcall init"), "Founded a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
+	first.mentions(readme("rollcall init"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
 	container := first.sh(readme("docker run"))
 	t.Log("the three commands gave HTTPS after", first.awaitSite(1, start))
 	name := first.sh("docker ps --format '{{.Names}}' --filter id=" + container)
@@ -312,7 +312,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 // way that init advises.
 func foundByMistake(m *rentedMachine, found string) {
 	m.refuses("runuser -u nobody -- rollcall init --acme-ca ''", "needs root", "rollcall demo")
-	m.leavesUnchanged(found+" --dry-run", "Would found a new fleet at 10.0.0.6", "https: true", "Would start rollcall-agent")
+	m.leavesUnchanged(found+" --dry-run", "Would create a new fleet at 10.0.0.6", "https: true", "Would start rollcall-agent")
 
 	m.sh("systemd-run --quiet --unit blog python3 -m http.server 80; until ss -Hltn | grep -q ':80 '; do sleep 0.1; done")
 	m.sh("cp /etc/rollcall/envoy.yaml .; echo '# mine' >>/etc/rollcall/envoy.yaml")
@@ -323,7 +323,7 @@ func foundByMistake(m *rentedMachine, found string) {
 	m.refuses(found, "did not set up has 1 endpoint and 1 override")
 	m.sh("rollcall unpin legacy --yes")
 
-	output := m.mentions(found, "Founded a new fleet at 10.0.0.6", "Restarted rollcall-eds", "-p 10.0.0.6::8080")
+	output := m.mentions(found, "Created a new fleet at 10.0.0.6", "Restarted rollcall-eds", "-p 10.0.0.6::8080")
 	_, undo, _ := strings.Cut(output, "undo this first:\n")
 	undo, _, _ = strings.Cut(undo, "\nPorts:")
 	m.sh(undo)

@@ -58,7 +58,7 @@ const nothingChanged = "Nothing needed to be changed."
 func printDryRun(out io.Writer, p plan) {
 	switch {
 	case p.isFounding:
-		fmt.Fprintln(out, "Would found a new fleet at", p.address)
+		fmt.Fprintln(out, "Would create a new fleet at", p.address)
 	case p.isMoving:
 		fmt.Fprintln(out, "Would move the fleet to", p.address)
 	}
@@ -114,7 +114,7 @@ func printResult(out io.Writer, p plan, m machine) {
 		for _, s := range slices.Backward(p.steps) {
 			units = append(units, s.unit)
 		}
-		fmt.Fprintf(out, "Founded a new fleet at %s. If you meant to join an existing one, undo this first:%s\n", p.address,
+		fmt.Fprintf(out, "Created a new fleet at %s. If you meant to join an existing one, undo this first:%s\n", p.address,
 			indent([]string{
 				"systemctl disable --now " + strings.Join(units, " "),
 				"rollcall leave",
