@@ -62,10 +62,11 @@ type app struct {
 
 	// isSteady means that the fleet had converged with this application in service, and that nothing has happened to the
 	// application, its machine or its overrides since.
-	isSteady   bool
-	isStopping bool
-	requests   map[*call]bool // The requests that it is working on.
-	useAtStop  *use           // Only for inContainer: how Envoys used it when the engine stopped it.
+	isSteady       bool
+	isStopping     bool
+	isDeregistered bool           // A server has acknowledged the end of its registration.
+	requests       map[*call]bool // The requests that it is working on.
+	useAtStop      *use           // Only for inContainer: how Envoys used it when the engine stopped it.
 }
 
 func (a *app) String() string { return fmt.Sprintf("%s %s (%s)", a.service, a.addr, a.kind) }

@@ -43,6 +43,9 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
 		return
 	}
+	if a.kind == withRegistrar && w.mayShareAddressWithLease(a) {
+		return
+	}
 	for _, e := range filter(u.routing, w.isAccountedFor) {
 		w.report(violation{invariant: waitsAreTrue, envoy: e, app: a, text: fmt.Sprintf("%s still routes to %s", e, a)})
 	}
@@ -56,6 +59,24 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 			text: fmt.Sprintf("%s has a request in flight at %s", e, a),
 		})
 	}
+}
+
+// mayShareAddressWithLease reports whether the lease of a crashed predecessor may still keep a's address in service
+// (docs/limits.md). A lease starts again when its server is lost or starts, and when its open request ends.
+func (w *world) mayShareAddressWithLease(a *app) bool {
+	hasLeftLease := func(p *app) bool {
+		mayNotHaveDeregistered := !p.isDeregistered || w.hasEverLostAll || len(w.round.lostDisks) > 0
+		return p.number < a.number && p.target() == a.target() && p.kind.usesHTTP() && mayNotHaveDeregistered
+	}
+	const heartbeatInterval = 15 * time.Second
+	leaseStart := a.startedAt.Add(heartbeatInterval)
+	for _, s := range w.servers {
+		if !s.process.isRunning() {
+			leaseStart = time.Now()
+		}
+		leaseStart = latestOf(leaseStart, s.startedAt)
+	}
+	return slices.ContainsFunc(w.apps, hasLeftLease) && time.Since(leaseStart) < leaseTime+noticeTime
 }
 
 // failoverTime is how long a wait allows for the Envoys of a stopped server to reach another one.
@@ -231,7 +252,8 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 //
 //	The previous one was         rollcall knows
 //	An upstream                  At once, because its health check identifies the process.
-//	A container, before a boot   At once, because it trusts no port after a reboot (docs/reference/containers.md).
+//	A container, before a boot   At once, because it trusts no port after a reboot that a server has watched
+//	                             (docs/reference/containers.md).
 //	Any other container          When the machine's agent runs.
 //	Anything else                When it has accepted the next one, for which a lease may have to expire. Until then, the
 //	                             health check passes (docs/reference/registration.md).
@@ -240,7 +262,7 @@ func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNotic
 	switch {
 	case previous.kind == withLibrary:
 		return next.startedAt, true
-	case previous.kind == inContainer && previous.startedAt.Before(m.bootedAt):
+	case previous.kind == inContainer && previous.startedAt.Before(m.bootedAt) && w.wasBootWatched(m):
 		return next.startedAt, true
 	case previous.kind == inContainer:
 		return latestOf(next.startedAt, m.agentStartedAt), m.agent.isRunning() && !m.isRevoked
@@ -251,6 +273,15 @@ func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNotic
 	default:
 		return next.servedAt, !next.servedAt.IsZero()
 	}
+}
+
+// wasBootWatched is false if all servers on other machines had a fault of their own when m booted. A server that has no
+// other one to ask confirms the containers on its machine by itself.
+func (w *world) wasBootWatched(m *machine) bool {
+	hindersWatching := func(f *fault) bool { return f.recovery > 0 && f.beganAt.Before(m.bootedAt) }
+	wasWatching := func(s *server) bool { return !slices.ContainsFunc(w.faultsOf(s.machine), hindersWatching) }
+	others := filter(w.servers, func(s *server) bool { return s.machine != m })
+	return len(others) == 0 || slices.ContainsFunc(others, wasWatching)
 }
 
 var writesAreKept = &invariant{"A write that was acknowledged is not lost, and a deleted record does not return, " +

@@ -172,7 +172,10 @@ func (w *world) deregister(a *app) bool {
 		// A server that has lost the registration cannot tell this instance from an earlier one, which it may have.
 		mayBeUnknown := len(w.round.lostDisks) > 0 && len(a.write.holders) == 0
 		a.write = w.newWrite(r.server, answer.Warning != "" || mayBeUnknown)
-		if answer.Acked && answer.Warning == "" {
+		a.isDeregistered = !a.registeredAt.IsZero()
+		// The DELETE of an instance that has never registered leaves a crashed predecessor's endpoint in service, so the
+		// sample code warns of it (docs/reference/registration.md).
+		if answer.Acked && answer.Warning == "" && a.isDeregistered {
 			w.drainWasConfirmed(a, w.useOf(a))
 		}
 		return true
