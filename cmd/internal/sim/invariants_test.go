@@ -182,7 +182,9 @@ func (w *world) countOutOfService(services []string) int {
 	countsDead := !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
 		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
-		isOut := !a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine)
+		// As in Consul, a registration keeps the expired TTL check of its predecessor critical until the first update.
+		awaitsCheckUpdate := a.kind == throughConsul && time.Since(a.registeredAt) < consulPassPeriod+time.Second
+		isOut := !a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine) || awaitsCheckUpdate
 		isDrainedInBackup := w.seemsAliveAfterRestore(a) && w.mayBeDrained(a.target())
 		return slices.Contains(services, a.service) && ((isCounted && isOut) || isDrainedInBackup)
 	}))

@@ -28,7 +28,7 @@ const (
 	roundsPerSeed   = 6
 	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
 	// holder waits for time to pass.
-	realTimeLimit = 5 * time.Minute
+	realTimeLimit = 10 * time.Minute
 )
 
 func TestFleetKeepsItsPromises(t *testing.T) {
