@@ -245,8 +245,7 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	if v != Unknown {
 		w.probed = true
 		w.verified = false
-		hasRegistrar := w.target.ThirdParty && !w.target.Registered
-		w.diedWithRegistrar = hasRegistrar && v == Dead && q.results.tcp == resultRefused
+		w.diedWithRegistrar = w.target.hasRegistrar() && v == Dead && q.results.tcp == resultRefused
 	}
 	if v == Dead {
 		w.wrapperGone = false // Any process that accepts connections from now on is a different one.

@@ -45,3 +45,17 @@ func TestRegisteredProgramThatDiesWithItsRegistrarIsOutAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestProgramThatDiedWithItsRegistrarStaysOutWhenTheTurnsChange(t *testing.T) {
+	runOnQuietFleet(t, 1, func(s *testbed) {
+		s.do(0, "die")
+		s.pass(5 * time.Second)
+		s.targets[0].Turn.Count--
+		s.watch(s.targets...)
+		s.do(0, "unquit")
+		s.pass(time.Minute)
+		s.want(0, Dead)
+	}, func(s *testbed) {
+		s.targets[0].ThirdParty, s.targets[0].Turn = true, healthcheck.Turn{Count: 3}
+	})
+}

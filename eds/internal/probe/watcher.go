@@ -95,6 +95,7 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 		nextTick:    firstProbeAt,
 		index:       -1,
 	}
+	w.diedWithRegistrar = t.hasRegistrar() && known.Verdict == Dead // The next inquiry corrects this if it is wrong.
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
 	}
@@ -103,6 +104,9 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 	}
 	return w
 }
+
+// hasRegistrar reports whether a member on the same machine has registered a third-party application.
+func (t *Target) hasRegistrar() bool { return t.ThirdParty && t.Gossip.IsValid() }
 
 // stop closes all connections and cancels the inquiry. Later results are ignored.
 func (w *watcher) stop() {
