@@ -75,6 +75,10 @@ func (f *fault) String() string {
 
 func (f *fault) affects(m *machine) bool { return slices.Contains(f.victims, m) }
 
+func (f *fault) separates(victim, other *machine) bool {
+	return f.affects(victim) && slices.Contains(f.cutFrom, other)
+}
+
 func (f *fault) isActive() bool { return !f.beganAt.IsZero() && f.endedAt.IsZero() }
 
 func planRestart(w *world, f *fault) bool {

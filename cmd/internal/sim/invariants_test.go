@@ -108,9 +108,30 @@ func (w *world) isAccountedFor(e *envoy) bool {
 	if isSlowToReconnect && e.source.isRunning() && w.round.has("bad-network") {
 		return false
 	}
+	if w.hasMovedBehindPartition(e) {
+		return false
+	}
 	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
 	const maxShutdownTime = 3 * time.Second
 	return !e.source.hasExitedCleanly || time.Since(e.source.endedAt) < failoverTime-maxShutdownTime
+}
+
+// hasMovedBehindPartition reports whether a second fault has made an Envoy connect to a server that could not tell all
+// the others, to which the Envoy therefore seems to have exited (docs/limits.md).
+func (w *world) hasMovedBehindPartition(e *envoy) bool {
+	const censusDelay = 500 * time.Millisecond
+	source := e.source.machine
+	return slices.ContainsFunc(w.faultsBefore(e.connectedAt.Add(censusDelay)), func(f *fault) bool {
+		isCutFromSource := func(s *server) bool { return f.separates(source, s.machine) || f.separates(s.machine, source) }
+		isRecent := f.isActive() || time.Since(f.endedAt) < f.recovery
+		hasOtherCause := slices.ContainsFunc(w.faultsBefore(e.connectedAt), func(other *fault) bool { return other != f })
+		return isRecent && hasOtherCause && slices.ContainsFunc(w.servers, isCutFromSource)
+	})
+}
+
+// faultsBefore returns the faults of this round that began before t.
+func (w *world) faultsBefore(t time.Time) []*fault {
+	return filter(w.round.faults, func(f *fault) bool { return !f.beganAt.IsZero() && f.beganAt.Before(t) })
 }
 
 // hasKeptRunning reports whether a server runs, and is not still recovering from a start in this round.
@@ -277,13 +298,21 @@ func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNotic
 	}
 }
 
-// wasBootWatched is false if all servers on other machines had a fault of their own when m booted. A server that has no
-// other one to ask confirms the containers on its machine by itself.
+// wasBootWatched reports whether a server must have noticed the last reboot of m. A server with a fault of
+// its own may miss it, and a quick one is noticed only by the agent's server, which can be any (docs/limits.md).
 func (w *world) wasBootWatched(m *machine) bool {
+	const quickReboot = 15 * time.Second
 	hindersWatching := func(f *fault) bool { return f.recovery > 0 && f.beganAt.Before(m.bootedAt) }
-	wasWatching := func(s *server) bool { return !slices.ContainsFunc(w.faultsOf(s.machine), hindersWatching) }
-	others := filter(w.servers, func(s *server) bool { return s.machine != m })
-	return len(others) == 0 || slices.ContainsFunc(others, wasWatching)
+	watchers := filter(w.servers, func(s *server) bool { return !slices.ContainsFunc(w.faultsOf(s.machine), hindersWatching) })
+	isQuick := slices.ContainsFunc(w.faultsOf(m), func(f *fault) bool { return f.stopsProcesses && f.duration < quickReboot })
+	switch {
+	case m.server != nil && len(w.servers) == 1: // No other server can vouch for the containers on its machine.
+		return true
+	case isQuick:
+		return len(watchers) == len(w.servers)
+	default:
+		return len(watchers) > 0
+	}
 }
 
 var writesAreKept = &invariant{"A write that was acknowledged is not lost, and a deleted record does not return, " +
