@@ -159,7 +159,9 @@ func overridesAt(
 	var bySelector *client.Override          // A selector override that covers a matching endpoint, if any.
 	for name, s := range services.Value {
 		for _, h := range s.Hosts {
-			addrs[h.ID] = h.Addr()
+			if h.ID != "" { // A manually listed host has no process.
+				addrs[h.ID] = h.Addr()
+			}
 			hasSelector := h.Override != nil && len(h.Override.Selector) > 0
 			isInService := service == "" || service == name
 			if hasSelector && filter.matches(h.Addr()) && isInService {

@@ -75,6 +75,19 @@ func TestWhatIsAtAnAddressIsUndone(t *testing.T) {
 	}
 }
 
+func TestUndoingTheAddressOfAManualHostLeavesOtherOverridesAlone(t *testing.T) {
+	r := newTestAPIAtTwoAddresses(t)
+	r.mustRun("merge", "legacy", "127.0.0.9:80")
+	r.mustRun("drain", "10.77.1.13", "--yes")
+	r.runSteps(
+		step{"undrain 127.0.0.9", cli.ExitNotFound, "there is no override for an endpoint at 127.0.0.9"},
+		step{"undo 127.0.0.9", cli.ExitNotFound, "there is no override for an endpoint at 127.0.0.9"},
+	)
+	if left := r.overrides(); len(left) != 2 {
+		t.Errorf("want the list and the drain, but in force are %+v", left)
+	}
+}
+
 func TestPersonIsAskedBeforeAnAddressIsDrained(t *testing.T) {
 	r := newTestAPIAtTwoAddresses(t)
 	keyboard, tty := terminalPair(t)
