@@ -61,6 +61,10 @@ func resolveEndpoint(ctx context.Context, c *client.Client, service, host string
 	}
 	switch len(ids) {
 	case 0:
+		// A container's name, such as db-1, can look like the prefix of a UUID.
+		if addr, err := resolveContainer(ctx, c, service, host); err == nil {
+			return addr, nil
+		}
 		return "", cli.NotFound(fmt.Errorf("no endpoint of service %q has an id that begins with %s: %s",
 			service, name, suggestEndpoints(name, resp.Value.Hosts)))
 	case 1:
