@@ -177,11 +177,18 @@ func (w *responseWriter) finish() {
 	_ = w.gz.Close() // Writes to a bytes.Buffer cannot fail.
 	w.gz.Reset(nil)
 	gzipWriters.Put(w.gz)
-	h := w.Header()
-	h.Set("Content-Encoding", "gzip")
-	h.Add("Vary", "Accept-Encoding")
-	h.Set("Content-Length", strconv.Itoa(w.compressed.Len()))
+	w.Header().Set("Content-Length", strconv.Itoa(w.compressed.Len())) // This has no effect after a Flush.
+	w.deliverCompressed()
+}
+
+// deliverCompressed writes what has been compressed so far to the client.
+func (w *responseWriter) deliverCompressed() {
+	if !w.headerSent {
+		w.Header().Set("Content-Encoding", "gzip")
+		w.Header().Add("Vary", "Accept-Encoding")
+	}
 	_, _ = w.deliver(w.compressed.Bytes()) // This fails only if the client has disconnected or the budget is exhausted.
+	w.compressed.Reset()
 }
 
 // Unwrap gives http.ResponseController access to the underlying writer.
@@ -189,6 +196,10 @@ func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter 
 
 // Flush implements http.Flusher.
 func (w *responseWriter) Flush() {
+	if w.gz != nil {
+		_ = w.gz.Flush() // Writes to a bytes.Buffer cannot fail.
+		w.deliverCompressed()
+	}
 	w.sendHeader()
 	_ = http.NewResponseController(w.ResponseWriter).Flush()
 }

@@ -70,6 +70,25 @@ func TestLongJSONIsCompressedWhereTheClientAcceptsThat(t *testing.T) {
 	}
 }
 
+func TestLongLineOfAJSONStreamArrivesWhenItIsFlushed(t *testing.T) {
+	line := strings.Repeat("[1,2,3]", 1000) + "\n"
+	client := httptest.NewRecorder()
+	behind(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, line)
+		_ = http.NewResponseController(w).Flush()
+
+		body, err := gzip.NewReader(strings.NewReader(client.Body.String()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := io.ReadAll(body) // The stream has not ended.
+		if encoding := client.Result().Header.Get("Content-Encoding"); string(got) != line || encoding != "gzip" {
+			t.Errorf("the client has %d of %d bytes, with the encoding %q", len(got), len(line), encoding)
+		}
+	}).ServeHTTP(client, request("/register", "Accept-Encoding", "gzip"))
+}
+
 func TestAnswerWithoutABodyKeepsItsStatus(t *testing.T) {
 	w := httptest.NewRecorder()
 	behind(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }).ServeHTTP(w, request("/keys", "Accept-Encoding", "gzip"))
