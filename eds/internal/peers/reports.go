@@ -94,5 +94,8 @@ func (p *Peers) fetchReport(ctx context.Context, m *fleet.Member) (*status.Repor
 	if err == nil {
 		err = json.Unmarshal(v.Body, &r.Status)
 	}
-	return &r, err
+	if err != nil {
+		return nil, err
+	}
+	return &r, nil
 }

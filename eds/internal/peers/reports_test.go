@@ -80,6 +80,16 @@ func TestServerOfAnEarlierReleaseIsAskedForItsStatus(t *testing.T) {
 	}
 }
 
+func TestServerOfAnEarlierReleaseThatGivesNoStatusIsUnreachable(t *testing.T) {
+	p := newPair()
+	p.report = func(time.Time) status.Report { return status.Report{} }
+	p.api = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }
+	all, unreachable, err := p.here.Reports(t.Context())
+	if err != nil || len(all) != 0 || len(unreachable) != 1 {
+		t.Errorf("%d reports and %d unreachable servers, want 0 and 1: %v", len(all), len(unreachable), err)
+	}
+}
+
 func TestServerThatHasStartedTakesAgesFromAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair()
