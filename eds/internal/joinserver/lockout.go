@@ -39,13 +39,14 @@ func NewLockout(verifier *CertVerifier, endRegistrations func(now time.Time, ros
 func (l *Lockout) Run(ctx context.Context) {
 	var changedAt, sweptAt time.Time
 	revocations := 0
+	lag := newKeyLag(time.Now())
 	for backoff.Sleep(ctx, revocationSweepInterval) == nil {
 		now := time.Now()
 		l.closeRevokedTunnels()
 		if !l.verifier.Store.HasRevocations() {
 			continue
 		}
-		roster := l.verifier.Store.Roster()
+		roster := lag.apply(now, l.verifier.Store.Roster())
 		if roster.Revocations() != revocations || roster.IsRotating() {
 			revocations = roster.Revocations()
 			changedAt = now

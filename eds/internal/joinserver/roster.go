@@ -27,6 +27,7 @@ type Roster struct {
 	byAddress map[netip.Addr][]*Machine
 	byName    map[string][]*Machine
 	revoked   []*Machine
+	lag       *keyLag // Nil except in the Roster that a Lockout passes on.
 }
 
 func newRoster(machines []Machine) *Roster {
@@ -251,7 +252,8 @@ func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Reg
 		// At a shared address, the revoked machine's registrations are recognized by their renewals, which stop when
 		// the old key is removed.
 		stoppedWithOldKey := m.isLockedOut() && reg.Abandoned
-		return m.couldGossipAt(reg.Started) && (len(others) == 0 || stoppedWithOldKey)
+		couldConnect := m.couldGossipAt(reg.Started) || r.lag.covers(m, reg.Started)
+		return couldConnect && (len(others) == 0 || stoppedWithOldKey)
 	})
 }
 
