@@ -102,10 +102,13 @@ func (w *world) isAccountedFor(e *envoy) bool {
 		return false
 	}
 	// A drain waits only 5 s for "a client whose stream has closed" (docs/internals/deciding.md). After a partition the
-	// server learns that the Envoy has closed its connection, and a lossy network may delay the next one for longer.
+	// server learns that the Envoy has closed its connection, and a second fault may delay the next one for longer.
 	const closedStreamGrace = 5 * time.Second
 	isSlowToReconnect := !e.disconnectedAt.IsZero() && time.Since(e.disconnectedAt) > closedStreamGrace
-	if isSlowToReconnect && e.source.isRunning() && w.round.has("bad-network") {
+	isPartition := func(f *fault) bool { return f.kind == "partition" }
+	areBothPartitioned := slices.ContainsFunc(w.faultsOf(e.machine), isPartition) &&
+		slices.ContainsFunc(w.faultsOf(e.source.machine), isPartition)
+	if isSlowToReconnect && e.source.isRunning() && (w.round.has("bad-network") || areBothPartitioned) {
 		return false
 	}
 	if w.hasMovedBehindPartition(e) {
@@ -157,7 +160,10 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	// as long as applications need to renew their registrations (docs/failure.md, "Start and return").
 	hasLostAll := len(w.round.lostDisks) == len(w.servers)
 	lacksAgent := (a.kind == throughAgent || a.kind == inContainer) && !a.machine.agent.isRunning()
-	cannotRenew := a.kind == registeredOnce || lacksAgent
+	isCutOff := slices.ContainsFunc(w.faultsOf(e.source.machine), func(f *fault) bool {
+		return f.separates(e.source.machine, a.machine) && (f.isActive() || time.Since(f.endedAt) < f.recovery)
+	})
+	cannotRenew := a.kind == registeredOnce || lacksAgent || isCutOff
 	if hasLostAll && (shortfall <= 0 || cannotRenew) {
 		return
 	}
