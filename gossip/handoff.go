@@ -73,7 +73,8 @@ func (p *Pool) onLeaveRequest(m message.Message) error {
 // decodeFinalMeta decodes the metadata in a leave request, and checks that it describes a draining upstream.
 func decodeFinalMeta(from *fleet.Member, meta []byte) (finalMeta fleet.Member, err error) {
 	finalMeta, err = fleet.Decode(meta)
-	switch finalMeta.ID = from.ID; {
+	finalMeta.ID = from.ID
+	switch {
 	case err != nil:
 		return finalMeta, err
 	case finalMeta.Role != fleet.RoleUpstream || from.Role != finalMeta.Role:

@@ -63,8 +63,12 @@ type KeyAnswer struct {
 }
 
 const (
-	maxProblemLen       = 300 // In bytes.
-	keyAnswerHeaderSize = 16 + 1 + 1
+	maxProblemLen = 300 // In bytes.
+
+	// An encoded KeyAnswer starts with the query's nonce, and one byte each for Saved and the number of keys.
+	keyAnswerSavedOffset = len(uuid.UUID{})
+	keyAnswerCountOffset = keyAnswerSavedOffset + 1
+	keyAnswerHeaderSize  = keyAnswerCountOffset + 1
 )
 
 func (q KeyQuery) encode() []byte {
@@ -116,16 +120,16 @@ func decodeKeyAnswer(b []byte) (a KeyAnswer, nonce uuid.UUID, err error) {
 		return a, nonce, fmt.Errorf("key answer is %d bytes long", len(b))
 	}
 	copy(nonce[:], b)
-	a.Saved = Saved(b[16])
-	n, rest := int(b[17]), b[keyAnswerHeaderSize:]
+	a.Saved = Saved(b[keyAnswerSavedOffset])
+	n, rest := int(b[keyAnswerCountOffset]), b[keyAnswerHeaderSize:]
 	problemLen := len(rest) - n*len(Fingerprint{}) // The problem's text follows the fingerprints.
 	hasValidLength := problemLen >= 0 && problemLen <= maxProblemLen
 	if n > maxKeyringSize || !hasValidLength || a.Saved > NotSaved {
 		return a, nonce, errors.New("key answer cannot be read")
 	}
 	for range n {
-		a.Keys = append(a.Keys, Fingerprint(rest[:8]))
-		rest = rest[8:]
+		a.Keys = append(a.Keys, Fingerprint(rest[:len(Fingerprint{})]))
+		rest = rest[len(Fingerprint{}):]
 	}
 	a.Problem = sanitize.Clean(string(rest))
 	return a, nonce, nil

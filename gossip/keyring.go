@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	maxKeyringSize    = 16
-	keyQueryQueueSize = 16 // Queries beyond this are dropped.
+	maxKeyringSize        = 16
+	keyQueryQueueSize     = 16 // Queries beyond this are dropped.
+	maxConcurrentKeySends = 64 // Limits how many members are being sent one query at a time.
 )
 
 // Fingerprint identifies a gossip key without revealing it.
@@ -301,14 +302,17 @@ func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
 	a := KeyAnswer{Member: p.id}
 	before := p.keyring.fingerprints()
 	saved, err := p.keyring.apply(q)
-	if a.Saved = saved; err != nil {
+	a.Saved = saved
+	if err != nil {
 		a.Problem = err.Error()
 	}
+	a.Keys = p.keyring.fingerprints()
 	// A removal is judged by its result, not by err. It takes effect even if the key had already been deleted from the
 	// file, but not if the key has stayed because it is the primary one.
-	if a.Keys = p.keyring.fingerprints(); q.Op == RemoveKey && !slices.Contains(a.Keys, q.Fingerprint) {
-		p.tunnels.onKeyRemoved()
+	if q.Op == RemoveKey && !slices.Contains(a.Keys, q.Fingerprint) {
+		p.tunnels.onKeyRemoved() // Agents' tunnels may have been authenticated with the removed key.
 		p.keyRemoved.Set()
+		// Only an EDS server has keyRemovals. It repeats the removal to its peers, which may have missed it.
 		if p.keyRemovals != nil && slices.Contains(before, q.Fingerprint) {
 			p.keyRemovals.add(q.Fingerprint, p.otherServers())
 		}
@@ -343,6 +347,7 @@ func (p *Pool) AskKeysExcept(ctx context.Context, q KeyQuery, skip map[uuid.UUID
 	}()
 	got := map[uuid.UUID]KeyAnswer{p.id: p.applyKeyQuery(q)}
 	waiting := p.sendKeyQueries(ctx, q, skip)
+collect:
 	for len(waiting) > 0 {
 		select {
 		case a := <-answers:
@@ -350,11 +355,11 @@ func (p *Pool) AskKeysExcept(ctx context.Context, q KeyQuery, skip map[uuid.UUID
 				delete(waiting, a.Member)
 				got[a.Member] = a
 			}
-			continue
 		case <-ctx.Done():
+			break collect
 		case <-p.ctx.Done():
+			break collect
 		}
-		break
 	}
 	var all []KeyAnswer
 	for _, a := range got {
@@ -368,8 +373,9 @@ func (p *Pool) AskKeysExcept(ctx context.Context, q KeyQuery, skip map[uuid.UUID
 // of members that are expected to answer.
 func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery, skip map[uuid.UUID]bool) map[uuid.UUID]bool {
 	waiting := make(map[uuid.UUID]bool)
-	slots := make(chan struct{}, 64)
-	p.announceMu.Lock() // shutdown acquires this lock before it waits for p.wg.
+	slots := make(chan struct{}, maxConcurrentKeySends)
+	// The lock makes it safe to add goroutines to p.wg, because shutdown acquires it before it waits for p.wg.
+	p.announceMu.Lock()
 	defer p.announceMu.Unlock()
 	if p.checkUsable() != nil {
 		return waiting

@@ -386,7 +386,8 @@ func (ms *memberTable) close() {
 func (ms *memberTable) decodeNode(n *memberlist.Node) fleet.Member {
 	m, err := fleet.Decode(n.Meta)
 	id, idErr := parseName(n.Name)
-	if m.ID = id; err == nil {
+	m.ID = id
+	if err == nil {
 		err = ms.verifyRole(m)
 	}
 	if idErr != nil {

@@ -174,7 +174,8 @@ func (c controlHandler) streamProgress(
 		case len(blockers) == 0, now.After(deadline):
 			return out.write(Progress{Blockers: blockers, Done: true, Warnings: c.table.drainWarnings(d)}) == nil
 		case now.Sub(began) > progressDelay && !slices.Equal(blockers, reported):
-			if reported = blockers; out.write(Progress{Blockers: blockers}) != nil {
+			reported = blockers
+			if out.write(Progress{Blockers: blockers}) != nil {
 				return false
 			}
 		}

@@ -99,7 +99,8 @@ func (s *sessionExtras) newStops(all []agentproto.Entry) (unsent []agentproto.En
 	current := make(map[string]bool, len(all))
 	for _, e := range all {
 		key := e.Addr.String() + " " + e.Instance
-		if current[key] = true; !s.stops[key] {
+		current[key] = true
+		if !s.stops[key] {
 			unsent = append(unsent, e)
 		}
 	}

@@ -12,7 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
-// maxOrderedChecks limits the subjects of one request. An EDS server has room for fewer checks in a registration.
+// A held request is a change through Consul's API, such as a registration, that the agent keeps and repeats until an
+// EDS server answers (see relayhold.go). This file keeps such requests from overtaking each other.
+
+// maxOrderedChecks limits how many checks of one request become subjects. It does not affect a valid request, because
+// an EDS server has no room for that many checks in one registration.
 const maxOrderedChecks = 256
 
 // subject is a Consul service or check that a request changes.

@@ -203,7 +203,8 @@ func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
 		}
 		// Tell the server, once per session, that it now has every endpoint of this machine.
 		if complete && !sentSnapshotEnd {
-			if sentSnapshotEnd = true; out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
+			sentSnapshotEnd = true
+			if out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
 				return io.ErrClosedPipe
 			}
 		}

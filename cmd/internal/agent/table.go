@@ -179,7 +179,9 @@ func (ep *localEndpoint) setDraining(draining bool) {
 	if ep.draining == draining {
 		return
 	}
-	if ep.draining, ep.drainStatus = draining, (agentproto.Reply{}); !draining {
+	ep.draining = draining
+	ep.drainStatus = agentproto.Reply{}
+	if !draining {
 		ep.generation++ // EDS servers must see an endpoint that comes back as a new instance.
 	}
 }
@@ -193,8 +195,9 @@ func (t *endpointTable) shouldDrain(e containers.Endpoint) bool {
 func (t *endpointTable) logRefusals(refused []containers.Refusal) {
 	current := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
+		current[r] = true
 		// The watcher has already logged a failed inspection in more detail.
-		if current[r] = true; !t.loggedRefusals[r] && !r.InspectFailed {
+		if !t.loggedRefusals[r] && !r.InspectFailed {
 			t.opts.Logger.Warn("container is not served",
 				"container", r.Container, "service", r.Service, "reason", r.Reason)
 		}

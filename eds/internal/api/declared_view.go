@@ -82,7 +82,8 @@ func viewList(list []override.Endpoint, meta declaredMeta) *declaredList {
 			tags["load_balancing_weight"] = h.Weight
 		}
 		// An endpoint with only default values is written as a plain ip:port.
-		if v.Hosts[i] = h.Addr; len(tags) > 0 || h.Probe {
+		v.Hosts[i] = h.Addr
+		if len(tags) > 0 || h.Probe {
 			v.Hosts[i] = listedHost{
 				IPAddress: h.Addr.Addr(),
 				Port:      h.Addr.Port(),

@@ -142,7 +142,8 @@ func pointerForError(pointer jsontext.Pointer, fields map[string]jsontext.Value,
 	if _, ok := fields[name]; !ok {
 		return pointer
 	}
-	if pointer = childPointer(pointer, name); hasIndex {
+	pointer = childPointer(pointer, name)
+	if hasIndex {
 		pointer = childPointer(pointer, index)
 		name, rest, _ = strings.Cut(rest, ".") // A field of the list element, possibly followed by a nested field.
 		if hasSubfield {

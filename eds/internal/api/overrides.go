@@ -172,7 +172,8 @@ func (a *apiHandler) revokeKeys(
 		Selector: keys[0].Selection(),
 		Waited:   waited,
 	}
-	if v.Served, v.Total = s.Count(); v.Selector != nil {
+	v.Served, v.Total = s.Count()
+	if v.Selector != nil {
 		v.Served, v.Total = countSelected(snap, v.Selector)
 	}
 	return writeJSON(w, http.StatusOK, v)

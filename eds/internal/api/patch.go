@@ -57,7 +57,8 @@ func decodePatch(body []byte) (mergePatch, error) {
 func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (override.Override, error) {
 	o := prev
 	o.Actor = actor
-	if o.Since = override.WallTime(now); !p.hasExpiry() {
+	o.Since = override.WallTime(now)
+	if !p.hasExpiry() {
 		o = o.WithExpiryOf(prev, now)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p)) {
@@ -73,7 +74,8 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 	if err := p.checkInternalExpiry(o); err != nil {
 		return prev, err
 	}
-	repeatsPrev := !prev.Stamp.IsZero() && hasSameEffect(o, prev) && o.Reason == prev.Reason
+	prevExists := !prev.Stamp.IsZero()
+	repeatsPrev := prevExists && hasSameEffect(o, prev) && o.Reason == prev.Reason
 	keepsExpiry := !p.hasExpiry() || o.Until.Equal(prev.Until)
 	if repeatsPrev && keepsExpiry {
 		return prev, override.ErrUnchanged
@@ -88,7 +90,8 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 // o is the result of the patch. All settings of a service share one expiry, so the expiry may have been meant for
 // another setting. A patch is accepted if it sets both internal and the expiry, or neither.
 func (p mergePatch) checkInternalExpiry(o override.Override) error {
-	if !o.IsInternal() || o.Until.IsZero() || p.hasExpiry() == (p["internal"] != nil) {
+	setsBothOrNeither := p.hasExpiry() == (p["internal"] != nil)
+	if !o.IsInternal() || o.Until.IsZero() || setsBothOrNeither {
 		return nil
 	}
 	return errors.New("internal would expire with the service's other settings, and the service could become public: " +

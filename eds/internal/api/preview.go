@@ -55,8 +55,8 @@ func (a *apiHandler) commitEdits(
 	if !opts.dryRun && opts.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
-	return a.Overrides.EditAll(edits, func(active []override.Override) error {
-		before, after, err := a.previewSnapshots(r, active)
+	return a.Overrides.EditAll(edits, func(proposed []override.Override) error {
+		before, after, err := a.previewSnapshots(r, proposed)
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (a *apiHandler) commitEdits(
 		if opts.dryRun {
 			current, _ := a.Overrides.Active()
 			replaced = findReplacedOverride(opts.actor, edits,
-				overrideState{current, before}, overrideState{active, after})
+				overrideState{current, before}, overrideState{proposed, after})
 		}
 		return a.checkWrite(opts, edits[0].Key, before, after, replaced)
 	})
@@ -73,11 +73,11 @@ func (a *apiHandler) commitEdits(
 // previewSnapshots returns the current Snapshot, and the Snapshot that would result from the given overrides.
 func (a *apiHandler) previewSnapshots(
 	r *http.Request,
-	active []override.Override,
+	proposed []override.Override,
 ) (before, after *registry.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), visibilityTimeout)
 	defer cancel()
-	return a.Registry.Preview(ctx, active)
+	return a.Registry.Preview(ctx, proposed)
 }
 
 // checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
@@ -212,7 +212,9 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 		p.Clients = max(p.Clients, a.ClusterAcks(next.Name).Total)
 	}
 	keepsSplit := was.Split != nil && next.Split != nil && was.Split.Override.Stamp == next.Split.Override.Stamp
-	if !keepsSplit || next.Dropped() > was.Dropped() {
+	// An unchanged split is shown too if it would fail more requests, because a group loses its last endpoint.
+	dropsMore := next.Dropped() > was.Dropped()
+	if !keepsSplit || dropsMore {
 		p.Split = viewSplit(next.Split)
 	}
 	return p
@@ -231,19 +233,26 @@ func changedHosts(was, next *registry.Service) []client.HostPreview {
 		if b != nil {
 			v.Host, v.Share.After = b.Addr.String(), float64(b.Weight)/after.sum
 		}
-		// Skip an endpoint that differs at most in its weight, if its configured weight or its share of the traffic
-		// stays the same.
 		if a != nil && b != nil {
-			same := *b
-			same.Weight, same.EnvoyWeight = a.Weight, a.EnvoyWeight
-			if a.SameForClients(&same) &&
-				(float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
+			// If the weight stays, the share can change only because other endpoints do. If the share stays, all
+			// weights were merely scaled. Neither is a change of this endpoint.
+			keepsWeight := float64(a.Weight)/before.unit == float64(b.Weight)/after.unit
+			keepsShare := v.Share.Before == v.Share.After
+			if isSameExceptForWeight(a, b) && (keepsWeight || keepsShare) {
 				return
 			}
 		}
 		changed = append(changed, v)
 	})
 	return changed
+}
+
+// isSameExceptForWeight reports whether clients would see no difference between two endpoints other than the weight.
+func isSameExceptForWeight(a, b *registry.Endpoint) bool {
+	reweighted := *b
+	reweighted.Weight = a.Weight
+	reweighted.EnvoyWeight = a.EnvoyWeight
+	return a.SameForClients(&reweighted)
 }
 
 // servedWeights holds the weights of a service's served endpoints.
@@ -256,12 +265,13 @@ type servedWeights struct {
 }
 
 func weightsOf(s *registry.Service) servedWeights {
-	w, tenths := servedWeights{served: s.Served(), unit: 1}, s.Warmup > 0
+	w := servedWeights{served: s.Served(), unit: 1}
+	isInTenths := s.Warmup > 0
 	for _, h := range w.served {
 		w.sum += float64(h.Weight)
-		tenths = tenths || h.Warmth > 0
+		isInTenths = isInTenths || h.Warmth > 0
 	}
-	if tenths {
+	if isInTenths {
 		w.unit = 10
 	}
 	return w

@@ -87,7 +87,8 @@ func selectedEndpoints(s registry.Service, selection override.Selection) (hosts 
 func countSelected(snap *registry.Snapshot, selection override.Selection) (served, total int) {
 	for _, s := range snap.Services {
 		for _, h := range selectedEndpoints(s, selection) {
-			if total++; h.Served {
+			total++
+			if h.Served {
 				served++
 			}
 		}

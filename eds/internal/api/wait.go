@@ -205,8 +205,9 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 			addr, err := netip.ParseAddrPort(k.Endpoint)
 			if err != nil {
 				id, _ := uuid.Parse(k.Endpoint) // An endpoint key is either an address or a UUID.
+				addr = addressOf(id, snap, write.before)
 				// A question can name only one process. With several keys, it covers any process at their addresses.
-				if addr = addressOf(id, snap, write.before); len(write.keys) == 1 {
+				if len(write.keys) == 1 {
 					q.Process = id
 				}
 			}

@@ -110,7 +110,8 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
 	}
 	loads := a.Loads.ClientLoads(v.Service, v.Host)
-	if v.Loads = viewClientLoads(loads); a.FleetClients != nil {
+	v.Loads = viewClientLoads(loads)
+	if a.FleetClients != nil {
 		for i := range v.Loads {
 			v.Loads[i].Machine = a.FleetClients.HostName(loads[i].Node, loads[i].Machine)
 		}

@@ -21,7 +21,8 @@ var (
 		[]string{"service"}, nil)
 	descIsolated = prometheus.NewDesc("rollcall_isolated",
 		"1 while this server reaches no endpoint at all.", nil, nil)
-	descOverrides = prometheus.NewDesc("rollcall_overrides", "Services with a manual list of endpoints.", []string{"mode"}, nil)
+	descManualLists = prometheus.NewDesc("rollcall_overrides",
+		"Services with a manual list of endpoints.", []string{"mode"}, nil)
 	descConflicts = prometheus.NewDesc("rollcall_route_conflicts",
 		"Rejected route claims.", nil, nil)
 )
@@ -31,7 +32,7 @@ func (f *Feed) Metrics() prometheus.Collector {
 	return metric.Set{
 		Descs: []*prometheus.Desc{
 			descSettled, descMembers, descQuarantined, descEndpoints, descHeld,
-			descContradicted, descIsolated, descOverrides, descConflicts,
+			descContradicted, descIsolated, descManualLists, descConflicts,
 		},
 		Read: func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
 	}
@@ -70,7 +71,7 @@ func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
 		}
 	}
 	for mode, n := range modes {
-		w.Gauge(descOverrides, float64(n), mode)
+		w.Gauge(descManualLists, float64(n), mode)
 	}
 }
 

@@ -70,8 +70,8 @@ type Rotation struct {
 	API string `json:"API"`
 	// Creation time in Unix milliseconds, but always higher than earlier rotations even if a clock is wrong.
 	Version int64 `json:"Since"`
-	// The servers complete the rotation and then set FinishedAt. Earlier releases left that to the operator's command,
-	// and did not record the end.
+	// Automatic is true if the EDS servers complete the rotation themselves, and then set FinishedAt. It is false if an
+	// earlier release began the rotation and left the rest to the operator's command, until the servers take it over.
 	Automatic  bool      `json:"Automatic,omitempty"`
 	FinishedAt time.Time `json:"Finished,omitzero"`
 }
@@ -86,9 +86,9 @@ func (r *Rotation) supersedes(o *Rotation) bool {
 	case r.Fingerprint != o.Fingerprint: // Two servers created a key in the same millisecond.
 		return r.Fingerprint > o.Fingerprint
 	default:
-		wasTakenOver := r.Automatic && !o.Automatic
+		hasBecomeAutomatic := r.Automatic && !o.Automatic
 		hasFinishedSince := !r.FinishedAt.IsZero() && o.FinishedAt.IsZero()
-		return wasTakenOver || hasFinishedSince
+		return hasBecomeAutomatic || hasFinishedSince
 	}
 }
 
@@ -189,9 +189,13 @@ func (m Machine) hash() uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Length implements antientropy.Record. It estimates the size of m's JSON, allowing 800 bytes for the fixed fields.
+// Length implements antientropy.Record. It estimates the size of m's JSON.
 func (m Machine) Length() int {
-	return 800 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) + 42*len(m.Addresses)
+	const (
+		fixedFieldBytes = 800
+		addressBytes    = 42 // The longest IPv6 address, with quotes and a comma.
+	)
+	return fixedFieldBytes + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) + addressBytes*len(m.Addresses)
 }
 
 // NeedsExtendedFormat implements antientropy.Record.

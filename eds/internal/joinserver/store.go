@@ -57,9 +57,10 @@ type Store struct {
 	invitations map[string]Invitation // By hash of the secret.
 	rotation    *Rotation             // The latest rotation by any server, or nil.
 	keysVersion int64                 // Rotation.Version of the gossip keys that this server has.
-	// When a machine last joined from each address. See Store.recordContact.
+	// When a machine last joined from each address. An older machine that makes contact from there afterwards has not
+	// been replaced by the new one, so Store.recordContact always records that contact.
 	lastJoinAt map[netip.Addr]time.Time
-	sync       syncState
+	sync       syncState // This server's own state for syncing keys and revocations with its peers.
 }
 
 var (
@@ -220,7 +221,8 @@ func (s *Store) Roster() *Roster {
 func (s *Store) commitLocal(now time.Time, m Machine) error {
 	m.Stamp = s.clock.Next(now)
 	err := s.save(m)
-	if err != nil && m.RevokedAt.IsZero() {
+	// A revocation takes effect even if it could not be written, so it is replicated too.
+	if err != nil && !m.IsRevoked() {
 		return err
 	}
 	s.outbox.Add(m)
@@ -356,7 +358,7 @@ func (s *Store) Revoked() <-chan struct{} { return s.revoked }
 // Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.clock.Server }
 
-// Digest returns the checksums of all machines, by bucket.
+// Digest returns the checksums of all machines, by digest bucket. These are unrelated to the database's buckets.
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -370,8 +372,8 @@ func (s *Store) Records(include func(bucket byte) bool) []Machine {
 	return slices.Collect(s.machines.InBuckets(include))
 }
 
-// Restamp does nothing. No server rejects a machine's stamp for being in the future, and the next stamp is always
-// later.
+// Restamp does nothing, because a machine's stamp from a clock that was ahead needs no correction. Every server accepts
+// such a stamp, and gives the next change an even later one.
 func (s *Store) Restamp() {}
 
 // Merge applies machines from other servers, using last-writer-wins for each key. The exceptions are listed in

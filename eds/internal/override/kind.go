@@ -60,7 +60,7 @@ func (k Key) Kind() Kind {
 }
 
 // fieldGroups says which groups of an Override's fields are set. Each kind uses one group.
-type fieldGroups struct{ endpoint, list, settings, split, services bool }
+type fieldGroups struct{ endpoint, list, settings, split, route bool }
 
 func (o Override) usedFields() fieldGroups {
 	return fieldGroups{
@@ -68,7 +68,7 @@ func (o Override) usedFields() fieldGroups {
 		list:     o.Mode != "" || len(o.Endpoints) > 0,
 		settings: o.ServiceSettings != ServiceSettings{},
 		split:    o.Split != nil,
-		services: len(o.To) > 0,
+		route:    len(o.To) > 0,
 	}
 }
 
@@ -94,7 +94,7 @@ func (k Kind) check(o Override) error {
 		has.split = false
 		err = o.checkSplit()
 	case KindRoute:
-		has.services = false
+		has.route = false
 		err = o.checkRoute()
 	default:
 		return errors.New("only a tombstone can have this key")
@@ -110,7 +110,7 @@ func (k Kind) check(o Override) error {
 			joinSettingNames("and"))
 	case has.split:
 		return errors.New("shares can be set only for the split of a service")
-	case has.services:
+	case has.route:
 		return errors.New("services can be set only for a route")
 	}
 	return err

@@ -204,6 +204,7 @@ func (s ServiceSettings) Describe() string {
 	}
 	for _, setting := range fleet.AllHTTPSettings() {
 		if value := setting.Get(s.HTTPSettings); value != "" {
+			// A boolean setting that is on is shown as only its name.
 			parts = append(parts, strings.TrimSuffix(setting.Flag()+" "+value, " true"))
 		}
 	}

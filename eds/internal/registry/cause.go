@@ -238,7 +238,8 @@ func (s *Snapshot) Refusals() map[string]Refusal {
 			continue
 		}
 		r := refusals[m.Service]
-		if r.Members++; r.Reason == "" || m.Since.Before(r.Since) {
+		r.Members++
+		if r.Reason == "" || m.Since.Before(r.Since) {
 			r.Reason, r.Since = m.Quarantine, m.Since
 		}
 		refusals[m.Service] = r

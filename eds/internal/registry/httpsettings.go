@@ -109,7 +109,8 @@ func elect(setting fleet.HTTPSetting, groups map[fleet.HTTPSettings]support, any
 // applyDeclarations makes s.HTTPSettings the effective settings: the operator's where there are any, and otherwise the
 // endpoints'. A setting that has its default is left empty.
 func (s *Service) applyDeclarations(list []Declaration) {
-	if s.Declarations = list; list == nil && s.HTTPSettings == (fleet.HTTPSettings{}) {
+	s.Declarations = list
+	if list == nil && s.HTTPSettings == (fleet.HTTPSettings{}) {
 		return
 	}
 	for _, setting := range fleet.AllHTTPSettings() {

@@ -58,7 +58,8 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	}
 	counts.numAlive += aliveDelta
 	if !cand.reportsUnhealthy {
-		switch counts.numHealthy += aliveDelta; cand.protocol {
+		counts.numHealthy += aliveDelta
+		switch cand.protocol {
 		case fleet.ProtocolH2:
 			counts.numH2 += aliveDelta
 		case fleet.ProtocolHTTPS:
@@ -83,7 +84,8 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 		after := claimants{before.alive + aliveDelta, before.all + delta}
 		counts.changed = counts.changed || (before.alive == 0) != (after.alive == 0) ||
 			(before.all == 0) != (after.all == 0)
-		if counts.claims[route] = after; after.all == 0 {
+		counts.claims[route] = after
+		if after.all == 0 {
 			delete(counts.claims, route)
 		}
 	}

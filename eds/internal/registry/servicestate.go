@@ -85,7 +85,8 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 	}
 	silences := make(map[probe.Key]*silenceState)
 	for _, cand := range svc.ranked {
-		if cand.silence = nil; !cand.proposal.reason.isInconclusive() {
+		cand.silence = nil
+		if !cand.proposal.reason.isInconclusive() {
 			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key].isReleasedByOperator() {
 				// An operator's release also lasts while the endpoint is dead.
 				silences[cand.key] = state.silences[cand.key]

@@ -33,6 +33,7 @@ func (s *Split) Problem() string {
 	mismatch, served := "", 0
 	for i, g := range spec.Groups {
 		served += s.Served[i]
+		tolerance := g.Share / 10 // Zone-aware routing may move a group's share by 10% of its value.
 		switch {
 		case g.Share > 0 && s.Served[i] == 0:
 			empty = append(empty, spec.GroupName(i))
@@ -40,7 +41,7 @@ func (s *Split) Problem() string {
 			mismatch = fmt.Sprintf(
 				"%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
 				spec.GroupName(i), s.Shares[i], g.Share)
-		case s.Uneven && mismatch == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
+		case s.Uneven && mismatch == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > tolerance:
 			mismatch = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
 				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones",
 				spec.GroupName(i), s.Shares[i], g.Share)
@@ -116,7 +117,8 @@ func (svc *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope
 			s.Served[cand.group]++
 		}
 		s.Result = splitOverride.Split.Weigh(endpoints)
-		weights, s.Weights = s.Weights, nil
+		weights = s.Weights
+		s.Weights = nil // The endpoints store the weights.
 	}
 	for i, cand := range serving {
 		// Endpoint.Warmth represents the full weight as 0, hence the remainder.

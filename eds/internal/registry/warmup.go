@@ -59,7 +59,8 @@ func (svc *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCand
 		}
 		// Weights are relative, so all of them can stay ten times as large, which avoids rounding. They are divided
 		// again only if the largest could exceed the limit.
-		if weights[i] *= tenths[i]; maxWeight*fullWarmth > fleet.MaxWeight {
+		weights[i] *= tenths[i]
+		if maxWeight*fullWarmth > fleet.MaxWeight {
 			weights[i] = max(weights[i]/fullWarmth, 1)
 		}
 	}

@@ -153,7 +153,8 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 			s.visibleTable = s.visibleTable.Public()
 		}
 	}
-	switch sub.wantSource = table; {
+	sub.wantSource = table
+	switch {
 	case sub.typeURL == routing.RoutesURL && sub.includesRoutes():
 		sub.want = s.visibleTable.Hosts
 	case sub.typeURL == routing.RoutesURL:

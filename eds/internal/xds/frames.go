@@ -217,7 +217,8 @@ func (c *meteredConn) beginFrame() {
 		c.discardStream(stream)
 		c.skip = length
 	case framePing:
-		if c.skip = length; h[4]&flagAck != 0 && c.onPingAck != nil {
+		c.skip = length
+		if h[4]&flagAck != 0 && c.onPingAck != nil {
 			c.onPingAck()
 		}
 	default:

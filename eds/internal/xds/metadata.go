@@ -15,7 +15,7 @@ import (
 const (
 	metadataKey        = "rollcall" // The key in a node's metadata that holds its settings for rollcall.
 	maxMetadataBytes   = envoyconfig.MaxNodeSettingsBytes
-	fieldStructEntries = protowire.Number(1)
+	fieldStructEntries = protowire.Number(1) // The map entries of a google.protobuf.Struct.
 	fieldMapKey        = protowire.Number(1) // The key of a map entry.
 )
 
@@ -50,8 +50,8 @@ type pollMetadata struct{ *structpb.Struct }
 func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 	var read struct {
 		Rollcall struct {
-			Uses json.RawMessage `json:"endpoint_metadata"`
-			Host json.RawMessage `json:"hostname"`
+			EndpointMetadata json.RawMessage `json:"endpoint_metadata"`
+			HostName         json.RawMessage `json:"hostname"`
 		} `json:"rollcall"`
 	}
 	if json.Unmarshal(b, &read) != nil {
@@ -59,8 +59,8 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 	}
 	fields := make(map[string]*structpb.Value)
 	for key, raw := range map[string]json.RawMessage{
-		settingEndpointMetadata:  read.Rollcall.Uses,
-		envoyconfig.NodeHostName: read.Rollcall.Host,
+		settingEndpointMetadata:  read.Rollcall.EndpointMetadata,
+		envoyconfig.NodeHostName: read.Rollcall.HostName,
 	} {
 		if value := new(structpb.Value); len(raw) <= maxMetadataBytes && protojson.Unmarshal(raw, value) == nil {
 			fields[key] = value
@@ -92,8 +92,10 @@ func deleteNodeSettings(node *corev3.Node, keys ...string) {
 
 // The node settings that describe a client's clusters.
 const (
+	// The clusters' panic threshold: the percentage of healthy endpoints below which Envoy uses unhealthy ones too.
 	settingPanicThreshold = "panic_threshold"
-	// Lists the endpoint metadata that the clusters use: keys of envoy.lb, and "id".
+	// The keys of endpoint metadata that the clusters use, so that the server can omit the rest. Each is a key in the
+	// "envoy.lb" metadata, such as a tag's name, or "id" for the endpoint's ID in the "rollcall" metadata.
 	settingEndpointMetadata = "endpoint_metadata"
 )
 

@@ -59,7 +59,9 @@ func (p *pingingConn) Write(b []byte) (int, error) {
 	if p.written += n; p.written < pingThreshold {
 		return n, err
 	}
-	if p.pingDue, p.written = true, 0; !p.scheduled {
+	p.pingDue = true
+	p.written = 0
+	if !p.scheduled {
 		p.scheduled = true
 		time.AfterFunc(pingInterval, p.pingIfNeeded)
 	}

@@ -139,7 +139,8 @@ func (f requestFields) read(
 		if err != nil {
 			return nil, nil, err
 		}
-		if offset += next.size; !keep {
+		offset += next.size
+		if !keep {
 			start = offset
 		}
 	}

@@ -393,7 +393,8 @@ func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written 
 	w.Header().Set("Content-Length", strconv.Itoa(size))
 	for _, b := range pieces {
 		n, err := w.Write(b)
-		if written += n; err != nil { // The client has disconnected.
+		written += n
+		if err != nil { // The client has disconnected.
 			break
 		}
 	}

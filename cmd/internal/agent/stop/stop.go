@@ -81,15 +81,18 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 		return result, nil
 	}
 	result.WasRunning = true
+	// The agent needs the stop timeout, because it cancels the drain if the container is still running well after that.
 	stopTimeout := c.StopTimeout
 	if o.StopTimeout != nil {
 		stopTimeout = time.Duration(*o.StopTimeout) * time.Second
 	}
-	if stopTimeout < 0 {
+	if stopTimeout < 0 { // There is no limit, so use the longest time that the agent accepts.
 		stopTimeout = agent.MaxDrainDuration
 	}
 	agentSocket, pending, err := o.drain(ctx, c.ID, stopTimeout)
-	if result.WasServed, result.PendingClients = agentSocket != "", pending; err != nil {
+	result.WasServed = agentSocket != ""
+	result.PendingClients = pending
+	if err != nil {
 		return result, err
 	}
 	if result.WasServed {
@@ -140,7 +143,8 @@ func (o Options) drain(
 	}
 	var last agent.Progress
 	err = agentproto.Read(resp.Body, func(p agent.Progress) error {
-		if last = p; !p.Done && !p.Cancelled {
+		last = p
+		if !p.Done && !p.Cancelled {
 			o.OnProgress("waiting: " + strings.Join(p.Blockers, "; "))
 		}
 		return nil
@@ -175,8 +179,13 @@ func (o Options) requestDrain(
 		query.Set(agent.ParamStartTimeout, min(o.StartTimeout, quietStartWait).String())
 	}
 	agentSocket, resp, err = o.askAgents(ctx, "/drain/"+id, query)
-	if err != nil || resp.Header.Get("Retry-After") == "" || o.StartTimeout <= quietStartWait {
+	if err != nil {
 		return agentSocket, resp, err
+	}
+	// The agent sets Retry-After if a new container is not in service yet, so that waiting longer may help.
+	isStillStarting := resp.Header.Get("Retry-After") != ""
+	if !isStillStarting || o.StartTimeout <= quietStartWait {
+		return agentSocket, resp, nil
 	}
 	o.OnProgress("waiting: " + errorMessage(resp))
 	_ = resp.Body.Close()
@@ -198,7 +207,7 @@ func (o Options) askAgents(
 		case sendErr != nil && resp == nil:
 			err = sendErr
 		case sendErr != nil: // An earlier agent's response says more than this error.
-		case resp != nil && next.StatusCode == http.StatusNotFound:
+		case resp != nil && next.StatusCode == http.StatusNotFound: // It also says more than a 404.
 			_ = next.Body.Close()
 		default:
 			if resp != nil {

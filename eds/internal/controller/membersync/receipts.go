@@ -171,7 +171,8 @@ func (r *Receipts) Run(ctx context.Context) {
 		case <-r.slotFreed:
 			process = r.processWaiting
 		case <-tick.C:
-			if process = r.processWaiting; failed {
+			process = r.processWaiting
+			if failed {
 				process = r.processAll
 			}
 			failed = false

@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	remindInterval       = 2 * time.Second
-	maxRemindersPerRound = 16 // A round, and therefore shutdown, takes at most the gossip profile's TCP timeout.
+	remindInterval = 2 * time.Second
+	// A round sends this many reminders at most, all in parallel. It therefore delays shutdown by no more than one TCP
+	// timeout of the gossip profile.
+	maxRemindersPerRound = 16
 )
 
 // Remind periodically notifies the members that gossip considers dead although they pass their health checks, so that

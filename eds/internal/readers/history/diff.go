@@ -170,6 +170,8 @@ func activeCause(s *registry.Service) string {
 	return "connections to its endpoints fail, but their processes answer"
 }
 
+// releasedCause explains why the guard is no longer active. A silent endpoint that is out of service, although no
+// operator has overridden it, shows that the guard has stopped keeping it.
 func releasedCause(s *registry.Service) string {
 	for _, h := range s.Endpoints {
 		if h.State == registry.StateSilent && !h.Served && h.Override == nil {
@@ -180,6 +182,8 @@ func releasedCause(s *registry.Service) string {
 	return "its endpoints answer again, or are known to be dead"
 }
 
+// isolationChange returns the entry for this server losing or regaining contact with all endpoints. An isolated server
+// keeps every endpoint in service, so this is recorded as a guard without a service.
 func isolationChange(isolated bool) client.StateChange {
 	if isolated {
 		return client.StateChange{

@@ -179,7 +179,8 @@ func (h *History) finishWrite(err error) {
 	case err == nil && !h.retryAt.IsZero():
 		h.Logger.Info("saving the history has recovered")
 	}
-	if h.retryAt = (time.Time{}); err != nil {
+	h.retryAt = time.Time{}
+	if err != nil {
 		h.retryAt = time.Now().Add(writeRetryDelay)
 		h.mu.Lock()
 		defer h.mu.Unlock()

@@ -38,6 +38,8 @@ func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapsh
 		case e.Kind == KindGuard && e.State == Active:
 			serviceNamed(e.Service).Guard = &registry.Guard{}
 		case e.Kind == KindEndpoint:
+			// An entry does not record the source, which is needed to find the endpoint in the current Snapshot. Only
+			// endpoints from a manual list have no ID.
 			source := registry.Gossip
 			if key.id == uuid.Nil {
 				source = registry.Manual
@@ -54,7 +56,8 @@ func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapsh
 	}
 	for _, s := range current.Services {
 		for _, e := range s.Endpoints {
-			if entries[processKey{subject{service: s.Name, endpoint: e.Addr}, e.ID}] == nil && e.Since.Before(latest) {
+			hasEntry := entries[processKey{subject{service: s.Name, endpoint: e.Addr}, e.ID}] != nil
+			if !hasEntry && e.Since.Before(latest) {
 				serviceNamed(s.Name).Endpoints = append(serviceNamed(s.Name).Endpoints, e)
 			}
 		}

@@ -75,12 +75,12 @@ func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []AgentRep
 			if c.Service != "" {
 				text = c.Service + ": " + text
 			}
-			s.addNote(1, KindContainer,
+			s.addNote(alwaysListed, KindContainer,
 				client.Finding{Service: c.Service, Name: a.Name + "/" + c.Container, Since: c.Since, Text: text})
 		}
 	}
 	if omitted > 0 && listed > 0 {
-		s.addNote(1, KindContainer, client.Finding{
+		s.addNote(alwaysListed, KindContainer, client.Finding{
 			Name:    "more",
 			Text:    plural.Phrase(omitted, "more container is", "more containers are") + " not served; run this on each machine",
 			Command: "rollcall agent --check",

@@ -54,7 +54,7 @@ func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 // checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
 func (s *statusBuilder) checkCAExpiry(ca CARotation) {
 	if !ca.Expires.IsZero() {
-		s.addNote(1, KindCAExpiring,
+		s.addNote(alwaysListed, KindCAExpiring,
 			client.Finding{Text: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s; "+
 				"joined machines get it automatically, but replace any manual copies of ca.pem before then",
 				ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})

@@ -43,7 +43,8 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 	}
 	for service, cause := range causeByService {
 		down := s.causes.downByService[service]
-		if len(down) > 0 && !slices.ContainsFunc(down, func(d downEndpoint) bool { return !isInCrashLoop(d.Endpoint) }) {
+		hasOtherCause := slices.ContainsFunc(down, func(d downEndpoint) bool { return !isInCrashLoop(d.Endpoint) })
+		if len(down) > 0 && !hasOtherCause {
 			s.attribute(cause, func(f *client.Finding) bool { return f.Service == service && isAboutLostEndpoints(f) })
 		}
 	}

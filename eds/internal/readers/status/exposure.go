@@ -38,15 +38,18 @@ func (s *statusBuilder) checkExposure(in Input) {
 		if e.UnknownCallers {
 			report(clientName(e), internal, "it receives all routes, and does not say who its callers are; restart it "+
 				"with this release, or set rollcall.public to true or false in the node metadata of your own bootstrap")
-		} else if listed := listedServices(e, internal); e.Public && len(listed) > 0 {
+		} else if listed := servicesWithOwnRoutes(e, internal); e.Public && len(listed) > 0 {
 			report(clientName(e), listed, "it serves HTTPS with routes of its own; remove them from its --service flag")
 		}
 	}
 }
 
-// listedServices returns those of the sorted services that an Envoy subscribes to without taking routes from rollcall.
-func listedServices(e ledger.Envoy, services []string) (listed []string) {
-	if e.All || slices.ContainsFunc(e.Kinds, func(k ledger.TypeProgress) bool { return k.Name == "routes" }) {
+// servicesWithOwnRoutes returns the services for which an Envoy has routes in its own bootstrap, out of the given
+// sorted list. It infers them from the subscriptions of an Envoy that takes neither clusters nor routes from rollcall.
+func servicesWithOwnRoutes(e ledger.Envoy, services []string) (listed []string) {
+	takesClusters := e.All // It then subscribes to every service, whether or not it has a route to it.
+	takesRoutes := slices.ContainsFunc(e.Kinds, func(k ledger.TypeProgress) bool { return k.Name == "routes" })
+	if takesClusters || takesRoutes {
 		return nil
 	}
 	for _, subscribed := range e.Services {

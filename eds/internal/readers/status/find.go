@@ -93,7 +93,7 @@ func findAll(in Input) statusBuilder {
 	all.list = all.sortByCause()
 	if !in.ListAll {
 		all.list = truncateProblems(all.list)
-		all.list = all.sortByCause()
+		all.list = all.sortByCause() // truncateProblems has added its summaries at the end.
 	}
 	s.Problems = all.list
 	all.linkNotes(s.Notes)
@@ -129,9 +129,11 @@ func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
 	s.Problems = append(s.Problems, f)
 }
 
+// alwaysListed is the ordinal for a note that addNote must not drop, however many there are of its kind.
+const alwaysListed = 1
+
 // addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
-// beyond maxListedPerKind are dropped, because the totals in the status cover them. A caller that always passes 1 has
-// all of its notes listed.
+// beyond maxListedPerKind are dropped, because the totals in the status cover them.
 func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
 	f.Kind = string(kind)
 	if ordinal <= maxListedPerKind {
@@ -170,7 +172,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		})
 		switch n := subscribers[svc.Name]; {
 		case n.total == 0:
-			f.Text = s.withEnding(f.Text, "; no Envoy of this server asks for it", "; no Envoy asks for it")
+			f.Text = s.withClientsClause(f.Text, "; no Envoy of this server asks for it", "; no Envoy asks for it")
 		case isStarting(in, &svc, n.byName > 0 || isRouteTarget(in.Overrides, svc.Name)):
 			starting++
 			f.Text = svc.Name + ": it has just registered, and gets no traffic until its Consul checks pass"
@@ -179,16 +181,19 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
 		case n.byName == 0 && hasShutDown(&svc) && !isRouteTarget(in.Overrides, svc.Name):
-			f.Text = s.withEnding(f.Text, "; no Envoy of this server asks for it by name", "; no Envoy asks for it by name")
+			f.Text = s.withClientsClause(f.Text,
+				"; no Envoy of this server asks for it by name", "; no Envoy asks for it by name")
 		default:
 			f.Text = s.withSubscribers(f.Text, n.total)
 			f.Because = s.causes.keyForService(svc.Name)
 			s.addProblem(KindEmpty, f)
 			continue
 		}
-		if !in.ListAll { // An operator can retire only a service that is listed.
-			unused++
+		if in.ListAll { // An operator can retire only a service that is listed.
+			s.addNote(alwaysListed, KindUnused, f)
+			continue
 		}
+		unused++
 		s.addNote(unused, KindUnused, f)
 	}
 }
@@ -296,7 +301,7 @@ func (s *statusBuilder) listUnknownServices(
 	refusals map[string]registry.Refusal,
 ) {
 	for name := range subscribers {
-		name = sanitize.Shorten(name, ledger.MaxNode)
+		name = sanitize.Shorten(name, ledger.MaxNode) // A client can send any name, so limit it like a node ID.
 		_, known := snap.Find(name)
 		_, refused := refusals[name]
 		if !known && !refused && name != "*" {

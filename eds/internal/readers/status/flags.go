@@ -62,7 +62,7 @@ func (s *statusBuilder) checkFlags(in Input) {
 		if in.Now.Sub(since) >= flagsGracePeriod {
 			s.addProblem(KindFlagsDiffer, f)
 		} else {
-			s.addNote(1, KindFlagsDiffer, f) // There are few flags, so each is listed.
+			s.addNote(alwaysListed, KindFlagsDiffer, f) // There are few flags, so each is listed.
 		}
 	}
 }

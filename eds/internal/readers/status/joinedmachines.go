@@ -83,7 +83,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 		f.Text += "; waiting for " + joinFirst(maxListedPerKind, members)
 	}
 	if now.Sub(r.Since) < rotationOverdueAfter {
-		s.addNote(1, KindRevoking, f)
+		s.addNote(alwaysListed, KindRevoking, f)
 		return
 	}
 	if len(r.Holdups) > 0 && r.Holdups[0].Member != uuid.Nil {

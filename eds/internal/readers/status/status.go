@@ -214,8 +214,9 @@ type statusBuilder struct {
 	fleetTexts map[string]string
 }
 
-// withEnding returns text with an ending about this server's clients, and records the ending for the whole fleet.
-func (s *statusBuilder) withEnding(text, own, fleetWide string) string {
+// withClientsClause returns text followed by own, a clause about this server's clients. It records that the status of
+// the whole fleet uses the clause fleetWide instead.
+func (s *statusBuilder) withClientsClause(text, own, fleetWide string) string {
 	if s.fleetTexts == nil {
 		s.fleetTexts = make(map[string]string)
 	}
@@ -226,5 +227,6 @@ func (s *statusBuilder) withEnding(text, own, fleetWide string) string {
 // withSubscribers ends a text with the number of clients that ask for a service. Each server counts only its own
 // clients, so the text for the whole fleet has no number.
 func (s *statusBuilder) withSubscribers(text string, clients int) string {
-	return s.withEnding(text, "; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it", "; Envoys ask for it")
+	return s.withClientsClause(text,
+		"; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it", "; Envoys ask for it")
 }
