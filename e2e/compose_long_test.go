@@ -44,7 +44,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	deploys := func(version, script string) {
 		m.sh("docker tag my/shop my/shop:" + version + "; VERSION=" + version + " sh " + script)
 		var replicas []container
-		for id := range strings.FieldsSeq(m.sh("docker ps --all --quiet")) {
+		for _, id := range strings.Fields(m.sh("docker ps --all --quiet")) {
 			said := strings.Fields(m.sh("docker inspect --format {{.ImageName}} " + id + "; docker port " + id + " 8080"))
 			if !strings.HasSuffix(said[0], ":"+version) {
 				t.Errorf("a container has the image %s, want version %s", said[0], version)

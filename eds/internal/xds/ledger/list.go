@@ -29,10 +29,27 @@ func sortClients(list []Client) {
 	})
 }
 
+// Connected is like Clients, but omits the services and also returns the revision of the client table. If that equals
+// knownRevision, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
+func (l *Ledger) Connected(knownRevision uint64) (list []Client, revision uint64) {
+	now := time.Now()
+	revision = l.revisionAfterSweep(now)
+	if revision == knownRevision {
+		return nil, knownRevision
+	}
+	// A client that has connected in the meantime is included, and also changes the next revision.
+	clients, acks := l.listClients(now)
+	for i := range clients {
+		clients[i].NACK = acks[i].lastNACK()
+	}
+	sortClients(clients)
+	return clients, revision
+}
+
 // ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals
 // known, which implies that there has been no new NACK.
 func (l *Ledger) ClientsIfChanged(known uint64) (list []Client, revision uint64) {
-	if revision = l.revisionAfterSweep(time.Now()); revision == known {
+	if _, revision = l.Connected(known); revision == known {
 		return nil, known
 	}
 	return l.Clients(), revision
@@ -120,7 +137,7 @@ func (l *Ledger) SubscribedNames(match func(name string) bool) (names []string) 
 
 // IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
 func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bool {
-	list, _ := l.listClients(time.Now())
+	list, _ := l.Connected(0) // The revision is 0 only if there has never been a client.
 	return !slices.ContainsFunc(list, func(c Client) bool {
 		return c.Locality == zone && fleet.PartyOf(c.Peer) != machine
 	})
