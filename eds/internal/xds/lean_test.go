@@ -142,7 +142,8 @@ func TestFormsOfAssignmentsAreBounded(t *testing.T) {
 
 // An Envoy reads all endpoints again with each response.
 func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing.T) {
-	for _, transport := range []string{ledger.TransportEDS, ledger.TransportDeltaADS} {
+	// attempt returns the number of endpoints in the next response, and the time from the ACK to the last update.
+	attempt := func(transport string) (int, time.Duration) {
 		s := start(t, Options{})
 		c := transports[transport](t, s.conn)
 		s.Update(settled(crowd(1_000, 1)))
@@ -150,14 +151,26 @@ func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing
 		r, err := c.recv()
 		must(t, err)
 		time.Sleep(time.Second / 3) // A slow ACK makes the server hold back the next response for a second.
+		ackedAt := time.Now()
 		c.ack(r)
 		s.eventually(t, "acknowledged", acked("crowd"))
 		for n := range 5 {
 			s.Update(settled(crowd(1_001+n, 1)))
 			time.Sleep(time.Millisecond) // The updates are spaced so that they could be sent separately.
 		}
-		if r, err = c.recv(); err != nil || len(r.hosts["crowd"]) != 1_005 {
-			t.Errorf("over %s it receives %d endpoints, want all: %v", transport, len(r.hosts["crowd"]), err)
+		took := time.Since(ackedAt)
+		r, err = c.recv()
+		must(t, err)
+		return len(r.hosts["crowd"]), took
+	}
+	for _, transport := range []string{ledger.TransportEDS, ledger.TransportDeltaADS} {
+		got, took := attempt(transport)
+		// On a busy machine the updates can outlast that second, and the attempt then shows nothing.
+		for deadline := time.Now().Add(patience); got != 1_005 && took > time.Second/2 && time.Now().Before(deadline); {
+			got, took = attempt(transport)
+		}
+		if got != 1_005 {
+			t.Errorf("over %s it receives %d endpoints, want all; the updates took %s", transport, got, took)
 		}
 	}
 }

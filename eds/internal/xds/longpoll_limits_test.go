@@ -1,13 +1,9 @@
 package xds
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 )
@@ -49,31 +45,19 @@ func TestHeldPollsOfAnIPv6NetworkAreBounded(t *testing.T) {
 // An Envoy's poll describes the whole Envoy, which is not kept while the poll is held.
 func TestHeldPollTakesLittleMemory(t *testing.T) {
 	const polls, each = 10, 77_000 // bytes
-	s := newWithoutDepartures(Options{})
-	s.Update(settled(service("web", hostA)))
-	version, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
-	server := httptest.NewServer(http.HandlerFunc(s.ServeRESTv3))
-	defer server.Close()
-	ctx, leave := context.WithCancel(t.Context())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer leave()
-	before := inUse()
-	for i := range polls {
-		about := strings.Repeat(`"x",`, each/4)
-		body := fmt.Sprintf(`{"node":{"id":"envoy-%d","metadata":{"all":[%s1]}},"version_info":%q,"resource_names":["web"]}`, i, about, version)
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, server.URL, strings.NewReader(body))
-		req.Header.Set(timeoutHeader, "10000")
-		clients.Go(func() {
-			if resp, err := server.Client().Do(req); err == nil {
-				_ = resp.Body.Close()
+	holding(t, Options{}, func(t *testing.T, s *Server, version string) {
+		before := inUse()
+		for i := range polls {
+			about := strings.Repeat(`"x",`, each/4)
+			body := fmt.Sprintf(`{"node":{"id":"envoy-%d","metadata":{"all":[%s1]}},"version_info":%q,"resource_names":["web"]}`, i, about, version)
+			if !startPoll(s, "10000", body).held() {
+				t.Errorf("poll %d is not held", i)
 			}
-		})
-		s.eventuallyHolds(t, i+1)
-	}
-	if took := inUse() - before; took > 4*polls*each { // the client keeps its own
-		t.Errorf("%d polls take %d bytes", polls, took)
-	}
+		}
+		if took := inUse() - before; took > 4*polls*each { // the client keeps its own
+			t.Errorf("%d polls take %d bytes", polls, took)
+		}
+	})
 }
 
 func inUse() int {
