@@ -164,7 +164,8 @@ func TestServiceWhoseLastEndpointDeregistersIsANoteOrCanBeRetired(t *testing.T) 
 	p.awaitOutput(0, []string{"notes", "no Envoy asks for it"}, "status")
 
 	p.rollcall("route", "set", "shop.example.org", p.Service, "--yes")
-	p.awaitFirstLine(5, p.Service+": 0 of 1 endpoint in service", "then rollcall retire "+p.Service)
+	// The line says "0 of 1 endpoint" while the server still lists the endpoint, and "no endpoint" afterwards.
+	p.awaitFirstLine(5, "problem: "+p.Service+": ", " endpoint in service; the last endpoint", "then rollcall retire "+p.Service)
 	p.rollcall("retire", p.Service, "--reason", "replaced")
 	p.awaitAllIsWell()
 }

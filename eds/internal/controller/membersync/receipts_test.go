@@ -149,12 +149,33 @@ func (e envoy) accept(nonce string) { e.send(&discoveryv3.DeltaDiscoveryRequest{
 
 func (o *receiptFixture) want(m fleet.Member, state fleet.ReceiptState, clients int) fleet.Receipt {
 	o.t.Helper()
+	return o.check(o.next(state), m, state, clients)
+}
+
+// wantAfterPending is like want, but skips pending receipts, whose number depends on how long each step takes.
+func (o *receiptFixture) wantAfterPending(m fleet.Member, state fleet.ReceiptState, clients int) fleet.Receipt {
+	o.t.Helper()
+	got := o.next(state)
+	for deadline := time.Now().Add(20 * time.Second); got.State == fleet.ReceiptPending && time.Now().Before(deadline); {
+		got = o.next(state)
+	}
+	return o.check(got, m, state, clients)
+}
+
+func (o *receiptFixture) check(got sentReceipt, m fleet.Member, state fleet.ReceiptState, clients int) fleet.Receipt {
+	o.t.Helper()
+	if got.to != m.ID || got.State != state || got.Clients != clients || got.Revision != m.Revision {
+		o.t.Fatalf("%+v was sent, want state %d of %d clients for revision %d of %s", got, state, clients, m.Revision, m.ID)
+	}
+	return got.Receipt
+}
+
+// next returns the next receipt. state is only for the error message.
+func (o *receiptFixture) next(state fleet.ReceiptState) sentReceipt {
+	o.t.Helper()
 	select {
 	case got := <-o.sent:
-		if got.to != m.ID || got.State != state || got.Clients != clients || got.Revision != m.Revision {
-			o.t.Fatalf("%+v was sent, want state %d of %d clients for revision %d of %s", got, state, clients, m.Revision, m.ID)
-		}
-		return got.Receipt
+		return got
 	case <-time.After(20 * time.Second):
 		o.t.Fatalf("nothing was sent, want state %d", state)
 		panic("not reached")

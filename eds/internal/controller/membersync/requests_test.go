@@ -119,7 +119,7 @@ func TestDrainWaitsForReportedRequestsOfAnEnvoyWhoseReportsMayLackSome(t *testin
 	for range 2 { // the first may be of before
 		report(0)
 	}
-	if r := o.want(a, fleet.ReceiptGone, 1); r.Behind == "" {
+	if r := o.wantAfterPending(a, fleet.ReceiptGone, 1); r.Behind == "" {
 		t.Error("it is not told of the Envoy whose reports may lack requests")
 	}
 }
