@@ -142,7 +142,7 @@ const (
 )
 
 // listConnections returns the remote addresses of the connections to an endpoint in the network namespace of a process.
-func listConnections(process string, endpoint netip.AddrPort) (list []netip.AddrPort, err error) {
+func listConnections(process string, endpoint netip.AddrPort) ([]netip.AddrPort, error) {
 	var all []socket
 	for _, name := range []string{"tcp", "tcp6"} {
 		file := "/proc/" + process + "/net/" + name
@@ -157,6 +157,11 @@ func listConnections(process string, endpoint netip.AddrPort) (list []netip.Addr
 		}
 		all = append(all, some...)
 	}
+	return remotesOf(all, endpoint), nil
+}
+
+// remotesOf returns the remote address of each connection to an endpoint, given all sockets with the endpoint's port.
+func remotesOf(all []socket, endpoint netip.AddrPort) (list []netip.AddrPort) {
 	// If the application listens only on the endpoint's address, another application may use the same port on a
 	// different address.
 	boundToAddr := slices.ContainsFunc(all, func(s socket) bool {
@@ -167,7 +172,9 @@ func listConnections(process string, endpoint netip.AddrPort) (list []netip.Addr
 			list = append(list, s.remote)
 		}
 	}
-	return list, nil
+	// The kernel's list is not a snapshot. It repeats a line if another socket is added between two reads.
+	slices.SortFunc(list, netip.AddrPort.Compare)
+	return slices.Compact(list)
 }
 
 // socket is one line of /proc/net/tcp.

@@ -50,6 +50,16 @@ func TestConnectionsToAnEndpointAreThoseThatTheKernelLists(t *testing.T) {
 	}
 }
 
+func TestConnectionThatTheKernelListsTwiceCountsOnce(t *testing.T) {
+	endpoint := netip.MustParseAddrPort("10.0.0.1:80")
+	first := socket{endpoint.Addr(), netip.MustParseAddrPort("10.0.0.7:1"), tcpEstablished}
+	second := socket{endpoint.Addr(), netip.MustParseAddrPort("10.0.0.7:2"), tcpEstablished}
+	got := remotesOf([]socket{first, second, first}, endpoint)
+	if want := []netip.AddrPort{first.remote, second.remote}; !slices.Equal(got, want) {
+		t.Errorf("the connections are from %v, want %v", got, want)
+	}
+}
+
 func TestLineOfTheKernelThatIsNoSocketIsAnError(t *testing.T) {
 	if binary.NativeEndian.Uint16([]byte{1, 0}) != 1 {
 		t.Skip("the lines are of a little-endian machine")
