@@ -23,7 +23,8 @@ import (
 const trialTimeout = 2 * time.Minute
 
 func main() {
-	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more")
+	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more; "+
+		"the throughput gets ten times as many")
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
 		"crash, rolling, hang, slow, machine, upload, download, throughput")
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
@@ -58,20 +59,14 @@ func run(ctx context.Context, trials int, rowPattern, stackPattern string) error
 		return err
 	}
 	var all []stackResult
-	var failed []error
 	for _, s := range stacks {
-		result := stackResult{stack: s, samples: make(samples)}
-		for _, r := range rows {
-			if ctx.Err() != nil || !s.isMeasuredIn(r) {
-				continue
-			}
-			began := time.Now()
-			if err := measure(ctx, tools, s, r, trials, result.samples); err != nil {
-				failed = append(failed, fmt.Errorf("%s, %s: %w", s.name, r.name, err))
-			}
-			fmt.Fprintf(os.Stderr, "%s: %s took %s\n", s.name, r.name, time.Since(began).Round(time.Second))
-		}
-		all = append(all, result)
+		all = append(all, stackResult{stack: s, samples: make(samples)})
+	}
+	var failed []error
+	for _, r := range rows {
+		began := time.Now()
+		failed = append(failed, measure(ctx, tools, r, r.trialCount(trials), all))
+		fmt.Fprintf(os.Stderr, "%s took %s\n", r.name, time.Since(began).Round(time.Second))
 	}
 	return errors.Join(append(failed, ctx.Err(), printTable(os.Stdout, all))...)
 }
@@ -89,18 +84,22 @@ func filterByName[T any](items []T, pattern string, nameOf func(T) string) ([]T,
 	return items, nil
 }
 
-// measure runs the trials of one row on one stack. Each trial gets a new deployment, so that a stack's memory of an
-// earlier fault cannot affect the result.
-func measure(ctx context.Context, tools tools, s stack, r row, trials int, results samples) error {
-	if r.once {
-		trials = 1
-	}
+// measure runs the trials of one row. The stacks take turns, so that a change in the machine's speed affects all of them
+// alike. Each trial gets a new deployment, so that a stack's memory of an earlier fault cannot affect the result. A stack
+// gets no further trials after one that fails.
+func measure(ctx context.Context, tools tools, r row, trials int, stacks []stackResult) error {
+	failures := make([]error, len(stacks))
 	for range trials {
-		if err := runTrial(ctx, tools, s, r, results); err != nil {
-			return err
+		for i, s := range stacks {
+			if ctx.Err() != nil || failures[i] != nil || !s.isMeasuredIn(r) {
+				continue
+			}
+			if err := runTrial(ctx, tools, s.stack, r, s.samples); err != nil {
+				failures[i] = fmt.Errorf("%s, %s: %w", s.name, r.name, err)
+			}
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 func runTrial(ctx context.Context, tools tools, s stack, r row, results samples) (err error) {

@@ -21,16 +21,29 @@ const (
 	crashTime      = 2 * time.Second // How long a crashed endpoint stays down.
 	faultTime      = 4 * time.Second // How long the load continues after a hang or the loss of a machine.
 	slowLoadTime   = 3 * time.Second
-	throughputRuns = 3
+	throughputTime = 3 * time.Second
 )
 
 // row is a scenario. It fills one or two columns of the table.
 type row struct {
 	name         string // The name for -rows.
 	once         bool   // One trial is enough, because it already covers many requests or many restarts.
+	noisy        bool   // Single trials vary by more than the differences of interest, so many are needed.
 	slowEndpoint bool   // The first endpoint is 60 times slower than the others.
 	https        bool   // The proxy terminates TLS. Only the stacks in httpsStacks are measured.
 	trial        func(ctx context.Context, d *deployment, results samples) error
+}
+
+// trialCount returns how many trials the row gets, given the value of -trials.
+func (r row) trialCount(requested int) int {
+	switch {
+	case r.once:
+		return 1
+	case r.noisy:
+		return 10 * requested
+	default:
+		return requested
+	}
 }
 
 func allRows() []row {
@@ -42,7 +55,7 @@ func allRows() []row {
 		{name: "machine", trial: loseMachine},
 		{name: "upload", once: true, https: true, trial: measureUpload},
 		{name: "download", once: true, https: true, trial: measureDownload},
-		{name: "throughput", once: true, trial: measureThroughput},
+		{name: "throughput", noisy: true, trial: measureThroughput},
 	}
 }
 
@@ -201,19 +214,17 @@ func loseMachine(ctx context.Context, d *deployment, results samples) error {
 
 // measureThroughput has wrk send as many GET requests as the proxy can forward.
 func measureThroughput(ctx context.Context, d *deployment, results samples) error {
-	program, args := d.network.Command(proxyMachine, "wrk",
-		"--threads", "1", "--connections", "32", "--duration", "2s", "--header", "Host: "+service, "http://"+proxyAddr)
-	for range throughputRuns {
-		report, err := output(ctx, program, args...)
-		if err != nil {
-			return err
-		}
-		rate, err := parseWrkRate(report)
-		if err != nil {
-			return err
-		}
-		results.add(columnThroughput, rate)
+	program, args := d.network.Command(proxyMachine, "wrk", "--threads", "1", "--connections", "32",
+		"--duration", throughputTime.String(), "--header", "Host: "+service, "http://"+proxyAddr)
+	report, err := output(ctx, program, args...)
+	if err != nil {
+		return err
 	}
+	rate, err := parseWrkRate(report)
+	if err != nil {
+		return err
+	}
+	results.add(columnThroughput, rate)
 	return nil
 }
 

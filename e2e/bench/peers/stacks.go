@@ -41,8 +41,8 @@ type driver interface {
 	stopEndpoint(ctx context.Context, d *deployment, e *endpoint) error
 }
 
-// allStacks returns the stacks in the order in which they run. The bare Envoy directly follows rollcall, whose last row
-// is the throughput, so that the two figures that are compared most closely are measured one after the other.
+// allStacks returns the stacks in the order in which they take turns. The bare Envoy directly follows rollcall, because
+// their throughput is compared trial by trial.
 func allStacks() []stack {
 	const consul = "Consul + Traefik"
 	ours, theirs := []string{"rollcall", "envoy"}, []string{"consul", "traefik"}

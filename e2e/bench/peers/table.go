@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 )
@@ -81,6 +82,23 @@ func (s samples) cell(c column) string {
 	return median + " (" + worst + ")"
 }
 
+// pairedRatio returns the geometric mean of a[i]/b[i], and the range of two standard errors around it, which is about a
+// 95% confidence interval. Dividing trials that ran one after the other cancels slow changes in the machine's speed. The
+// slices must have the same length, which must be at least two.
+func pairedRatio(a, b []float64) (ratio, low, high float64) {
+	n := float64(len(a))
+	var mean, variance float64
+	for i := range a {
+		mean += math.Log(a[i]/b[i]) / n
+	}
+	for i := range a {
+		deviation := math.Log(a[i]/b[i]) - mean
+		variance += deviation * deviation / (n - 1)
+	}
+	margin := 2 * math.Sqrt(variance/n)
+	return math.Exp(mean), math.Exp(mean - margin), math.Exp(mean + margin)
+}
+
 type stackResult struct {
 	stack
 	samples samples
@@ -108,9 +126,12 @@ func printTable(w io.Writer, results []stackResult) error {
 		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 		byName[r.name] = r.samples
 	}
-	if ours, bare := byName["rollcall"], byName["envoy"]; ours[columnThroughput] != nil && bare[columnThroughput] != nil {
-		fmt.Fprintf(&b, "\nrollcall's configuration reaches %.0f%% of the throughput of the hand-written Envoy.\n",
-			100*ours.median(columnThroughput)/bare.median(columnThroughput))
+	ourRates := byName["rollcall"][columnThroughput]
+	bareRates := byName["envoy"][columnThroughput]
+	if len(ourRates) > 1 && len(ourRates) == len(bareRates) {
+		ratio, low, high := pairedRatio(ourRates, bareRates)
+		fmt.Fprintf(&b, "\nrollcall's configuration reaches %.0f%% of the throughput of the hand-written Envoy "+
+			"(95%% confidence interval: %.0f to %.0f%%).\n", 100*ratio, 100*low, 100*high)
 	}
 	for _, c := range []column{columnUpload, columnDownload} {
 		if ours, theirs := byName["rollcall"], byName["traefik"]; ours[c] != nil && theirs[c] != nil {
