@@ -256,7 +256,10 @@ func (d *detector) onPingResult(result witnessResult) {
 	d.pingResult = result
 	switch {
 	case d.verdict != Contradicted:
-		d.concludeIfReady()
+		// The network may have healed between the last probe and an answered ping, so only a later timeout shows a hang.
+		if result != resultAnswered {
+			d.concludeIfReady()
+		}
 	case result != resultNetworkFault && repeated:
 		d.concludeTimeouts()
 	}

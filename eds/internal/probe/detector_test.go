@@ -45,13 +45,15 @@ func TestJudge(t *testing.T) {
 		{"good late late ping late/1", Good},
 		{"good late late noAnswer late/1 late", Good}, // its word is too old
 		{"good late late noAnswer late/1 late noAnswer", Silent},
-		{"good late late late ping", Hanging},
+		{"good late late late ping", Good}, // The network may have healed after the last probe.
+		{"good late late late noAnswer late late late ping", Silent},
+		{"good late late late ping late", Hanging},
 		{"good late late late noAnswer", Silent},
 		{"good late late late good noAnswer", Good}, // an answer was quicker than the witnesses
 		{"good late late good late", Good},
 		{"late late late noAnswer good", Good},
-		{"late late late noAnswer late late late ping", Hanging},
-		{"late late late ping late late late noAnswer", Silent},
+		{"late late late noAnswer late late late ping late", Hanging},
+		{"late late late ping late late late late noAnswer", Silent},
 		{"late late late noAnswer bad bad", Failing},
 		{"good both", Dead},
 		{"good none", Dead},
@@ -82,7 +84,7 @@ func TestJudge(t *testing.T) {
 		{"both late late late else", Contradicted},
 		{"other late late late else", Replaced},
 		{"bad bad late late late else", Failing},
-		{"good late late late ping late late late else", Hanging},
+		{"good late late late ping late late late late else", Hanging},
 		{"good hup contra", Refused}, // its host has closed its port, whoever refuses for the others
 		{"good hup contra contra late late late else", Refused},
 		{"good hup contra conn good contra", Contradicted},

@@ -31,6 +31,36 @@ func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 	}
 }
 
+// A server that is cut off soon loses the other EDS servers, which changes its turn for every third-party application.
+// If that erased their timeouts, one other endpoint would seem to be the only one that does not answer.
+func TestTimeoutsOutlastAChangeOfTurns(t *testing.T) {
+	inVirtualTime(t, 5, func(t *testing.T, s *testbed) {
+		applications := s.targets[1:]
+		for i := range applications {
+			applications[i].ThirdParty = true
+			applications[i].Turn.Count = 3
+		}
+		s.watch(s.targets...)
+		s.pass(10 * time.Second)
+		for i := range s.targets {
+			s.do(i, "dark")
+		}
+		s.pass(7 * time.Second)
+		for i := range applications {
+			applications[i].Turn.Count = 2
+		}
+		s.watch(s.targets...)
+		for range 500 {
+			for i := range s.targets {
+				if e := s.evidence(i); e.Verdict != Good || !e.TimedOut {
+					t.Fatalf("endpoint %d has the evidence %+v, want timeouts without a verdict", i, e)
+				}
+			}
+			s.pass(10 * time.Millisecond)
+		}
+	})
+}
+
 func TestNewEndpointThatFailsIsFoundInTwoIntervals(t *testing.T) {
 	inVirtualTime(t, 20, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)

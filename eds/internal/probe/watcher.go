@@ -95,6 +95,11 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 		nextTick:    firstProbeAt,
 		index:       -1,
 	}
+	// A target changes when this server loses another one, which is just when all timeouts may have a common cause.
+	w.detector.timedOut = known.TimedOut
+	if known.TimedOut && known.Verdict == Good {
+		w.lastTimeoutAt = time.Now()
+	}
 	w.diedWithRegistrar = t.hasRegistrar() && known.Verdict == Dead // The next inquiry corrects this if it is wrong.
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
