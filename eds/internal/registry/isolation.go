@@ -1,5 +1,7 @@
 package registry
 
+import "time"
+
 // updateIsolation records whether this server is isolated, which means that it reaches no endpoint at all. The fault is
 // then more likely in its own network than in every endpoint, so it removes no endpoint for silence (for failing to
 // answer).
@@ -10,6 +12,14 @@ package registry
 func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	wasIsolated := r.isolated
 	r.isolated = isIsolated(in, services)
+	// A verdict takes many timeouts while all endpoints time out. The network can therefore heal before this server counts
+	// as isolated, and a probe that was lost just before can still complete a verdict.
+	anyAnswered, anyTimedOut := surveyLastProbes(services)
+	if r.onlyTimeouts && anyAnswered {
+		r.distrustSilence(in.Now)
+	}
+	r.onlyTimeouts = anyTimedOut
+
 	since := in.ResumedAt
 	if wasIsolated && !r.isolated {
 		since = in.Now
@@ -17,12 +27,30 @@ func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	if since.IsZero() {
 		return
 	}
-	if t := since.Add(r.opts.ProbeRound); t.After(r.distrustSilenceUntil) {
-		r.distrustSilenceUntil = t
-	}
+	r.distrustSilence(since)
 	if t := since.Add(gossipRecoveryTime); t.After(r.distrustGossipUntil) {
 		r.distrustGossipUntil = t
 	}
+}
+
+// distrustSilence keeps timeouts from removing any endpoint for one round of probes after since.
+func (r *Registry) distrustSilence(since time.Time) {
+	if t := since.Add(r.opts.ProbeRound); t.After(r.distrustSilenceUntil) {
+		r.distrustSilenceUntil = t
+	}
+}
+
+// surveyLastProbes reports whether any endpoint answered its last probe and, if none did, whether any timed out.
+func surveyLastProbes(services []*serviceCandidates) (anyAnswered, anyTimedOut bool) {
+	for _, svc := range services {
+		for _, cand := range svc.ranked {
+			if cand.proposal.answered {
+				return true, false
+			}
+			anyTimedOut = anyTimedOut || cand.proposal.timedOut
+		}
+	}
+	return false, anyTimedOut
 }
 
 // isIsolated reports whether at least one endpoint has stopped answering and no endpoint answers. Gossip's view of

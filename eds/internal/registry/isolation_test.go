@@ -46,6 +46,29 @@ func TestIsolation(t *testing.T) {
 			90s
 			want served all
 			want quiet`,
+		"a verdict that arrives just after the network has healed removes nothing": `
+			a-c of s
+			all good
+			keep a-c
+			1s all late
+			20s a b good
+			20.4s c silent
+			want isolated off
+			21s c good
+			30s
+			want served all
+			want quiet`,
+		"such a verdict applies if the endpoint still does not answer after a round of probes": `
+			a-e of s
+			all good
+			keep all
+			1s all late
+			20s a-c good
+			20.4s d e silent
+			22.9s
+			keep a-c
+			23s
+			want served a-c`,
 		"nor while gossip finds those again that no probe vouches for": `
 			a b c of s
 			z of single

@@ -108,6 +108,7 @@ type Registry struct {
 
 	history              history
 	isolated             bool
+	onlyTimeouts         bool      // No endpoint answered its last probe, and at least one timed out.
 	distrustSilenceUntil time.Time // Until this time, no endpoint is removed for silence.
 	distrustGossipUntil  time.Time // Until this time, a member is not removed on the evidence of gossip only.
 }
