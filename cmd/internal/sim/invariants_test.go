@@ -418,6 +418,11 @@ func (w *world) outageHasLasted(f *fault) {
 	if f.kind == "full-disk" && slices.ContainsFunc(w.faultsOf(f.victims[0]), hasShutDown) {
 		return
 	}
+	// The 30 s in which an agent may connect begin again when the only server has started and settled (docs/alerts.md), so
+	// the outage goes on until that server has seen enough of it.
+	if f.kind == "agent-restart" && len(w.servers) == 1 {
+		w.sleep(time.Until(w.servers[0].startedAt.Add(lastingFault)))
+	}
 	var verdict client.Verdict
 	s, err := w.operate(request{method: http.MethodGet, path: "/verdict", into: &verdict})
 	if err != nil {
