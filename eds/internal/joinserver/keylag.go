@@ -9,8 +9,16 @@ type keyLag struct {
 	until   map[string]time.Time // By the key of a machine that is locked out.
 }
 
-func newKeyLag(now time.Time) *keyLag {
-	return &keyLag{started: now, until: make(map[string]time.Time)}
+// newKeyLag takes the Roster from this server's disk. The machines that are locked out there get no lag, because the
+// server removed their keys before it restarted, and other machines may have their addresses by now.
+func newKeyLag(now time.Time, saved *Roster) *keyLag {
+	l := &keyLag{started: now, until: make(map[string]time.Time)}
+	for _, m := range saved.revoked {
+		if m.isLockedOut() {
+			l.until[m.Key] = now
+		}
+	}
+	return l
 }
 
 // apply notes the machines that are newly locked out, and returns a copy of r that takes the lag into account.

@@ -7,7 +7,7 @@ import (
 
 func TestRegistrationAtAServerThatMissedTheRotationIsFromTheRevokedMachine(t *testing.T) {
 	m := machineAt("web-1", 24*time.Hour, lockedOutAnHourAgo)
-	lag := newKeyLag(ago(10 * time.Minute))
+	lag := newKeyLag(ago(10*time.Minute), newRoster(nil))
 	lag.apply(ago(5*time.Minute), newRoster([]Machine{m})) // The server learns of the rotation.
 	roster := lag.apply(rosterNow, newRoster([]Machine{m}))
 	for name, tt := range map[string]struct {
@@ -23,5 +23,21 @@ func TestRegistrationAtAServerThatMissedTheRotationIsFromTheRevokedMachine(t *te
 		if got := roster.IsFromRevoked(rosterNow, reg); got != tt.want {
 			t.Errorf("a registration made %s is from the revoked machine: %t", name, got)
 		}
+	}
+}
+
+func TestRestartDoesNotAttributeTheRegistrationsOfANewMachineToALockedOutOne(t *testing.T) {
+	revoked, successor := machineAt("web-1", 24*time.Hour, lockedOutAnHourAgo), machineAt("web-2", 30*time.Minute)
+	saved := newRoster([]Machine{revoked, successor})
+	restartedAt := ago(10 * time.Minute)
+	roster := newKeyLag(restartedAt, saved).apply(restartedAt, saved)
+	reg := Registration{
+		By:        successor.Address.String(),
+		Endpoint:  successor.Address,
+		Started:   restartedAt.Add(time.Second),
+		Abandoned: true,
+	}
+	if roster.IsFromRevoked(rosterNow, reg) {
+		t.Error("an overdue registration that the new machine made just after the restart is from the revoked machine")
 	}
 }

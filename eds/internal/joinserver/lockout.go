@@ -25,28 +25,34 @@ const (
 type Lockout struct {
 	verifier         *CertVerifier
 	endRegistrations func(now time.Time, roster *Roster)
+	lag              *keyLag // Only Run uses it.
 
 	mu      sync.Mutex
 	tunnels map[net.Conn]bool // The agents' open tunnels.
 }
 
 // NewLockout returns a Lockout. endRegistrations must end the registrations for which Roster.IsFromRevoked is true.
+// Call it before the server syncs with others.
 func NewLockout(verifier *CertVerifier, endRegistrations func(now time.Time, roster *Roster)) *Lockout {
-	return &Lockout{verifier: verifier, endRegistrations: endRegistrations, tunnels: make(map[net.Conn]bool)}
+	return &Lockout{
+		verifier:         verifier,
+		endRegistrations: endRegistrations,
+		lag:              newKeyLag(time.Now(), verifier.Store.Roster()),
+		tunnels:          make(map[net.Conn]bool),
+	}
 }
 
 // Run removes the tunnels and registrations of revoked machines until ctx is done.
 func (l *Lockout) Run(ctx context.Context) {
 	var changedAt, sweptAt time.Time
 	revocations := 0
-	lag := newKeyLag(time.Now())
 	for backoff.Sleep(ctx, revocationSweepInterval) == nil {
 		now := time.Now()
 		l.closeRevokedTunnels()
 		if !l.verifier.Store.HasRevocations() {
 			continue
 		}
-		roster := lag.apply(now, l.verifier.Store.Roster())
+		roster := l.lag.apply(now, l.verifier.Store.Roster())
 		if roster.Revocations() != revocations || roster.IsRotating() {
 			revocations = roster.Revocations()
 			changedAt = now
