@@ -53,6 +53,22 @@ func TestOnlyAFinalReportOfCrashesLasts(t *testing.T) {
 	}
 }
 
+func TestReportOfCrashesSurvivesTheRollbackOfADirectUpdate(t *testing.T) {
+	ms, n := newTestMembers(t), node(t, 7, fleet.Healthy)
+	id := uuid.MustParse(n.Name)
+	ms.NotifyJoin(n)
+	gossiped, _ := ms.find(id)
+	update := *gossiped
+	update.Revision++
+	ms.applyDirectUpdate(update)
+	later := time.Now().Add(directUpdateTTL)
+	ms.setCrashes(id, &fleet.Crashes{ExitCode: 7}, later)
+	ms.sweep(later)
+	if m, _ := ms.find(id); m.Revision != gossiped.Revision || m.Crashes == nil {
+		t.Errorf("the member has revision %d and the report %+v, want %d and a report", m.Revision, m.Crashes, gossiped.Revision)
+	}
+}
+
 func TestInvalidReportsOfCrashesAreRejected(t *testing.T) {
 	p, n := &Pool{members: newTestMembers(t)}, node(t, 7, fleet.Healthy)
 	p.members.NotifyJoin(n)

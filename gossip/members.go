@@ -282,7 +282,9 @@ func (ms *memberTable) sweep(now time.Time) {
 	for name, r := range ms.byName {
 		if r.gossiped != nil && r.gossiped.Liveness == fleet.Alive && now.Sub(r.aheadSince) >= directUpdateTTL {
 			announced := *r.gossiped
-			announced.Since, r.gossiped = now, nil
+			announced.Since = now
+			announced.Crashes = r.Crashes // They are not part of the metadata.
+			r.gossiped = nil
 			ms.replace(r, announced)
 		}
 		ms.expireCrashes(r, now)
