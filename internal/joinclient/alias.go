@@ -20,7 +20,8 @@ func aliasFor(r reply) serverAlias {
 		return serverAlias{}
 	}
 	responder := r.Servers[0]
-	if r.Role == EDS && len(r.Servers) > 1 { // The machine's own server is listed before the one that responded.
+	// An EDS server's machine finds its own server listed first. If another one has responded, that one comes second.
+	if r.Role == EDS && len(r.Servers) > 1 && responder.HTTP != r.remote.String() {
 		responder = r.Servers[1]
 	}
 	translate := func(listed string) string {

@@ -45,6 +45,7 @@ func replyFrom(dialed string, role Role, listed ...string) reply {
 
 func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 	const name, one, two, moved = "eds.example.org", "10.0.0.5", "10.0.0.6", "10.0.0.15"
+	const own = "127.0.0.5" // The address that every name leads to.
 	renewal := func(dialed string, listed ...string) update {
 		return update{reply: replyFrom(dialed, Upstream, listed...)}
 	}
@@ -65,6 +66,10 @@ func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 			{reply: replyFrom(one, EDS, one, two), address: netip.MustParseAddr(one), isNewServer: true},
 			{reply: replyFrom(moved, EDS, moved), address: netip.MustParseAddr(moved), isNewServer: true},
 		}, []string{moved, two}},
+		"a name for the machine's own server, which then restarts": {[]update{
+			{reply: replyFrom(name, EDS, own, two), address: netip.MustParseAddr(own), isNewServer: true},
+			{reply: replyFrom(name, EDS, own)},
+		}, []string{name, own, two}},
 	} {
 		var (
 			settings Settings
