@@ -112,8 +112,10 @@ func (a *Availability) add(locality fleet.Locality, one Counts) {
 		a.Zones = slices.Insert(a.Zones, i, Zone{Locality: locality})
 	}
 	for _, p := range []*Counts{&a.Counts, &a.Zones[i].Counts} {
-		p.Served, p.Total, p.Out, p.Unproven = p.Served+one.Served, p.Total+
-			one.Total, p.Out+one.Out, p.Unproven+one.Unproven
+		p.Served += one.Served
+		p.Total += one.Total
+		p.Out += one.Out
+		p.Unproven += one.Unproven
 	}
 }
 

@@ -37,6 +37,8 @@ type outage struct {
 	requests loadstats.Requests // The requests completed since the outage began.
 	// Whether the service had no endpoint at some time, or all attempts of some point failed.
 	wasTotal bool
+	// Whether the outage began because the last endpoint was removed on purpose.
+	beganOnPurpose bool
 
 	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
 	baselineRate  float64       // Requests per second before the outage.
@@ -57,6 +59,7 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
 			o.emptySince = since
 			o.wasTotal = true
+			o.beganOnPurpose = series.state == Out
 			series.outage = o
 		}
 	case o == nil:
@@ -164,10 +167,9 @@ func causeOf(s registry.Service, now time.Time) string {
 	return cause
 }
 
-// archiveOutage stores a finished outage. The caller must hold mu.
-func (store *Store) archiveOutage(o *outage, end, now time.Time) {
-	// Any state but Out makes view include its estimate of the lost requests.
-	v := o.view(Up, now)
+// archiveOutage stores a finished outage of a service that is in the given state. The caller must hold mu.
+func (store *Store) archiveOutage(o *outage, state State, end, now time.Time) {
+	v := o.view(state, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
 	past := maps.Clone(store.pastOutages)
 	// The keys sort by time, so the first one belongs to the oldest outage.

@@ -78,6 +78,40 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 	}
 }
 
+func TestOutageOfARemovedServiceIsKeptUnlessItBeganOnPurpose(t *testing.T) {
+	for name, tt := range map[string]struct {
+		beforeDrain loadstats.Requests // Each second.
+		wantOutages int
+	}{
+		"a working service": {loadstats.Requests{Done: 10}, 0},
+		"a failing service": {loadstats.Requests{Done: 10, Failed: 10}, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &pool{servers: make(map[uuid.UUID]*server)}
+			s := p.start(t, tt.beforeDrain, registrytest.Settled(registrytest.Service("web", "10.0.0.1:80")))
+			defer s.stop()
+			began := time.Now()
+			advance(2 * time.Minute)
+			out := registrytest.Service("web", "10.0.0.1:80")
+			drained(out.Endpoints[0])
+			s.set(loadstats.Requests{})
+			s.Update(registrytest.Settled(out))
+			advance(time.Minute)
+			s.Update(registrytest.Settled())
+			advance(time.Second)
+			got := s.Outages("web", began)
+			if len(got) != tt.wantOutages {
+				t.Fatalf("%s has the outages %+v, want %d", name, got, tt.wantOutages)
+			}
+			for _, o := range got {
+				if o.End.IsZero() || o.Failed == 0 || o.Estimated > 0 {
+					t.Errorf("%s has the outage %+v, want one that has ended, with only the reported failures", name, o)
+				}
+			}
+		})
+	}
+}
+
 func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := registrytest.Service("web", "10.0.0.1:80")
@@ -98,7 +132,7 @@ func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 		advance(outageRetention)
 		f := New(Options{PastOutages: s.kept})
 		f.SaveOutages = func(all map[string]client.Outage) { s.kept = all }
-		f.archiveOutage(&outage{service: "api", begin: time.Now()}, time.Now(), time.Now())
+		f.archiveOutage(&outage{service: "api", begin: time.Now()}, Up, time.Now(), time.Now())
 		if len(s.kept) != 1 {
 			t.Errorf("a day later there are %v", s.kept)
 		}

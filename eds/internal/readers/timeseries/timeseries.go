@@ -109,9 +109,10 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 	registry.ForEachChange(was, snap.Services, func(a, b *registry.Service) {
 		switch {
 		case b == nil:
-			// The service is being removed, so its outage ends.
-			if series := store.series[a.Name]; series.outage != nil && series.state == Down {
-				store.archiveOutage(series.outage, now, now)
+			// The service is being removed, so its outage ends. Retiring a working service is not an outage.
+			series := store.series[a.Name]
+			if o := series.outage; o != nil && (!o.beganOnPurpose || series.state == Down) {
+				store.archiveOutage(o, series.state, now, now)
 			}
 			delete(store.series, a.Name)
 			return
@@ -151,7 +152,7 @@ func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member
 			series.state = AvailabilityOf(s, now).State
 		}
 		if o := series.updateOutage(s, store.MaxFailed, store.lastIndex, began, now); o != nil {
-			store.archiveOutage(o, o.lastBad, now)
+			store.archiveOutage(o, series.state, o.lastBad, now)
 		}
 		series.closePoints(store.lastIndex, points)
 	}
