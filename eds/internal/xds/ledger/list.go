@@ -49,7 +49,8 @@ func (l *Ledger) Connected(knownRevision uint64) (list []Client, revision uint64
 // ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals
 // known, which implies that there has been no new NACK.
 func (l *Ledger) ClientsIfChanged(known uint64) (list []Client, revision uint64) {
-	if _, revision = l.Connected(known); revision == known {
+	revision = l.revisionAfterSweep(time.Now())
+	if revision == known {
 		return nil, known
 	}
 	return l.Clients(), revision
@@ -137,7 +138,7 @@ func (l *Ledger) SubscribedNames(match func(name string) bool) (names []string) 
 
 // IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
 func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bool {
-	list, _ := l.Connected(0) // The revision is 0 only if there has never been a client.
+	list, _ := l.listClients(time.Now())
 	return !slices.ContainsFunc(list, func(c Client) bool {
 		return c.Locality == zone && fleet.PartyOf(c.Peer) != machine
 	})
