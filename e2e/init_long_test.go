@@ -155,7 +155,6 @@ func (m *rentedMachine) awaitInstances(caller *localfleet.Client, instances int,
 	m.fleet.t.Helper()
 	caller = caller.WithTimeout(2 * time.Second)
 	m.fleet.eventually(func(ctx context.Context) error {
-		time.Sleep(100 * time.Millisecond)
 		took = time.Since(since)
 		seen := make(map[string]bool)
 		for range 20 {

@@ -240,7 +240,7 @@ func TestOverridesAreListedShownAndRevokedByID(t *testing.T) {
 		t.Errorf("for the list: %+v", list)
 	}
 	if len(all) != 2 || len(h.overrides("?service="+h.Service)) != 2 || len(h.overrides("?service=other")) != 0 {
-		t.Errorf("in force are %+v", all)
+		t.Errorf("the active overrides are %+v", all)
 	}
 
 	wrong := strings.Repeat("0", len(host.ID))

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -164,10 +165,10 @@ func (w wireMember) toMember() (Member, error) {
 		m.Service = w.Service
 		m.Endpoint = Endpoint{
 			Addr:     addr,
-			Weight:   orDefault(w.Weight, DefaultWeight),
+			Weight:   cmp.Or(w.Weight, DefaultWeight),
 			Locality: Locality{Region: w.Region, Zone: w.Zone},
 			Canary:   w.Canary,
-			Health:   orDefault(w.Health, Healthy),
+			Health:   cmp.Or(w.Health, Healthy),
 		}
 		if len(w.Tags) > 0 {
 			m.Endpoint.Tags = w.Tags
@@ -181,13 +182,13 @@ func (w wireMember) toMember() (Member, error) {
 			return m, err
 		}
 		m.Probe = Probe{
-			Kind:     orDefault(w.Probe, ProbeHTTP),
+			Kind:     cmp.Or(w.Probe, ProbeHTTP),
 			OnBehalf: w.OnBehalf,
 			Interval: interval,
 			Timeout:  timeout,
 		}
 		if m.Probe.Kind == ProbeHTTP {
-			m.Probe.Path = orDefault(w.Path, DefaultHealthPath)
+			m.Probe.Path = cmp.Or(w.Path, DefaultHealthPath)
 		}
 		m.Protocol, m.Settings = w.Protocol, HTTPSettings(w.wireSettings)
 		if m.Routes, err = w.routes(); err != nil {
@@ -272,14 +273,6 @@ func omitDefault[T comparable](v, def T) T {
 	if v == def {
 		var zero T
 		return zero
-	}
-	return v
-}
-
-func orDefault[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
 	}
 	return v
 }

@@ -71,7 +71,7 @@ func TestWhatIsAtAnAddressIsUndone(t *testing.T) {
 		step{"drain 10.77.1.99:80", cli.ExitNotFound, "no service has an endpoint at 10.77.1.99:80"},
 	)
 	if left := r.overrides(); len(left) > 0 {
-		t.Errorf("in force are still %+v", left)
+		t.Errorf("these overrides are still active: %+v", left)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestUndoingTheAddressOfAManualHostLeavesOtherOverridesAlone(t *testing.T) {
 		step{"undo 127.0.0.9", cli.ExitNotFound, "there is no override for an endpoint at 127.0.0.9"},
 	)
 	if left := r.overrides(); len(left) != 2 {
-		t.Errorf("want the list and the drain, but in force are %+v", left)
+		t.Errorf("want the list and the drain, but the active overrides are %+v", left)
 	}
 }
 

@@ -192,7 +192,7 @@ func TestUndrainTakesBackWhatWasDecidedUnderEitherName(t *testing.T) {
 		t.Errorf("it says %s", out)
 	}
 	if list := r.overrides(); len(list) > 0 {
-		t.Errorf("in force are still %+v", list)
+		t.Errorf("these overrides are still active: %+v", list)
 	}
 }
 

@@ -132,14 +132,14 @@ func methodNotAllowed(router *mux.Router) handler {
 	}
 }
 
-// writeJSON sends v as a JSON response. A status of 0 means 200.
+// writeJSON sends v as a JSON response.
 func writeJSON(w http.ResponseWriter, status int, v any) error {
 	b, err := json.Marshal(v, json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
 	if err != nil {
 		return fmt.Errorf("encode answer: %w", err)
 	}
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(cmp.Or(status, http.StatusOK))
+	w.WriteHeader(status)
 	_, _ = w.Write(append(b, '\n')) // This fails only if the client has disconnected.
 	return nil
 }

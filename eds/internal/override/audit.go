@@ -33,7 +33,7 @@ const (
 	Confirmed Action = "confirmed" // An operator confirmed that a service's unreachable endpoints are dead.
 
 	Deregistered Action = "registration ended" // Somebody other than its registrar deregistered an endpoint.
-	KeyAdded     Action = "key added"          // A gossip key was added to the pool.
+	KeyAdded     Action = "key added"          // Only earlier releases record this, but their entries are still read.
 	KeyUsed      Action = "key used"
 	KeyRemoved   Action = "key removed"
 

@@ -165,7 +165,7 @@ func checkSums(t *rapid.T, s *Store, now time.Time) {
 	slices.SortFunc(force, func(a, b Override) int { return a.Compare(b.Key) })
 	got, _ := s.Active()
 	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.activeCount || (len(force)+len(got) > 0 && !reflect.DeepEqual(got, force)) {
-		t.Fatalf("in force are %+v\nwant %+v", got, force)
+		t.Fatalf("the active overrides are %+v\nwant %+v", got, force)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 				for _, s := range []*Store{s, restarted(), other} {
 					list, _ := s.Active()
 					if len(list) != 2 || list[0].Key != drained || !rampOf(t, s).Course.Paused {
-						t.Fatalf("in force are %+v", list)
+						t.Fatalf("the active overrides are %+v", list)
 					}
 					if list[0].Since.After(m.now()) || list[0].EndsAt(m.now()).Sub(m.now()) > time.Hour+expiryTolerance {
 						t.Errorf("at %s an hour's drain says since %s until %s", m.now(), list[0].Since, list[0].EndsAt(m.now()))

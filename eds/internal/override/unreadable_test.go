@@ -37,7 +37,7 @@ func TestUnreadableOverrideIsSkippedAndNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			if inForce, _ := s.Active(); len(inForce) != 1 || inForce[0].Service != "good" {
-				t.Errorf("in force are %v", inForce)
+				t.Errorf("the active overrides are %v", inForce)
 			}
 			if counted != UnreadableOverride || !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), "service=web") {
 				t.Errorf("%q was counted, the log is %s", counted, &log)

@@ -42,7 +42,8 @@ func latestDownTime(list []downEndpoint) time.Time {
 }
 
 // isExcludedByOperator reports whether e is out of service because an operator drained or excluded it, put it into
-// maintenance, or pinned the service to a list that does not include it.
+// maintenance, or pinned the service to a list that does not include it. Unlike Service.IsOutOnPurpose, it ignores
+// splits, because a failed endpoint in a group without traffic is still a failure. Service.Cause does the same.
 func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false

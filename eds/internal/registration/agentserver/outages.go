@@ -177,7 +177,7 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	marked := make(map[probe.Key]bool)
 	defer func() {
 		for key := range marked {
-			// However the watch ends, no mark may outlast it. A registration that has ended below stays ended.
+			// Clear the outage however this function returns. A registration that has ended below stays ended.
 			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineKeptRunning)
 		}
 	}()

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -175,8 +174,7 @@ func (a *Agent) adoptTTLs(servers roster.List) {
 		if !lacksReceiver(reg, a.opts.Self, servers) {
 			continue
 		}
-		owner, _, _ := strings.Cut(reg.Names[0], " ") // See serviceLeaseName.
-		machine, addrErr := netip.ParseAddr(owner)
+		machine, addrErr := machineOf(reg)
 		rec, recordErr := recordOf(reg)
 		if addrErr != nil || recordErr != nil {
 			continue

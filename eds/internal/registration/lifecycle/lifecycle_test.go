@@ -157,7 +157,7 @@ func TestARefusalEndsTheRegistration(t *testing.T) {
 
 func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
 			r.t.Fatal(err)
 		}
 		r.decide()
@@ -206,7 +206,7 @@ func TestAProgramThatLeavesHearsWhoHoldsItUp(t *testing.T) {
 // leave ends the registration, and returns what the program hears within so long.
 func (r *fixture) leave(within time.Duration) <-chan DrainStatus {
 	r.t.Helper()
-	if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
+	if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
 		r.t.Fatal(err)
 	}
 	r.decide()
@@ -256,11 +256,11 @@ func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 
 func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
 			r.t.Fatal(err)
 		}
 		r.key.ID = r.put() // the next program
-		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
 			r.t.Fatal(err)
 		}
 		said := make(chan DrainStatus, 1)
@@ -275,7 +275,7 @@ func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 
 func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
+		if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
 			r.t.Fatal(err)
 		}
 		r.store.Observe(r.key, regstore.AnyRevision, regstore.Drained)

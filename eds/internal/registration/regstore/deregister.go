@@ -82,13 +82,6 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 	return prev, Ended, nil
 }
 
-// Deregister is like End for a request without an instance. It reports false if the service has no registration at
-// addr.
-func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (prev Registration, known bool, err error) {
-	prev, outcome, err := s.End(Deregistration{Service: service, Addr: addr, Actor: actor})
-	return prev, outcome != NotRegistered, err
-}
-
 // recordEnd adds d to the History of e. The caller holds mu.
 func (s *Store) recordEnd(now time.Time, e *entry, d Deregistration) {
 	s.advanceClock(e.Registration)

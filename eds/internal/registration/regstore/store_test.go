@@ -30,6 +30,13 @@ func newRequest(service, by, instance string) Request {
 	}
 }
 
+// Deregister is like End for a request without an instance. It reports false if the service has no registration at
+// addr.
+func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (prev Registration, known bool, err error) {
+	prev, outcome, err := s.End(Deregistration{Service: service, Addr: addr, Actor: actor})
+	return prev, outcome != NotRegistered, err
+}
+
 func open(t *testing.T, db database.Transactor, self byte) *Store {
 	t.Helper()
 	s, err := New(Options{Self: uuid.UUID{self}, DB: db, ListEndedFor: time.Hour, Unreadable: func(string) { t.Error("a record cannot be read") }, Logger: slog.New(slog.DiscardHandler)})

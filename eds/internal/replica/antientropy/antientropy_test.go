@@ -255,7 +255,7 @@ func TestLaterOfTwoRoutesIsInForceEverywhere(t *testing.T) {
 			list, _ := s.Active()
 			entries, err := s.Audit(time.Time{}, 10, "")
 			if err != nil || len(list) != 1 || len(entries) != 2 {
-				t.Fatalf("in force are %+v, the audit has %+v, %v", list, entries, err)
+				t.Fatalf("the active overrides are %+v, the audit has %+v, %v", list, entries, err)
 			}
 			if is := list[0].To[0].Service; i > 0 && is != was {
 				t.Errorf("the route leads to %s and to %s", was, is)
