@@ -168,8 +168,9 @@ func (k keyring) query(ctx context.Context, q gossip.KeyQuery) client.Keys {
 		holder := client.KeyHolder{Member: a.Member.String()}
 		for i, f := range a.Keys {
 			key := findOrAddKey(&keys, f.String())
+			key.Members++
 			// A member lists its primary key first.
-			if key.Members++; i == 0 {
+			if i == 0 {
 				key.Primary++
 			}
 			holder.Keys = append(holder.Keys, f.String())

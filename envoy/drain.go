@@ -64,7 +64,8 @@ func drainListeners(ctx context.Context, admin string) {
 		if err != nil {
 			return
 		}
-		if quiet++; isBusy(stats) {
+		quiet++
+		if isBusy(stats) {
 			quiet = 0
 		}
 	}

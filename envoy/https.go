@@ -133,7 +133,8 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 	l.DiscardForwardedFor = b.HTTPS.DiscardForwardedFor
 	var allNames []string
 	for _, c := range b.HTTPS.Certificates {
-		if allNames = append(allNames, c.Names...); len(c.Names) > 0 {
+		allNames = append(allNames, c.Names...)
+		if len(c.Names) > 0 {
 			l.Sites = append(l.Sites,
 				envoyconfig.Site{ServerNames: c.Names, Hosts: slices.Concat(c.Names, c.OtherNames), TLS: b.terminateTLS(c)})
 		}

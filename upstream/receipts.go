@@ -154,7 +154,8 @@ func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, start
 	}
 	if n := l.missingClients(servers, countEnvoys); n > 0 {
 		why := fmt.Sprintf("an EDS server was lost, and %d of its Envoys have not reached another", n)
-		if progress.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(servers.slowFailoverBy) {
+		progress.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why)
+		if now.Before(servers.slowFailoverBy) {
 			progress.waitingFor = append(progress.waitingFor, why)
 		}
 	}

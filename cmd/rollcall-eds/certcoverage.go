@@ -44,7 +44,8 @@ func (cov *certCoverage) report(ctx context.Context, admin string, certified sit
 	if err != nil || slices.Equal(hosts, cov.reported) { // An unresponsive Envoy is reported elsewhere.
 		return cov.reported
 	}
-	if cov.reported = hosts; len(hosts) > 0 {
+	cov.reported = hosts
+	if len(hosts) > 0 {
 		cov.logger.Warn("hosts have a route but no certificate; browsers will reject them",
 			"hosts", sanitize.ShortList(hosts))
 	}

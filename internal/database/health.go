@@ -43,7 +43,8 @@ func (h *health) endWrite(began time.Time, err error) {
 	if h.writeBegan.Equal(began) {
 		h.writeBegan = time.Time{}
 	}
-	if h.writeErr = err; isOutOfSpace(err) {
+	h.writeErr = err
+	if isOutOfSpace(err) {
 		h.writeErr, h.spaceErr = nil, err
 	}
 }

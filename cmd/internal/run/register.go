@@ -50,7 +50,8 @@ func (e *Endpoint) monitor(ctx context.Context, m *membership, parent *parentRun
 	for {
 		select {
 		case result := <-results:
-			if last = result; result == nil {
+			last = result
+			if result == nil {
 				startTimer.Stop()
 			}
 			if health.observe(result) {

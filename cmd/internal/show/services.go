@@ -286,7 +286,8 @@ func Override(now time.Time, o *client.Override) string {
 	if o.Actor != "" {
 		text += " by " + o.Actor
 	}
-	if text += ", " + describeExpiry(now, *o); o.Reason != "" {
+	text += ", " + describeExpiry(now, *o)
+	if o.Reason != "" {
 		text += ": " + o.Reason
 	}
 	return client.Printable(text)

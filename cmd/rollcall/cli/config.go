@@ -46,7 +46,8 @@ func applyConfigFile(c *cobra.Command) error {
 		if err == nil && seen[name.Value] {
 			err = fmt.Errorf("%s is given twice", name.Value)
 		}
-		if seen[name.Value] = true; err == nil {
+		seen[name.Value] = true
+		if err == nil {
 			err = setFlagFromConfig(c, name.Value, values)
 		}
 		if err != nil {

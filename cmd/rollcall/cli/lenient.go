@@ -22,7 +22,8 @@ func useLenientParsers(c *cobra.Command) {
 		if v == nil {
 			return
 		}
-		if f.Value = v; f.DefValue == "[]" || f.DefValue == "0s" {
+		f.Value = v
+		if f.DefValue == "[]" || f.DefValue == "0s" {
 			f.DefValue = "" // Hide the default in the help. pflag recognizes zero values only for its own types.
 		}
 	})

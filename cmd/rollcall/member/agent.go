@@ -175,7 +175,8 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		o.Keys[service] = key
 	}
 	if !o.Address.IsValid() {
-		if o.Address = bind.Addr(); a.pool.Advertise.IsValid() {
+		o.Address = bind.Addr()
+		if a.pool.Advertise.IsValid() {
 			o.Address = a.pool.Advertise.Addr()
 		}
 	}

@@ -67,7 +67,8 @@ func isStringField(parent, name string) bool {
 // encodeJSON writes the YAML value n as JSON. name is its key, and parent is the key of the enclosing field. Keys and
 // string fields keep their spelling, so that "off" does not become false and "1.10" does not become 1.1.
 func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) error {
-	switch n = yamlfile.Resolve(n); {
+	n = yamlfile.Resolve(n)
+	switch {
 	case b.Len() > maxStateBytes:
 		return yamlfile.ErrorAt(n, "the file is longer than %d bytes as JSON", maxStateBytes)
 	case depth > maxDepth:

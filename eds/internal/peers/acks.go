@@ -57,7 +57,8 @@ func ackOf(st ledger.AckStatus) Ack {
 // receiver. If the two servers disagree on whether the endpoint is in service, none of the other server's clients
 // counts as up to date.
 func (a Ack) Add(local ledger.AckStatus) ledger.AckStatus {
-	if local.Total += a.Total; a.InService == local.InService {
+	local.Total += a.Total
+	if a.InService == local.InService {
 		local.NumAcked += a.Acked
 	}
 	if len(a.Labels) == 0 {

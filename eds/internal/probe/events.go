@@ -147,7 +147,8 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 	w.verified = id != uuid.Nil && id == w.target.ID
 	w.detector.onResponse(good, id)
 	if waited && w.mode() == modeHTTPOneShot {
-		if w.oneShotLatency = now.Sub(w.sentAt); w.takesTurns() && !w.isInDoubt() {
+		w.oneShotLatency = now.Sub(w.sentAt)
+		if w.takesTurns() && !w.isInDoubt() {
 			w.nextTick = w.nextTurn(now)
 		}
 	}

@@ -214,7 +214,9 @@ func (e *entry) refresh(waitForStable bool) (changed bool) {
 		return false
 	}
 	next, err := e.pair.read()
-	if e.isRead, e.err = true, err; err != nil {
+	e.isRead = true
+	e.err = err
+	if err != nil {
 		return false
 	}
 	changed = e.current == nil || !bytes.Equal(e.current.Chain, next.Chain)

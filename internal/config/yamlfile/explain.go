@@ -76,7 +76,8 @@ func explain(text []byte, err error) *textfile.LineError {
 	case strings.Contains(message, " tab "), message == badStartMessage && isTabIndented(text, line):
 		message = "the line is indented with a tab: YAML requires spaces"
 	case known:
-		if message = explanation.text; explanation.begins && e.ContextMark.Line > 0 {
+		message = explanation.text
+		if explanation.begins && e.ContextMark.Line > 0 {
 			line = e.ContextMark.Line
 		}
 		last := 1 + bytes.Count(bytes.TrimRight(text, " \t\n"), []byte("\n"))

@@ -160,7 +160,8 @@ func listItems(n *yaml.Node) (items []*yaml.Node, invalid *yaml.Node, ok bool) {
 		return nil, nil, false
 	}
 	for _, v := range n.Content {
-		switch v = Resolve(v); {
+		v = Resolve(v)
+		switch {
 		case v.Kind == yaml.ScalarNode && (v.Value != "" || v.Style&yaml.TaggedStyle == 0):
 			items = append(items, v)
 			// "!web" is an empty scalar with a tag, and "web:" is a mapping with one null value.

@@ -58,7 +58,9 @@ func (d *Debouncer) Flushed(now time.Time) {
 	} else {
 		d.urgentBurst = max(d.urgentBurst-1, 0)
 	}
-	if d.lastFlush, d.delay = now, NormalDelay; d.waited {
+	d.lastFlush = now
+	d.delay = NormalDelay
+	if d.waited {
 		d.delay = BusyDelay
 	}
 	d.waited = false

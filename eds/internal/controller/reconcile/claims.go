@@ -55,7 +55,8 @@ func (c *Claims) Run(ctx context.Context) {
 			if table == nil {
 				timer.Reset(claimsStartupDelay)
 			}
-			if table = snap.Routes; !recording {
+			table = snap.Routes
+			if !recording {
 				continue
 			}
 		case <-timer.C:

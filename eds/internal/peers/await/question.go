@@ -115,7 +115,8 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 	// With no endpoints to check, every client counts as having acknowledged, and the status of any address has their
 	// total. For a question about the cluster, the caller fills in the count instead.
 	if len(q.Served)+len(q.NotServed) == 0 {
-		if a.AckedClients = 0; !q.Cluster {
+		a.AckedClients = 0
+		if !q.Cluster {
 			a.AckedClients = acks.StatusAt(netip.AddrPort{}).Total
 		}
 	}

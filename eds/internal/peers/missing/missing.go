@@ -296,7 +296,8 @@ func (t *Tracker) markReturned(v ledger.Vanished) {
 		clear(t.returned)
 	}
 	t.returned[v.ClientKey] = returnedClient{heard: c.Heard, since: c.Since}
-	if t.unsaved = true; c.confirmed {
+	t.unsaved = true
+	if c.confirmed {
 		t.opts.Logger.Info("client that was cut off has reconnected", "node", v.Node, "address", v.Addr)
 	}
 }

@@ -50,8 +50,9 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 			z.Conflicts = append(z.Conflicts, Conflict{Service: s.Name, Owner: byLabel[strings.ToLower(s.Name)].Name})
 		}
 	}
+	z.owners = owners
 	// Until the server has settled (finished discovering the fleet), the owner may simply not be known yet.
-	if z.owners = owners; snap.Knowledge.MayDenyExistence() {
+	if snap.Knowledge.MayDenyExistence() {
 		z.owners = ownersOf(snap, byLabel, owners)
 	}
 	return byLabel

@@ -210,7 +210,8 @@ func (h *Hub) Subscribe(lastID string) (*Reader, error) {
 	}
 	if lastID != "" {
 		n, known := h.parseID(lastID)
-		if r.needsReset = !known; known {
+		r.needsReset = !known
+		if known {
 			r.lastEvent = n
 		}
 		r.wake()

@@ -58,7 +58,8 @@ func (h *Hub) pollProgress() {
 	var behind []string
 	for start := time.Now(); len(unchecked) > 0 && time.Since(start) < progressTimeBudget; unchecked = unchecked[1:] {
 		r := h.Rollouts.Rollout(unchecked[0])
-		if found = append(found, r); r.NumAcked < r.Total {
+		found = append(found, r)
+		if r.NumAcked < r.Total {
 			behind = append(behind, r.Service)
 		}
 	}

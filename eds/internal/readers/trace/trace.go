@@ -112,7 +112,8 @@ func (t *Tracer) expireUpdates(now time.Time) {
 		for len(times) > 0 && now.Sub(times[0]) > updateRetention {
 			times = times[1:]
 		}
-		if t.memberUpdates[id] = times; len(times) == 0 {
+		t.memberUpdates[id] = times
+		if len(times) == 0 {
 			delete(t.memberUpdates, id)
 		}
 	}

@@ -78,7 +78,8 @@ func NewLayout(endpoints []Endpoint, size int) *Layout {
 		for len(l.groups) <= e.Group {
 			l.groups = append(l.groups, group{scale: fullScale})
 		}
-		if weights += uint64(e.Weight); !e.Leaving {
+		weights += uint64(e.Weight)
+		if !e.Leaving {
 			l.groups[e.Group].keys = append(l.groups[e.Group].keys, l.endpoints[i].key)
 			staying++
 		}

@@ -46,7 +46,8 @@ func (p *Population) PartSize(minSize, endpoints int) int {
 	for size < min(p.lastSize, ample) {
 		size = nextSize(size)
 	}
-	if p.lastSize = size; size >= endpoints {
+	p.lastSize = size
+	if size >= endpoints {
 		return 0
 	}
 	return size

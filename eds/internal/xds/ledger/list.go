@@ -49,7 +49,7 @@ func (l *Ledger) Connected(knownRevision uint64) (list []Client, revision uint64
 // ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals
 // known, which implies that there has been no new NACK.
 func (l *Ledger) ClientsIfChanged(known uint64) (list []Client, revision uint64) {
-	revision = l.revisionAfterSweep(time.Now())
+	revision = l.Revision()
 	if revision == known {
 		return nil, known
 	}

@@ -106,7 +106,8 @@ func (l *Ledger) adjustPollUsage(key Poller, n int) {
 	usage := l.pollUsage[machine]
 	usage.pollers += n
 	usage.bytes += n * key.size
-	if l.pollUsage[machine] = usage; usage.pollers == 0 {
+	l.pollUsage[machine] = usage
+	if usage.pollers == 0 {
 		delete(l.pollUsage, machine)
 	}
 }

@@ -183,7 +183,9 @@ func (c *Cache) enqueue(s *partSubscription, canWait bool) {
 	case !s.queued:
 		q.normal = append(q.normal, s)
 	}
-	if s.queued, s.urgent = true, s.urgent || !canWait; !q.running {
+	s.queued = true
+	s.urgent = s.urgent || !canWait
+	if !q.running {
 		q.running = true
 		q.worker.Go(c.runComparisons)
 	}
@@ -220,7 +222,8 @@ func (c *Cache) dequeue() (next comparison, ok bool) {
 	for _, list := range []*[]*partSubscription{&q.urgent, &q.normal} {
 		for len(*list) > 0 && !q.closed {
 			s := (*list)[0]
-			if *list = (*list)[1:]; s.queued {
+			*list = (*list)[1:]
+			if s.queued {
 				next = comparison{s, c.current(s.name), c.seq, !s.urgent}
 				s.queued, s.urgent = false, false
 				return next, true

@@ -232,7 +232,8 @@ func (c *Cache) reviewPriors() {
 	// Log twice at most: when clients first have to wait, and when priors expire without having been met.
 	shouldLog := !active || !c.priors.logged
 	c.priors.logged = c.priors.logged || len(shortfalls) > 0
-	if c.priors.timer = nil; active && len(c.priors.waiting)+len(c.priors.polls) > 0 {
+	c.priors.timer = nil
+	if active && len(c.priors.waiting)+len(c.priors.polls) > 0 {
 		c.scheduleReview()
 	} else if !active {
 		clear(c.priors.polls)

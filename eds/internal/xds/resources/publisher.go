@@ -182,7 +182,8 @@ func (p *Publisher) settings(service registry.Service) assignment.Settings {
 // logInvalidEndpoints logs the endpoints that were omitted from a service, unless they are the same as last time.
 func (p *Publisher) logInvalidEndpoints(svc *serviceState, invalid error) {
 	was := svc.invalidReason
-	if svc.invalidReason = ""; invalid != nil {
+	svc.invalidReason = ""
+	if invalid != nil {
 		svc.invalidReason = invalid.Error()
 	}
 	if invalid != nil && svc.invalidReason != was {
