@@ -42,6 +42,11 @@ type countdown struct {
 
 func (c *countdown) isAdopted() bool { return c.adoptedFrom != uuid.Nil }
 
+// maxSilence returns how long the machine may be silent without casting doubt on a missed update. An outage that begins
+// just before an update is due lets the TTL run out, although it is shorter than the TTL. The usual gaps between an
+// agent's heartbeats are no outage.
+func (c *countdown) maxSilence() time.Duration { return min(c.ttl, max(c.ttl/2, maxHeartbeatGap)) }
+
 // adopt gives a check a countdown that starts at the next contact with its machine, unless it has one. One that
 // was adopted from another server is replaced, because it has missed the updates that arrived in between.
 func (t *ttlTable) adopt(machine netip.Addr, checkID string, ttl time.Duration, from uuid.UUID) {
@@ -135,7 +140,7 @@ func (t *ttlTable) recordContact(
 		// The machine may have been cut off, in which case the update is about to arrive. The countdown is restarted
 		// only once for this reason, because such gaps are normal on a machine whose other applications have longer
 		// TTLs.
-		mayHaveBeenCutOff := now.Sub(silentSince) > c.ttl && c.start.Equal(c.updated)
+		mayHaveBeenCutOff := now.Sub(silentSince) > c.maxSilence() && c.start.Equal(c.updated)
 		switch {
 		case c.updated.IsZero():
 			c.updated = now

@@ -54,6 +54,11 @@ func TestTTLDoesNotExpireWithoutEvidence(t *testing.T) {
 			sleep(time.Minute)
 			r.passNeighbour(one, 9)
 		},
+		"the machine was cut off for most of the TTL": func(r *fixture) {
+			r.passNeighbour(one, 3)
+			sleep(7 * time.Second)
+			r.passNeighbour(one, 5)
+		},
 		"this server was paused": func(r *fixture) {
 			r.paused.Store(true)
 			r.passNeighbour(one, 60)
