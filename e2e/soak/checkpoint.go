@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -22,6 +25,9 @@ const (
 // connected. So it stops the other EDS servers, which moves every client to the survivor, and starts them again
 // afterwards.
 func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
+	if err := f.awaitEnvoysKnowSurvivor(ctx); err != nil {
+		return nil, err
+	}
 	for _, server := range restartableServers {
 		if err := f.stop(ctx, processID{server, serverJob}); err != nil {
 			return nil, err
@@ -47,6 +53,26 @@ func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
 		}
 	}
 	return medianUsage(samples), f.awaitRecovery(ctx)
+}
+
+// awaitEnvoysKnowSurvivor waits until every Envoy's machine lists the survivor. A machine that renewed while a fault hid
+// the survivor learns of it again only at its next renewal.
+func (f *fleet) awaitEnvoysKnowSurvivor(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	isSurvivor := func(api string) bool { return strings.HasPrefix(api, survivor.ip()+":") }
+	return localfleet.Eventually(ctx, func(context.Context) error {
+		for _, edge := range edges {
+			settings, err := joinclient.Dir(f.machineDir(edge)).Settings()
+			if err != nil {
+				return err
+			}
+			if !slices.ContainsFunc(settings.APIs(), isSurvivor) {
+				return fmt.Errorf("%s knows the EDS servers %v, but not %s", edge, settings.APIs(), survivor)
+			}
+		}
+		return nil
+	})
 }
 
 // awaitAllClients waits until every Envoy and every agent is connected to the survivor.
