@@ -123,6 +123,7 @@ func (s *Store) sweep(now time.Time) {
 	for addr, e := range s.entries.All() {
 		e.leaseStart = e.leaseStart.Add(paused)
 		elsewhere := s.writerOf(e) == livePeer // That server tracks the lease.
+		isLeaseRunning := e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl)
 		switch {
 		case e.State == Leaving && now.Sub(e.Since) > MaxDrainTime && !elsewhere:
 			// Some client has not finished its requests in all that time.
@@ -140,12 +141,14 @@ func (s *Store) sweep(now time.Time) {
 			if e.TTL != Unlimited && now.Sub(e.refusedAt) > e.ttl(ttl) {
 				e.refusedAt = time.Time{} // The application must have renewed at the other server since.
 			}
+		case isLeaseRunning && e.Stamp.Server == s.opts.Self: // This spares most entries the costly lookup in isHeld.
 		case s.isHeld(e):
+			e.leaseStart = now
 			// The stamp is from a server that served another process of the application and is gone, so take over.
 			if e.Stamp.Server != s.opts.Self {
 				changes[addr] = func() { s.update(now, e.Registration) }
 			}
-		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl): // The lease has not expired.
+		case isLeaseRunning:
 		default:
 			changes[addr] = func() { s.apply(now, e, leaseExpired) }
 			if !e.refusedSinceRenewal() {
