@@ -31,6 +31,8 @@ const (
 //
 // With fleet.ProbeNone, the watcher does not contact the endpoint but its wrapper, a member that checks the application
 // itself and reports over a stream.
+//
+// The small fields are kept together, so that a watcher fits the allocator's size class of 512 bytes.
 type watcher struct {
 	loop    *loop
 	target  *Target
@@ -44,6 +46,9 @@ type watcher struct {
 	waiting       bool          // A probe is in flight.
 	wrapperGone   bool          // With ProbeNone: the member's process has exited, but the endpoint's port accepts connections.
 	timeoutStatus timeoutStatus // This endpoint's contribution to loop.timeouts.
+	// A third-party application and its registrar have both exited. The application sends no ID, so only a sign of life
+	// from the registrar shows that a later response is not from another process.
+	diedWithRegistrar bool
 
 	conns      []*probeConn // Established and dialing connections, oldest first.
 	inquiry    *inquiry     // The running cross-check of a failure, or nil.
@@ -61,9 +66,6 @@ type watcher struct {
 	streamBackoff        time.Duration // Delay before retrying a member that does not accept streams. Zero if it does.
 
 	orphanedAt time.Time // When the member's host closed the stream to the member. Zero while its process is alive.
-	// A third-party application and its registrar have both exited. The application sends no ID, so only a sign of life
-	// from the registrar shows that a later response is not from another process.
-	diedWithRegistrar bool
 
 	lastAnswer     Answer        // The most recent response.
 	oneShotLatency time.Duration // Duration of the last answered one-shot check.

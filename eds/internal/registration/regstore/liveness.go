@@ -68,16 +68,16 @@ type liveness struct {
 // A machine that was unreachable while its agent was not connected may have rebooted, and its ports may now belong to
 // other containers. agentserver.OutageWatcher reports the stages of such an outage.
 type doubts struct {
-	lacksSecondOpinion bool      // No other server has confirmed the last failure, although there are some.
 	suspectedAt        time.Time // When the port refused a connection without confirmation. Zero if it is not suspected.
 	denials            int       // Consecutive NotReached opinions since then.
+	lacksSecondOpinion bool      // No other server has confirmed the last failure, although there are some.
 
 	outage      outageStage
 	withdrawnAt time.Time // When outage became withdrawn.
 }
 
 // outageStage says how far this server distrusts an overdue registration whose machine was unreachable.
-type outageStage int
+type outageStage uint8
 
 const (
 	noOutage    outageStage = iota
