@@ -112,8 +112,8 @@ type Reply struct {
 	// UnconfirmedClients is set together with Drained. It lists clients that may have unreported requests in flight.
 	// The agent can check, because their connections are visible on its machine.
 	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
-	// Warning is set together with Drained. It describes missing clients, such as a cut-off Envoy, that were not waited
-	// for.
+	// Warning is set together with Drained. It says why clients may still use the endpoint, for example because a
+	// cut-off Envoy was not waited for.
 	Warning string `json:"warning,omitempty"`
 }
 

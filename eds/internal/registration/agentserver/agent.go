@@ -274,8 +274,13 @@ func (a *agent) onDraining(e agentproto.Entry) {
 	delete(a.undecided, e.Addr)
 	ctx := ep.startTask(a.ctx)
 	id, known := a.Store.DeregisterInstance(req)
-	if !known { // The endpoint was never served.
-		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true})
+	if !known { // This instance was never registered, so there is nothing to drain.
+		reply := agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true}
+		if a.Store.IsActive(req.Member.Service, e.Addr) {
+			reply.Warning = fmt.Sprintf("another registration keeps %s in service, so clients may still send requests to it",
+				e.Addr)
+		}
+		a.reply(reply)
 		return
 	}
 	key := probe.Key{ID: id, Addr: e.Addr}

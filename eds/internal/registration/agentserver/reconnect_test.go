@@ -108,8 +108,9 @@ func TestAgentOfAnotherEngineEndsNothing(t *testing.T) {
 	})
 }
 
-// A container in the network of its machine may say that it has the port of another program.
-func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
+// A container in its machine's network may claim the port of another program. It may also get the port of a crashed
+// program whose lease has not expired.
+func TestDrainOfAContainerKeepsAnotherRegistrationAtItsAddressAndWarns(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
@@ -122,7 +123,8 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.hear(a, r.entry(agentproto.Draining, "a"))
-		r.hears(agentproto.Reply{Instance: "a", Drained: true})
+		warning := "another registration keeps " + address.String() + " in service, so clients may still send requests to it"
+		r.hears(agentproto.Reply{Instance: "a", Drained: true, Warning: warning})
 		if m := r.registration(); m.Endpoint.Health != fleet.Healthy {
 			t.Errorf("it is %+v", m)
 		}
