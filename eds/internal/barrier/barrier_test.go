@@ -155,3 +155,10 @@ func TestServerThatDoesNotAnswerIsAGapForACallerThatCannotWait(t *testing.T) {
 		}
 	}
 }
+
+func TestAbsentServerLimitsTheResultToConnectedClients(t *testing.T) {
+	s := situation{state: roster.Lost, isAbsent: true}
+	if gaps := s.barrier().Gaps("shop"); !gaps.Any || len(gaps.Blocking) > 0 {
+		t.Errorf("the gaps are %+v, want missing clients that block nothing", gaps)
+	}
+}

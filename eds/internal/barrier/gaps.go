@@ -65,7 +65,8 @@ type Gaps struct {
 // It completes the gaps from Barrier.Missing with the roster. For each other server, the first row that matches applies:
 //
 //	The server                              Gap                A drain waits for it until
-//	is dismissed, or unknown to gossip      none is added
+//	is dismissed                            none is added
+//	is unknown to gossip                    only Gaps.Any      (it does not wait)
 //	has Envoys that Missing reports         Missing's          slowFailoverTime after it stopped
 //	stopped less than reconnectTime ago     "it stopped"       reconnectTime after it stopped
 //	is active, but is in unanswered         "no answer"        (it does not wait)
@@ -78,7 +79,9 @@ func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 		i := slices.IndexFunc(gaps.Blocking, func(gap Gap) bool { return gap.Server == s.ID })
 		reconnectEnd := s.StoppedAt.Add(reconnectTime)
 		switch {
-		case s.Absent || s.State == roster.Dismissed:
+		case s.State == roster.Dismissed:
+		case s.Absent: // It may be cut off and have clients, but it may as well be long gone, so nothing waits for it.
+			gaps.Any = true
 		case i >= 0:
 			gaps.Blocking[i].failoverEnd = s.StoppedAt.Add(slowFailoverTime)
 		case s.State != roster.Active && now.Before(reconnectEnd):
