@@ -1,6 +1,7 @@
 package sender
 
 import (
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestSilenceIsKnownBelowTLSAndLimits(t *testing.T) {
@@ -80,6 +82,9 @@ func dropIncomingPackets(t *testing.T, c *net.TCPConn) {
 	err = raw.Control(func(fd uintptr) {
 		filterErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
 	})
+	if errors.Is(filterErr, unix.EPERM) { // Some kernels allow this without privileges.
+		prereq.Missing(t, "this test needs root to attach a filter to a TCP socket: run it as root")
+	}
 	if err != nil || filterErr != nil {
 		t.Fatal(err, filterErr)
 	}
