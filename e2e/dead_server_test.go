@@ -16,7 +16,7 @@ func TestDeadServerStaysAProblemAcrossRestartsUntilItIsDismissed(t *testing.T) {
 
 	p.restart(0, syscall.SIGTERM)
 	p.awaitVerdictAt(problem, 0)
-	p.awaitCommandAt(0, 0, p.drainCommand(drained), "acknowledged by every Envoy")
+	p.awaitCommandAt(0, 0, p.drainCommand(drained), "acknowledged by every connected Envoy")
 	p.awaitCommandAt(0, 0, "dismiss silent "+p.at[1].Gossip, "dismissed: EDS server")
 	p.awaitVerdictAt("all is well", 0)
 
