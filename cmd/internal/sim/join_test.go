@@ -2,6 +2,8 @@ package sim
 
 import (
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -73,15 +75,41 @@ func (w *world) tlsConfig(m *machine) *tls.Config {
 // revoke repeats the revocation of a machine until a server has acknowledged it.
 func (w *world) revoke(m *machine) {
 	m.isRevoked = true
-	for !w.hasStopped {
-		_, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + w.settings(m).Get("name")})
+	const limit = 5 * time.Minute // Every fault of a round ends well before this.
+	for began := time.Now(); !w.hasStopped; {
+		name := w.settings(m).Get("name")
+		_, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + name})
+		if status, _ := errors.AsType[statusError](err); status.code == http.StatusConflict {
+			err = w.revokeEachKey(name)
+		}
 		w.lockOutEndsAt = time.Now().Add(maxRotationTime + agentReconnectLimit)
 		w.tracef("the operator revokes %s: %s", m.name, outcome(err))
 		if err == nil {
 			return
 		}
+		if time.Since(began) > limit {
+			w.report(violation{invariant: fleetConverges, text: fmt.Sprintf("%s cannot be revoked: %v", m.name, err)})
+		}
 		w.sleep(5 * time.Second)
 	}
+}
+
+// revokeEachKey revokes all machines that have a name. There are several if a restore has brought back a key that the
+// machine had before it was revoked and joined again.
+func (w *world) revokeEachKey(name string) error {
+	var list struct{ Machines []client.Machine }
+	if _, err := w.operate(request{method: http.MethodGet, path: "/machines", into: &list}); err != nil {
+		return err
+	}
+	for _, m := range list.Machines {
+		if m.Name != name || m.Revoked != nil {
+			continue
+		}
+		if _, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + m.Key}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readmit lets a revoked machine join again with a new key.
