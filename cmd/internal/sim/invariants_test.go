@@ -406,8 +406,10 @@ func (w *world) isAboutAFault(p client.Seen) bool {
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
 // reports the outage.
 func (w *world) outageHasLasted(f *fault) {
-	// The status "remembers what the servers have observed before" (docs/failure.md), unless they have all lost their data.
-	if len(w.round.lostDisks) == len(w.servers) {
+	// The status "remembers what the servers have observed before" (docs/failure.md), unless every server that runs has
+	// lost its data.
+	canRemember := func(s *server) bool { return s.process.isRunning() && !slices.Contains(w.round.lostDisks, s) }
+	if !slices.ContainsFunc(w.servers, canRemember) {
 		return
 	}
 	if e := f.victims[0].envoy; e != nil && !w.mustBeReportedMissing(e) {
