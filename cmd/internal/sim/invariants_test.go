@@ -111,7 +111,7 @@ func (w *world) isAccountedFor(e *envoy) bool {
 	if isSlowToReconnect && e.source.isRunning() && (w.round.has("bad-network") || areBothPartitioned) {
 		return false
 	}
-	if w.hasMovedBehindPartition(e) {
+	if w.hasMovedBehindPartition(e) || w.isForgottenBehindPartition(e) {
 		return false
 	}
 	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
@@ -129,6 +129,20 @@ func (w *world) hasMovedBehindPartition(e *envoy) bool {
 		isRecent := f.isActive() || time.Since(f.endedAt) < f.recovery
 		hasOtherCause := slices.ContainsFunc(w.faultsBefore(e.connectedAt), func(other *fault) bool { return other != f })
 		return isRecent && hasOtherCause && slices.ContainsFunc(w.servers, isCutFromSource)
+	})
+}
+
+// isForgottenBehindPartition reports whether a server has started while it was cut off from the Envoy's server, and so
+// knows nothing of that server's Envoys (docs/limits.md).
+func (w *world) isForgottenBehindPartition(e *envoy) bool {
+	source := e.source.machine
+	return slices.ContainsFunc(w.round.faults, func(f *fault) bool {
+		hasStartedWhileCut := func(s *server) bool {
+			isCut := f.separates(source, s.machine) || f.separates(s.machine, source)
+			return isCut && s.startedAt.After(f.beganAt) && (f.isActive() || s.startedAt.Before(f.endedAt))
+		}
+		isRecent := f.isActive() || time.Since(f.endedAt) < f.recovery
+		return isRecent && slices.ContainsFunc(w.servers, hasStartedWhileCut)
 	})
 }
 
