@@ -118,7 +118,7 @@ func checkAgent(ctx context.Context, api *client.Client, listeners []listener) e
 			return nil
 		}
 	}
-	return fmt.Errorf("no EDS server has heard from it: the servers must accept TCP and UDP on port %d", gossipPort)
+	return fmt.Errorf("no EDS server lists the agent as alive: the servers must accept TCP and UDP on port %d", gossipPort)
 }
 
 func hasPort(listeners []listener, port uint16) bool {

@@ -41,6 +41,8 @@ type machine struct {
 	foreignData string
 	// The containers that are served now, but that the agent would refuse at the requested address.
 	stranded []string
+	// The routes that services have claimed without needing permission.
+	unrestrictedRoutes []client.Route
 	// Whether applications run as rollcall@ units.
 	hasApplications bool
 
@@ -104,6 +106,9 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	}
 	if m.isServer() && m.hasDatabase && !m.eds.isOurs {
 		m.foreignData = m.describeData(ctx, api)
+	}
+	if m.role == joinclient.EDS && m.address.IsLoopback() {
+		m.unrestrictedRoutes = unrestrictedRoutes(ctx, api)
 	}
 	if m.isMovingTo(request.IP) {
 		applications, _ := systemd.Services(ctx, "rollcall@*") // They only need a reminder.

@@ -78,7 +78,7 @@ func decide(request Request, m machine) (p plan, err error) {
 	if p.setup.ACMEDirectory == "" && request.ACMEDirectory+request.ACMERoots != "" {
 		p.notes = append(p.notes, "--acme-directory and --acme-ca have no effect, because the fleet has no domain.")
 	}
-	var errs []error
+	errs := []error{checkRoutesSurvive(request, m)}
 	if m.isServer() {
 		errs = append(errs, p.addServer(m))
 	}
