@@ -416,7 +416,7 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	case reply.Served:
 		log.Info("served")
 	case reply.Warning != "":
-		log.Warn("drained without the confirmation of every Envoy", "reason", fmt.Sprintf("%.500s", reply.Warning))
+		log.Warn("drained, but clients may still use the endpoint", "reason", fmt.Sprintf("%.500s", reply.Warning))
 	case reply.Drained && len(reply.UnconfirmedClients) > 0:
 		log.Info("no client reports requests in flight, but some clients do not report at all")
 	case reply.Drained:
