@@ -94,8 +94,12 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		standing := func() ledger.AckStatus {
 			return s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr)
 		}
-		for deadline := time.Now().Add(patience); !standing().Acked() && time.Now().Before(deadline); {
-			time.Sleep(time.Millisecond) // This paces the poll until the server has read the last ACK.
+		isRemovedEverywhere := func() bool {
+			st := standing()
+			return st.Removed && st.Acked()
+		}
+		for deadline := time.Now().Add(patience); !isRemovedEverywhere() && time.Now().Before(deadline); {
+			time.Sleep(time.Millisecond) // This paces the poll until the ledger has the removal and the last ACK.
 		}
 		if st := standing(); !st.Removed || !st.Acked() {
 			t.Errorf("with all of it acknowledged the host stands at %+v", st)
