@@ -94,7 +94,7 @@ func (w *world) revoke(m *machine) {
 	}
 }
 
-// revokeEachKey revokes all machines that have a name. There are several if a restore has brought back a key that the
+// revokeEachKey revokes every machine with this name. There are several if a restore has brought back a key that the
 // machine had before it was revoked and joined again.
 func (w *world) revokeEachKey(name string) error {
 	var list struct{ Machines []client.Machine }

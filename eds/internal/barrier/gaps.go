@@ -80,7 +80,7 @@ func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 		reconnectEnd := s.StoppedAt.Add(reconnectTime)
 		switch {
 		case s.State == roster.Dismissed:
-		case s.Absent: // It may be cut off and have clients, but it may as well be long gone, so nothing waits for it.
+		case s.Absent: // It may be cut off and still have clients. Nothing waits for it, because it may be gone for good.
 			gaps.Any = true
 		case i >= 0:
 			gaps.Blocking[i].failoverEnd = s.StoppedAt.Add(slowFailoverTime)

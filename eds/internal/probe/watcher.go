@@ -97,7 +97,8 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 		nextTick:    firstProbeAt,
 		index:       -1,
 	}
-	// A target changes when this server loses another one, which is just when all timeouts may have a common cause.
+	// Losing another EDS server changes the turns, which replaces the watchers. They keep their timeouts, because
+	// otherwise a server that is cut off would seem to reach these endpoints again.
 	w.detector.timedOut = known.TimedOut
 	if known.TimedOut && known.Verdict == Good {
 		w.lastTimeoutAt = time.Now()

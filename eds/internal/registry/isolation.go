@@ -12,8 +12,8 @@ import "time"
 func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	wasIsolated := r.isolated
 	r.isolated = isIsolated(in, services)
-	// A verdict takes many timeouts while all endpoints time out. The network can therefore heal before this server counts
-	// as isolated, and a probe that was lost just before can still complete a verdict.
+	// While all endpoints time out, it takes many timeouts to declare one silent, so the network can heal before this
+	// server counts as isolated. A probe that was lost just before the recovery could then remove a healthy endpoint.
 	anyAnswered, anyTimedOut := surveyLastProbes(services)
 	if r.onlyTimeouts && anyAnswered {
 		r.distrustSilence(in.Now)

@@ -105,7 +105,7 @@ func TestOutageOfARemovedServiceIsKeptUnlessItBeganOnPurpose(t *testing.T) {
 			}
 			for _, o := range got {
 				if o.End.IsZero() || o.Failed == 0 || o.Estimated > 0 {
-					t.Errorf("%s has the outage %+v, want one that has ended, with only the reported failures", name, o)
+					t.Errorf("%s: got %+v, want an ended outage with reported failures and no estimated ones", name, o)
 				}
 			}
 		})

@@ -177,7 +177,7 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	marked := make(map[probe.Key]bool)
 	defer func() {
 		for key := range marked {
-			// Clear the outage however this function returns. A registration that has ended below stays ended.
+			// No registration may stay marked after the watch ends. This does not revive one that the watch has ended.
 			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineKeptRunning)
 		}
 	}()

@@ -42,9 +42,9 @@ type countdown struct {
 
 func (c *countdown) isAdopted() bool { return c.adoptedFrom != uuid.Nil }
 
-// maxSilence returns how long the machine may be silent without casting doubt on a missed update. An outage that begins
-// just before an update is due lets the TTL run out, although it is shorter than the TTL. The usual gaps between an
-// agent's heartbeats are no outage.
+// maxSilence returns how long the machine may be silent without casting doubt on a missed update. Even an outage that
+// is shorter than the TTL lets it run out, if the outage begins just before an update is due. The usual gaps between an
+// agent's heartbeats do not count as an outage.
 func (c *countdown) maxSilence() time.Duration { return min(c.ttl, max(c.ttl/2, maxHeartbeatGap)) }
 
 // adopt gives a check a countdown that starts at the next contact with its machine, unless it has one. One that
