@@ -37,8 +37,8 @@ type outage struct {
 	requests loadstats.Requests // The requests completed since the outage began.
 	// Whether the service had no endpoint at some time, or all attempts of some point failed.
 	wasTotal bool
-	// Whether the outage began because the last endpoint was removed on purpose.
-	beganOnPurpose bool
+	// Whether the outage began because the last endpoint was removed on purpose, and no endpoint has returned since.
+	mayBeRetirement bool
 
 	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
 	baselineRate  float64       // Requests per second before the outage.
@@ -59,7 +59,7 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
 			o.emptySince = since
 			o.wasTotal = true
-			o.beganOnPurpose = series.state == Out
+			o.mayBeRetirement = series.state == Out
 			series.outage = o
 		}
 	case o == nil:
@@ -67,7 +67,10 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		o.emptySince = now
 		o.wasTotal = true
 	case !empty && !o.emptySince.IsZero():
-		o.emptyDuration, o.emptySince, o.lastBad = o.emptyDuration+now.Sub(o.emptySince), time.Time{}, now
+		o.emptyDuration += now.Sub(o.emptySince)
+		o.emptySince = time.Time{}
+		o.lastBad = now
+		o.mayBeRetirement = false
 	}
 }
 

@@ -112,6 +112,29 @@ func TestOutageOfARemovedServiceIsKeptUnlessItBeganOnPurpose(t *testing.T) {
 	}
 }
 
+func TestFailuresAfterADrainAreKeptWhenTheServiceIsRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		serving := registrytest.Service("web", "10.0.0.1:80")
+		out := registrytest.Service("web", "10.0.0.1:80")
+		drained(out.Endpoints[0])
+		p := &pool{servers: make(map[uuid.UUID]*server)}
+		s := p.start(t, loadstats.Requests{Done: 10}, registrytest.Settled(serving))
+		defer s.stop()
+		began := time.Now()
+		advance(2 * time.Minute)
+		s.Update(registrytest.Settled(out))
+		advance(time.Second)
+		s.set(loadstats.Requests{Done: 10, Failed: 10})
+		s.Update(registrytest.Settled(serving))
+		advance(time.Minute)
+		s.Update(registrytest.Settled())
+		advance(time.Second)
+		if got := s.Outages("web", began); len(got) != 1 || got[0].Failed == 0 {
+			t.Errorf("the outages are %+v, want one with failures", got)
+		}
+	})
+}
+
 func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := registrytest.Service("web", "10.0.0.1:80")

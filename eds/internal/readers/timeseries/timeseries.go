@@ -111,7 +111,7 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 		case b == nil:
 			// The service is being removed, so its outage ends. Retiring a working service is not an outage.
 			series := store.series[a.Name]
-			if o := series.outage; o != nil && (!o.beganOnPurpose || series.state == Down) {
+			if o := series.outage; o != nil && (!o.mayBeRetirement || series.state == Down) {
 				store.archiveOutage(o, series.state, now, now)
 			}
 			delete(store.series, a.Name)
