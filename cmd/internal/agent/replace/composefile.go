@@ -71,20 +71,25 @@ func (p composeProject) owns(c containers.Info) bool {
 	return isDefined && c.Labels[containers.ComposeProjectLabel] == p.Name
 }
 
-// serviceName returns the service in the Compose file whose labels register the rollcall service. If there is none, the
-// labels may come from the image, so the service with the same name is used.
+// serviceName returns the service in the Compose file that gets the first container of a rollcall service. It prefers a
+// service whose labels register the rollcall service, and among several the one with the same name. If there is none,
+// the labels may come from the image, so the service with the same name is used.
 func (p composeProject) serviceName(service string) (string, error) {
-	names := slices.Sorted(maps.Keys(p.Services))
-	for _, name := range names {
-		if slices.Contains(p.registersAs(name), service) {
-			return name, nil
-		}
+	if labelled := p.servicesRegistering(service); len(labelled) > 0 && !slices.Contains(labelled, service) {
+		return labelled[0], nil
 	}
-	if slices.Contains(names, service) {
+	if _, isDefined := p.Services[service]; isDefined {
 		return service, nil
 	}
-	return "", fmt.Errorf("none of the services in the Compose file (%s) has the label rollcall.service=%s",
-		strings.Join(names, ", "), service)
+	return "", fmt.Errorf("none of the services in the Compose file (%s) has the label rollcall.service=%s; if the "+
+		"service belongs to a profile, set COMPOSE_PROFILES", strings.Join(slices.Sorted(maps.Keys(p.Services)), ", "), service)
+}
+
+// servicesRegistering returns the services in the Compose file whose labels register a rollcall service, sorted by name.
+func (p composeProject) servicesRegistering(service string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.Services)), func(name string) bool {
+		return !slices.Contains(p.registersAs(name), service)
+	})
 }
 
 // registersAs returns the rollcall services that a service's labels in the Compose file name.

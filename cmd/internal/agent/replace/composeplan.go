@@ -34,6 +34,12 @@ func (p composeProject) plan(service string, running, stopped []containers.Info,
 		}
 		groups[name] = nil
 	}
+	for _, name := range p.servicesRegistering(service) {
+		if _, isUpdated := groups[name]; !isUpdated {
+			result.note("warning: %s also registers as %s, but has no running container and so gets no new one; "+
+				"to start it, run: %s %[1]s", name, service, upCommand)
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		old := groups[name]
 		if err := p.checkReplaceable(name, old, upCommand); err != nil {

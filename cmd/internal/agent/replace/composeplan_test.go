@@ -108,6 +108,19 @@ func TestOnlyStoppedContainersOfTheReplacedServiceAreRemoved(t *testing.T) {
 	}
 }
 
+func TestSecondComposeServiceWithTheSameLabelIsNotSkippedSilently(t *testing.T) {
+	labelled := composeService{Labels: map[string]string{"rollcall.service": "shop"}}
+	project := composeProject{Name: "site", Services: map[string]composeService{"canary": labelled, "shop": labelled}}
+	p, err := project.plan("shop", nil, nil, "docker compose up -d")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(p.steps) != 1 || p.steps[0].Labels[containers.ComposeServiceLabel] != "shop" {
+		t.Errorf("the steps are %v, want one for shop", p.steps)
+	}
+	assertText(t, "note", strings.Join(p.notes, "\n"), "to start it, run: docker compose up -d canary")
+}
+
 func TestAnonymousVolumeOfAStoppedContainerGetsAWarning(t *testing.T) {
 	project := composeProject{Name: "site", Services: map[string]composeService{"shop": {}}}
 	volume := strings.Repeat("a", 64)
