@@ -81,13 +81,15 @@ func TestLongPlainStopIsNotRecordedAsACrash(t *testing.T) {
 	f.awaitOutput("status", "1 of 2 endpoints went down")
 
 	// A new agent learns from Docker's past events that the newest container has not crashed. It reads them in the
-	// background, so the command is repeated.
-	f.sh(runShop + "--name stopped my/shop:1")
-	f.awaitEndpoints(2)
+	// background, so the command is repeated. The container old starts after the crash above, which therefore has no
+	// bearing on whether it may stop.
+	f.sh(runShop + "--name old my/shop:1; " + runShop + "--name stopped my/shop:1")
+	f.awaitEndpoints(3)
 	f.agent.Kill()
-	f.sh("docker rm crashes; docker stop stopped")
+	f.sh("docker stop stopped")
 	f.startAgent()
-	f.sh("until rollcall stop shop-5; do sleep 0.5; done")
+	f.awaitServedContainer("old")
+	f.sh("until rollcall stop old; do sleep 0.5; done")
 }
 
 // The image's first HEALTHCHECK runs after 15 seconds, which is longer than a drain may take.
