@@ -278,9 +278,14 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 		}
 	}
 	for _, s := range w.servers {
-		// A full disk delays a start beyond the end of the fault that stopped the server.
+		// A full disk delays a start beyond the end of the fault that stopped the server, and loses registrations that the
+		// server then waits for. It waits longer if an earlier loss of data is still unconfirmed (docs/reference/backup.md).
+		wait := afterServerStart
+		if w.hasEverLostAll {
+			wait = afterRestore
+		}
 		if s.startedAt.After(w.round.beganAt) && w.round.has("full-disk") {
-			noticeableAt = latestOf(noticeableAt, s.startedAt.Add(afterServerStart))
+			noticeableAt = latestOf(noticeableAt, s.startedAt.Add(wait))
 		}
 	}
 	if isNoticeable && c.sentAt.Sub(noticeableAt) > noticeTime {
