@@ -189,6 +189,11 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	if a.kind == inContainer && isRotatingKey && w.isAgentStoppedOrStopping(a.machine) {
 		return
 	}
+	// "A server that cannot reach a member when the old key is removed" treats it as revoked (docs/reference/security.md).
+	isMember := a.kind == withLibrary || a.kind == withRegistrar
+	if isMember && isRotatingKey && isCutOff {
+		return
+	}
 	w.report(violation{
 		invariant: healthyEndpointsStay, envoy: e, app: a,
 		text: fmt.Sprintf("%s has removed %s from %s", e.source.name, a, e),
