@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -25,8 +26,10 @@ func checkRoutesSurvive(request Request, m machine) error {
 	if !m.isMovingTo(request.IP) && len(request.Domains) == 0 {
 		return nil
 	}
+	// An operator's route displaces the claims below its path, so the longest paths must be set first.
+	longestFirst := func(a, b client.Route) int { return cmp.Compare(len(b.Prefix), len(a.Prefix)) }
 	var lost []string
-	for _, r := range m.unrestrictedRoutes {
+	for _, r := range slices.SortedStableFunc(slices.Values(m.unrestrictedRoutes), longestFirst) {
 		covers := func(domain string) bool { return r.Host == domain || strings.HasSuffix(r.Host, "."+domain) }
 		if !slices.ContainsFunc(request.Domains, covers) {
 			lost = append(lost, client.Printable(fmt.Sprintf("%s of the service %s", r, r.Service)))
@@ -36,5 +39,6 @@ func checkRoutesSurvive(request Request, m machine) error {
 		return nil
 	}
 	return fmt.Errorf("these routes would stop working, because a service then needs permission to claim a host:%s\n"+
-		"Keep each with `rollcall route set ROUTE SERVICE`, or add its public domain with --domain", indent(lost))
+		"Keep them with `rollcall route set ROUTE SERVICE`, in this order, or add their public domains with --domain",
+		indent(lost))
 }

@@ -27,3 +27,19 @@ func TestInitRefusesToTakeAwayAWorkingRoute(t *testing.T) {
 		}
 	}
 }
+
+func TestInitListsAPathBeforeTheRouteThatWouldDisplaceIt(t *testing.T) {
+	m := afterInit(t, Request{}, emptyMachine())
+	m.unrestrictedRoutes = []client.Route{
+		{Host: "shop.example.org", Service: "shop"},
+		{Host: "shop.example.org", Prefix: "/api", Service: "api"},
+	}
+	_, err := decide(Request{IP: private}, m)
+	if err == nil {
+		t.Fatal("init takes away both routes")
+	}
+	before, _, _ := strings.Cut(err.Error(), "of the service shop")
+	if !strings.Contains(before, "of the service api") {
+		t.Errorf("the error does not list /api first: %v", err)
+	}
+}
