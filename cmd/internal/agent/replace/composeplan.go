@@ -36,8 +36,8 @@ func (p composeProject) plan(service string, running, stopped []containers.Info,
 	}
 	for _, name := range p.servicesRegistering(service) {
 		if _, isUpdated := groups[name]; !isUpdated {
-			result.note("warning: %s also registers as %s, but has no running container and so gets no new one; "+
-				"to start it, run: %s %[1]s", name, service, upCommand)
+			result.note("warning: %s also registers as %s, but none of its running containers does, so it gets no new one; "+
+				"to start or recreate it, run: %s %[1]s", name, service, upCommand)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {

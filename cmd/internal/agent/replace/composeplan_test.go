@@ -118,7 +118,7 @@ func TestSecondComposeServiceWithTheSameLabelIsNotSkippedSilently(t *testing.T) 
 	if len(p.steps) != 1 || p.steps[0].Labels[containers.ComposeServiceLabel] != "shop" {
 		t.Errorf("the steps are %v, want one for shop", p.steps)
 	}
-	assertText(t, "note", strings.Join(p.notes, "\n"), "to start it, run: docker compose up -d canary")
+	assertText(t, "note", strings.Join(p.notes, "\n"), "recreate it, run: docker compose up -d canary")
 }
 
 func TestAnonymousVolumeOfAStoppedContainerGetsAWarning(t *testing.T) {
