@@ -125,11 +125,15 @@ func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
 		member := w.open(Options{Seeds: seedOf(eds)})
 		w.within(time.Second, "they meet", func() bool { return count(eds, fleet.Alive) == 2 && count(member, fleet.Alive) == 2 })
 		time.Sleep(time.Minute)
+		w.net.Loss(member.Self().Gossip, 1)
+		// Without any latency, the server's join could overtake the member's own hand-over of the update to memberlist.
+		w.net.Lag(member.Self().Gossip, time.Millisecond)
 		w.spoof(member.id, 1, eds)
-		w.within(time.Second, "it is held for dead", func() bool { return count(eds, fleet.Dead) == 1 })
-		for _, p := range w.pools {
-			w.net.Loss(p.Self().Gossip, 1)
+		synctest.Wait()
+		if count(eds, fleet.Dead) != 1 {
+			t.Fatal("the server does not hold the member for dead")
 		}
+		w.net.Loss(eds.Self().Gossip, 1)
 		m := member.Self()
 		m.Endpoint.Health = fleet.Draining
 		if _, err := member.Announce(m); err != nil {
