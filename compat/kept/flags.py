@@ -62,6 +62,7 @@ VALUES = {  # those of files are in state/
     "service-keys": "service.keys",
     "since": "24h",
     "subset-keys": "version,stage+version",
+    "stop-signal": "SIGQUIT",
     "tag": "version=2",
     "tls-ca": "certs/ca.pem",
     "tls-cert": "certs/envoy.pem",
