@@ -127,7 +127,7 @@ soak: build envoy
 DURATION ?= 5m
 
 sim:
-	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./cmd/internal/sim -duration $(DURATION) $(ARGS)
+	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./e2e/sim -duration $(DURATION) $(ARGS)
 
 # Regenerates the console's screenshots from a real fleet, which runs for half an hour to fill the charts.
 screenshots: setup envoy

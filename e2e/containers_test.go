@@ -47,7 +47,7 @@ func newEngine(t *testing.T) *host {
 	t.Helper()
 	prereq.Program(t, "podman", "podman")
 	program := filepath.Join(t.TempDir(), "program")
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-w", "-o", program, "../cmd/internal/agent/containers/testdata/program")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags=-w", "-o", program, "../internal/agent/containers/testdata/program")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	mustFunc(build.Output())(t)
 	h := newHost(t, true)

@@ -62,7 +62,7 @@
 // reads from the container engine:
 //   - TestAgentRegistersAtItsOwnAddressAlone and TestAgentBringsSoManyEndpoints (the limit on endpoints) in
 //     eds/internal/registration/agentserver
-//   - TestPodman in cmd/internal/agent/containers, which runs the agent behind a request filter
+//   - TestPodman in internal/agent/containers, which runs the agent behind a request filter
 //
 // A member of one service cannot register for another service that has a service key, which is a key in --service-keys
 // that the service's members must sign with. It cannot take over a route from a service that has members, or claim a

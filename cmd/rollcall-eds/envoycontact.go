@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
+	"github.com/rollcall-fleet/rollcall/internal/latejoin"
 )
 
 const (

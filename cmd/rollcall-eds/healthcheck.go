@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/agent"
 )
 
 // healthcheckTimeout is shorter than the timeout of the container image's HEALTHCHECK.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
+	"github.com/rollcall-fleet/rollcall/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 

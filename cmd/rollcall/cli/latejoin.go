@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/latejoin"
+	"github.com/rollcall-fleet/rollcall/internal/latejoin"
 )
 
 // restartAfterLateJoin makes the long-running commands at and below c return latejoin.ErrRestart if the machine joins a

@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/agent"
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"

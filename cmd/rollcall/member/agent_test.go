@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
 )
 
 func TestCheckNamesTheFlagForAContainerWithAnAddressOfItsOwn(t *testing.T) {

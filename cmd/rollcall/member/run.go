@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/run"
 	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )

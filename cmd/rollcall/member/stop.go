@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
-	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/agent"
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/agent/stop"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )

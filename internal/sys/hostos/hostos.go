@@ -1,4 +1,4 @@
-// Package hostos stands between rollcall and the operating system wherever the fleet simulation (cmd/internal/sim) has
+// Package hostos stands between rollcall and the operating system wherever the fleet simulation (e2e/sim) has
 // to replace the latter: the network, the kernel's list of connections, and a full disk.
 //
 // The simulation runs many processes in one test, so the replacement travels in each process's context. With any other

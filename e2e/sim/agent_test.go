@@ -1,0 +1,198 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/agent"
+	"github.com/rollcall-fleet/rollcall/internal/agent/stop"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+)
+
+const (
+	engineSocket    = "/run/simulated-engine.sock"
+	controlSocket   = "@simulated-agent"
+	agentGossipPort = 7947
+	// containerPID is above Linux's limit, so the agent finds no such process and relies on the engine's events.
+	containerPID = 1<<22 + 1
+)
+
+var agentHTTP = netip.MustParseAddrPort("127.0.0.1:8080")
+
+func (w *world) startAgent(m *machine) {
+	w.tracef("the agent on %s starts", m.name)
+	m.agentStartedAt = time.Now()
+	m.agent = w.runProcess(m, m.name+" agent", func(p *process) {
+		transport, err := hostos.GossipTransport[memberlist.Transport](hostos.From(p.ctx), m.at(agentGossipPort))
+		if !p.isRunning() {
+			return
+		}
+		w.must(err)
+		opts := agent.Options{
+			Name:          m.name,
+			Address:       m.addr,
+			EngineSocket:  engineSocket,
+			ControlSocket: controlSocket,
+			Ports:         agent.Ports{HTTP: agentHTTP},
+			Logger:        p.logger,
+			Pool: gossip.Options{
+				Bind:       m.at(agentGossipPort),
+				Seeds:      w.gossipSeeds(nil),
+				KeyFile:    w.settings(m).Get("gossip-key-file"),
+				EDSKeyFile: w.settings(m).Get("eds-pub"),
+				Transport:  transport,
+			},
+		}
+		w.blocking(func() { err = agent.Run(p.ctx, opts) })
+		if p.ctx.Err() == nil {
+			w.must(err)
+		}
+	})
+}
+
+// stopContainer runs `rollcall stop --yes`.
+func (w *world) stopContainer(a *app) {
+	command := w.newProcess(a.machine, "rollcall stop")
+	defer command.kill()
+	hasWarned := false
+	opts := stop.Options{
+		Engine:       engineSocket,
+		Agents:       []string{controlSocket},
+		DrainTimeout: 30 * time.Second,
+		Force:        true,
+		OnProgress: func(message string) {
+			w.tracef("rollcall stop %s: %s", a, message)
+			hasWarned = hasWarned || strings.HasPrefix(message, "warning")
+		},
+	}
+	var result stop.Result
+	var err error
+	w.blocking(func() { result, err = stop.Container(command.ctx, opts, a.containerID()) })
+	isClean := err == nil && result.WasServed && len(result.PendingClients) == 0 && !hasWarned
+	w.tracef("rollcall stop %s: %s, confirmed: %t", a, outcome(err), isClean)
+	// The command reports the result only after the container has exited, so the engine has recorded the earlier state.
+	if isClean && a.useAtStop != nil {
+		w.drainWasConfirmed(a, *a.useAtStop)
+	}
+}
+
+// engine stands in for Docker. Its containers are removed when they exit.
+type engine struct {
+	containers  map[string]*app // By ID.
+	subscribers map[chan []byte]bool
+}
+
+func (a *app) containerID() string { return fmt.Sprintf("%064x", a.number) }
+
+func (w *world) startEngine(m *machine) {
+	e := &engine{containers: make(map[string]*app), subscribers: make(map[chan []byte]bool)}
+	m.engine = e
+	mux := http.NewServeMux()
+	handle := func(pattern string, handler func(http.ResponseWriter, *http.Request, *app)) {
+		mux.HandleFunc(pattern, func(out http.ResponseWriter, r *http.Request) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			id := r.PathValue("id")
+			if id != "" && e.containers[id] == nil {
+				http.NotFound(out, r)
+				return
+			}
+			handler(out, r, e.containers[id])
+		})
+	}
+	handle("GET /containers/json", func(out http.ResponseWriter, _ *http.Request, _ *app) {
+		list := []object{}
+		for id, a := range e.containers {
+			list = append(list, object{"Id": id, "State": "running", "Labels": a.labels(), "Created": a.startedAt.Unix()})
+		}
+		_ = json.NewEncoder(out).Encode(list)
+	})
+	handle("GET /containers/{id}/json", func(out http.ResponseWriter, _ *http.Request, a *app) {
+		_ = json.NewEncoder(out).Encode(a.inspect())
+	})
+	handle("POST /containers/{id}/stop", func(out http.ResponseWriter, _ *http.Request, a *app) {
+		a.useAtStop = new(w.useOf(a))
+		e.publish("kill", a)
+		w.endApp(a)
+		e.publish("stop", a)
+		out.WriteHeader(http.StatusNoContent)
+	})
+	handle("GET /events", func(out http.ResponseWriter, r *http.Request, _ *app) {
+		events := make(chan []byte, 100)
+		e.subscribers[events] = true
+		defer delete(e.subscribers, events)
+		w.blocking(func() { streamEvents(out, r, events) })
+	})
+	lis, err := w.newProcess(m, "engine").net.Listen("unix", engineSocket)
+	w.must(err)
+	w.serve(lis, mux)
+}
+
+func streamEvents(out http.ResponseWriter, r *http.Request, events <-chan []byte) {
+	for http.NewResponseController(out).Flush() == nil {
+		select {
+		case event := <-events:
+			_, _ = out.Write(event)
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+func (e *engine) add(a *app) {
+	e.containers[a.containerID()] = a
+	e.publish("start", a)
+}
+
+func (e *engine) remove(a *app) {
+	delete(e.containers, a.containerID())
+	e.publish("die", a)
+}
+
+func (e *engine) publish(action string, a *app) {
+	attributes := a.labels()
+	attributes["name"] = a.containerName()
+	if action == "kill" {
+		attributes["signal"] = "15"
+	}
+	event, _ := json.Marshal(object{
+		"Type":     "container",
+		"Action":   action,
+		"Actor":    object{"ID": a.containerID(), "Attributes": attributes},
+		"TimeNano": time.Now().UnixNano(),
+	})
+	for events := range e.subscribers {
+		select {
+		case events <- append(event, '\n'):
+		default: // Docker drops events too.
+		}
+	}
+}
+
+type object = map[string]any
+
+func (a *app) containerName() string { return fmt.Sprint(a.service, "-", a.number) }
+
+func (a *app) labels() object {
+	return object{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": versionAt(a.addr)}
+}
+
+func (a *app) inspect() object {
+	binding := object{"HostIp": "0.0.0.0", "HostPort": strconv.Itoa(int(a.addr.Port()))}
+	return object{
+		"Id":              a.containerID(),
+		"Name":            "/" + a.containerName(),
+		"State":           object{"Status": "running", "Pid": containerPID, "StartedAt": a.startedAt.Format(time.RFC3339Nano)},
+		"Config":          object{"Labels": a.labels()},
+		"HostConfig":      object{"AutoRemove": true},
+		"NetworkSettings": object{"Ports": object{"8080/tcp": []object{binding}}},
+	}
+}

@@ -1,0 +1,195 @@
+package replace
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/agent"
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	pollInterval  = 200 * time.Millisecond
+	progressDelay = time.Second // The reason for a wait is printed only after this delay. Most waits are shorter.
+)
+
+// containerFailure says why a new container cannot replace an old one.
+type containerFailure struct {
+	containers.Info
+	problem string // The rest of a sentence about the container.
+}
+
+func (f containerFailure) Error() string {
+	return "the new container " + f.Name + " " + sanitize.Clean(f.problem)
+}
+
+// failsRequests reports whether the update must fail because of how a new container answers its requests.
+func (r *replacer) failsRequests(status agent.ContainerStatus) bool {
+	return status.Failing != "" && !r.IgnoreFailingRequests
+}
+
+func requestFailure(fresh containers.Info, status agent.ContainerStatus) containerFailure {
+	return containerFailure{fresh, "passes its health check, but " + status.Failing +
+		" (if that is expected, for example because a database is down, add --ignore-failing-requests)"}
+}
+
+// awaitInService waits until every client has acknowledged the new container's endpoints, and the container has then
+// stayed in service for the settling time. If it drops out of service meanwhile, the wait starts again, up to the start
+// timeout. Failing requests end the wait at once, because callers see those failures.
+func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, stepPrefix string) error {
+	began, printed := time.Now(), ""
+	var settlingSince time.Time
+	hasWarned := false
+	settle := r.Settle
+	if len(r.done) == 0 {
+		settle = r.FirstSettle
+	}
+	for {
+		// The queries are not cancelled, so that an interruption is never mistaken for a failure.
+		if err := r.checkAllRunning(context.WithoutCancel(ctx), fresh); err != nil {
+			return err
+		}
+		status, now := r.queryAgents(context.WithoutCancel(ctx), fresh.ID), time.Now()
+		if status.Warning != "" && !hasWarned {
+			hasWarned = true
+			r.printf("%s warning about %s: %s", stepPrefix, fresh.Name, status.Warning)
+		}
+		reason := status.Reason
+		if reason == "" {
+			r.lastServed = fresh.ID
+		}
+		// Acknowledgements matter only before the settling time starts. Later changes, such as the steps of a warm-up,
+		// briefly leave clients behind although the container stays in service.
+		if reason == "" && settlingSince.IsZero() {
+			reason = status.Behind
+		}
+		switch {
+		case ctx.Err() != nil:
+			return errInterrupted
+		case r.failsRequests(status):
+			return requestFailure(fresh, status)
+		case status.Refused:
+			return containerFailure{fresh, "was refused: " + reason}
+		case reason != "" && now.Sub(began) > r.Stop.StartTimeout:
+			return containerFailure{fresh, fmt.Sprintf("is not in service after %s: %s", r.Stop.StartTimeout, reason)}
+		case reason != "":
+			settlingSince = time.Time{}
+			if reason != printed && now.Sub(began) > progressDelay {
+				printed = reason
+				r.printf("%s waiting for %s: %s", stepPrefix, fresh.Name, reason)
+			}
+		case settlingSince.IsZero():
+			settlingSince, printed = now, ""
+			r.printf("%s %s is in service%s; watching it for %s",
+				stepPrefix, fresh.Name, describeClients(status.Clients), settle)
+		case now.Sub(settlingSince) >= settle:
+			return nil
+		}
+		if backoff.Sleep(ctx, pollInterval) != nil {
+			return errInterrupted
+		}
+	}
+}
+
+// awaitEarlierInService returns a containerFailure unless the new containers of all completed steps are still running
+// and in service, and are not failing their requests. A container that has dropped out has until the start timeout to
+// return, because the cause may be a restart of the agent or of an EDS server.
+func (r *replacer) awaitEarlierInService(ctx context.Context, stepPrefix string) error {
+	began, printed := time.Now(), ""
+	for {
+		if err := r.checkAllRunning(context.WithoutCancel(ctx)); err != nil {
+			return err
+		}
+		fresh, status := r.findTroubled(context.WithoutCancel(ctx))
+		switch waited := time.Since(began); {
+		case r.failsRequests(status):
+			return requestFailure(fresh, status)
+		case status.Reason == "":
+			return nil
+		case status.Refused, waited > r.Stop.StartTimeout:
+			return containerFailure{fresh, "is no longer in service: " + status.Reason}
+		case status.Reason != printed && waited > progressDelay:
+			printed = status.Reason
+			r.printf("%s waiting for %s: %s", stepPrefix, fresh.Name, status.Reason)
+		}
+		if backoff.Sleep(ctx, pollInterval) != nil {
+			return errInterrupted
+		}
+	}
+}
+
+// findTroubled returns the first new container of a completed step that is not in service or fails its requests. It
+// returns zero values if there is none.
+func (r *replacer) findTroubled(ctx context.Context) (containers.Info, agent.ContainerStatus) {
+	for _, s := range r.done {
+		if status := r.queryAgents(ctx, s.fresh.ID); status.Reason != "" || r.failsRequests(status) {
+			return s.fresh, status
+		}
+	}
+	return containers.Info{}, agent.ContainerStatus{}
+}
+
+func describeClients(clients int) string {
+	if clients < 0 {
+		return ", but the EDS server is too old to say on which clients"
+	}
+	return " on " + plural.Count(clients, "client")
+}
+
+// queryAgents returns the status of a container from the agent that knows it. A failed query becomes a reason to wait,
+// because the agent may be restarting.
+func (r *replacer) queryAgents(ctx context.Context, id string) agent.ContainerStatus {
+	unknown := agent.ContainerStatus{Reason: "no agent on this machine has seen it"}
+	for _, socket := range r.Stop.Agents {
+		status, known, err := agent.QueryContainer(ctx, socket, id)
+		if known {
+			return status
+		}
+		if err != nil {
+			unknown.Reason = "the agent does not respond: " + err.Error()
+		}
+	}
+	return unknown
+}
+
+// checkAllRunning returns a containerFailure if one of the given containers, or a new container of an earlier step, has
+// exited since it was started.
+func (r *replacer) checkAllRunning(ctx context.Context, fresh ...containers.Info) error {
+	for _, s := range r.done {
+		fresh = append(fresh, s.fresh)
+	}
+	for _, started := range fresh {
+		c, known, err := r.find(ctx, started.ID)
+		switch {
+		case err != nil:
+			return fmt.Errorf("cannot tell whether %s is running: %w", started.Name, err)
+		case !known:
+			return containerFailure{started, "has exited and was removed, together with its log"}
+		case !c.Running:
+			return containerFailure{started, fmt.Sprintf("has exited with code %d", c.ExitCode)}
+		case c.Restarts > 0 || c.Instance != started.Instance:
+			return containerFailure{started, "has exited and was restarted"}
+		}
+	}
+	return nil
+}
+
+// findAttempts is how often a request for a container's details may time out. Docker does not answer it while it is
+// restarting that container, which can take many seconds on a busy machine.
+const findAttempts = 12
+
+// find is like containers.Find, but waits longer for a slow engine.
+func (r *replacer) find(ctx context.Context, id string) (c containers.Info, known bool, err error) {
+	for range findAttempts {
+		c, known, err = containers.Find(ctx, r.Stop.Engine, id)
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			break
+		}
+	}
+	return c, known, err
+}

@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// startTable returns a table that runs health checks until the test ends.
+func startTable(t *testing.T) *endpointTable {
+	tab := newTable(Options{Logger: slog.New(slog.DiscardHandler)})
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { tab.run(ctx) })
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+	return tab
+}
+
+func TestStatusOfAnEjectedContainerSaysThatItsRequestsFail(t *testing.T) {
+	for answer, want := range map[string]ContainerStatus{
+		`{"cause":"other","failing":"all fail"}`: {Reason: "ejected", Failing: "all fail"},
+		// Servers of other versions may omit the field, or send fields that this agent does not know.
+		`{"cause":"other","unknown":1}`: {Reason: "ejected"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, answer)
+		}))
+		t.Cleanup(server.Close)
+		tab, e := startTable(t), shopEndpoint(startedAgo("new", 0), 1)
+		tab.server.Store(&serverConn{server.Listener.Addr().String(), server.Client().Transport})
+		tab.setContainers([]containers.Endpoint{e}, nil)
+		tab.applyStatus(agentproto.Reply{Addr: e.Member.Endpoint.Addr, Instance: e.Instance, Cause: "ejected"})
+		control := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.SetPathValue("container", "new")
+			controlHandler{tab}.handleContainerStatus(w, r)
+		}))
+		t.Cleanup(control.Close)
+		got, _, err := QueryContainer(t.Context(), "tcp://"+control.Listener.Addr().String(), "new")
+		if got != want || err != nil {
+			t.Errorf("%s gives %+v and %v, want %+v", answer, got, err, want)
+		}
+	}
+}
+
+func TestFailingHealthCheckIsReportedWithItsLastResult(t *testing.T) {
+	var code atomic.Int32
+	code.Store(http.StatusInternalServerError)
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(int(code.Load()))
+	}))
+	defer app.Close()
+	tab, e := startTable(t), shopEndpoint(startedAgo("new", 0), 1)
+	e.Health, e.DirectAddr = "/healthz?token=secret", netip.MustParseAddrPort(app.Listener.Addr().String())
+	tab.setContainers([]containers.Endpoint{e}, nil)
+	awaitReason := func(want string) {
+		t.Helper()
+		timeout := time.After(time.Minute)
+		for {
+			status, _, _ := tab.containerStatus("new")
+			if status.Reason == want {
+				return
+			}
+			select {
+			case <-tab.changed:
+			case <-timeout:
+				t.Fatalf("the reason is %q, want %q", status.Reason, want)
+			}
+		}
+	}
+	awaitReason("its health check (/healthz) has not passed yet; last result: status 500 Internal Server Error")
+	code.Store(http.StatusNotFound)
+	awaitReason("its health check (/healthz) has not passed yet; last result: status 404 Not Found")
+	code.Store(http.StatusOK)
+	awaitReason("no EDS server has answered yet")
+	app.Close()
+	awaitReason("its health check fails; last result: connection refused")
+}
