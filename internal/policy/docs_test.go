@@ -1,4 +1,4 @@
-package rollcall_test
+package policy
 
 import (
 	"io/fs"
@@ -48,6 +48,7 @@ func hasAnchor(page, anchor string) bool {
 
 // Links of pages lead somewhere, and so do the pages that messages, alerts and comments name.
 func TestLinksLeadSomewhere(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	pages := texts(t, ".md")
 	check := func(from, path, anchor string) {
 		if _, err := os.Stat(path); err != nil {
@@ -80,6 +81,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 }
 
 func TestIndexListsEveryPage(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	const index = "docs/README.md"
 	pages := texts(t, ".md")
 	if !strings.Contains(pages["README.md"], "]("+index+")") {
@@ -94,6 +96,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 }
 
 func TestPromisesNameTestsThatExist(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	sources, exists := texts(t, ".go"), make(map[string]bool)
 	declared := regexp.MustCompile(`\nfunc (Test\w+)`)
 	for _, text := range sources {

@@ -1,4 +1,4 @@
-package rollcall_test
+package policy
 
 import (
 	"bytes"
@@ -19,12 +19,14 @@ var public = []string{"client", "eds", "eds/edstest", "envoy", "fleet", "gossip"
 
 // A new export is a choice: it is in the golden file of its package, or the test fails.
 func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	for _, folder := range public {
-		golden.Check(t, "testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
+		golden.Check(t, "internal/policy/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
 	}
 }
 
 func TestNoOtherPackageCanBeImportedFromOutside(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	for room, p := range packages(t) {
 		internal := strings.HasPrefix(room, "internal/") || strings.Contains(room, "/internal/")
 		program := strings.HasPrefix(room, "cmd/") || strings.HasPrefix(room, "examples/")

@@ -1,6 +1,4 @@
-// Package rollcall_test checks the rules that the compiler cannot: which packages may import each other, what the
-// public API contains, and whether the manual matches the code.
-package rollcall_test
+package policy
 
 import (
 	"bytes"
@@ -17,6 +15,10 @@ import (
 )
 
 const module = "github.com/rollcall-fleet/rollcall"
+
+// repositoryRoot is the working directory of every test. Each test changes to it by itself, because go test would not
+// notice a change in TestMain, and would then keep cached results after the files have changed.
+const repositoryRoot = "../.."
 
 type pkg struct {
 	ImportPath string
@@ -68,7 +70,7 @@ var terms = map[string]string{
 // rules reads architecture.rules: one rule for each folder.
 func rules(t *testing.T) map[string]rule {
 	t.Helper()
-	b, err := os.ReadFile("architecture.rules")
+	b, err := os.ReadFile("internal/policy/architecture.rules")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,6 +107,7 @@ func (r rule) imports() (paths []string) {
 }
 
 func TestPackagesImportOnlyWhatTheArchitectureAllows(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	folders, rules := packages(t), rules(t)
 	for folder, p := range folders {
 		r, ok := rules[folder]
@@ -151,6 +154,7 @@ func (p pkg) dependency(folder, path string) string {
 
 // A reader finds the way through eds/internal by the order of its folders.
 func TestEDSServerDirectoriesImportInOneDirection(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	const root = "eds/internal"
 	order, found := rules(t)[root].names, make(map[string]bool)
 	for folder, p := range packages(t) {
@@ -179,6 +183,7 @@ func TestEDSServerDirectoriesImportInOneDirection(t *testing.T) {
 }
 
 func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	for folder, p := range packages(t) {
 		if len(p.GoFiles) > 0 && p.Doc == "" {
 			t.Errorf("%s has no package comment", folder)
@@ -192,6 +197,7 @@ func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
 // gRPC decompresses only what is linked in, so that a request costs no more memory than
 // the bytes that arrive.
 func TestNoDecompressorIsPartOfTheBinary(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	for _, dep := range packages(t)["cmd/rollcall-eds"].Deps {
 		if strings.HasPrefix(dep, "google.golang.org/grpc/encoding/gzip") || strings.Contains(dep, "snappy") || strings.Contains(dep, "zstd") {
 			t.Errorf("the binary has %s", dep)
@@ -200,6 +206,7 @@ func TestNoDecompressorIsPartOfTheBinary(t *testing.T) {
 }
 
 func TestEachDirectDependencyHasAReason(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	doc, err := os.ReadFile("docs/internals/dependencies.md")
 	if err != nil {
 		t.Fatal(err)

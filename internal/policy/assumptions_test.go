@@ -1,4 +1,4 @@
-package rollcall_test
+package policy
 
 import (
 	"os"
@@ -10,6 +10,7 @@ import (
 
 // Somebody who finds that another program behaves differently has to know what to change.
 func TestAssumptionsNameFilesThatRelyOnThem(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	scripts, err := filepath.Glob("assumptions/*/*.*")
 	if err != nil || len(scripts) == 0 {
 		t.Fatalf("found %d scripts: %v", len(scripts), err)

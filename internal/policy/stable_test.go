@@ -1,4 +1,4 @@
-package rollcall_test
+package policy
 
 import (
 	"io/fs"
@@ -16,18 +16,20 @@ import (
 // Names that users' scripts, dashboards, files on disk and other versions of rollcall
 // depend on. A change of one of them is a choice, and CHANGELOG.md has it.
 func TestNamesThatOthersDependOnStayAsTheyAre(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	for file, re := range map[string]*regexp.Regexp{
 		"metrics.golden":   regexp.MustCompile(`"(rollcall_[a-z_]*[a-z])"`),
 		"json-keys.golden": regexp.MustCompile("json:\"([a-z0-9_]+)[\",]"),
 		"headers.golden":   regexp.MustCompile(`"(X-Rollcall-[A-Za-z-]+)"`),
 		"variables.golden": regexp.MustCompile(`"(ROLLCALL_[A-Z_]+)`),
 	} {
-		golden.Check(t, "testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
+		golden.Check(t, "internal/policy/testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
 	}
 }
 
 // The page says of each metric what it is and what it means.
 func TestPageHasEachMetric(t *testing.T) {
+	t.Chdir(repositoryRoot)
 	page, err := os.ReadFile("docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
