@@ -107,6 +107,11 @@ type Options struct {
 	// with HTTPS resets the requests that buffer the most data. Zero means no limit.
 	MemoryLimit uint64
 
+	// CapRetransmitTimeout sets TCP_RTO_MAX_MS to one second on Envoy's connections, except those to HTTPS endpoints. A
+	// request to a machine that has vanished then ends after 15 s instead of 16 minutes. Set it only if Envoy will run on
+	// Linux 6.15 or later, because every connection fails otherwise, and only if net.ipv4.tcp_retries2 is at least 15.
+	CapRetransmitTimeout bool
+
 	RefreshDelay time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
 
 	// ConnectTimeout is the timeout for connecting to an EDS server or an endpoint, from 1 ms to a minute. With Dynamic,

@@ -73,6 +73,14 @@ func (b *Builder) ConfigureConnections(c *clusterv3.Cluster, isHTTP2 bool) {
 	})
 }
 
+// MaxRetransmitTimeout returns a bind configuration that caps the time between TCP's retransmissions. EDS servers must
+// never send it, because Envoy fails every connection if its kernel does not know the option.
+func MaxRetransmitTimeout(millis int64) *corev3.BindConfig {
+	return &corev3.BindConfig{
+		SocketOptions: []*corev3.SocketOption{socketOption("TCP_RTO_MAX_MS", ipprotoTCP, 44, millis)},
+	}
+}
+
 // UseHTTP2 makes Envoy use HTTP/2 for a cluster's connections, with or without TLS.
 func (b *Builder) UseHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
 	b.setProtocol(c, nil, explicitHTTP2(o))

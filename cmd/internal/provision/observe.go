@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/retransmit"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
@@ -33,6 +34,7 @@ type machine struct {
 
 	units       map[string]systemd.UnitStatus
 	listeners   []listener
+	kernel      retransmit.Kernel
 	hasEnvoy    bool
 	hasDatabase bool
 	engine      string // The container engine's socket, or "" if there is none.
@@ -87,6 +89,7 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	if m.listeners, err = readListeners(); err != nil {
 		return m, fmt.Errorf("list the open ports: %w", err)
 	}
+	m.kernel = retransmit.Probe()
 	m.hasEnvoy = hasEnvoy(m.envoy.settings.get("envoy"))
 	if m.engine = cmp.Or(m.agent.settings.get("containers"), containers.FindSocket()); m.engine == "none" {
 		m.engine = ""

@@ -93,6 +93,7 @@ func decide(request Request, m machine) (p plan, err error) {
 	p.servesHTTPS = p.setup.ACMEDirectory != "" && (m.isServer() || m.mayHaveKeys)
 	if p.servesHTTPS || isFounder(m) || m.role == joinclient.Envoy {
 		errs = append(errs, p.addEnvoy(m))
+		p.notes = append(p.notes, kernelNotes(m.kernel)...)
 	}
 	return p, errors.Join(errs...)
 }
