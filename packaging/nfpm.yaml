@@ -29,6 +29,7 @@ contents:
   - {src: packaging/config/agent.yaml, dst: /etc/rollcall/agent.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: packaging/config/envoy.yaml, dst: /etc/rollcall/envoy.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: packaging/config/example.yaml, dst: /etc/rollcall/example.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/needrestart/rollcall.conf, dst: /etc/needrestart/conf.d/rollcall.conf, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: "${BUILD}/man/*.1.gz", dst: /usr/share/man/man1/, expand: true, file_info: {mode: 0644}}
   - {src: "${BUILD}/completion/bash", dst: /usr/share/bash-completion/completions/rollcall, expand: true, file_info: {mode: 0644}}
   - {src: "${BUILD}/completion/zsh", dst: /usr/share/zsh/vendor-completions/_rollcall, packager: deb, expand: true, file_info: {mode: 0644}}
