@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
 // noOutliers say nothing of any endpoint.
@@ -10,7 +11,7 @@ type noOutliers struct{}
 
 func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }
 
-func (noOutliers) Penalties() map[string][]probe.Key { return nil }
+func (noOutliers) Penalties() map[string][]registry.Penalty { return nil }
 
 func (noOutliers) Streaks() map[string][]probe.Key { return nil }
 

@@ -36,6 +36,12 @@ const (
 	maxNudgeDivisor = 100
 )
 
+// Penalty lowers the weight of an endpoint that fails far more requests than the rest of its service.
+type Penalty struct {
+	Key           probe.Key
+	RestsOnStreak bool // The only evidence is a long failure streak.
+}
+
 // WeightForEnvoy returns the weight that Envoys receive for ep.
 func (ep *Endpoint) WeightForEnvoy() uint32 { return cmp.Or(ep.EnvoyWeight, ep.Weight) }
 
@@ -58,7 +64,7 @@ func (s Service) isDivided() bool {
 }
 
 // setRequestFailures records which of the service's endpoints are penalized, and which have a failure streak.
-func (svc *serviceCandidates) setRequestFailures(penalized, streaks []probe.Key) {
+func (svc *serviceCandidates) setRequestFailures(penalized []Penalty, streaks []probe.Key) {
 	if !slices.Equal(svc.penalized, penalized) || !slices.Equal(svc.streaks, streaks) {
 		svc.penalized = penalized
 		svc.streaks = streaks
@@ -117,9 +123,10 @@ func separateGroups(serving []*rankedCandidate) {
 type correction int
 
 const (
-	noCorrection      correction = iota
-	streakCorrection             // The weight is lowered just enough to differ from the others.
-	penaltyCorrection            // The weight is divided by penaltyDivisor.
+	noCorrection         correction = iota
+	streakCorrection                // The weight is lowered just enough to differ from the others.
+	penaltyCorrection               // The weight is divided by penaltyDivisor.
+	longStreakCorrection            // The weight is divided by penaltyDivisor, but the only evidence is a streak.
 )
 
 // correctionOf returns the correction for an endpoint. An outlier on trial needs none, because it already has a tenth of
@@ -128,7 +135,9 @@ func (svc *serviceCandidates) correctionOf(cand *rankedCandidate) correction {
 	switch {
 	case cand.onTrial:
 		return noCorrection
-	case slices.Contains(svc.penalized, cand.key):
+	case slices.Contains(svc.penalized, Penalty{Key: cand.key, RestsOnStreak: true}):
+		return longStreakCorrection
+	case slices.Contains(svc.penalized, Penalty{Key: cand.key}):
 		return penaltyCorrection
 	case slices.Contains(svc.streaks, cand.key):
 		return streakCorrection
@@ -144,7 +153,7 @@ func (svc *serviceCandidates) applyCorrections(serving []*rankedCandidate) {
 	for _, cand := range serving {
 		sum += uint64(cand.endpoint.Weight)
 		switch svc.correctionOf(cand) {
-		case penaltyCorrection:
+		case penaltyCorrection, longStreakCorrection:
 			scale = max(scale, penaltyDivisor)
 		case streakCorrection:
 			scale = streakScale
@@ -157,7 +166,7 @@ func (svc *serviceCandidates) applyCorrections(serving []*rankedCandidate) {
 		weight := cand.endpoint.Weight * scale
 		c := svc.correctionOf(cand)
 		switch c {
-		case penaltyCorrection:
+		case penaltyCorrection, longStreakCorrection:
 			weight = max(weight/penaltyDivisor, 1)
 		case streakCorrection:
 			weight = max(weight-1, 1)
@@ -171,8 +180,8 @@ func (c *rankedCandidate) setEnvoyWeight(weight uint32, reason correction) {
 	if weight == c.endpoint.Weight {
 		weight = 0
 	}
-	penalized := reason == penaltyCorrection
-	onStreak := reason == streakCorrection
+	penalized := reason == penaltyCorrection || reason == longStreakCorrection
+	onStreak := reason == streakCorrection || reason == longStreakCorrection
 	if c.endpoint.EnvoyWeight != weight || c.endpoint.Penalized != penalized || c.endpoint.OnStreak != onStreak {
 		c.endpoint = new(*c.endpoint)
 		c.endpoint.EnvoyWeight = weight

@@ -53,7 +53,7 @@ func TestGroupsOfASplitShareNoWeightUnderLeastRequest(t *testing.T) {
 
 func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
-	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
+	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
 	s.decide()
 	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
 	assertBalancingRule(t, s, "a", "another endpoint")
@@ -75,11 +75,11 @@ func TestStreakMakesTheWeightsDifferButIsNoPenalty(t *testing.T) {
 		t.Error("the endpoint is penalized")
 	}
 
-	s.in.Penalties = map[string][]probe.Key{"s": {s.key("c")}}
+	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("c")}}}
 	s.decide()
 	assertWeights(t, s, []uint32{100, 99, 10}, []uint32{1, 1, 1})
 
-	s.in.Penalties = s.in.Streaks
+	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
 	s.decide()
 	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
 
@@ -90,9 +90,22 @@ func TestStreakMakesTheWeightsDifferButIsNoPenalty(t *testing.T) {
 	assertBalancingRule(t, s, "b", "")
 }
 
+func TestSnapshotSaysWhetherAPenaltyRestsOnAStreak(t *testing.T) {
+	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
+	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
+	for _, restsOnStreak := range []bool{true, false} {
+		s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b"), RestsOnStreak: restsOnStreak}}}
+		s.decide()
+		assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
+		if ep, _ := s.endpoint("b"); !ep.Penalized || ep.OnStreak != restsOnStreak {
+			t.Errorf("with RestsOnStreak %t, the endpoint is %+v", restsOnStreak, ep)
+		}
+	}
+}
+
 func TestPenaltyAppliesWhenASplitServesOnlyOneGroup(t *testing.T) {
 	s := play(t, "a-d join\nb c d newer\nsplit 100", withPolicy(override.PolicyAdaptive))
-	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
+	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
 	s.decide()
 	if !s.snap.Services[0].MayPenalize(override.PolicyAdaptive) {
 		t.Error("the service cannot be penalized")

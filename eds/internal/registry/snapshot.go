@@ -109,8 +109,8 @@ type Endpoint struct {
 	Warmth uint8 // Tenths of its weight that the endpoint gets during warm-up. Zero means the full weight.
 	// Penalized says that Envoys give the endpoint a tenth of its weight, because most requests to it fail.
 	Penalized bool
-	// OnStreak says that the latest requests to the endpoint have failed, so Envoys use round robin. It is too weak as
-	// evidence for any other decision. It is false while the endpoint is penalized.
+	// OnStreak says that the latest requests to the endpoint have failed, so Envoys use round robin. One caller who
+	// repeats a failing URL can cause that. It is false while the endpoint is penalized on stronger evidence.
 	OnStreak bool
 	// EnvoyWeight is the weight that Envoys receive, or zero if that is Weight. See balancing.go.
 	EnvoyWeight uint32

@@ -61,7 +61,7 @@ type Options struct {
 type Detector struct {
 	Options
 	verdicts  atomic.Pointer[map[string][]loadstats.Verdict]
-	penalized atomic.Pointer[map[string][]probe.Key]
+	penalized atomic.Pointer[map[string][]registry.Penalty]
 	onStreak  atomic.Pointer[map[string][]probe.Key]
 	// The streaks that this server has found in its own clients' reports, which the other servers ask for.
 	localStreaks atomic.Pointer[loadstats.EndpointSet]
@@ -82,7 +82,7 @@ type Detector struct {
 func New(opts Options) *Detector {
 	d := &Detector{Options: opts, changed: latest.NewSignal()}
 	d.verdicts.Store(new(map[string][]loadstats.Verdict))
-	d.penalized.Store(new(map[string][]probe.Key))
+	d.penalized.Store(new(map[string][]registry.Penalty))
 	d.onStreak.Store(new(map[string][]probe.Key))
 	d.localStreaks.Store(new(loadstats.EndpointSet))
 	d.failingClients.Store(new([]loadstats.FailingClient))

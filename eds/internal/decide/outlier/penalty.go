@@ -44,7 +44,7 @@ type PenaltyOptions struct {
 	HasDynamicEnvoys func() bool
 	// EjectOutliers is true if endpoints whose requests all fail are ejected. Ejection requires several failures from
 	// each Envoy, and a penalized endpoint may get too few requests for that. With this option, a penalty is therefore
-	// extended only on evidence that would also start one.
+	// extended only on evidence that would also start one, and a long streak is not such evidence.
 	EjectOutliers bool
 }
 
@@ -52,13 +52,22 @@ type PenaltyOptions struct {
 type penalty struct {
 	failed uint64    // The endpoint's total number of failed requests at the last update.
 	until  time.Time // When the penalty ends. Zero if the failures have been seen only once.
+	// Only a long streak supports the penalty. The failures have not been proven at any time since it began.
+	restsOnStreak bool
 }
 
 func (p penalty) hasBegun() bool { return !p.until.IsZero() }
 
+// isRefutedBy reports whether enough recent requests have all succeeded. One is enough against a streak, because the
+// endpoint gets few requests, and the streak renews the penalty if the next one fails.
+func (p penalty) isRefutedBy(recent loadstats.Requests) bool {
+	isEnough := recent.Done >= minRequests || (p.restsOnStreak && recent.Done > 0)
+	return isEnough && recent.Failed == 0
+}
+
 // Penalties returns the penalized endpoints by service. The map is never modified. It is replaced before Changed is
 // signalled.
-func (d *Detector) Penalties() map[string][]probe.Key { return *d.penalized.Load() }
+func (d *Detector) Penalties() map[string][]registry.Penalty { return *d.penalized.Load() }
 
 // updatePenalties starts and ends penalties according to the latest load reports.
 func (d *Detector) updatePenalties(now time.Time) {
@@ -67,9 +76,10 @@ func (d *Detector) updatePenalties(now time.Time) {
 	}
 	traffic := d.Penalty.Counts.Traffic(now)
 	states := make(map[string]map[probe.Key]penalty)
-	penalized := make(map[string][]probe.Key)
+	penalized := make(map[string][]registry.Penalty)
 	for _, s := range d.Snapshot().Services {
-		mayHavePenalties := traffic[s.Name].Requests.Failed >= minRequests || len(d.penalties[s.Name]) > 0
+		isTracked := len(d.penalties[s.Name]) > 0 || len(d.streaks[s.Name]) > 0
+		mayHavePenalties := isTracked || traffic[s.Name].Requests.Failed >= minRequests
 		if !mayHavePenalties || !s.MayPenalize(d.Penalty.DefaultPolicy) {
 			continue
 		}
@@ -77,8 +87,8 @@ func (d *Detector) updatePenalties(now time.Time) {
 		if len(states[s.Name]) == 0 {
 			continue
 		}
-		if keys := activePenalties(s, states[s.Name]); len(keys) > 0 {
-			penalized[s.Name] = keys
+		if active := activePenalties(s, states[s.Name]); len(active) > 0 {
+			penalized[s.Name] = active
 		}
 	}
 	if len(penalized) > 0 && !d.Penalty.HasDynamicEnvoys() {
@@ -101,10 +111,11 @@ func (d *Detector) updatePenalties(now time.Time) {
 //	not clear   proven, with new failures                       penalized for penaltyTime from now
 //	penalized   worse, with new failures, and no ejection       penalized for penaltyTime from now
 //	penalized   its time has not run out                        penalized as before
+//	any         worse, with a long streak, and no ejection      penalized for penaltyTime from now
 //	any         proven                                          suspected
 //	any         anything else                                   clear
 //
-// A penalty therefore never begins on the first evidence: it takes failures in two updates.
+// A penalty therefore never begins on the first evidence: it takes failures in two updates, or a long streak.
 func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Key]penalty {
 	completed := d.Penalty.Counts.Completed(s.Name, now)
 	recentOf := func(ep *registry.Endpoint) loadstats.Requests {
@@ -117,28 +128,32 @@ func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Ke
 	next := make(map[probe.Key]penalty)
 	for ep := range s.EachServed() {
 		key, recent := ep.Key(), recentOf(ep)
+		p, known := d.penalties[s.Name][key]
 		// An endpoint that the guard keeps in service already fails its health check, so its failed requests are no new
 		// evidence.
-		hasRecovered := recent.Done >= minRequests && recent.Failed == 0
-		if ep.Held || hasRecovered {
+		if ep.Held || p.isRefutedBy(recent) {
 			continue
 		}
 		others := all.Minus(recent)
 		isWorse := failsFarMore(recent, others) && d.Penalty.Counts.FailsForMostMachines(s.Name, ep.Addr, now)
 		isProven := isWorse && recent.Failed >= minRequests && recent.FailsSignificantlyMore(others)
-		p, known := d.penalties[s.Name][key]
 		// Reports are by address, so the failures may be those of an earlier process. They count against this process
 		// only if more of them have been reported since the last update.
 		stillFails := known && completed[ep.Addr].AllFailed > p.failed
-		extendsPenalty := isWorse && now.Before(p.until) && !d.Penalty.EjectOutliers
-		if stillFails && (isProven || extendsPenalty) {
-			p.until = now.Add(penaltyTime)
-		}
+		isPenalized := now.Before(p.until)
+		acceptsWeakEvidence := isWorse && !d.Penalty.EjectOutliers
+		failed, until := completed[ep.Addr].AllFailed, now.Add(penaltyTime)
 		switch {
-		case now.Before(p.until):
-			next[key] = penalty{failed: completed[ep.Addr].AllFailed, until: p.until}
+		case stillFails && isProven:
+			next[key] = penalty{failed: failed, until: until}
+		case isPenalized && stillFails && acceptsWeakEvidence:
+			next[key] = penalty{failed: failed, until: until, restsOnStreak: p.restsOnStreak}
+		case isPenalized:
+			next[key] = penalty{failed: failed, until: p.until, restsOnStreak: p.restsOnStreak}
+		case acceptsWeakEvidence && d.streaks[s.Name][key].isLong(now):
+			next[key] = penalty{failed: failed, until: until, restsOnStreak: true}
 		case isProven:
-			next[key] = penalty{failed: completed[ep.Addr].AllFailed}
+			next[key] = penalty{failed: failed}
 		}
 	}
 	return next
@@ -158,13 +173,13 @@ func failsFarMore(endpoint, others loadstats.Requests) bool {
 // activePenalties returns the endpoints of s whose penalty has begun, but at most half of those in service, so that
 // wrong reports cannot overload the rest. The failing endpoints beyond that limit attract no extra requests, because a
 // single penalty makes Envoy switch from least request to weighted round robin.
-func activePenalties(s registry.Service, states map[probe.Key]penalty) (keys []probe.Key) {
+func activePenalties(s registry.Service, states map[probe.Key]penalty) (active []registry.Penalty) {
 	served := 0
 	for ep := range s.EachServed() {
 		served++
-		if states[ep.Key()].hasBegun() {
-			keys = append(keys, ep.Key())
+		if p := states[ep.Key()]; p.hasBegun() {
+			active = append(active, registry.Penalty{Key: ep.Key(), RestsOnStreak: p.restsOnStreak})
 		}
 	}
-	return keys[:min(len(keys), served/2)]
+	return active[:min(len(active), served/2)]
 }

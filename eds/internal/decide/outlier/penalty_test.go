@@ -57,7 +57,9 @@ func newTrafficModel(endpoints, machines int) *trafficModel {
 }
 
 func (m *trafficModel) isPenalized(i int) bool {
-	return slices.Contains(m.Penalties()["web"], m.service.Endpoints[i].Key())
+	return slices.ContainsFunc(m.Penalties()["web"], func(p registry.Penalty) bool {
+		return p.Key == m.service.Endpoints[i].Key()
+	})
 }
 
 func (m *trafficModel) pick() int {

@@ -13,8 +13,8 @@ import (
 )
 
 // A quiet service has too few requests to prove that an endpoint deserves a penalty, but least request favours a failing
-// endpoint all the same. This file detects failure streaks, which are much weaker evidence. A streak only makes Envoys use
-// round robin, which costs little if the endpoint turns out to be fine.
+// endpoint all the same. This file detects failure streaks, which are much weaker evidence. At first, a streak only makes
+// Envoys use round robin, which costs little if the endpoint turns out to be fine. A long streak leads to a penalty.
 //
 // Streaks are measured in requests instead of in seconds, with a cumulative sum (CUSUM), so they work at any request rate.
 //
@@ -28,6 +28,15 @@ const (
 
 	minStreakScore = 3
 	maxStreakScore = 10 // Four successes end a streak, however long it was.
+
+	// A streak is long once it has this score, and has stood out for this time. A penalty leaves the endpoint too few
+	// requests for stronger evidence, on which `rollcall replace` relies, so the time lets that evidence come first.
+	longStreakScore = 6
+	longStreakTime  = 15 * time.Second
+
+	// A streak stands out while the endpoints without one fail at most this share of their requests. Otherwise they
+	// probably share its cause.
+	maxUsualFailureShare = 0.2
 
 	// maxStreakChance is how likely it may be that some endpoint of a service has a streak by bad luck.
 	maxStreakChance = 0.001
@@ -47,6 +56,15 @@ type streak struct {
 	active     bool               // The score has been too high for bad luck, and has not fallen below minStreakScore since.
 	counted    loadstats.Requests // The endpoint's total requests at the last update.
 	lastFailed time.Time
+	// Since when the streak has been active while other endpoints do well. Zero if that is not so now.
+	standsOutSince time.Time
+}
+
+func (s streak) standsOut() bool { return !s.standsOutSince.IsZero() }
+
+// isLong reports whether the streak is enough evidence for a penalty.
+func (s streak) isLong(now time.Time) bool {
+	return s.score >= longStreakScore && s.standsOut() && now.Sub(s.standsOutSince) >= longStreakTime
 }
 
 // Streaks returns the endpoints that have a failure streak, by service. The map is never modified. It is replaced before
@@ -105,7 +123,7 @@ func (d *Detector) nextStreaks(s registry.Service, now time.Time) map[probe.Key]
 	completed := d.Penalty.Counts.Completed(s.Name, now)
 	next := make(map[probe.Key]streak)
 	var usual loadstats.Requests // The recent requests of the endpoints with a low score.
-	served := 0
+	served, anyLowScore := 0, false
 	for ep := range s.EachServed() {
 		served++
 		counts := completed[ep.Addr]
@@ -119,6 +137,7 @@ func (d *Detector) nextStreaks(s registry.Service, now time.Time) map[probe.Key]
 			st = streak{score: 1, counted: total, lastFailed: now}
 		}
 		if st.score < minStreakScore {
+			anyLowScore = true
 			usual = usual.Plus(loadstats.Requests{Done: counts.Done, Failed: counts.Failed})
 		}
 		// The state outlives a score of zero while the reports include a failure, so that none is counted twice.
@@ -128,10 +147,17 @@ func (d *Detector) nextStreaks(s registry.Service, now time.Time) map[probe.Key]
 		}
 	}
 	usualFailureRate := float64(usual.Failed) / float64(usual.Done+assumedSuccesses)
+	othersDoWell := anyLowScore && float64(usual.Failed) <= maxUsualFailureShare*float64(usual.Done)
 	for key, st := range next {
 		// This estimates how likely it is that some endpoint fails that many requests in a row at the usual rate.
 		chance := float64(served) * math.Pow(usualFailureRate, float64(st.score))
 		st.active = st.score >= minStreakScore && (st.active || chance <= maxStreakChance)
+		switch {
+		case !st.active || !othersDoWell:
+			st.standsOutSince = time.Time{}
+		case !st.standsOut():
+			st.standsOutSince = now
+		}
 		next[key] = st
 	}
 	return next

@@ -59,9 +59,11 @@ func TestFailingEndpointOfAQuietServiceGetsAStreakWithin20Seconds(t *testing.T) 
 	}
 }
 
-func TestStreakLastsUnderRoundRobinAndIsNoPenalty(t *testing.T) {
+// A penalty would leave the endpoint too few requests to be ejected.
+func TestStreakLastsAndIsNoPenaltyIfOutliersAreEjected(t *testing.T) {
 	for _, endpoints := range []int{2, 20} { // One of 20 gets so few requests that the load reports forget it.
 		m := newTrafficModel(endpoints, 1)
+		m.Penalty.EjectOutliers = true
 		m.rate = 1
 		m.failures[0] = 1
 		m.play(120)
@@ -140,7 +142,7 @@ func TestStreakEnds(t *testing.T) {
 		change func(*trafficModel)
 		within time.Duration
 	}{
-		"when the endpoint recovers": {func(m *trafficModel) { m.failures[0] = 0 }, 20 * time.Second},
+		"when the endpoint recovers": {func(m *trafficModel) { m.failures[0] = 0 }, penaltyTime},
 		"when the other fails too":   {func(m *trafficModel) { m.failures[1] = 1 }, 20 * time.Second},
 		"when the requests end":      {func(m *trafficModel) { m.rate = 0 }, streakMemory + time.Second},
 		"when another process has the address": {func(m *trafficModel) {

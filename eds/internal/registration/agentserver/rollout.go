@@ -108,11 +108,12 @@ func (s *Server) decisionAbout(service string, addr netip.AddrPort) (rollout age
 
 // describeFailingRequests returns the registry's verdict that requests to ep fail, or "" if there is none. A penalty
 // counts too, because it comes sooner, and can leave the endpoint too few requests ever to be judged as StateLying.
+// A penalty for a streak does not count, because one caller who repeats a failing URL can cause it.
 func describeFailingRequests(ep *registry.Endpoint) string {
 	switch {
 	case ep.State == registry.StateLying:
 		return fmt.Sprintf("all requests to %s fail", ep.Addr)
-	case ep.Penalized:
+	case ep.Penalized && !ep.OnStreak:
 		return fmt.Sprintf("most requests to %s fail", ep.Addr)
 	default:
 		return ""

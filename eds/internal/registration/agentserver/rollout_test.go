@@ -40,6 +40,16 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 	}
 }
 
+func TestPenaltyForAStreakDoesNotFailARollout(t *testing.T) {
+	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true, Penalized: true, OnStreak: true}
+	ep.Addr = address
+	s := New(Options{})
+	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
+	if got := s.decisionAbout("shop", address); got.Failing != "" || !got.Served {
+		t.Errorf("got %+v, want an endpoint in service without a verdict", got)
+	}
+}
+
 func TestRolloutIsIncompleteWhileOnlyMissingClientsCouldUseTheEndpoint(t *testing.T) {
 	const cutOff, silent = "Envoy edge is cut off", "no answer"
 	for name, tt := range map[string]struct {
