@@ -406,11 +406,11 @@ func compareCandidates(a, b *candidate) int {
 	)
 }
 
-// isFinished reports whether c's process will send no more updates. Either it has exited, or it is a registrar that
-// neither gossip nor a health stream reaches.
+// isFinished reports whether c's process will send no more updates. Either it has exited, or gossip has lost it and
+// the last response to a probe did not carry its ID. Whatever answers at its address may then be a later process.
 func (c *candidate) isFinished() bool {
-	isLostRegistrar := c.onBehalf && !c.alive && !c.evidence.Verified
-	return c.isGone() || isLostRegistrar
+	isLost := c.base.Source == Gossip && !c.alive && !c.evidence.Verified
+	return c.isGone() || isLost
 }
 
 // isHiddenButMayReturn reports whether c is left out of the Snapshot although its process may come back.

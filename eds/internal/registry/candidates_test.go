@@ -70,6 +70,27 @@ func TestAddressHasOneClaim(t *testing.T) {
 			2s b silent
 			2s a2 left and a silent
 			want held b`,
+		"a lost predecessor that never identified itself does not displace a successor whose registrar is lost": `
+			a b join
+			a lost             # A restarted server only remembers it.
+			1s a2 behalf
+			a a2 answer and b good
+			keep a2
+			2s a a2 b late
+			3s a a2 b silent
+			want isolated on
+			30s a2 lost
+			want held a2 b`,
+		"a lost process that has identified itself keeps the address from a later registrar that is lost too": `
+			a b join
+			all good
+			keep a
+			1s a2 behalf
+			a2 answer
+			2s a a2 b late
+			3s a a2 b silent
+			9s a a2 lost
+			want held a b`,
 		"the manual claim wins": `
 			a b join
 			1s manual a
