@@ -121,3 +121,20 @@ func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
 		})
 	}
 }
+
+// A server that has just started closes streams without a response, to redirect their Envoys.
+func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamClosedBeforeAnyResponse(t *testing.T) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
+		e := open()
+		s.ledger.Close(e.client, true, time.Now())
+		s.feed.removeSubscriber(e.configSubscriber)
+		updates(s, "a")
+		synctest.Wait()
+		route := s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"})
+		for _, st := range []ledger.AckStatus{route, s.ClusterAckStatus("a")} {
+			if st.NumAcked != 0 || st.Total != 1 {
+				t.Errorf("%d of %d have acknowledged, want 0 of 1", st.NumAcked, st.Total)
+			}
+		}
+	})
+}

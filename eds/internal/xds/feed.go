@@ -243,6 +243,10 @@ func (f *configFeed) watch(
 	applyRequest(sub)
 	sub.send = send
 	sub.watchCount++
+	if sub.watchCount == 1 {
+		// If the stream closes before its first response, only the ledger can tell a wait that this client needs the type.
+		s.updateLedger(sub)
+	}
 	f.noteProgress()
 	f.offer(s) // Offer all types, because routes may have been waiting for this ACK of the clusters.
 	watchCount := sub.watchCount
