@@ -12,10 +12,8 @@ var services = []string{"shop", "cart"}
 // buildFleet creates the machines. Any six consecutive seeds cover every number of servers, with and without the CA.
 func (w *world) buildFleet() {
 	w.hasCA = w.seed%2 == 0
-	for i := range 1 + int(w.seed%3) {
-		m := w.addMachine(fmt.Sprint("eds-", i+1), 1+i, joinclient.EDS)
-		m.server = &server{machine: m, dataDir: w.newDataDir()}
-		w.servers = append(w.servers, m.server)
+	for range 1 + w.seed%3 {
+		w.addServer()
 	}
 	if w.plan.chance(0.4) {
 		w.addApps(w.servers[0].machine, inContainer, inContainer)
@@ -23,11 +21,26 @@ func (w *world) buildFleet() {
 	w.addApps(w.addMachine("web-1", 11, joinclient.Upstream), inContainer, inContainer, throughAgent)
 	w.addApps(w.addMachine("web-2", 12, joinclient.Upstream), withLibrary, withRegistrar, renewing, holding)
 	w.addApps(w.addMachine("web-3", 13, joinclient.Upstream), throughConsul, throughConsul, registeredOnce)
-	for i := range 2 {
-		m := w.addMachine(fmt.Sprint("edge-", i+1), 21+i, joinclient.Envoy)
-		m.envoy = &envoy{machine: m, isDynamic: i == 0 || w.plan.chance(0.5)}
-		w.envoys = append(w.envoys, m.envoy)
-	}
+	w.addEnvoy(true)
+	w.addEnvoy(w.plan.chance(0.5))
+	w.addOperator()
+}
+
+func (w *world) addServer() {
+	number := len(w.servers) + 1
+	m := w.addMachine(fmt.Sprint("eds-", number), number, joinclient.EDS)
+	m.server = &server{machine: m, dataDir: w.newDataDir()}
+	w.servers = append(w.servers, m.server)
+}
+
+func (w *world) addEnvoy(isDynamic bool) {
+	number := len(w.envoys) + 1
+	m := w.addMachine(fmt.Sprint("edge-", number), 20+number, joinclient.Envoy)
+	m.envoy = &envoy{machine: m, isDynamic: isDynamic}
+	w.envoys = append(w.envoys, m.envoy)
+}
+
+func (w *world) addOperator() {
 	w.operator = newOperator(w.addMachine("laptop", 31, joinclient.Operator))
 }
 

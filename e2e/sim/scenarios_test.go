@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"os"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+// This file holds sequences of events that the random rounds seldom or never produce.
+
+// playScenario starts a fleet with one server, the given number of Envoys and one machine with applications of the given
+// kinds. It then calls play, after which the fleet must recover. The invariants apply throughout.
+func playScenario(t *testing.T, envoys int, kinds []appKind, play func(*world)) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	dir := newDiskDir(t)
+	defer os.RemoveAll(dir)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, dir, &tally{counts: make(map[string]int)})
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		defer w.shutDown()
+		w.addServer()
+		w.addApps(w.addMachine("web-1", 11, joinclient.Upstream), kinds...)
+		for range envoys {
+			w.addEnvoy(true)
+		}
+		w.addOperator()
+		w.startFleet()
+		w.awaitRecovery()
+		play(w)
+		w.awaitRecovery()
+	})
+}
+
+// The restarted server remembers the upstream, but has never seen it identify itself, so the responses of the next
+// application at its port do not prove that it has exited.
+func TestAnExpiredLeaseDoesNotReturnAnAddressToADeadUpstream(t *testing.T) {
+	playScenario(t, 1, []appKind{withLibrary, withLibrary}, func(w *world) {
+		s, reused := w.servers[0], w.slots[0]
+		s.process.kill()
+		w.endApp(reused.app)
+		w.sleep(afterPartition) // Gossip notices the crash.
+		reused.kind = registeredOnce
+		w.startApp(reused, reused.app.addr.Port())
+		w.startServer(s)
+		w.awaitRecovery()
+		w.sleep(2 * leaseTime)
+	})
+}
+
+// An Envoy that has endpoints is also protected by their number, because a starting server sends it no fewer. A new
+// Envoy has none, so it depends on the server's wait for gossip to settle.
+func TestANewEnvoyGetsNoIncompleteListFromAStartingServer(t *testing.T) {
+	playScenario(t, 1, []appKind{withLibrary, withLibrary}, func(w *world) {
+		s, e := w.servers[0], w.envoys[0]
+		s.process.kill()
+		e.process.kill()
+		m := w.addMachine("web-2", 12, joinclient.Upstream)
+		w.addApps(m, withLibrary)
+		w.boot(m, 0)
+		repair := w.cutOff(s, m)
+		w.later(500*time.Millisecond, repair)
+		w.startServer(s)
+		w.sleep(10 * time.Millisecond)
+		w.startEnvoy(e)
+
+		service := m.slots[0].service
+		for e.clusters[service] == nil && time.Since(s.startedAt) < afterServerStart {
+			w.sleep(time.Millisecond)
+		}
+		if v := w.compareEndpoints("the first list of "+e.String(), service, e.clusters[service].healthy(), nil); v != nil {
+			w.report(*v)
+		}
+	})
+}
+
+// An isolated server keeps the endpoints that are in service, which a drained one is not. Its registration would end
+// after an hour of silence, far longer than any random fault, and an application that registered once would not return.
+func TestAnIsolatedServerKeepsTheRegistrationOfADrainedEndpoint(t *testing.T) {
+	playScenario(t, 0, []appKind{registeredOnce, registeredOnce}, func(w *world) {
+		a := w.slots[0].app
+		drain := w.drainRecord(a.target())
+		w.setRecord(drain, drained, false)
+		w.awaitRecovery()
+		repair := w.cutOff(w.servers[0], a.machine)
+		w.sleep(gossip.DefaultForget + 3*time.Minute)
+		repair()
+		w.setRecord(drain, absent, false)
+	})
+}
+
+// cutOff drops all packets from a server to a machine until repair is called.
+func (w *world) cutOff(s *server, m *machine) (repair func()) {
+	w.tracef("%s is cut off from %s", s.machine.name, m.name)
+	return w.net.Block(networksOf([]*machine{s.machine}), networksOf([]*machine{m}))
+}
