@@ -52,6 +52,8 @@ func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 	switchTo := func(dialed string, listed ...string) update {
 		return update{reply: replyFrom(dialed, Upstream, listed...), isNewServer: true}
 	}
+	withoutOne := renewal(two, two, moved)
+	withoutOne.RevokedServers = []netip.Addr{netip.MustParseAddr(one)}
 	for title, tt := range map[string]struct {
 		updates []update
 		want    []string
@@ -62,6 +64,15 @@ func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 		"a name that has moved":     {[]update{switchTo(name, one), renewal(name, moved)}, []string{name, moved}},
 		"a server that just starts": {[]update{switchTo(name, one, two), renewal(name, one)}, []string{name, one, two}},
 		"a switch":                  {[]update{switchTo(name, one), switchTo(moved, moved)}, []string{moved}},
+		"one of three is away": {
+			[]update{switchTo(one, one, two, moved), renewal(two, two, moved), renewal(moved, moved, two)},
+			[]string{moved, two, one},
+		},
+		"one of three is revoked": {[]update{switchTo(one, one, two, moved), withoutOne}, []string{two, moved}},
+		"servers that are replaced again and again": {[]update{
+			switchTo(one, one, "10.0.1.1"), renewal(one, one, "10.0.1.2"), renewal(one, one, "10.0.1.3"),
+			renewal(one, one, "10.0.1.4"), renewal(one, one, two),
+		}, []string{one, two, "10.0.1.4", "10.0.1.3", "10.0.1.2"}},
 		"a switch by a server's own machine": {[]update{
 			{reply: replyFrom(one, EDS, one, two), address: netip.MustParseAddr(one), isNewServer: true},
 			{reply: replyFrom(moved, EDS, moved), address: netip.MustParseAddr(moved), isNewServer: true},

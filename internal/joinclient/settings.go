@@ -160,17 +160,7 @@ func newSettings(response Response, previous Settings, address string, keysVersi
 		s[edsSetting] = append(s[edsSetting], server.XDS)
 		s[joinSetting] = append(s[joinSetting], server.Gossip)
 	}
-	// A server that lists only itself may have just started and not know its peers yet, so keep the other servers from
-	// the previous settings.
-	if len(response.Servers) == 1 {
-		for i, api := range previous[serverSetting] {
-			for _, name := range serverLists {
-				if api != s[serverSetting][0] && i < len(previous[name]) {
-					s[name] = append(s[name], previous[name][i])
-				}
-			}
-		}
-	}
+	s.keepAbsentServers(previous)
 	if len(response.EDSPublic) == 0 {
 		delete(s, "eds-pub")
 	}
@@ -185,6 +175,28 @@ func newSettings(response Response, previous Settings, address string, keysVersi
 		delete(s, "eds-pub")
 	}
 	return s
+}
+
+// maxAbsentServers limits how many unreachable EDS servers a machine keeps. A server that was destroyed without a
+// revocation never returns, and each such address can delay an Envoy's failover by one connection attempt.
+const maxAbsentServers = 3
+
+// keepAbsentServers appends the EDS servers that only the previous settings have, because a response lists only those
+// that are reachable at the moment. Absent servers always go last, so the limit drops those that went away first.
+func (s Settings) keepAbsentServers(previous Settings) {
+	listed := len(s[serverSetting])
+	mayBeStarting := listed == 1 // Such a server does not know its peers yet, however many are running.
+	for i, api := range previous[serverSetting] {
+		isFull := !mayBeStarting && len(s[serverSetting]) >= listed+maxAbsentServers
+		if isFull || slices.Contains(s[serverSetting], api) {
+			continue
+		}
+		for _, name := range serverLists {
+			if i < len(previous[name]) {
+				s[name] = append(s[name], previous[name][i])
+			}
+		}
+	}
 }
 
 // isValid reports whether all of the server's addresses are valid ip:port pairs.

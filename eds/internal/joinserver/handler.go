@@ -338,7 +338,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		}
 	}
 	response.CA = string(h.Authority.PEM())
-	response.RevokedServers = h.Store.revokedServers()
+	response.RevokedServers = h.Store.Roster().formerServers(time.Now())
 	if m.Role.HasGossipKeys() {
 		if response.Keys, err = h.keysFor(req); err != nil {
 			return err

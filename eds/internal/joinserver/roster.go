@@ -27,6 +27,7 @@ type Roster struct {
 	byAddress map[netip.Addr][]*Machine
 	byName    map[string][]*Machine
 	revoked   []*Machine
+	servers   []*Machine // The machines with the role eds.
 	lag       *keyLag // Nil except in the Roster that a Lockout passes on.
 }
 
@@ -43,6 +44,9 @@ func newRoster(machines []Machine) *Roster {
 		}
 		if m.IsRevoked() {
 			r.revoked = append(r.revoked, m)
+		}
+		if isServerMachine(m) {
+			r.servers = append(r.servers, m)
 		}
 	}
 	return r

@@ -226,3 +226,21 @@ func TestOnlyARecentRevocationOfItsMachineExplainsALostMember(t *testing.T) {
 		}
 	}
 }
+
+func TestMachinesAreToldToForgetOnlyServersThatWillNotReturn(t *testing.T) {
+	server := func(m *Machine) { m.Role = joinclient.EDS }
+	for name, tt := range map[string]struct {
+		machines []Machine
+		isFormer bool
+	}{
+		"away":         {[]Machine{machineAt("eds", day, server, seen(time.Hour))}, false},
+		"left":         {[]Machine{machineAt("eds", day, server, hasLeft)}, true},
+		"revoked":      {[]Machine{machineAt("eds", day, server, revokedNow)}, true},
+		"joined again": {[]Machine{machineAt("eds", day, server, hasLeft), machineAt("eds", time.Hour, server)}, false},
+		"no server":    {[]Machine{machineAt("web", day, hasLeft)}, false},
+	} {
+		if got := newRoster(tt.machines).formerServers(rosterNow); slices.Contains(got, sharedAddr) != tt.isFormer {
+			t.Errorf("%s: the former servers are %v", name, got)
+		}
+	}
+}
