@@ -178,8 +178,13 @@ func TestListIsAnsweredWithWarnings(t *testing.T) {
 		}
 		return strings.Join(got.Warnings, "\n")
 	}
-	if got := warned("POST", list(8081, 8090)); got != "" {
-		t.Errorf("a list beside the members is answered with %s", got)
+	if got := warned("POST", `{"hosts":[{"ip_address":"127.0.0.1","port":8081,"probe":true}]}`); got != "" {
+		t.Errorf("a probed list is answered with %s", got)
+	}
+	r.do("DELETE", "/edsservice/myservice", "")
+	got := warned("POST", list(8081, 8090))
+	if !strings.HasPrefix(got, "127.0.0.1:8081 is also registered") || !strings.Contains(got, "--probe") || strings.Contains(got, "8090") {
+		t.Errorf("a list with a registered address is answered with %s", got)
 	}
 	if got, want := warned("PUT", list(8081, 9, 8090)), "127.0.0.1:9 refuses connections\n127.0.0.1:8090 is not an endpoint that registered itself for service \"myservice\""; got != want {
 		t.Errorf("the warnings are\n%s\nwant\n%s", got, want)

@@ -15,13 +15,14 @@ import (
 // Limits on checking the addresses in a new manual list, which is a list of endpoints that an operator has given by
 // hand.
 const (
-	maxCheckedAddresses = 16 // Limits both the dead addresses that are reported and the unregistered ones that are dialed.
+	maxCheckedAddresses = 16 // Limits both the registered addresses that are reported and the unregistered ones that are dialed.
 	warningDialTimeout  = 500 * time.Millisecond
 )
 
 // manualListWarnings returns warnings about the manual list o, which has just been stored. It flags addresses that are
 // dead or refuse connections. If the list pins the service, which means that it replaces the registered endpoints, it
-// also flags addresses that no member has registered.
+// also flags addresses that no member has registered. Otherwise it flags those that a member has registered, unless they
+// are probed.
 func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var warnings []string
 	var unregistered []netip.AddrPort
@@ -35,6 +36,11 @@ func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override
 			unregistered = append(unregistered, listed.Addr)
 		case atAddress[i].State == registry.StateDead && len(warnings) < maxCheckedAddresses:
 			warnings = append(warnings, fmt.Sprintf("%s is dead", listed.Addr))
+		}
+		if i >= 0 && o.Mode == override.Merge && !listed.Probe && len(warnings) < maxCheckedAddresses {
+			warnings = append(warnings, fmt.Sprintf("%s is also registered; once the EDS servers have forgotten that "+
+				`registration, it gets requests even if it is down: leave it out, or use --probe ("probe": true)`,
+				listed.Addr))
 		}
 	}
 	sample := unregistered[:min(len(unregistered), maxCheckedAddresses)]

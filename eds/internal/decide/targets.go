@@ -20,7 +20,7 @@ import (
 const deadProbeTime = time.Minute
 
 // targetSet maintains the list of endpoints to probe: live members that allow it, lost members that may come back, and
-// manual endpoints for which an operator has requested probes.
+// manual endpoints for which an operator has requested probes, or the registry a check of the port.
 //
 // A member is lost if gossip considers it dead. Gossip can be wrong, so a lost member is still probed until it is clear
 // that its process is gone. It is then abandoned: probing stops, and only its last verdict is kept.
@@ -32,6 +32,7 @@ type targetSet struct {
 	turn   healthcheck.Turn
 	plans  []probePlan // One entry for each member, sorted by ID.
 	manual []*probe.Target
+	ports  []*probe.Target // The targets from setPortChecks, which the next update adds to manual.
 	// The targets from plans and manual, sorted by key. The slice is replaced, never modified.
 	list []*probe.Target
 
@@ -86,7 +87,7 @@ func (t *targetSet) update(
 	}
 	changed = changed || slices.ContainsFunc(old, func(plan probePlan) bool { return plan.activeTarget() != nil })
 	t.plans = plans
-	manual := manualTargets(overrides, t.turn)
+	manual := withPortTargets(manualTargets(overrides, t.turn), t.ports)
 	if !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool { return *a == *b }) {
 		t.manual = manual
 		changed = true
@@ -238,6 +239,33 @@ func manualTargets(overrides []override.Override, turn healthcheck.Turn) (target
 		}
 	}
 	slices.SortFunc(targets, probe.CompareTargets)
+	return slices.CompactFunc(targets, func(a, b *probe.Target) bool { return a.Key == b.Key })
+}
+
+// setPortChecks records the TCP checks that the services need. The servers do not take turns at them, because nothing
+// else tells a server that the port has closed.
+func (t *targetSet) setPortChecks(services []registry.Service) {
+	t.ports = nil
+	for i := range services {
+		for _, check := range services[i].PortChecks {
+			t.ports = append(t.ports, &probe.Target{
+				Key:        probe.Key{Addr: check.Addr},
+				Kind:       fleet.ProbeTCP,
+				ThirdParty: true,
+				NotBefore:  check.NotBefore,
+			})
+		}
+	}
+}
+
+// withPortTargets returns both lists as one, sorted by address. An address that is in both keeps its health check, which
+// also notices a refused connection.
+func withPortTargets(probed, ports []*probe.Target) []*probe.Target {
+	if len(ports) == 0 {
+		return probed
+	}
+	targets := slices.Concat(probed, ports)
+	slices.SortStableFunc(targets, probe.CompareTargets)
 	return slices.CompactFunc(targets, func(a, b *probe.Target) bool { return a.Key == b.Key })
 }
 

@@ -107,6 +107,9 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
 	}
+	if delay := time.Until(t.NotBefore); delay > 0 {
+		w.nextTick = time.Now().Add(min(delay, w.interval()))
+	}
 	if known.Probed && w.takesTurns() && !w.isInDoubt() {
 		w.nextTick = w.nextTurn(time.Now())
 	}

@@ -43,10 +43,11 @@ type candidate struct {
 	usesFinalEvidence bool // The endpoint is no longer probed, so evidence holds its last results.
 	dropped           bool // The inputs have changed, and a new candidate replaces this one.
 
-	// The next three fields depend on the rest of the service. They are set by rank.
-	excluded   bool // An override keeps the endpoint out of service, or another candidate holds its address.
+	// The next four fields depend on the rest of the service. They are set by rank.
+	excluded   bool // An override or mergeState keeps the endpoint out, or another candidate holds its address.
 	forced     bool // An override forces the endpoint into service regardless of its health.
 	superseded bool // A higher-ranked process has the same address.
+	mergeState mergeState
 
 	silence *silenceState // Nil unless the proposal's reason is inconclusive.
 
@@ -237,12 +238,12 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 	}
 }
 
-// manualCandidate returns the candidate for an endpoint on a manual list. It is served unconditionally unless the
-// operator asked for it to be probed.
+// manualCandidate returns the candidate for an endpoint on a manual list. Its proposal is to serve it unless the
+// operator asked for it to be probed. The evidence about an endpoint that is not probed only matters to mergeStateOf.
 func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
 	c := &candidate{key: probe.Key{Addr: ep.Addr}, proposal: proposal{state: StateUnprobed}}
+	c.evidence = evidence[c.key]
 	if ep.Probe {
-		c.evidence = evidence[c.key]
 		c.proposal = proposalFromProbes(c.evidence)
 	}
 	if since.After(c.proposal.since) {
@@ -259,15 +260,20 @@ func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.
 	return c
 }
 
+// showsMemberHealth reports whether c is displayed with the state of the member at its address.
+func (c *candidate) showsMemberHealth() bool {
+	return c.memberAtAddr != nil && c.mergeState != mergeTakenOver
+}
+
 // health returns the state of c before the guard, damping and overrides are applied.
 func (c *candidate) health() string {
-	if c.memberAtAddr != nil {
+	if c.showsMemberHealth() {
 		return c.memberAtAddr.base.State
 	}
 	return c.base.State
 }
 
-// isUnprobedManual reports whether an operator listed c without a probe, so that it is served regardless of its health.
+// isUnprobedManual reports whether an operator listed c without a probe, so that no health check removes it.
 func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && !c.base.Probe }
 
 // rank works out which of the candidates in ranked[start:end] are excluded, forced or superseded. The bounds may lie
@@ -289,7 +295,12 @@ func (svc *serviceCandidates) rank(start, end int) {
 				member = svc.ranked[i+1].candidate
 			}
 		}
-		if cand.appliedOverride != applied || cand.memberAtAddr != member {
+		merged := mergeServed
+		if svc.mode == override.Merge && member != nil {
+			merged = mergeStateOf(cand.candidate, member)
+		}
+		if cand.appliedOverride != applied || cand.memberAtAddr != member || cand.mergeState != merged {
+			cand.mergeState = merged
 			cand.appliedOverride = applied
 			cand.memberAtAddr = member
 			cand.endpoint = nil
@@ -298,7 +309,8 @@ func (svc *serviceCandidates) rank(start, end int) {
 		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
 		isOutsidePin := svc.mode == override.Pin && cand.base.Source == Gossip && !cand.forced
 		isOutByOverride := applied.takesOut() || cand.group == noGroup || isOutsidePin
-		cand.excluded = isDuplicate || isOutByOverride
+		isWithdrawn := merged == mergeWithdrawn && !cand.forced
+		cand.excluded = isDuplicate || isOutByOverride || isWithdrawn
 		cand.evaluated = false
 	}
 }
@@ -343,7 +355,7 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 		return
 	}
 	ep := c.appliedOverride.apply(*c.base)
-	if member := c.memberAtAddr; member != nil {
+	if member := c.memberAtAddr; c.showsMemberHealth() {
 		ep.State = member.base.State
 		ep.Since = member.base.Since
 		ep.Started = member.base.Started

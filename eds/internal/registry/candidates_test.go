@@ -95,7 +95,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			a b join
 			1s manual a
 			want served a b
-			2s a dead
+			2s a failing
 			want served a b
 			3s unpin
 			want served b`,

@@ -79,7 +79,7 @@ func TestRegistryDecidesWhichEndpointsServe(t *testing.T) {
 		{name: "merge alone makes a service", overrides: []override.Override{manual(override.Merge, 18080)}, want: []uint16{18080}},
 		{
 			name:    "a manual host outranks a member on the same address",
-			members: []*fleet.Member{upstream(1, health(fleet.Draining))}, overrides: []override.Override{manual(override.Merge, 8081)},
+			members: []*fleet.Member{upstream(1, health(fleet.Unhealthy))}, overrides: []override.Override{manual(override.Merge, 8081)},
 			want: []uint16{8081},
 		},
 		{name: "pin serves its list alone", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Pin, 18080)}, want: []uint16{18080}},

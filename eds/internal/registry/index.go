@@ -246,9 +246,9 @@ func (x *index) dropManual(svc *serviceCandidates) {
 func (x *index) updateManualEvidence(in *Input, hist history) {
 	for svc, endpoints := range x.manualLists {
 		for i := range endpoints {
-			if ep := &endpoints[i]; ep.Probe && in.Evidence[svc.manual[i].key] != svc.manual[i].evidence {
+			if in.Evidence[svc.manual[i].key] != svc.manual[i].evidence {
 				x.drop(svc.manual[i])
-				svc.manual[i] = svc.addManual(ep, in, hist)
+				svc.manual[i] = svc.addManual(&endpoints[i], in, hist)
 			}
 		}
 	}

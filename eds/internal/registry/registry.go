@@ -318,6 +318,7 @@ func (svc *serviceCandidates) evaluate(
 		anyServed, svc.anyOnTrial = anyServed || cand.served, svc.anyOnTrial || cand.onTrial
 	}
 	svc.serving = anyServed
+	s.PortChecks = svc.portChecks()
 	s.applyDeclarations(svc.declarations())
 	s.Split, s.Outliers = svc.assignWeights(now, cmp.Or(s.Near, opts.Near)), svc.listOutliers(state)
 	svc.assignEnvoyWeights(&s, opts.Policy)

@@ -110,8 +110,10 @@ func (s *script) event(words []string) {
 		}
 	case reports[verb] != nil:
 		s.say(s.names(words[:last]), reports[verb])
+	case words[0] == "port":
+		s.probes(s.names(words[1:last]), func(name string) probe.Key { return probe.Key{Addr: addrOf(name)} }, probeEvents[verb])
 	case probeEvents[verb] != nil:
-		s.probes(s.names(words[:last]), probeEvents[verb])
+		s.probes(s.names(words[:last]), s.key, probeEvents[verb])
 	default:
 		s.t.Errorf("no such event: %q", words)
 	}
@@ -199,16 +201,16 @@ func (s *script) gossip(names []string, service string, change func(*fleet.Membe
 	}
 }
 
-func (s *script) probes(names []string, change func(*probe.Evidence)) {
+func (s *script) probes(names []string, keyOf func(string) probe.Key, change func(*probe.Evidence)) {
 	s.in.EvidenceRevision++
 	for _, name := range names {
-		e := s.in.Evidence[s.key(name)]
+		e := s.in.Evidence[keyOf(name)]
 		was := e.Verdict
 		change(&e)
 		e.Probed = true
 		if e.Verdict != was {
 			e.Since = s.in.Now
 		}
-		s.in.Evidence[s.key(name)] = e
+		s.in.Evidence[keyOf(name)] = e
 	}
 }

@@ -29,6 +29,7 @@ import (
 //	HOSTS good | answer | late | failing | silent | hanging | refused | dead | contradicted | replaced | unable | untried
 //	HOSTS fail | suspicious | cut | work | idle     what clients say: that all requests fail, by several
 //	                     machines or one; that those of zone b fail; that some succeed; nothing
+//	port HOSTS good | dead | …   the same for the check of a merged address
 //	HOSTS few            all requests fail, but too few for outlier detection
 //	HOSTS of SERVICE     they join that service, instead of "s"
 //	manual HOSTS, probe HOSTS, pin HOSTS, unpin                               operator

@@ -64,6 +64,8 @@ type Service struct {
 	// The endpoints that the guard holds, or has released because clients' requests to them fail. The registry needs
 	// the clients' reports about them.
 	Guarded []netip.AddrPort
+	// The merged addresses for which the registry needs to know whether they accept connections.
+	PortChecks []PortCheck
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one. Its HTTPSettings are the effective ones, and are empty where the default applies.
@@ -362,4 +364,13 @@ func (s Service) EndpointsAt(addr netip.AddrPort) []*Endpoint {
 		end++
 	}
 	return s.Endpoints[i:end:end]
+}
+
+// ListedMemberAt returns the ID of the member that would own addr if an operator had not listed that address, or
+// uuid.Nil if there is none.
+func (s Service) ListedMemberAt(addr netip.AddrPort) uuid.UUID {
+	if sameAddr := s.EndpointsAt(addr); len(sameAddr) > 1 && sameAddr[0].Source == Manual {
+		return sameAddr[1].ID
+	}
+	return uuid.Nil
 }

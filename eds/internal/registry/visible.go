@@ -66,7 +66,7 @@ func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.T
 // other process has taken its address (superseded), and that its own gossip state and probes give no reason to remove
 // it.
 func (c *candidate) isOutOnlyByOverride() bool {
-	return c.excluded && !c.superseded && c.proposal.reason == reasonNone
+	return c.excluded && !c.superseded && c.proposal.reason == reasonNone && c.mergeState != mergeWithdrawn
 }
 
 // outSince returns when an endpoint stopped getting traffic. Several causes may keep it out at once, and the earliest

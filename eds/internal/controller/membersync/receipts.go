@@ -115,6 +115,8 @@ type drainState struct {
 	quietSince  time.Time    // Since when no client sends new requests. Zero until then.
 	releasedAt  time.Time    // When clients were told to close their connections. Zero if load reports were conclusive.
 	unconfirmed []netip.Addr // Machines that may still have requests in flight.
+	// An operator has listed the address too, and the manual endpoint leaves service for this drain.
+	drainsManual bool
 }
 
 func (state *receiptState) isRemoval() bool { return state.drainState != nil }
@@ -264,6 +266,12 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		}
 		r.states[m.ID] = state
 	}
+	if draining {
+		state.drainsManual = isManualEndpointOut(snap, m)
+		if state.drainsManual {
+			state.servedSince = time.Time{} // The manual endpoint may have been served before any load report.
+		}
+	}
 	if !draining && state.endpoint != &m.Endpoint {
 		same := state.endpoint.Equal(&m.Endpoint)
 		state.endpoint = &m.Endpoint
@@ -280,6 +288,13 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		state.done = false
 	}
 	return state
+}
+
+// isManualEndpointOut reports whether a manual endpoint owns the address of m, and is out of service.
+func isManualEndpointOut(snap *registry.Snapshot, m *fleet.Member) bool {
+	svc, _ := snap.Find(m.Service)
+	sameAddr := svc.EndpointsAt(m.Endpoint.Addr)
+	return len(sameAddr) > 0 && sameAddr[0].Source == registry.Manual && !sameAddr[0].Served
 }
 
 // isOutdatedFor reports whether the receipts for m, which is served or draining, have to start afresh.
@@ -330,7 +345,8 @@ func (r *Receipts) sendIfDue(
 	// An endpoint counts as removed if clients no longer have it, or if another process now serves its address. An
 	// endpoint that is announced on an application's behalf must also wait for its requests to finish.
 	isInService := acks.InService && acks.ID == m.ID
-	isTakenOver := acks.InService && acks.ID != m.ID
+	awaitsManualRemoval := state.isRemoval() && state.drainsManual // The clients may not have been sent it yet.
+	isTakenOver := acks.InService && acks.ID != m.ID && !awaitsManualRemoval
 	removed := acks.Removed || isTakenOver
 	hasRequests := false
 	isLiveRegistrar := m.Probe.OnBehalf && m.Liveness == fleet.Alive

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -400,4 +401,29 @@ func TestLaterEnvoysAreCountedForALeavingMember(t *testing.T) {
 	o.envoy("second").takeAll()
 	o.want(a, fleet.ReceiptGone, 2)
 	o.silence("nothing is new since")
+}
+
+func TestDrainAtAMergedAddressWaitsUntilClientsHaveRemovedIt(t *testing.T) {
+	o := newReceiptFixture(t)
+	snapshotOf := func(m fleet.Member) *registry.Snapshot {
+		list := override.Override{
+			Key: override.Key{Service: m.Service}, Mode: override.Merge,
+			Endpoints: []override.Endpoint{{Endpoint: backend(1).Endpoint}},
+		}
+		snap, _ := registry.New(registry.Options{}).
+			Decide(registry.Input{Settled: true, Members: []*fleet.Member{&m}, Overrides: []override.Override{list}})
+		return snap
+	}
+	a := backend(1)
+	o.server.Update(snapshotOf(a))
+	edge := o.envoy("edge")
+	edge.take(1)
+
+	a.Revision++
+	a.Endpoint.Health = fleet.Draining
+	o.receipts.Update(snapshotOf(a))
+	o.want(a, fleet.ReceiptPending, 1) // The xDS server has not pushed the removal yet.
+	o.server.Update(snapshotOf(a))
+	edge.take(2)
+	o.wantAfterPending(a, fleet.ReceiptGone, 1)
 }

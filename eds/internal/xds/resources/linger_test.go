@@ -90,3 +90,24 @@ func TestEndpointOfAProgramLeavesOnceItIsLetGo(t *testing.T) {
 		t.Errorf("clients have %q, want %q", got, hostA)
 	}
 }
+
+func TestMergedAddressLingersWhileItsApplicationDrains(t *testing.T) {
+	member := &fleet.Member{
+		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
+		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
+	}
+	s := start(time.Hour)
+	for _, served := range []bool{true, false} {
+		web := service("web", hostA, hostB, hostB)
+		manual, registered := web.Endpoints[1], web.Endpoints[2]
+		manual.ID, manual.Source, manual.Served = uuid.Nil, registry.Manual, served
+		manual.State = registry.StateDraining
+		registered.ID, registered.Served = member.ID, false
+		snap := settled(web)
+		snap.Members = []*fleet.Member{member}
+		s.Update(snap)
+	}
+	if got, want := s.lines("web"), hostA+", "+hostB+" leaves"; got != want {
+		t.Errorf("the assignment is %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,98 @@
+package registry
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+const mergedAndRegistered = "a b join\nall good\nmanual a\n"
+
+func TestMergedAddressFollowsItsMember(t *testing.T) {
+	for name, lines := range map[string]string{
+		"a stop, and then another program": `
+			1s a draining
+			want served b
+			2s a left
+			want served b
+			3s port a dead
+			want served b
+			want a left
+			4s port a good
+			want served a b
+			want a unprobed
+			5s port a silent
+			want served a b
+			6s port a dead
+			want served b`,
+		"an open port does not end a drain": `
+			1s a draining and port a good
+			want served b
+			2s a lost
+			want served a b`,
+		"a kill, and then a restart": `
+			1s a dead
+			want served b
+			2s port a dead and a lost
+			want served b
+			3s a2 join
+			want served a b`,
+		"an application that exits under its registrar": `
+			a behalf
+			1s a unhealthy and port a dead
+			want served b`,
+		"timeouts and failed checks": `
+			keep a
+			1s a failing
+			port a good
+			want a unhealthy
+			2s a hanging
+			3s a silent and port a silent
+			4s a lost
+			1h`,
+		"a firewall that rejects this server": `
+			keep a
+			1s a contradicted and port a dead
+			2s a refused`,
+		"another process answers at once": `
+			keep a
+			1s a replaced`,
+		"a forgotten member": `
+			1s a left and port a dead
+			1h a forgotten
+			want served a b`,
+		"a member of another service": `
+			manual c
+			c of other
+			1s c left and port c dead
+			want served a-c`,
+		"force": `
+			force at a
+			keep a
+			1s a draining
+			2s a left and port a dead`,
+		"a pin": `
+			pin a
+			keep a
+			1s a draining
+			2s a left and port a dead`,
+	} {
+		t.Run(name, func(t *testing.T) { play(t, mergedAndRegistered+lines) })
+	}
+}
+
+func TestMergedPortIsOnlyCheckedAfterItsMemberHasGone(t *testing.T) {
+	for lines, want := range map[string][]PortCheck{
+		"manual c":            nil,
+		"1s a draining":       nil,
+		"1s b dead":           nil,
+		"1s a dead and pin a": nil,
+		"1s a dead":           {{Addr: addrOf("a")}},
+		"1s a left":           {{Addr: addrOf("a"), NotBefore: epoch.Add(time.Second + exitGracePeriod)}},
+	} {
+		svc, _ := play(t, mergedAndRegistered+lines).snap.Find("s")
+		if !slices.Equal(svc.PortChecks, want) {
+			t.Errorf("after %q, the checks are %v, want %v", lines, svc.PortChecks, want)
+		}
+	}
+}
