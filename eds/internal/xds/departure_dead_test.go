@@ -24,9 +24,9 @@ func without(s registry.Service, state string, addrs ...string) registry.Service
 	return out
 }
 
-// Where half of its endpoints or fewer are healthy, Envoy sends requests to the others
+// Where fewer than half of its endpoints are healthy, Envoy sends requests to the others
 // too: the dead must not be among them.
-func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
+func TestDeadEndpointsAreSentOnlyIfHalfAreHealthy(t *testing.T) {
 	const hostD = "10.0.0.4:80"
 	all := service("web", hostA, hostB, hostC, hostD)
 	for _, tt := range []struct {
@@ -35,9 +35,10 @@ func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
 		want string
 	}{
 		{"one of four dies", without(all, registry.StateDead, hostA), hostA + " leaves, " + hostB + ", " + hostC + ", " + hostD},
-		{"half die", without(all, registry.StateDead, hostA, hostB), hostC + ", " + hostD},
-		{"half hang", without(all, registry.StateHanging, hostA, hostB), hostC + ", " + hostD},
-		{"half are unhealthy", without(all, registry.StateUnhealthy, hostA, hostB), hostC + ", " + hostD},
+		{"half die", without(all, registry.StateDead, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
+		{"most die", without(all, registry.StateDead, hostA, hostB, hostC), hostD},
+		{"most hang", without(all, registry.StateHanging, hostA, hostB, hostC), hostD},
+		{"most are unhealthy", without(all, registry.StateUnhealthy, hostA, hostB, hostC), hostD},
 		{"all die", without(all, registry.StateDead, hostA, hostB, hostC, hostD), ""},
 		{"half drain", without(all, registry.StateDraining, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
 		{"half are excluded", without(all, registry.StateHealthy, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
@@ -72,26 +73,26 @@ func TestDeadEndpointsAreSentOnlyBesideAHealthyMajority(t *testing.T) {
 }
 
 // How many are healthy depends on what this client has, not on what another one has.
-func TestHealthyMajorityIsComputedForEachClient(t *testing.T) {
+func TestHealthyShareIsComputedForEachClient(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
-		all := service("web", hostA, hostB, hostC, "10.0.0.4:80")
+		all := service("web", hostA, hostB, hostC)
 		s.Update(settled(all))
 		quick, slow := open(), open()
 		for _, c := range []subscriber{quick, slow} {
 			c.subscribe("web")
-			c.ack(next(t, c, "1", "web: "+hostA+", "+hostB+", "+hostC+", 10.0.0.4:80"))
+			c.ack(next(t, c, "1", "web: "+hostA+", "+hostB+", "+hostC))
 		}
 		first := without(all, registry.StateDead, hostA)
 		s.Update(settled(first))
-		quick.ack(next(t, quick, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC+", 10.0.0.4:80"))
-		slow.nack(next(t, slow, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC+", 10.0.0.4:80"), "no")
-		quick.ack(next(t, quick, "3", "web: "+hostB+", "+hostC+", 10.0.0.4:80"))
+		quick.ack(next(t, quick, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC))
+		slow.nack(next(t, slow, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC), "no")
+		quick.ack(next(t, quick, "3", "web: "+hostB+", "+hostC))
 		s.eventuallyAcked(t, "web", 1)
 
 		s.Update(settled(without(first, registry.StateDead, hostB)))
-		quick.ack(next(t, quick, "4", "web: "+hostB+" leaves, "+hostC+", 10.0.0.4:80"))
-		next(t, slow, "3", "web: "+hostC+", 10.0.0.4:80")
-		quick.ack(next(t, quick, "5", "web: "+hostC+", 10.0.0.4:80"))
+		quick.ack(next(t, quick, "4", "web: "+hostB+" leaves, "+hostC))
+		next(t, slow, "3", "web: "+hostC)
+		quick.ack(next(t, quick, "5", "web: "+hostC))
 	})
 }
 
