@@ -145,11 +145,6 @@ func (t *Tracker) exchange(ctx context.Context, alive []*fleet.Member) {
 			continue
 		}
 		t.learn(alive[i].ID, *response, now)
-		for j, arrived := range response.Arrived[:min(len(response.Arrived), len(own.Arrived))] {
-			// An Envoy streams from one server, but a REST client polls all of them.
-			own.Arrived[j].Envoys += arrived.Envoys
-			own.Arrived[j].Pollers = max(own.Arrived[j].Pollers, arrived.Pollers)
-		}
 	}
 	// This comes after all calls of learn, because a third server may not know yet that a client has returned.
 	for _, response := range responses {
@@ -159,11 +154,21 @@ func (t *Tracker) exchange(ctx context.Context, alive []*fleet.Member) {
 	}
 	for i, s := range unanswered {
 		if s.lastContact.Equal(request.Since[i]) {
-			s.moved.Envoys = max(s.moved.Envoys, own.Arrived[i].Envoys)
-			s.moved.Pollers = max(s.moved.Pollers, own.Arrived[i].Pollers)
+			s.recordMoves(arrivalsAt(i, &own, responses))
 		}
 	}
 	t.confirm(ctx, request.CutOff, allAnswered, now)
+}
+
+// arrivalsAt returns each server's answer to entry i of a request's Since. A response may be nil.
+func arrivalsAt(i int, own *message, responses []*message) []ledger.Census {
+	arrivals := []ledger.Census{own.Arrived[i]}
+	for _, response := range responses {
+		if response != nil && i < len(response.Arrived) {
+			arrivals = append(arrivals, response.Arrived[i])
+		}
+	}
+	return arrivals
 }
 
 // returnedOf returns the clients of a request that have returned according to its response, which may be nil.

@@ -115,9 +115,35 @@ type server struct {
 }
 
 // missingEnvoys returns how many of the server's Envoys are unaccounted for if it is unreachable. gRPC applications do
-// not count, because they do not fail over.
+// not count, because they do not fail over. The census does not say whose subscriptions are missing, so they count as
+// one Envoy.
 func (s *server) missingEnvoys() int {
-	return max(0, s.census.Envoys-s.moved.Envoys) + max(0, s.census.Pollers-s.moved.Pollers)
+	streaming := max(0, s.census.Envoys-s.moved.Envoys)
+	if s.isPartlyMoved() {
+		streaming = 1
+	}
+	return streaming + max(0, s.census.Pollers-s.moved.Pollers)
+}
+
+// isPartlyMoved reports whether enough Envoys have connected to other servers, but with too few subscriptions.
+func (s *server) isPartlyMoved() bool {
+	return s.moved.Envoys >= s.census.Envoys && s.moved.Subscriptions < s.census.Subscriptions
+}
+
+// recordMoves updates s.moved from the clients that have connected to each of the other servers since lastContact.
+func (s *server) recordMoves(arrivals []ledger.Census) {
+	var envoys, subscriptions int
+	for _, arrived := range arrivals {
+		// A stream goes to one server, but a REST client polls all of them.
+		envoys += arrived.Envoys
+		subscriptions += arrived.Subscriptions
+		s.moved.Pollers = max(s.moved.Pollers, arrived.Pollers)
+	}
+	if slices.ContainsFunc(arrivals, ledger.Census.OmitsSubscriptions) {
+		subscriptions = s.census.Subscriptions // The sum would never be complete, so only the number of Envoys decides.
+	}
+	s.moved.Envoys = max(s.moved.Envoys, envoys)
+	s.moved.Subscriptions = max(s.moved.Subscriptions, subscriptions)
 }
 
 // New returns a Tracker. It learns nothing until Run is called.

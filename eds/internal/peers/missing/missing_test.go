@@ -49,6 +49,8 @@ type testServer struct {
 	forgotten bool
 	isOld     bool // Whether it answers like a release that predates the exchange.
 	saved     map[string]*ledger.Vanished
+	// Whether its messages lack the number of subscriptions, like those of 0.4.0.
+	omitsSubscriptions bool
 	// How many of the next requests for its list of clients fail.
 	listFailures int
 }
@@ -131,8 +133,8 @@ func (f *testFleet) ask(ctx context.Context, m *fleet.Member, request []byte) ([
 	case isOld:
 		return []byte(`{"acked":true}`), nil
 	}
-	response, _ := s.Answer(ctx, request)
-	return response, nil
+	response, _ := s.Answer(ctx, f.asSent(request))
+	return f.asSent(response), nil
 }
 
 func (f *testFleet) listClients(_ context.Context, m *fleet.Member) (list []client.Follower, err error) {

@@ -46,13 +46,21 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 			continue
 		}
 		add(barrier.Gap{
-			Text: fmt.Sprintf("EDS server %s is unreachable, and %s not connected to another server",
-				s.address, plural.Phrase(s.missingEnvoys(), "Envoy that used it has", "Envoys that used it have")),
+			Text:    fmt.Sprintf("EDS server %s is unreachable, and %s", s.address, s.describeMissing()),
 			Dismiss: client.Subject{Kind: string(status.KindServerUnreachable), Name: s.address.String()},
 			Server:  listed.ID,
 		}, listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod)
 	}
 	return gaps
+}
+
+func (s *server) describeMissing() string {
+	if s.isPartlyMoved() {
+		return fmt.Sprintf("its Envoys have moved only %d of %d subscriptions to another server",
+			s.moved.Subscriptions, s.census.Subscriptions)
+	}
+	return plural.Phrase(s.missingEnvoys(), "Envoy that used it has", "Envoys that used it have") +
+		" not connected to another server"
 }
 
 // CutOff returns the clients that have timed out and are not connected to any server, oldest first.

@@ -265,10 +265,16 @@ type Census struct {
 	Envoys  int `json:"envoys,omitempty"`
 	GRPC    int `json:"grpc,omitempty"`
 	Pollers int `json:"rest,omitempty"`
+	// Subscriptions is the number of the Envoys' streams. An Envoy without ADS has one for each cluster, and each of them
+	// fails over separately. An ADS stream counts once, because it moves as a whole and its services may change meanwhile.
+	Subscriptions int `json:"subscriptions,omitempty"`
 }
 
 // Total returns the number of clients of all kinds.
 func (c Census) Total() int { return c.Envoys + c.GRPC + c.Pollers }
+
+// OmitsSubscriptions reports whether the census comes from a release that does not count its Envoys' subscriptions.
+func (c Census) OmitsSubscriptions() bool { return c.Envoys > 0 && c.Subscriptions == 0 }
 
 // Census counts the current clients. It is cheap unless a client has come or gone since the last call.
 func (l *Ledger) Census() Census {
@@ -290,6 +296,7 @@ func (l *Ledger) CensusSince(since time.Time) Census {
 func (l *Ledger) countSince(since time.Time) Census {
 	// All streams of a process share one connection, whereas a REST client uses many.
 	envoys, applications, pollers := make(map[string]bool), make(map[string]bool), make(map[ClientKey]bool)
+	subscriptions := 0
 	for c := range l.ackingClients(time.Now()) {
 		switch key := c.key(); {
 		case !c.identified:
@@ -302,7 +309,8 @@ func (l *Ledger) countSince(since time.Time) Census {
 			applications[c.peer] = true
 		default:
 			envoys[c.peer] = true
+			subscriptions++
 		}
 	}
-	return Census{Envoys: len(envoys), GRPC: len(applications), Pollers: len(pollers)}
+	return Census{Envoys: len(envoys), GRPC: len(applications), Pollers: len(pollers), Subscriptions: subscriptions}
 }

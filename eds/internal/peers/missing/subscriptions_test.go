@@ -1,0 +1,119 @@
+package missing_test
+
+import (
+	"encoding/json"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+const (
+	secondIsLost = "EDS server 10.0.0.2:7946 is unreachable, and "
+	notMoved     = secondIsLost + "1 Envoy that used it has not connected to another server"
+	halfMoved    = secondIsLost + "its Envoys have moved only 6 of 12 subscriptions to another server"
+)
+
+var subscriptionsField = regexp.MustCompile(`,"subscriptions":\d+`)
+
+// asSent returns a message as its sender's release encodes it.
+func (f *testFleet) asSent(message []byte) []byte {
+	var header struct{ From uuid.UUID }
+	if err := json.Unmarshal(message, &header); err != nil {
+		f.t.Error(err)
+		return message
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.servers[header.From[0]-1].omitsSubscriptions {
+		return subscriptionsField.ReplaceAll(message, nil)
+	}
+	return message
+}
+
+// openStreams opens n streams on the one connection of an Envoy without ADS.
+func (s *testServer) openStreams(n int) {
+	time.Sleep(time.Millisecond)
+	for range n {
+		c, _ := s.ledger.Open(ledger.TransportEDS, "10.0.1.1:40000", time.Now())
+		s.ledger.RecordRequest(c, "edge", false, time.Now())
+		c.Acks.Subscribe([]string{"web"})
+	}
+}
+
+// losePower stops the server once the others have its census.
+func (s *testServer) losePower() {
+	time.Sleep(time.Second)
+	s.exit(fleet.Dead)
+}
+
+func TestEnvoyIsAwaitedUntilAllItsStreamsHaveMoved(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+		c := f.start(3, nil)
+		a.openStreams(12) // Envoy spreads its streams over the servers, and these never move.
+		b.openStreams(12)
+		b.losePower()
+		expectGaps(t, notMoved, true, a, c)
+		a.openStreams(2)
+		c.openStreams(4)
+		expectGaps(t, halfMoved, true, a, c)
+		c.openStreams(6)
+		expectGaps(t, "", false, a, c)
+	})
+}
+
+func TestHalfMovedEnvoyBlocksWaitsForTenMinutes(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.openStreams(12)
+		b.losePower()
+		a.openStreams(6)
+		time.Sleep(status.MissingProblemPeriod - 2*settleTime)
+		expectGaps(t, halfMoved, true, a)
+		expectGaps(t, "", true, a)
+	})
+}
+
+func TestADSStreamMayMoveWithFewerServices(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.connect("edge", "10.0.1.1").Acks.Subscribe([]string{"retired"})
+		b.losePower()
+		a.connect("edge", "10.0.1.1")
+		expectGaps(t, "", false, a)
+	})
+}
+
+func TestOnlyEnvoysAreCountedIfAServerOmitsSubscriptions(t *testing.T) {
+	for name, isLost := range map[string]bool{"the lost server": true, "the server that takes over": false} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+				c := f.start(3, nil)
+				b.change(func() { b.omitsSubscriptions = isLost })
+				c.change(func() { c.omitsSubscriptions = !isLost })
+				b.openStreams(12)
+				b.losePower()
+				expectGaps(t, notMoved, true, a)
+				a.openStreams(2)
+				c.openStreams(4)
+				expectGaps(t, "", false, a)
+			})
+		})
+	}
+}
+
+// During a reload, two processes have the same node ID and address.
+func TestBothProcessesOfAReloadingEnvoyMustMove(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.connect("edge", "10.0.1.1")
+		b.connect("edge", "10.0.1.1")
+		b.losePower()
+		a.connect("edge", "10.0.1.1")
+		expectGaps(t, notMoved, true, a)
+		a.connect("edge", "10.0.1.1")
+		expectGaps(t, "", false, a)
+	})
+}
