@@ -35,6 +35,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 const (
@@ -46,6 +47,9 @@ const (
 	confirmTimeout = 5 * exchangeTimeout
 	// How long the Envoys of a crashed server may take to reconnect to its successor before the status reports them.
 	reconnectTimeout = 15 * time.Second
+	// How long an Envoy still counts as cut off after its first stream has returned. Its other streams, and its other
+	// process during a reload, have the same key, and each reconnects after a backoff of its own.
+	returnGrace = draintime.MaxReconnectBackoff + time.Second
 	// How often the connected Envoys are saved if nothing changes, which dates a crash.
 	resaveInterval = time.Minute
 	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
@@ -90,7 +94,8 @@ type cutOffClient struct {
 	ledger.Vanished
 	learned time.Time // When this server learned of it.
 	// Whether the other servers have been asked about it. Until then it has probably just moved to one of them.
-	confirmed bool
+	confirmed  bool
+	returnedAt time.Time // When returnGrace began. Zero until then.
 }
 
 // returnedClient holds the times of a dropped record. See ledger.Vanished.
@@ -310,12 +315,20 @@ func compareImportance(a, b ledger.Vanished) int {
 	return -1
 }
 
-// markReturned drops the record of a client that is connected again, unless it has timed out once more since v. The
-// caller must hold mu.
+// markReturned drops the record of a client that is connected again, unless it has timed out once more since v. An
+// Envoy that was confirmed as cut off is dropped only by a call after returnGrace. The caller must hold mu.
 func (t *Tracker) markReturned(v ledger.Vanished) {
 	c := t.cutOff[v.ClientKey]
 	if c == nil || c.Heard.After(v.Heard) {
 		return
+	}
+	if c.confirmed && c.Kind == ledger.KindEnvoy {
+		if c.returnedAt.IsZero() {
+			c.returnedAt = time.Now()
+		}
+		if time.Since(c.returnedAt) < returnGrace {
+			return
+		}
 	}
 	delete(t.cutOff, v.ClientKey)
 	if len(t.returned) >= maxReturned { // The other servers drop a record within seconds, so few entries still matter.

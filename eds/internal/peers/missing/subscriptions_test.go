@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 const (
@@ -115,5 +116,18 @@ func TestBothProcessesOfAReloadingEnvoyMustMove(t *testing.T) {
 		expectGaps(t, notMoved, true, a)
 		a.connect("edge", "10.0.1.1")
 		expectGaps(t, "", false, a)
+	})
+}
+
+func TestCutOffEnvoyGetsTimeToReconnectItsOtherStreams(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		expectGaps(t, edgeIsCutOff, true, a, b)
+		a.openStreams(1)
+		time.Sleep(draintime.MaxReconnectBackoff)
+		if len(a.Gaps("web").Blocking) == 0 || len(b.Gaps("web").Blocking) == 0 {
+			t.Error("a wait succeeds although the Envoy's other streams may still be backing off")
+		}
+		expectGaps(t, "", false, a, b)
 	})
 }
