@@ -2,7 +2,7 @@
 further clusters get no endpoints, hold back all listeners for 15 s, and no line of the log says why.
 
 Relied on by internal/envoyconfig/cluster.go: Unlimit.
-Relied on by envoy/own.yaml: circuit_breakers.
+Relied on by docs/envoy.md: circuit_breakers.
 """
 from plane import *
 
