@@ -27,6 +27,7 @@ func (b *builder) mainListener(name string) envoyconfig.Listener {
 		Address:          b.Options.Listener,
 		ListenerSettings: b.listenerSettings(b.Options.Listener),
 		Subsets:          b.Subsets,
+		WaitForRoutes:    b.WaitForEDS,
 	}
 	if !b.Dynamic {
 		l.Routes = b.routes()

@@ -122,6 +122,9 @@ type Options struct {
 	// an hour. The default is longer than the 10 s that a starting EDS server may take to respond, so that the listener
 	// opens with endpoints.
 	InitialFetchTimeout time.Duration
+	// WaitForEDS makes Envoy refuse connections until an EDS server has configured it, however long that takes. It overrides
+	// InitialFetchTimeout, but not the timeouts in the resources that the EDS servers send.
+	WaitForEDS bool
 
 	NoRetries bool // Disables retries, so that callers see every failure.
 	AccessLog bool // Logs one line per request to Envoy's standard output.

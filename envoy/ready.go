@@ -14,7 +14,7 @@ const (
 	readyPollInterval   = 50 * time.Millisecond
 	readyRequestTimeout = time.Second
 
-	// An Envoy may wait for its EDS servers for up to an hour. After slowStartAfter, it is therefore polled less often.
+	// An Envoy may wait for its EDS servers indefinitely. After slowStartAfter, it is therefore polled less often.
 	slowStartAfter        = time.Minute
 	slowStartPollInterval = time.Second
 

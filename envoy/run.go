@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +38,8 @@ type RunOptions struct {
 	// Set exactly one of these: the YAML itself, or the path of a file that contains it.
 	Bootstrap     []byte
 	BootstrapFile string
+	// Admin replaces the address of the bootstrap's admin interface. The zero value keeps it.
+	Admin netip.AddrPort
 
 	LogLevel    string        // One of LogLevels. The default is DefaultLogLevel.
 	Stdout      io.Writer     // Receives the access log. Nil discards it.
@@ -111,6 +114,10 @@ func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 	// Hot restart is disabled because it would link all Envoys that have the same base ID.
 	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file,
 		"--admin-address-path", adminAddrFile, "--log-level", o.LogLevel, "--disable-hot-restart")
+	if o.Admin.IsValid() { // Envoy merges this into the file.
+		cmd.Args = append(cmd.Args, "--config-yaml",
+			fmt.Sprintf("admin: {address: {socket_address: {address: %q, port_value: %d}}}", o.Admin.Addr(), o.Admin.Port()))
+	}
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Cancel = func() error {

@@ -22,6 +22,8 @@ type Listener struct {
 
 	// Routes holds the listener's routes. If it is nil, Envoy fetches RoutesName from the EDS servers.
 	Routes *routev3.RouteConfiguration
+	// WaitForRoutes keeps the listener closed until it has fetched its routes, without a time limit.
+	WaitForRoutes bool
 	// Subsets lists the sets of tags on which requests may select endpoints.
 	Subsets [][]string
 

@@ -24,6 +24,9 @@ import (
 // it.
 const RoutesName = "rollcall"
 
+// NoFetchTimeout is the initial_fetch_timeout with which Envoy waits for a resource indefinitely.
+const NoFetchTimeout time.Duration = 0
+
 const (
 	// routesTimeout is how long a listener waits for its routes before it opens without them.
 	routesTimeout = 15 * time.Second
@@ -97,8 +100,12 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 		manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: l.Routes}
 		return manager
 	}
+	timeout := routesTimeout
+	if l.WaitForRoutes {
+		timeout = NoFetchTimeout
+	}
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{
-		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)},
+		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(timeout)},
 	}
 	if site.TLS != nil {
 		b.restrictHosts(manager, site.Hosts)
