@@ -130,7 +130,7 @@ func (a *autoCerts) run(ctx context.Context, otherClient netip.AddrPort, logger 
 	defer server.Close()
 	wg.Go(func() {
 		if err := server.Serve(a.challenges); !errors.Is(err, http.ErrServerClosed) {
-			logger.Error("cannot answer ACME challenges; restart Envoy", "err", err)
+			logger.Error("cannot answer ACME challenges; reload or restart Envoy", "err", err)
 		}
 	})
 	a.Run(ctx)

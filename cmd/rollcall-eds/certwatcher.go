@@ -79,6 +79,10 @@ type certWatcher struct {
 	startedWithoutCerts bool         // Whether there was no certificate at startup.
 	admin               atomic.Value // Address of Envoy's admin interface, set once Envoy is ready.
 	stop                func()       // Stops the goroutines that start launched.
+
+	generation     *envoyGeneration            // Nil without --reload-socket.
+	served         atomic.Pointer[servedNames] // The names in the certificates that Envoy was last given.
+	startupLoadErr error                       // The files of --tls-dir that could not be loaded at startup.
 }
 
 // listenersPath returns the file from which Envoy loads its listeners.
@@ -114,23 +118,27 @@ func (w *certWatcher) updateEnvoy(o envoy.Options) error {
 	w.secrets.Set(secrets)
 	o.HTTPS = &https
 	listeners, err := envoy.Listeners(o)
-	if err != nil || bytes.Equal(listeners, w.listeners) {
+	if err != nil {
 		return err
 	}
-	if err := replaceFile(w.listenersPath(), listeners); err != nil {
-		return err
+	if !bytes.Equal(listeners, w.listeners) {
+		if err := replaceFile(w.listenersPath(), listeners); err != nil {
+			return err
+		}
+		w.listeners = listeners
 	}
-	w.listeners = listeners
-	return nil
+	return w.publishNames()
 }
 
-// start passes the certificates to Envoy, and keeps them up to date until close is called. It reports certificate
+// start passes the certificates to Envoy, and keeps them up to date until ctx is done. It reports certificate
 // problems to one of the EDS server APIs that apis returns.
-func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string) error {
+func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string, g *envoyGeneration) error {
 	if w == nil {
 		return nil
 	}
+	w.generation = g
 	w.scan(time.Now())
+	w.startupLoadErr = w.certificates.LoadErr()
 	if err := w.updateEnvoy(o); err != nil {
 		return err
 	}
@@ -141,7 +149,7 @@ func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := w.secrets.Serve(untilClosed, w.secretsSocket); err != nil {
-			w.logger.Error("cannot pass certificates to Envoy; restart it", "err", err)
+			w.logger.Error("cannot pass certificates to Envoy; reload or restart it", "err", err)
 		}
 	})
 	if w.auto != nil {
@@ -304,31 +312,17 @@ func (w *certWatcher) findEnvoyProblems(
 	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil &&
 		w.hasCerts && !strings.Contains(list, "https::") {
 		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); previous["--listen"] == "" {
-			w.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it",
+			w.logger.Error("Envoy is not accepting HTTPS requests; fix the error and reload or restart it",
 				"err", problems["--listen"])
 		}
 	}
 	if !o.Dynamic {
 		return problems
 	}
-	for _, host := range coverage.report(ctx, admin, w.certifiedNames()) {
+	for _, host := range coverage.report(ctx, admin, w.currentNames().all()) {
 		problems[host] = "the host has a route but no certificate, so callers are rejected"
 	}
 	return problems
-}
-
-// certifiedNames returns the names in all certificates that Envoy has.
-func (w *certWatcher) certifiedNames() sitekeys.Names {
-	var names []string
-	for _, c := range w.certificates.Certificates() {
-		names = append(names, c.Names...)
-	}
-	if w.auto != nil {
-		for _, c := range w.auto.Certificates() {
-			names = append(names, c.Host)
-		}
-	}
-	return sitekeys.NewNames(names)
 }
 
 // sortedProblems returns the problems sorted by name, which puts flags and file paths before hosts.

@@ -13,23 +13,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
-	// diagnoseDelay is long enough for an Envoy that gets its endpoints to become ready. One that gets none waits for
-	// 15 s.
-	diagnoseDelay   = 2 * time.Second
-	diagnoseTimeout = time.Second // Covers all attempts against one EDS server.
+	// diagnoseDelay is long enough for an Envoy that gets its endpoints to become ready.
+	diagnoseDelay    = 2 * time.Second
+	diagnoseTimeout  = time.Second // Covers all attempts against one EDS server.
+	diagnoseInterval = time.Minute // The explanation is repeated, because the wait may be long and its cause may change.
 )
 
 // reportSlowStart explains what Envoy is waiting for if it is not ready after diagnoseDelay. The caller cancels ctx
 // once Envoy is ready.
 func reportSlowStart(ctx context.Context, o envoy.Options, report func(string)) {
-	select {
-	case <-ctx.Done():
-		return
-	case <-time.After(diagnoseDelay):
-	}
 	servers := o.EDS
 	if len(servers) == 0 {
 		servers = []string{envoy.DefaultGRPCServer}
@@ -37,9 +33,14 @@ func reportSlowStart(ctx context.Context, o envoy.Options, report func(string)) 
 			servers = []string{envoy.DefaultRESTServer}
 		}
 	}
-	for _, server := range servers {
-		if why := diagnoseServer(ctx, server, o, diagnoseTimeout); ctx.Err() == nil {
-			report(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
+	for delay := diagnoseDelay; backoff.Sleep(ctx, delay) == nil; delay = diagnoseInterval {
+		for _, server := range servers {
+			if why := diagnoseServer(ctx, server, o, diagnoseTimeout); ctx.Err() == nil {
+				report(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
+			}
+		}
+		if o.WaitForEDS && ctx.Err() == nil {
+			report("this Envoy accepts no connections until an EDS server has configured it")
 		}
 	}
 }

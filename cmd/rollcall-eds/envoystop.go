@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"sync"
 	"syscall"
 	"time"
 
@@ -24,31 +23,43 @@ const (
 // runEnvoy calls envoy.Run while catching SIGINT and SIGTERM. The first signal cancels ctx, which starts the drain. The
 // second ends the drain. No signal may kill this process before envoy.Run has removed its temporary files.
 func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
+	skipDrain, stopWatching := watchSecondSignal(opts.SkipDrain, func() {
+		fmt.Fprintf(opts.Stderr, "rollcall: waiting up to %s for requests in flight; "+
+			"send the signal again to stop at once\n", opts.DrainTimeout)
+	})
+	defer stopWatching()
+	opts.SkipDrain, opts.StopTimeout = skipDrain, envoyExitTimeout
+	return envoy.Run(ctx, opts)
+}
+
+// watchSecondSignal catches SIGINT and SIGTERM until stop is called. It closes skipDrain at the second signal, or when quit
+// is closed. It calls onSlowDrain if neither has happened drainNoticeDelay after the first signal.
+func watchSecondSignal(quit <-chan struct{}, onSlowDrain func()) (skipDrain <-chan struct{}, stop func()) {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	skipDrain, exited := make(chan struct{}), make(chan struct{})
-	opts.SkipDrain, opts.StopTimeout = skipDrain, envoyExitTimeout
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	defer close(exited)
-	watching.Go(func() {
+	finished, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(finished)
 		var notice <-chan time.Time // Nil until the first signal.
 		for {
 			select {
-			case <-exited:
+			case <-stopped:
+				return
+			case <-quit:
 				return
 			case <-notice:
-				fmt.Fprintf(opts.Stderr, "rollcall: waiting up to %s for requests in flight; "+
-					"send the signal again to stop at once\n", opts.DrainTimeout)
+				onSlowDrain()
 			case <-signals:
 				if notice != nil {
-					close(skipDrain)
 					return
 				}
 				notice = time.After(drainNoticeDelay)
 			}
 		}
-	})
-	return envoy.Run(ctx, opts)
+	}()
+	return finished, func() {
+		close(stopped)
+		<-finished
+		signal.Stop(signals)
+	}
 }

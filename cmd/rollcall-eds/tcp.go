@@ -27,11 +27,3 @@ func parseTCPListeners(values []string, isDynamic bool) (listeners []envoy.TCPLi
 	}
 	return listeners, nil
 }
-
-// checkTCPAddressesFree calls checkAddressFree for each listener.
-func checkTCPAddressesFree(listeners []envoy.TCPListener) (err error) {
-	for _, l := range listeners {
-		err = errors.Join(err, checkAddressFree("--tcp", l.Address))
-	}
-	return err
-}

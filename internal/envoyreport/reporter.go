@@ -61,10 +61,10 @@ func Run(ctx context.Context, o Options, runOptions envoy.RunOptions, run func(e
 	}
 	onReady := runOptions.Ready
 	runOptions.Ready = func(admin string) {
-		ready <- admin
 		if onReady != nil {
 			onReady(admin)
 		}
+		ready <- admin // This comes last, because onReady may change what Servers returns.
 	}
 
 	err := run(runOptions)

@@ -38,9 +38,16 @@ These still run the old version:
 $old
 To restart them one after the other: rollcall rolling-restart rollcall-eds rollcall-agent 'rollcall@*'
 END
-if systemctl is-active --quiet rollcall-envoy.service; then
+# An Envoy that was started by 0.4.0 or earlier has no socket for reloads.
+advise_on_envoy() {
+	systemctl is-active --quiet "$1.service" || return 0
+	if [ -S "/run/$1/reload" ]; then
+		echo "$1.service still runs the old version. To replace it without losing requests: systemctl reload $1"
+		return
+	fi
 	cat <<END
-rollcall-envoy.service still runs the old version. Envoy refuses connections while it restarts, so send this machine's
-traffic elsewhere or choose a quiet moment, and then run: systemctl restart rollcall-envoy
+$1.service still runs an old version that cannot reload. Envoy refuses connections while it restarts, so send
+this machine's traffic elsewhere or choose a quiet moment, and then run: systemctl restart $1
 END
-fi
+}
+advise_on_envoy rollcall-envoy

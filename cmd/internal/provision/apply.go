@@ -40,6 +40,8 @@ func apply(ctx context.Context, p plan, dir joinclient.Dir, out io.Writer) error
 			fmt.Fprintln(out, "Started", s.unit)
 		case restart:
 			fmt.Fprintln(out, "Restarted", s.unit)
+		case reloadUnit:
+			fmt.Fprintln(out, "Reloaded", s.unit)
 		default:
 			fmt.Fprintln(out, s.unit, "is running")
 		}
@@ -51,8 +53,12 @@ func apply(ctx context.Context, p plan, dir joinclient.Dir, out io.Writer) error
 func bringUp(ctx context.Context, p plan, s step, dir joinclient.Dir) error {
 	ctx, cancel := context.WithTimeout(ctx, unitTimeout)
 	defer cancel()
-	// This also starts a unit, and unlike a start it does not wait for the delay after an earlier failure.
-	if s.verb != "" {
+	switch s.verb {
+	case reloadUnit:
+		if err := systemd.Reload(ctx, s.unit); err != nil {
+			return err
+		}
+	case start, restart: // Unlike a start, a restart does not wait for the delay after an earlier failure.
 		if err := systemd.Restart(ctx, s.unit); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -72,6 +73,8 @@ type file struct {
 	settings settings
 	isOurs   bool // init has written it, although the user may have edited it since.
 	isEdited bool // It is neither missing, nor as the package or init has left it.
+
+	applyWith verb // What makes the running unit use a change. Empty means restart.
 }
 
 // unlessEdited returns a setting that init writes by default, or no settings if the user has edited f. The user is free
@@ -134,8 +137,8 @@ func (f file) update(wanted settings, render func(settings) string) ([]write, er
 	missing := f.settings.lacking(wanted)
 	switch {
 	case f.isEdited && len(missing) > 0:
-		return nil, fmt.Errorf("%s has been edited, so it is not overwritten: give it these settings, and restart the "+
-			"unit that reads it if that is running:%s", f.path, indent(withoutComments(render(missing))))
+		return nil, fmt.Errorf("%s has been edited, so it is not overwritten: give it these settings, and %s the "+
+			"unit that reads it if that is running:%s", f.path, cmp.Or(f.applyWith, restart), indent(withoutComments(render(missing))))
 	case f.isEdited, f.isOurs && maps.EqualFunc(f.settings, wanted, slices.Equal):
 		return nil, nil
 	}
@@ -169,11 +172,11 @@ var flagComments = []struct{ flag, comment string }{
 }
 
 // flagRenderer returns the function that renders the --config file of a command and of the unit that runs it.
-func flagRenderer(command, unit string) func(settings) string {
+func flagRenderer(command string, applyWith verb, unit string) func(settings) string {
 	return func(s settings) string {
 		var text strings.Builder
 		fmt.Fprintf(&text, "# Each setting is a flag of the command that `rollcall %s --help` describes.\n", command)
-		fmt.Fprintf(&text, "# To apply a change, run: systemctl restart %s\n", unit)
+		fmt.Fprintf(&text, "# To apply a change, run: systemctl %s %s\n", applyWith, unit)
 		for _, f := range flagComments {
 			if value := s.get(f.flag); value != "" {
 				fmt.Fprintf(&text, "\n# %s\n%s: %s\n", f.comment, f.flag, yamlString(value))

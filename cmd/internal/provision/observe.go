@@ -33,6 +33,7 @@ type machine struct {
 	eds, agent, envoy, policy, roots file
 
 	units       map[string]systemd.UnitStatus
+	reloadable  map[string]bool // The units whose running process accepts `rollcall envoy reload`.
 	listeners   []listener
 	kernel      retransmit.Kernel
 	hasEnvoy    bool
@@ -86,6 +87,13 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	if err := m.readFiles(); err != nil {
 		return m, err
 	}
+	m.reloadable = make(map[string]bool)
+	for unit := range m.units {
+		m.reloadable[unit] = hasReloadSocket(unit)
+	}
+	if m.reloadable[envoyUnit] {
+		m.envoy.applyWith = reloadUnit
+	}
 	if m.listeners, err = readListeners(); err != nil {
 		return m, fmt.Errorf("list the open ports: %w", err)
 	}
@@ -119,6 +127,13 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 		m.stranded, err = strandedContainers(ctx, m.engine, m.address, request.IP)
 	}
 	return m, err
+}
+
+// hasReloadSocket looks for the socket that a packaged Envoy unit specifies. systemd's CanReload would not do, because it
+// describes the unit's file, and the process may be of a release that cannot reload.
+func hasReloadSocket(unit string) bool {
+	_, err := os.Stat("/run/" + unit + "/reload")
+	return err == nil
 }
 
 // isMovingTo reports whether the address ip takes a fleet away from loopback.

@@ -43,8 +43,9 @@ type step struct {
 type verb string
 
 const (
-	start   verb = "start"
-	restart verb = "restart"
+	start      verb = "start"
+	restart    verb = "restart"
+	reloadUnit verb = "reload"
 )
 
 func (s step) changesAnything() bool { return len(s.writes) > 0 || s.needsEnable || s.verb != "" }
@@ -212,7 +213,7 @@ func (p *plan) addServer(m machine) error {
 		wanted["acme-ca"] = []string{m.roots.path}
 		roots, rootsErr = m.roots.update(settings{pemKey: {p.setup.ACMERoots}}, renderPEM)
 	}
-	config, configErr := m.eds.update(wanted, flagRenderer("eds", edsUnit))
+	config, configErr := m.eds.update(wanted, flagRenderer("eds", restart, edsUnit))
 	// The server reloads the route policy by itself.
 	changesFiles := len(config) > 0 || len(roots) > 0
 	isOutdated := changesFiles || p.isFounding || p.isMoving
@@ -233,7 +234,7 @@ func (p *plan) addServer(m machine) error {
 
 func (p *plan) addAgent(m machine) error {
 	wanted := m.agent.unlessEdited("containers", m.engine)
-	config, err := m.agent.update(wanted, flagRenderer("agent", agentUnit))
+	config, err := m.agent.update(wanted, flagRenderer("agent", restart, agentUnit))
 	// A move that was interrupted, or that the user began by editing eds.yaml, leaves the agent on loopback.
 	var isOnLoopback, isElsewhere bool
 	for _, l := range m.listeners {
@@ -246,7 +247,7 @@ func (p *plan) addAgent(m machine) error {
 	return errors.Join(err, p.add(m, step{unit: agentUnit, writes: config}, isOutdated, nil))
 }
 
-// addEnvoy does not restart Envoy for a move, because it switches to the server's new address by itself.
+// addEnvoy does not reload Envoy for a move, because it switches to the server's new address by itself.
 func (p *plan) addEnvoy(m machine) error {
 	if !m.hasEnvoy && !m.units[envoyUnit].IsRunning {
 		return errors.New("there is no Envoy: install the package rollcall-envoy, or put the binary in /usr/local/bin")
@@ -267,9 +268,14 @@ func (p *plan) addEnvoy(m machine) error {
 		p.notes = append(p.notes, "Envoy does not serve HTTPS, because this machine may not receive the sites' keys. To "+
 			"change that, join again with an invitation from `rollcall invite --role envoy --https`, and run rollcall init.")
 	}
-	config, err := m.envoy.update(wanted, flagRenderer("envoy run", envoyUnit))
+	config, err := m.envoy.update(wanted, flagRenderer("envoy run", reloadUnit, envoyUnit))
 	s := step{unit: envoyUnit, writes: config, flags: m.envoy.settings}
-	return errors.Join(err, p.add(m, s, len(config) > 0 || p.isFounding, ports))
+	// After a failed reload, the file is up to date but the old Envoy still runs.
+	hasPlainListener := slices.ContainsFunc(m.listeners, func(l listener) bool {
+		return l.unit == envoyUnit && l.addr == plainListener
+	})
+	isLeftBehind := p.servesHTTPS && hasPlainListener && !m.envoy.isEdited
+	return errors.Join(err, p.add(m, s, len(config) > 0 || p.isFounding || isLeftBehind, ports))
 }
 
 // The default addresses of the units.
@@ -280,7 +286,7 @@ var (
 	plainListener = netip.AddrPortFrom(loopback, 10000)
 )
 
-// add completes a step and appends it. isOutdated says whether a running process must be restarted. ports has the
+// add completes a step and appends it. isOutdated says whether a running process must be replaced. ports has the
 // addresses that the unit needs, by the flag that would replace them.
 func (p *plan) add(m machine, s step, isOutdated bool, ports map[string]netip.AddrPort) error {
 	status := m.units[s.unit]
@@ -288,6 +294,8 @@ func (p *plan) add(m machine, s step, isOutdated bool, ports map[string]netip.Ad
 	switch {
 	case !status.IsRunning:
 		s.verb = start
+	case isOutdated && m.reloadable[s.unit] && !p.isFounding: // An Envoy of an earlier fleet must not linger.
+		s.verb = reloadUnit
 	case isOutdated:
 		s.verb = restart
 	}

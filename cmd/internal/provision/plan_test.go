@@ -144,6 +144,30 @@ func TestAFurtherServerCopiesTheWholeSetup(t *testing.T) {
 	}
 }
 
+func TestEnvoyIsReloadedIfItCanBeUnlessAFleetIsFounded(t *testing.T) {
+	domain := Request{Domains: []string{"example.org"}}
+	plain := afterInit(t, Request{}, emptyMachine())
+	unjoined := emptyMachine()
+	unjoined.units = plain.units
+	afterFailedReload := afterInit(t, domain, plain)
+	afterFailedReload.listeners = []listener{{addr: plainListener, unit: envoyUnit}}
+	for name, c := range map[string]struct {
+		machine   machine
+		canReload bool
+		want      string
+	}{
+		"first domain":          {plain, true, "reload rollcall-envoy"},
+		"earlier release":       {plain, false, "restart rollcall-envoy"},
+		"new fleet":             {unjoined, true, "restart rollcall-envoy"},
+		"after a failed reload": {afterFailedReload, true, "reload rollcall-envoy"},
+	} {
+		c.machine.reloadable = map[string]bool{envoyUnit: c.canReload}
+		if got := changes(domain, c.machine); !strings.HasSuffix(got, c.want) {
+			t.Errorf("%s: init does %q, want it to end with %q", name, got, c.want)
+		}
+	}
+}
+
 func TestALaterRunRestartsOnlyWhatItMust(t *testing.T) {
 	plain := afterInit(t, Request{}, emptyMachine())
 	secure := afterInit(t, Request{Domains: []string{"example.org"}}, emptyMachine())
@@ -232,7 +256,7 @@ func TestRefusalsSayWhatIsInTheWay(t *testing.T) {
 }
 
 func TestAnyChangeToAFileCountsAsAnEdit(t *testing.T) {
-	written, _ := file{}.update(settings{"ip": {"fd00::5"}}, flagRenderer("eds", edsUnit))
+	written, _ := file{}.update(settings{"ip": {"fd00::5"}}, flagRenderer("eds", restart, edsUnit))
 	texts := []string{written[0].text}
 	for _, name := range []string{"eds.yaml", "agent.yaml", "envoy.yaml"} {
 		packaged, err := os.ReadFile("../../../packaging/config/" + name)

@@ -182,9 +182,20 @@ func (d *Dir) recordProblems(problems map[string]error, now time.Time) {
 
 // Err returns all problems found by the last Scan.
 func (d *Dir) Err() error {
+	return d.joinProblems(func(string) bool { return true })
+}
+
+// LoadErr is like Err, but leaves out the problems of certificates that are in use, such as their expiry.
+func (d *Dir) LoadErr() error {
+	return d.joinProblems(func(path string) bool { return d.entries[path] == nil || d.entries[path].current == nil })
+}
+
+func (d *Dir) joinProblems(include func(path string) bool) error {
 	var all []error
 	for path, p := range d.problems {
-		all = append(all, fmt.Errorf("%s: %s", path, p.text))
+		if include(path) {
+			all = append(all, fmt.Errorf("%s: %s", path, p.text))
+		}
 	}
 	slices.SortFunc(all, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errors.Join(all...)

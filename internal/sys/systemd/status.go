@@ -29,6 +29,6 @@ func ReadUnit(ctx context.Context, unit string) (UnitStatus, error) {
 		IsInstalled: !slices.Contains(lines, "LoadState=not-found"),
 		IsMasked:    slices.Contains(lines, "LoadState=masked"),
 		IsEnabled:   slices.Contains(lines, "UnitFileState=enabled"),
-		IsRunning:   slices.Contains(lines, "ActiveState=active"),
+		IsRunning:   slices.Contains(lines, "ActiveState=active") || slices.Contains(lines, "ActiveState=reloading"),
 	}, err
 }

@@ -92,6 +92,12 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
+// Reload reloads a running unit, and waits for the result.
+func Reload(ctx context.Context, unit string) error {
+	_, err := systemctl(ctx, "reload", "--", unit)
+	return err
+}
+
 // Enable starts a unit now and at every boot.
 func Enable(ctx context.Context, unit string) error {
 	_, err := systemctl(ctx, "enable", "--quiet", "--now", "--", unit)

@@ -23,11 +23,16 @@
   ansible.builtin.include_tasks: join.yaml
   when: not rollcall_machine.stat.exists
 
-# Envoy is left out, because it refuses connections while it restarts.
 - name: Restart what still runs the old version
   ansible.builtin.command: rollcall rolling-restart rollcall-eds rollcall-agent rollcall@*
   register: rollcall_restart
   failed_when: rollcall_restart.rc not in [0, 3] # 3 means that none of the units runs.
+  when: rollcall_installation is changed and rollcall_machine.stat.exists
+
+- name: Reload Envoy
+  ansible.builtin.command:
+    cmd: systemctl reload rollcall-envoy
+    removes: /run/rollcall-envoy/reload # The task runs only if this socket exists, and so if Envoy can reload.
   when: rollcall_installation is changed and rollcall_machine.stat.exists
 
 # On a machine that still has not joined, this founds the fleet.

@@ -1,0 +1,58 @@
+package envoyadmin_test
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
+)
+
+func TestOnlyAPlainAdminAddressIsRead(t *testing.T) {
+	for text, want := range map[string]string{
+		"admin: {address: {socket_address: {address: 127.0.0.1, port_value: 9901}}}\nother: {'@type': unknown}": "127.0.0.1:9901",
+		`{"admin": {"address": {"socketAddress": {"address": "::1", "portValue": "9902"}}}}`:                    "[::1]:9902",
+		"admin: {address: {socket_address: {address: '::', port_value: 9901, ipv4_compat: true}}}":              "",
+		"admin: {address: {socket_address: {address: 127.0.0.1, port_value: 70000}}}":                           "",
+		"admin: {address: {pipe: {path: /run/admin}}}":                                                          "",
+		"node: {id: edge}": "",
+		"{":                "",
+	} {
+		path := filepath.Join(t.TempDir(), "bootstrap.yaml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		addr, err := envoyadmin.ReadAddress(path)
+		got := ""
+		if err == nil {
+			got = addr.String()
+		}
+		if got != want {
+			t.Errorf("%s: got %q (%v), want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestFailedPollDoesNotMeanThatTheConnectionsHaveClosed(t *testing.T) {
+	const ownConnection = "listener.admin.downstream_cx_active: 1\n"
+	answers := make(chan string, 3)
+	answers <- ""
+	answers <- ownConnection + "listener.tcp_6379.downstream_cx_active: 10\n"
+	answers <- ownConnection + "listener.tcp_6379.downstream_cx_active: 0\n"
+	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		answer := <-answers
+		if answer == "" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, answer)
+	}))
+	defer admin.Close()
+	envoyadmin.AwaitNoConnections(t.Context(), netip.MustParseAddrPort(admin.Listener.Addr().String()))
+	if len(answers) > 0 {
+		t.Errorf("the wait ended %d polls early", len(answers))
+	}
+}

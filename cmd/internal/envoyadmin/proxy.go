@@ -1,0 +1,97 @@
+// Package envoyadmin has what a reload needs from Envoy's admin interface.
+//
+// Two Envoys run at once during a reload. If they shared an admin port, the order to close the listeners could reach the
+// wrong one. So each has a private port, and a Proxy serves the configured address for the Envoy that is current.
+package envoyadmin
+
+import (
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// privateHost is not 127.0.0.1, where the port might have belonged to an endpoint that still gets requests.
+const privateHost = "127.0.0.99"
+
+// Proxy forwards requests to an Envoy's private admin port. Its methods are safe for concurrent use.
+type Proxy struct {
+	target  netip.AddrPort
+	server  *http.Server
+	serving sync.WaitGroup
+
+	mu        sync.Mutex
+	listener  net.Listener
+	isRetired bool
+}
+
+// NewProxy chooses a private port. The caller must call Close.
+func NewProxy() (*Proxy, error) {
+	free, err := net.Listen("tcp", privateHost+":0")
+	if err != nil {
+		return nil, fmt.Errorf("find a port for Envoy's admin interface: %w", err)
+	}
+	defer free.Close()
+	target := free.Addr().(*net.TCPAddr).AddrPort()
+	var protocols http.Protocols // Envoy accepts both.
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true)
+	return &Proxy{target: target, server: &http.Server{
+		Protocols:         &protocols,
+		ReadHeaderTimeout: requestTimeout,
+		IdleTimeout:       time.Hour,
+		Handler: &httputil.ReverseProxy{
+			Rewrite: func(r *httputil.ProxyRequest) {
+				r.Out.URL.Scheme, r.Out.URL.Host = "http", target.String()
+				r.Out.URL.RawQuery = r.In.URL.RawQuery // Envoy accepts filters that Go would drop as malformed.
+			},
+			Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
+			// Requests fail with status 502 while Envoy starts, which is not worth a line in the log.
+			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
+		},
+	}}, nil
+}
+
+// Target returns the address on which Envoy must open its admin interface.
+func (p *Proxy) Target() netip.AddrPort { return p.target }
+
+// Serve starts forwarding the requests that arrive at listener, which it takes over. Call it at most once.
+func (p *Proxy) Serve(listener net.Listener) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listener = listener
+	if p.isRetired {
+		_ = listener.Close()
+		return
+	}
+	p.serving.Go(func() { _ = p.server.Serve(listener) }) // It returns when the listener is closed.
+}
+
+// Addr returns the address of the listener that was passed to Serve.
+func (p *Proxy) Addr() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.listener.Addr().String()
+}
+
+// Retire stops listening, and closes each connection once it has no request. A monitor that kept its connection would
+// otherwise go on watching the old Envoy.
+func (p *Proxy) Retire() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isRetired = true
+	if p.listener != nil {
+		_ = p.listener.Close()
+	}
+	p.server.SetKeepAlivesEnabled(false)
+}
+
+// Close closes the listener and all connections.
+func (p *Proxy) Close() {
+	_ = p.server.Close() // Retire may have closed the listener.
+	p.serving.Wait()
+}

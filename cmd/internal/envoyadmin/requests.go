@@ -1,0 +1,90 @@
+package envoyadmin
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+)
+
+const (
+	requestTimeout  = 5 * time.Second
+	maxResponseSize = 8 << 20 // In bytes.
+	pollInterval    = 500 * time.Millisecond
+
+	// connectionGauges include the connections that are still in a listener filter, such as the one that waits for TLS.
+	connectionGauges = `^listener\..*\.downstream_(pre_)?cx_active$`
+	// startupFailures are the counters of what Envoy has given up on in order to become ready.
+	startupFailures = `\.(init_fetch_timeout|update_rejected|listener_create_failure)$`
+)
+
+// CloseListeners makes Envoy stop accepting connections, and ask each HTTP caller to reconnect after its next response.
+func CloseListeners(ctx context.Context, admin netip.AddrPort) error {
+	// In this order, a caller that reconnects cannot reach the same Envoy again.
+	for _, path := range []string{"/drain_listeners", "/healthcheck/fail"} {
+		if _, err := call(ctx, http.MethodPost, admin, path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitNoConnections returns when Envoy has no connections from callers, or when ctx is done. It also waits for idle
+// connections, because a request may be on its way on any of them.
+func AwaitNoConnections(ctx context.Context, admin netip.AddrPort) {
+	isFromCallers := func(name string) bool { return !strings.HasPrefix(name, "listener.admin.") }
+	for backoff.Sleep(ctx, pollInterval) == nil {
+		if open, err := nonZeroStats(ctx, admin, connectionGauges); err == nil && !slices.ContainsFunc(open, isFromCallers) {
+			return
+		}
+	}
+}
+
+// CheckStartup returns an error if Envoy has become ready without a part of its configuration.
+func CheckStartup(ctx context.Context, admin netip.AddrPort) error {
+	failures, err := nonZeroStats(ctx, admin, startupFailures)
+	if len(failures) > 0 {
+		return fmt.Errorf("envoy lacks a part of its configuration (%s): see its log above", failures[0])
+	}
+	return err
+}
+
+// nonZeroStats returns the names of the statistics that match filter and are above zero.
+func nonZeroStats(ctx context.Context, admin netip.AddrPort, filter string) (names []string, err error) {
+	stats, err := call(ctx, http.MethodGet, admin, "/stats?usedonly&filter="+url.QueryEscape(filter))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(stats) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ": "); ok && value != "0" {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+func call(ctx context.Context, method string, admin netip.AddrPort, path string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+admin.String()+path, http.NoBody)
+	if err != nil {
+		return "", err
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w", method, path, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s %s: %s", method, path, resp.Status)
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
+	return string(body), err
+}
