@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -15,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agent"
 	"github.com/rollcall-fleet/rollcall/internal/agent/stop"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/fakedocker"
 )
 
 const (
@@ -86,74 +86,46 @@ func (w *world) stopContainer(a *app) {
 
 // engine stands in for Docker. Its containers are removed when they exit.
 type engine struct {
-	containers  map[string]*app // By ID.
-	subscribers map[chan []byte]bool
+	api        *fakedocker.Engine
+	containers map[string]*app // By ID.
 }
 
-func (a *app) containerID() string { return fmt.Sprintf("%064x", a.number) }
-
 func (w *world) startEngine(m *machine) {
-	e := &engine{containers: make(map[string]*app), subscribers: make(map[chan []byte]bool)}
+	e := &engine{api: fakedocker.New(), containers: make(map[string]*app)}
 	m.engine = e
-	mux := http.NewServeMux()
-	handle := func(pattern string, handler func(http.ResponseWriter, *http.Request, *app)) {
-		mux.HandleFunc(pattern, func(out http.ResponseWriter, r *http.Request) {
-			w.mu.Lock()
-			defer w.mu.Unlock()
-			id := r.PathValue("id")
-			if id != "" && e.containers[id] == nil {
-				http.NotFound(out, r)
-				return
-			}
-			handler(out, r, e.containers[id])
-		})
-	}
-	handle("GET /containers/json", func(out http.ResponseWriter, _ *http.Request, _ *app) {
-		list := []object{}
-		for id, a := range e.containers {
-			list = append(list, object{"Id": id, "State": "running", "Labels": a.labels(), "Created": a.startedAt.Unix()})
+	e.api.HandleFunc("POST /containers/{id}/stop", func(out http.ResponseWriter, r *http.Request) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		a := e.containers[r.PathValue("id")]
+		if a == nil {
+			http.NotFound(out, r)
+			return
 		}
-		_ = json.NewEncoder(out).Encode(list)
-	})
-	handle("GET /containers/{id}/json", func(out http.ResponseWriter, _ *http.Request, a *app) {
-		_ = json.NewEncoder(out).Encode(a.inspect())
-	})
-	handle("POST /containers/{id}/stop", func(out http.ResponseWriter, _ *http.Request, a *app) {
 		a.useAtStop = new(w.useOf(a))
 		e.publish("kill", a)
 		w.endApp(a)
 		e.publish("stop", a)
 		out.WriteHeader(http.StatusNoContent)
 	})
-	handle("GET /events", func(out http.ResponseWriter, r *http.Request, _ *app) {
-		events := make(chan []byte, 100)
-		e.subscribers[events] = true
-		defer delete(e.subscribers, events)
-		w.blocking(func() { streamEvents(out, r, events) })
-	})
 	lis, err := w.newProcess(m, "engine").net.Listen("unix", engineSocket)
 	w.must(err)
-	w.serve(lis, mux)
-}
-
-func streamEvents(out http.ResponseWriter, r *http.Request, events <-chan []byte) {
-	for http.NewResponseController(out).Flush() == nil {
-		select {
-		case event := <-events:
-			_, _ = out.Write(event)
-		case <-r.Context().Done():
-			return
-		}
-	}
+	w.serve(lis, e.api)
 }
 
 func (e *engine) add(a *app) {
 	e.containers[a.containerID()] = a
+	binding := object{"HostIp": "0.0.0.0", "HostPort": strconv.Itoa(int(a.addr.Port()))}
+	e.api.Add(a.containerID(), a.containerName(), containerPID, object{
+		"Config":          object{"Labels": a.labels()},
+		"HostConfig":      object{"AutoRemove": true},
+		"NetworkSettings": object{"Ports": object{"8080/tcp": []object{binding}}},
+	})
 	e.publish("start", a)
 }
 
 func (e *engine) remove(a *app) {
 	delete(e.containers, a.containerID())
+	e.api.Remove(a.containerID())
 	e.publish("die", a)
 }
 
@@ -163,36 +135,15 @@ func (e *engine) publish(action string, a *app) {
 	if action == "kill" {
 		attributes["signal"] = "15"
 	}
-	event, _ := json.Marshal(object{
-		"Type":     "container",
-		"Action":   action,
-		"Actor":    object{"ID": a.containerID(), "Attributes": attributes},
-		"TimeNano": time.Now().UnixNano(),
-	})
-	for events := range e.subscribers {
-		select {
-		case events <- append(event, '\n'):
-		default: // Docker drops events too.
-		}
-	}
+	e.api.Publish("container", action, a.containerID(), attributes)
 }
 
 type object = map[string]any
 
+func (a *app) containerID() string { return fmt.Sprintf("%064x", a.number) }
+
 func (a *app) containerName() string { return fmt.Sprint(a.service, "-", a.number) }
 
-func (a *app) labels() object {
-	return object{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": versionAt(a.addr)}
-}
-
-func (a *app) inspect() object {
-	binding := object{"HostIp": "0.0.0.0", "HostPort": strconv.Itoa(int(a.addr.Port()))}
-	return object{
-		"Id":              a.containerID(),
-		"Name":            "/" + a.containerName(),
-		"State":           object{"Status": "running", "Pid": containerPID, "StartedAt": a.startedAt.Format(time.RFC3339Nano)},
-		"Config":          object{"Labels": a.labels()},
-		"HostConfig":      object{"AutoRemove": true},
-		"NetworkSettings": object{"Ports": object{"8080/tcp": []object{binding}}},
-	}
+func (a *app) labels() map[string]string {
+	return map[string]string{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": versionAt(a.addr)}
 }

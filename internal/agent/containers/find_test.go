@@ -14,7 +14,7 @@ import (
 func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
 	f := newFakeEngine(t)
 	f.run(here, "web", os.Getpid())
-	f.set(here, map[string]any{"Config.StopTimeout": 30})
+	f.Set(here, map[string]any{"Config.StopTimeout": 30})
 	c, known, err := containers.Find(t.Context(), f.socket, here)
 	if c.ID != here || c.Name != "web" || !c.Running || c.StopTimeout != 30*time.Second || !known || err != nil {
 		t.Errorf("it is %+v, %v, %v", c, known, err)
@@ -24,7 +24,7 @@ func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
 			t.Errorf("%q is known: %v, %v", name, known, err)
 		}
 	}
-	f.set(here, map[string]any{"broken": true})
+	f.breakInspection(here)
 	if _, _, err := containers.Find(t.Context(), f.socket, here); err == nil {
 		t.Error("an engine that fails gives no error")
 	}

@@ -3,7 +3,6 @@ package containers_test
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -14,35 +13,29 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/fakedocker"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// fakeEngine is an engine that answers as Podman 4.3.1 did. Its containers run as processes of the test.
+// fakeEngine serves containers as Podman 4.3.1 described them, on a socket that a test can close and open again. The
+// containers run as processes of the test.
 type fakeEngine struct {
 	*testing.T
+	*fakedocker.Engine
 	socket string
-
-	mu       sync.Mutex
-	boxes    map[string]*fakeContainer
-	filtered bool        // no request for events is let through
-	stream   chan string // events to send; closed, and made again, when the engine restarts
-	server   *http.Server
+	routes *http.ServeMux // Leads to the Engine, except for the requests that a test has made fail.
+	server *http.Server
 }
 
-// fakeContainer is a container: what GET /containers/ID/json answers.
-type fakeContainer map[string]any
-
-func (b fakeContainer) part(name string) map[string]any { return b[name].(map[string]any) }
-
 func newFakeEngine(t *testing.T) *fakeEngine {
-	f := &fakeEngine{T: t, socket: filepath.Join(t.TempDir(), "engine.sock"), boxes: make(map[string]*fakeContainer)}
+	f := &fakeEngine{T: t, Engine: fakedocker.New(), socket: filepath.Join(t.TempDir(), "engine.sock"), routes: http.NewServeMux()}
+	f.routes.Handle("/", f.Engine)
 	f.start()
 	t.Cleanup(f.stop)
 	return f
@@ -53,65 +46,19 @@ func (f *fakeEngine) start() {
 	if err != nil {
 		f.Fatal(err)
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /events", f.events)
-	mux.HandleFunc("GET /containers/json", f.list)
-	mux.HandleFunc("GET /containers/{id}/json", f.inspect)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.stream, f.server = make(chan string, 10), &http.Server{Handler: mux}
+	f.server = &http.Server{Handler: f.routes}
 	go func(s *http.Server) { _ = s.Serve(listener) }(f.server)
 }
 
-func (f *fakeEngine) stop() {
-	f.mu.Lock()
-	server := f.server
-	f.mu.Unlock()
-	_ = server.Close()
+func (f *fakeEngine) stop() { _ = f.server.Close() }
+
+// reject answers all further requests for a path with an error.
+func (f *fakeEngine) reject(path string, status int, body string) {
+	f.routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, body, status) })
 }
 
-func (f *fakeEngine) events(w http.ResponseWriter, r *http.Request) {
-	f.mu.Lock()
-	stream, filtered := f.stream, f.filtered
-	f.mu.Unlock()
-	if filtered {
-		http.Error(w, "no events", http.StatusForbidden)
-		return
-	}
-	for {
-		select {
-		case e := <-stream:
-			fmt.Fprintln(w, e)
-			w.(http.Flusher).Flush()
-		case <-r.Context().Done():
-			return
-		}
-	}
-}
-
-func (f *fakeEngine) list(w http.ResponseWriter, _ *http.Request) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	all := []map[string]any{}
-	for id, b := range f.boxes {
-		all = append(all, map[string]any{"Id": id, "Labels": b.part("Config")["Labels"]})
-	}
-	_ = json.NewEncoder(w).Encode(all)
-}
-
-func (f *fakeEngine) inspect(w http.ResponseWriter, r *http.Request) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	b := f.boxes[r.PathValue("id")]
-	if b == nil {
-		http.Error(w, `{"message":"no such container"}`, http.StatusNotFound)
-		return
-	}
-	if (*b)["broken"] != nil {
-		http.Error(w, `{"message":"layer does not exist"}`, http.StatusInternalServerError)
-		return
-	}
-	_ = json.NewEncoder(w).Encode(b)
+func (f *fakeEngine) breakInspection(id string) {
+	f.reject("/containers/"+id+"/json", http.StatusInternalServerError, `{"message":"layer does not exist"}`)
 }
 
 // run adds a container that was recorded.
@@ -121,45 +68,21 @@ func (f *fakeEngine) run(id, name string, pid int) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	b := new(fakeContainer)
-	if err := json.Unmarshal(recorded, b); err != nil {
+	var details fakedocker.Object
+	if err := json.Unmarshal(recorded, &details); err != nil {
 		f.Fatal(err)
 	}
-	(*b)["Id"], (*b)["Name"] = id, "/"+name
-	b.part("State")["Pid"], b.part("State")["StartedAt"] = pid, time.Now().Format(time.RFC3339Nano)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.boxes[id] = b
+	f.Add(id, name, pid, details)
 }
 
-// set changes fields of a container, such as State.Paused.
-func (f *fakeEngine) set(id string, fields map[string]any) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for name, value := range fields {
-		part, field, nested := strings.Cut(name, ".")
-		if nested {
-			f.boxes[id].part(part)[field] = value
-		} else {
-			(*f.boxes[id])[name] = value
-		}
-	}
-}
-
-// sendEvent sends an event. Attributes are pairs of a name and a value.
+// sendEvent publishes an event of a container, or of its network if the attributes specify the container.
 func (f *fakeEngine) sendEvent(id, action string, attributes map[string]string) {
 	all, kind := map[string]string{"name": "any"}, "container"
 	maps.Copy(all, attributes)
 	if all["container"] != "" {
 		kind, id = "network", "of-the-network"
 	}
-	e, err := json.Marshal(map[string]any{"Type": kind, "Action": action, "Actor": map[string]any{"ID": id, "Attributes": all}, "timeNano": time.Now().UnixNano()})
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.stream <- string(e)
+	f.Publish(kind, action, id, all)
 }
 
 // logLines are what is logged.
@@ -254,7 +177,7 @@ func TestWhatBecomesOfAContainer(t *testing.T) {
 		{"podman stop, while its program goes on", map[string]any{"State.Status": "stopping"}, "kill", nil, "shop it is stopping"},
 		{"a crash, with a restart policy that waits", map[string]any{"State.Pid": 0, "State.Status": "restarting"}, "die", nil, ""},
 	} {
-		f.set(here, tt.says)
+		f.Set(here, tt.says)
 		f.sendEvent(here, tt.event, tt.attributes)
 		await(t, views, tt.what+": "+tt.want, is(tt.want))
 	}
@@ -265,9 +188,7 @@ func TestAnotherImageUnderTheSameNameIsAnotherInstance(t *testing.T) {
 	f.run("old", "web", os.Getpid())
 	views, _, _ := f.watch()
 	old := await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]
-	f.mu.Lock()
-	delete(f.boxes, "old")
-	f.mu.Unlock()
+	f.Remove("old")
 	f.sendEvent("old", "die", nil)
 	await(t, views, "no container", func(v snapshot) bool { return v.String() == "" })
 	f.run("new", "web", os.Getpid())
@@ -302,13 +223,35 @@ func TestTheEndOfAProcessNeedsNoEngine(t *testing.T) {
 	}
 }
 
+// The engine's events can arrive so late that the container is running again when the agent inspects it.
+func TestContainerThatRestartsBeforeItsExitIsReportedIsServedAgain(t *testing.T) {
+	f := newFakeEngine(t)
+	process := exec.CommandContext(t.Context(), "sleep", "60")
+	if err := process.Start(); err != nil {
+		t.Fatal(err)
+	}
+	f.run(here, "web", process.Process.Pid)
+	views, _, _ := f.watch()
+	first := await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" }).endpoints[0]
+	if err := process.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	f.run(here, "web", os.Getpid())
+	f.sendEvent(here, "die", nil)
+	f.sendEvent(here, "start", nil)
+	_ = process.Wait()
+	await(t, views, "the new instance", func(v snapshot) bool {
+		return v.String() == "web" && v.endpoints[0].Instance != first.Instance
+	})
+}
+
 func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	const stays, ends = "1111111111111111111111111111111111111111111111111111111111111111", "2222222222222222222222222222222222222222222222222222222222222222"
 	f := newFakeEngine(t)
 	f.stop()
 	f.run(stays, "stays", os.Getpid())
 	f.run(ends, "ends", os.Getpid())
-	f.set(ends, map[string]any{"NetworkSettings.Ports": map[string]any{"8080/tcp": []any{map[string]any{"HostPort": "1"}}}})
+	f.Set(ends, map[string]any{"NetworkSettings.Ports": map[string]any{"8080/tcp": []any{map[string]any{"HostPort": "1"}}}})
 	views, log, end := f.watch()
 	logs := func(want string) {
 		t.Helper()
@@ -325,9 +268,7 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 	logs("cannot see container processes") // what runs is this test
 	logs("reconnected to the container engine")
 	f.stop()
-	f.mu.Lock()
-	delete(f.boxes, ends)
-	f.mu.Unlock()
+	f.Remove(ends)
 	f.start()
 	await(t, views, "the one that stays", func(v snapshot) bool { return v.String() == "stays" })
 	f.sendEvent(stays, "kill", map[string]string{"signal": "15"})
@@ -342,7 +283,7 @@ func TestARestartOfTheEngineLosesNothing(t *testing.T) {
 
 func TestWithoutEventsTheEngineIsAskedAgain(t *testing.T) {
 	f := newFakeEngine(t)
-	f.filtered = true
+	f.reject("/events", http.StatusForbidden, "no events")
 	views, log, _ := f.watch()
 	await(t, views, "nothing", func(v snapshot) bool { return v.String() == "" })
 	f.run(here, "web", os.Getpid())
@@ -356,11 +297,11 @@ func TestListSaysWhatIsThere(t *testing.T) {
 	f := newFakeEngine(t)
 	f.run(here, "web", os.Getpid())
 	f.run("wrong", "db", os.Getpid())
-	f.set("wrong", map[string]any{"Config.Labels": map[string]any{"rollcall.prot": "1"}})
+	f.Set("wrong", map[string]any{"Config.Labels": map[string]any{"rollcall.prot": "1"}})
 	f.run("without", "other", os.Getpid())
-	f.set("without", map[string]any{"Config.Labels": nil})
+	f.Set("without", map[string]any{"Config.Labels": nil})
 	f.run("broken", "ill", os.Getpid())
-	f.set("broken", map[string]any{"broken": true})
+	f.breakInspection("broken")
 	log := make(logLines, 100)
 	endpoints, refusals, err := containers.List(t.Context(), f.options(log))
 	if len(endpoints) != 1 || endpoints[0].Container != "web" || len(refusals) != 2 || !refusals[0].InspectFailed || refusals[1].Container != "db" || err != nil {
@@ -379,9 +320,9 @@ func TestListSaysWhatIsThere(t *testing.T) {
 func TestAContainerInTheNetworkOfAnother(t *testing.T) {
 	f := newFakeEngine(t)
 	f.run("owner", "vpn", os.Getpid())
-	f.set("owner", map[string]any{"Config.Labels": nil})
+	f.Set("owner", map[string]any{"Config.Labels": nil})
 	f.run(here, "web", os.Getpid())
-	f.set(here, map[string]any{"HostConfig.NetworkMode": "container:owner", "NetworkSettings": map[string]any{"Ports": map[string]any{}, "Networks": map[string]any{}}})
+	f.Set(here, map[string]any{"HostConfig.NetworkMode": "container:owner", "NetworkSettings": map[string]any{"Ports": map[string]any{}, "Networks": map[string]any{}}})
 	endpoints, refusals, err := containers.List(t.Context(), f.options(io.Discard))
 	if len(endpoints) != 1 || endpoints[0].Member.Endpoint.Addr.Port() != 33593 || err != nil {
 		t.Errorf("%+v, %+v, %v", endpoints, refusals, err)
