@@ -160,6 +160,8 @@ func testPodman(t *testing.T, dir string) {
 	}
 	gone := await(t, views, "no endpoint after kill -9", named(""))
 	t.Log("gone", gone.at.Sub(start), "after kill -9")
+	// The kernel reports the exit before Podman has noticed it. Until then, podman start succeeds and does nothing.
+	e.podman("wait", "web")
 	e.podman("start", "web")
 	if next := await(t, views, "the endpoint again", named("web")).endpoints[0]; next.Instance == first.Instance {
 		t.Errorf("both starts are %s", next.Instance)
