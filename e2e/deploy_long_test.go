@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 )
 
 // bare boots a machine without rollcall, with a network of its own, as soon as no other test has one,

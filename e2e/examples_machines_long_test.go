@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 

@@ -114,12 +114,6 @@ func findTools() (string, error) {
 	return envoy.Find("")
 }
 
-func TestEnvoyAndPythonAreInstalled(t *testing.T) {
-	if _, err := findTools(); err != nil {
-		prereq.Missing(t, "%v", err)
-	}
-}
-
 // bypassPythonShim puts a python3 first on PATH that runs the interpreter directly, if this machine's python3 is a
 // shim. The shims of pyenv and asdf take longer to start than Python itself, and the tests start Python many times.
 func bypassPythonShim(dir string) error {

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/systemdhost"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 )
 
 // These functions return the path of a file that is built once for all tests.

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
@@ -69,7 +69,7 @@ func run(ctx context.Context, trials int, rowPattern, baseCommit string) error {
 			return !wanted.MatchString(r.name) || (rowPattern == "" && !r.comparedByDefault)
 		}))
 	}
-	if b.binary, err = e2e.Build(ctx, dir); err != nil {
+	if b.binary, err = binaries.Build(ctx, dir); err != nil {
 		return err
 	}
 	var results []result

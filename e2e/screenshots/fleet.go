@@ -13,7 +13,7 @@ import (
 	"net/http/httptest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -44,7 +44,7 @@ type endpoint struct {
 }
 
 func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
-	binary, err := e2e.Build(ctx, dir)
+	binary, err := binaries.Build(ctx, dir)
 	if err != nil {
 		return nil, err
 	}

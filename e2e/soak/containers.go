@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/podman"
 	"github.com/rollcall-fleet/rollcall/e2e/soak/app"
 )
 
@@ -29,12 +29,12 @@ func (l *lab) engineDir() string { return filepath.Join(l.dir, "engine") }
 
 // prepareEngines fills engineDir. The engines' image contains this binary, which is also the application.
 func (l *lab) prepareEngines() error {
-	podman, podmanErr := exec.LookPath("podman")
+	program, podmanErr := exec.LookPath("podman")
 	self, selfErr := os.ReadFile("/proc/self/exe")
 	if err := errors.Join(podmanErr, selfErr); err != nil {
 		return fmt.Errorf("prepare the container engines, which need the Debian package podman: %w", err)
 	}
-	if err := e2e.WritePodmanFiles(l.engineDir(), podman); err != nil {
+	if err := podman.WriteFiles(l.engineDir(), program); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(l.engineDir(), "shop"), self, 0o700)

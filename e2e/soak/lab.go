@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
-	"github.com/rollcall-fleet/rollcall/e2e/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -36,7 +36,7 @@ type lab struct {
 
 // newLab creates the machines. The caller must call close.
 func newLab(ctx context.Context, dir string) (*lab, error) {
-	rollcall, err := e2e.Build(ctx, filepath.Join(dir, "bin"))
+	rollcall, err := binaries.Build(ctx, filepath.Join(dir, "bin"))
 	if err != nil {
 		return nil, err
 	}

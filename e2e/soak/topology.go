@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/rollcall-fleet/rollcall/e2e/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
 	"github.com/rollcall-fleet/rollcall/e2e/soak/app"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/e2e"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
@@ -45,7 +45,7 @@ func findProgram(ctx context.Context, dir, name string) (string, error) {
 		_, err := output(ctx, "go", "build", "-o", path, "./e2e/bench/peers/app")
 		return path, err
 	case "rollcall":
-		return e2e.Build(ctx, dir)
+		return binaries.Build(ctx, dir)
 	case "envoy":
 		return envoy.Find("")
 	case "consul":

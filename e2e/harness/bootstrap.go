@@ -1,0 +1,52 @@
+package harness
+
+import (
+	"os/exec"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+// Bootstrap is a parsed Envoy bootstrap that a test can edit.
+type Bootstrap map[string]any
+
+// Bootstrap returns what `rollcall envoy bootstrap` writes for the fleet's addresses.
+func (h *Fleet) Bootstrap(api envoy.API, args ...string) Bootstrap {
+	h.T.Helper()
+	server := h.Addresses.XDS
+	if api == envoy.REST {
+		server = h.Addresses.HTTP
+	}
+	return h.BootstrapWith(append([]string{"--api", string(api), "--eds", server, "--service", h.Service}, args...)...)
+}
+
+// BootstrapWith returns what `rollcall envoy bootstrap` writes for these flags.
+func (h *Fleet) BootstrapWith(args ...string) Bootstrap {
+	h.T.Helper()
+	args = append([]string{"envoy", "bootstrap", "--listen", h.Addresses.Listener, "--admin", h.Addresses.Admin}, args...)
+	out := must.Get(exec.CommandContext(h.T.Context(), Binary, args...).Output())(h.T)
+	var boot Bootstrap
+	if err := yaml.Unmarshal(out, &boot); err != nil {
+		h.T.Fatal(err)
+	}
+	return boot
+}
+
+// Static returns the section static_resources.
+func (b Bootstrap) Static() map[string]any {
+	static, _ := b["static_resources"].(map[string]any)
+	return static
+}
+
+// Cluster returns the static cluster with this name, or nil.
+func (b Bootstrap) Cluster(name string) map[string]any {
+	clusters, _ := b.Static()["clusters"].([]any)
+	for _, c := range clusters {
+		if cluster, _ := c.(map[string]any); cluster["name"] == name {
+			return cluster
+		}
+	}
+	return nil
+}

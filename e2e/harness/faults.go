@@ -1,0 +1,58 @@
+package harness
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// NewFaultFleet starts an EDS server, n upstreams and an Envoy without retries, for the faults that the tests share
+// with the benchmarks.
+func NewFaultFleet(t *testing.T, api string, n int) *faults.Fleet {
+	t.Helper()
+	return must.Get(faults.NewFleet(Context(t), New(t).Local, api, n, "--no-retries"))(t)
+}
+
+// NewFaultMachines is like [NewFaultFleet], but gives each upstream its own network namespace.
+func NewFaultMachines(t *testing.T, opts faults.Options, n int) *faults.Machines {
+	t.Helper()
+	prereq.NetworkNamespaces(t)
+	opts.Binary, opts.Envoy, opts.Dir = Binary, EnvoyPath, t.TempDir()
+	m, err := faults.NewMachines(Context(t), opts, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(m.Logs(15))
+		}
+		if err := m.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return m
+}
+
+// AssertKeepsEndpoints fails the test if Envoy loses an endpoint within d.
+func AssertKeepsEndpoints(t *testing.T, m *faults.Machines, d time.Duration) {
+	t.Helper()
+	lost, err := m.WatchLosses(ContextFor(t, d+Timeout), d)
+	if must.Get(lost, err)(t) > 0 {
+		t.Errorf("envoy lost %d endpoints", lost)
+	}
+}
+
+// AssertNoneLost stops the loads and fails the test unless every request was answered.
+func AssertNoneLost(t *testing.T, loads faults.Loads) {
+	t.Helper()
+	Eventually(t, loads.CheckEnough)
+	made, failed := loads.Stop()
+	for i, err := range failed {
+		if i < 5 {
+			t.Errorf("%d of %d requests failed: %v", len(failed), made, err)
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// Main sets these paths before the first test.
+var (
+	Binary    string // The rollcall under test, with rollcall-eds in the same directory.
+	EnvoyPath string // The real Envoy.
+)
+
+// Main runs the tests of a topic, and must be called from its TestMain. It builds rollcall, finds Envoy, and makes the
+// repository's root the working directory, so that tests can use paths such as "docs/start.md".
+//
+// make test and a plain go test run only the given smoke tests. The others run in a full run, or when -run selects them.
+func Main(m *testing.M, smokeTests ...func(*testing.T)) {
+	exitIfHelperProcess()
+	flag.Parse()
+	if err := runTopic(m, smokeTests); err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+		os.Exit(1)
+	}
+}
+
+// exitIfHelperProcess plays the role for which a test has started this binary again, if there is one.
+func exitIfHelperProcess() {
+	isHelper, err := faults.RunIfHelperProcess()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "helper process:", err)
+		os.Exit(1)
+	}
+	if isHelper || runIfEchoUpstream() {
+		os.Exit(0)
+	}
+}
+
+// runTopic leaves the result of the tests in m, where the testing package finds it when TestMain returns.
+func runTopic(m *testing.M, smokeTests []func(*testing.T)) error {
+	if testFlag("list") != "" {
+		m.Run()
+		return nil
+	}
+	if err := enterRepositoryRoot(); err != nil {
+		return err
+	}
+	isSmokeRun := !prereq.IsFullRun() && testFlag("run") == ""
+	// The Makefile sets ROLLCALL_E2E_BIN, and make test must not pass without its smoke tests.
+	mustRun := prereq.IsFullRun() || os.Getenv("ROLLCALL_E2E_BIN") != ""
+
+	var err error
+	switch EnvoyPath, err = findTools(); {
+	case err != nil && mustRun:
+		return err
+	case err != nil:
+		fmt.Println("skipping the end-to-end tests:", err)
+		err = selectTests()
+	case isSmokeRun && len(smokeTests) == 0:
+		err = selectTests()
+	case isSmokeRun:
+		err = errors.Join(selectTests(smokeTests...), setUp(isSmokeRun))
+	default:
+		err = setUp(isSmokeRun)
+	}
+	if err != nil {
+		return err
+	}
+	m.Run()
+	return dependOnSources(".")
+}
+
+func testFlag(name string) string { return flag.Lookup("test." + name).Value.String() }
+
+// selectTests sets -run so that it matches only these tests.
+func selectTests(tests ...func(*testing.T)) error {
+	var names []string
+	for _, test := range tests {
+		qualified := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
+		names = append(names, qualified[strings.LastIndex(qualified, ".")+1:])
+	}
+	return flag.Set("test.run", "^("+strings.Join(names, "|")+")$")
+}
+
+func enterRepositoryRoot() error {
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	for ; dir != "/"; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return errors.Join(os.Chdir(dir), os.Setenv("PWD", dir))
+		}
+	}
+	return errors.New("the working directory has no go.mod above it; run the tests inside the repository")
+}
+
+func setUp(isSmokeRun bool) error {
+	locks, err := createSharedDirs()
+	if err != nil {
+		return err
+	}
+	limit := testsPerCPU * runtime.NumCPU()
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "test.parallel" {
+			limit = max(1, f.Value.(flag.Getter).Get().(int))
+		}
+	})
+	schedule = newScheduler(locks, limit)
+	// Go's own limit must not apply as well, because it would count the tests that wait for the scheduler.
+	if err := flag.Set("test.parallel", strconv.Itoa(math.MaxInt32)); err != nil {
+		return err
+	}
+	Binary, err = BuildOnce("rollcall", func(dir string) (string, error) { return buildBinaries(dir, isSmokeRun) })
+	if err != nil {
+		return err
+	}
+	python, err := BuildOnce("python", bypassPythonShim)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.Setenv("PATH", python+":"+os.Getenv("PATH")),
+		// Programs that the tests compile reuse the packages of make build, and link in half the time without symbols.
+		os.Setenv("CGO_ENABLED", "0"),
+		os.Setenv("GOFLAGS", "-trimpath -tags=grpcnotrace -ldflags=-s"),
+	)
+}
+
+// bypassPythonShim returns a directory for the front of PATH. If this machine's python3 is a shim, the directory has a
+// python3 that runs the interpreter directly. The shims of pyenv and asdf take longer to start than Python itself, and
+// the tests start Python many times.
+func bypassPythonShim(dir string) (string, error) {
+	found, err := exec.LookPath("python3")
+	if err != nil {
+		return "", err
+	}
+	out, err := exec.Command(found, "-S", "-c", "import sys; print(sys.executable)").Output()
+	if err != nil {
+		return "", fmt.Errorf("ask %s where Python is: %w", found, err)
+	}
+	interpreter := strings.TrimSpace(string(out))
+	if interpreter == found {
+		return dir, nil
+	}
+	return dir, WriteScript(filepath.Join(dir, "python3"), []byte("#!/bin/sh\nexec '"+interpreter+"' \"$@\"\n"))
+}
+
+// findTools checks for the programs that the smoke tests need, and returns the path of Envoy.
+func findTools() (string, error) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		return "", fmt.Errorf("the end-to-end tests need Python; install python3: %w", err)
+	}
+	return envoy.Find("")
+}
+
+// buildBinaries returns the path of rollcall, with rollcall-eds in the same directory.
+//
+// A plain go test has just compiled every dependency with Go's default flags. The flags of make build would compile them
+// all again, which takes a large part of go test's default timeout, so the smoke tests then use a default build.
+func buildBinaries(dir string, isSmokeRun bool) (string, error) {
+	_, source, _, _ := runtime.Caller(0)
+	hasDefaultFlags := filepath.IsAbs(source) // With -trimpath, the path begins with the module's name.
+	if !hasDefaultFlags || !isSmokeRun || os.Getenv("ROLLCALL_E2E_BIN")+os.Getenv("ROLLCALL_E2E_RACE") != "" {
+		return binaries.Build(context.Background(), dir)
+	}
+	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "./cmd/rollcall", "./cmd/rollcall-eds")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build rollcall: %w\n%s", err, out)
+	}
+	return filepath.Join(dir, "rollcall"), nil
+}
+
+// dependOnSources makes `go test` invalidate its cached result when any source file changes. The go command tracks the
+// files that tests open, through a log written during m.Run, but not the files that a compiler reads on their behalf. A
+// log entry for a directory covers the names, sizes and modification times of its contents.
+func dependOnSources(root string) error {
+	name := testFlag("testlogfile")
+	if name == "" {
+		return nil // Not started by go test, or results are not being cached.
+	}
+	root, err := filepath.Abs(root)
+	if err != nil {
+		return err
+	}
+	entries := "getenv ROLLCALL_E2E_BIN\ngetenv ROLLCALL_E2E_RACE\ngetenv " + prereq.FullRunVariable + "\n"
+	if err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() {
+			return err
+		}
+		if d.Name() == ".git" || d.Name() == "bin" {
+			return fs.SkipDir
+		}
+		entries += "open " + path + "\n"
+		return nil
+	}); err != nil {
+		return err
+	}
+	log, err := os.OpenFile(name, os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = log.WriteString(entries)
+	return errors.Join(err, log.Close())
+}

@@ -1,0 +1,37 @@
+// Package systemd gives a test machines that boot a real systemd. It needs root.
+package systemd
+
+import (
+	"context"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// Reserve waits until no other test has a machine with systemd, because such machines share cgroups. Other tests wait
+// from then on, so build what you need first.
+func Reserve(t *testing.T) {
+	t.Helper()
+	prereq.Program(t, "systemctl", "systemd")
+	prereq.Root(t, "boot systemd in namespaces")
+	harness.Acquire(t, "systemd")
+}
+
+// Boot starts a machine that has no rollcall. The test must have called [Reserve]. The options need no Dir.
+func Boot(t *testing.T, options systemdhost.Options) *systemdhost.Machine {
+	t.Helper()
+	options.Dir = t.TempDir()
+	m := must.Get(systemdhost.Boot(harness.Context(t), options))(t)
+	t.Cleanup(func() {
+		if !t.Failed() {
+			m.Kill()
+			return
+		}
+		journal, err := m.Run(context.Background(), "journalctl", "--no-pager", "-n", "100")
+		t.Logf("the machine's journal (error: %v):\n%s\nits console:\n%s", err, journal, m.Kill())
+	})
+	return m
+}

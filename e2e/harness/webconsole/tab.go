@@ -1,0 +1,96 @@
+// Package webconsole drives the console of a fleet in Chromium.
+package webconsole
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+var chromium browser.Shared
+
+// StopBrowser closes the browser that the tests of a package share. Defer it in TestMain.
+func StopBrowser() { chromium.Stop() }
+
+// Tab is a browser tab with the console of a fleet's EDS server. Its methods fail the test on a timeout.
+type Tab struct {
+	*harness.Fleet
+	Page *browser.Page
+}
+
+// Open opens the console's first screen in a new tab.
+func Open(h *harness.Fleet) Tab {
+	h.T.Helper()
+	prereq.Browser(h.T)
+	page, closeTab, err := chromium.Tab()
+	if err != nil {
+		h.T.Fatal(err)
+	}
+	h.T.Cleanup(closeTab)
+	c := Tab{h, page}
+	c.Visit("")
+	return c
+}
+
+// Visit goes to a screen.
+func (c Tab) Visit(screen string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Do(chromedp.Navigate("http://"+c.Addresses.HTTP+"/"+screen)))
+}
+
+// AwaitText waits until the page shows a text.
+func (c Tab) AwaitText(text string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.AwaitText(harness.Context(c.T), text))
+}
+
+// Click clicks the control with a label, within the part of the page that has the given text.
+func (c Tab) Click(in, name string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Click(harness.Context(c.T), in, name))
+}
+
+// Fill types a value into a field.
+func (c Tab) Fill(label, value string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Fill(harness.Context(c.T), label, value))
+}
+
+// AnswerConfirmations sets the answer to the page's confirmation dialogs, until another page is loaded.
+func (c Tab) AnswerConfirmations(yes bool) {
+	c.T.Helper()
+	must.Get(browser.Eval[bool](c.Page, fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)))(c.T)
+}
+
+// AwaitConfirmation waits for a question with this text, and forgets it.
+func (c Tab) AwaitConfirmation(text string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Until(harness.Context(c.T), fmt.Sprintf("window.asked.includes(%q) && ((window.asked = ''), true)", text)))
+}
+
+// Submit submits a dialog, and closes it once the change has been sent. It first waits for the dialog, because the page
+// behind it can have a button of the same name, and for the preview, which would fail if the change overtook it.
+func (c Tab) Submit(name string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Until(harness.Context(c.T),
+		"front() !== document.body && !says(front()).includes('Calculating the effect')"))
+	c.Click("", name)
+	must.NoError(c.T, c.Page.Until(harness.Context(c.T), "press('dialog .buttons [autofocus]')"))
+}
+
+// AssertNoProblems checks that the browser has recorded no problem with the page.
+func (c Tab) AssertNoProblems(but ...string) {
+	c.T.Helper()
+	for _, complaint := range c.Page.TakeProblems("http://" + c.Addresses.HTTP + "/") {
+		if !slices.ContainsFunc(but, func(path string) bool { return strings.HasSuffix(complaint, path) }) {
+			c.T.Errorf("the page complained: %s", complaint)
+		}
+	}
+}
