@@ -16,7 +16,6 @@ import (
 // A smoke test needs only Envoy and Python, runs without root, and passes while other packages are being tested.
 var smokeTests = []func(*testing.T){
 	TestUpstreamsRegisterThemselvesAndDisappearWhenKilled, // It runs once for each transport.
-	TestDemoPlaysTheWholeStory,
 	TestDynamicEnvoyReachesEachServiceThatJoins,
 	TestAnyProgramIsRunAsAnUpstream,
 	TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest,

@@ -1,16 +1,19 @@
-package e2e
+package cli
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
 // The limits catch a large dependency that is linked by accident. One rollcall process runs alongside each upstream, so
 // everything it links costs memory many times over. To see why a package is linked, run go build -ldflags=-dumpdep.
 func TestBinariesStayWithinTheirSize(t *testing.T) {
+	harness.Parallel(t)
 	for name, most := range map[string]int64{"rollcall": 16_000_000, "rollcall-eds": 36_000_000} {
-		info, err := os.Stat(filepath.Join(filepath.Dir(binary), name))
+		info, err := os.Stat(filepath.Join(filepath.Dir(harness.Binary), name))
 		if err != nil {
 			t.Fatal(err)
 		}
