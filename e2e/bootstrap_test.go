@@ -40,17 +40,6 @@ func (b bootstrap) static() map[string]any {
 	return static
 }
 
-// cluster returns a static cluster; nil if there is none of that name.
-func (b bootstrap) cluster(name string) map[string]any {
-	clusters, _ := b.static()["clusters"].([]any)
-	for _, c := range clusters {
-		if cluster, _ := c.(map[string]any); cluster["name"] == name {
-			return cluster
-		}
-	}
-	return nil
-}
-
 // writeYAML writes v as YAML to a file of the fleet's and returns its path.
 func (h *harness) writeYAML(name string, v any) string {
 	h.t.Helper()

@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -51,38 +49,4 @@ func (h *harness) awaitServiceStatus(service string, status int, body string) {
 		}
 		return nil
 	})
-}
-
-func TestDynamicEnvoyReachesEachServiceThatJoins(t *testing.T) {
-	t.Parallel()
-	for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
-		t.Run(string(api), func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			server := h.eds()
-			h.dynamicEnvoy(api)
-			h.awaitServiceStatus("shop", http.StatusNotFound, "")
-
-			first := h.upstream("--service", "shop")
-			h.awaitServiceUpstreams("shop", first)
-			load := h.loadOn("shop")
-			cart := h.upstream("--service", "cart")
-			h.awaitServiceUpstreams("cart", cart)
-			second := h.upstream("--service", "shop")
-			h.awaitServiceUpstreams("shop", first, second)
-			must(t, 0, first.Stop(testContext(t, waitTimeout)))
-			h.awaitServiceUpstreams("shop", second)
-
-			server.Kill()
-			h.eds()
-			late := h.upstream("--service", "late")
-			h.awaitServiceUpstreams("late", late)
-			h.awaitServiceUpstreams("cart", cart)
-			h.assertNoFailures(load)
-
-			must(t, 0, cart.Stop(testContext(t, waitTimeout)))
-			h.awaitServiceStatus("cart", http.StatusServiceUnavailable, "no healthy upstream")
-			h.awaitServiceUpstreams("SHOP:80", second)
-		})
-	}
 }

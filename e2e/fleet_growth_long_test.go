@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -38,18 +37,4 @@ func onEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.AP
 			})
 		}
 	}
-}
-
-func TestLongDynamicEnvoyFailsNoRequestWhileAFleetGrows(t *testing.T) {
-	t.Parallel()
-	onEachEnvoy(t, func(t *testing.T, path string, api envoy.API) {
-		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
-			t.Run(signal.String(), func(t *testing.T) { growth{path, api, 10, signal}.run(t) })
-		}
-	})
-}
-
-func TestLongResourcesThatAnEnvoyRejectsKeepNothingElseFromIt(t *testing.T) {
-	t.Parallel()
-	onEachEnvoy(t, rejects)
 }

@@ -15,12 +15,9 @@ import (
 //
 // A smoke test needs only Envoy and Python, runs without root, and passes while other packages are being tested.
 var smokeTests = []func(*testing.T){
-	TestUpstreamsRegisterThemselvesAndDisappearWhenKilled, // It runs once for each transport.
-	TestDynamicEnvoyReachesEachServiceThatJoins,
 	TestAnyProgramIsRunAsAnUpstream,
 	TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest,
 	TestOperatorsOverrideOneHost,
-	TestTwoEDSServersServeTheSameVersion,
 	TestKilledServersLoseNoRequestAndNoOverride,
 	TestARollingRestartLosesNoRequest,
 }

@@ -5,12 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-	"testing"
 
-	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -130,32 +127,4 @@ func (h *harness) awaitConfig(clusters []string, routes ...string) {
 		}
 		return err
 	})
-}
-
-// An Envoy with clusters of its own receives endpoints, whatever claims its hosts.
-func TestEnvoyWithClustersOfItsOwnReceivesEndpointsAlone(t *testing.T) {
-	t.Parallel()
-	for _, api := range envoy.APIs() {
-		t.Run(string(api), func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			h.eds("--subset-keys", "version")
-			h.envoy(api, "--no-retries")
-			one := h.upstream()
-			h.awaitUpstreams(one)
-			load := h.load()
-			h.upstream("--service", "other", "--route", "other.example")
-			h.rollcall("route", "set", "127.0.0.1", "other")
-			h.rollcall("lb-policy", h.Service, "ring_hash")
-			two := h.upstream()
-			h.awaitUpstreams(one, two)
-			must(t, 0, one.Stop(testContext(t, waitTimeout)))
-			h.awaitUpstreams(two)
-			h.assertNoFailures(load)
-			h.awaitConfig(nil)
-			if clients := h.request(http.StatusOK, http.MethodGet, "/clients", ""); strings.Contains(clients, `"resources"`) {
-				t.Errorf("it was sent more than endpoints: %s", clients)
-			}
-		})
-	}
 }

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package discovery
 
 import (
 	"context"
@@ -11,40 +11,42 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Envoy is stopped while it has both a large response to read and a ping to send, and again while it reads.
 func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
 	hosts := make([]string, 5000)
 	for i := range hosts {
 		hosts[i] = fmt.Sprintf(`{"ip_address":"127.64.%d.%d","port":9}`, i/250, i%250+1)
 	}
-	h.requestService(http.StatusCreated, http.MethodPost, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
-	bootstrap := h.writeYAML("edited.yaml", h.bootstrapWith("--api", string(envoy.Delta), "--service", h.Service, "--eds", h.Addresses.XDS))
-	p := mustFunc(localfleet.Start(localfleet.Command{
-		Name: "envoy", Path: mustFunc(envoy.Find(""))(t), LogFile: h.writeYAML("envoy.log", ""),
+	h.RequestService(http.StatusCreated, http.MethodPost, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	bootstrap := h.WriteYAML("edited.yaml", h.BootstrapWith("--api", string(envoy.Delta), "--service", h.Service, "--eds", h.Addresses.XDS))
+	p := must.Get(localfleet.Start(localfleet.Command{
+		Name: "envoy", Path: must.Get(envoy.Find(""))(t), LogFile: h.WriteYAML("envoy.log", ""),
 		Args: []string{"--config-path", bootstrap, "--use-dynamic-base-id", "--concurrency", "1"},
 	}))(t)
 	t.Cleanup(p.Kill)
-	must(t, 0, p.Await(testContext(t, waitTimeout), h.Admin.Ready))
+	must.NoError(t, p.Await(harness.Context(t), h.Admin.Ready))
 	stop := func(d time.Duration, meanwhile func()) {
-		must(t, 0, p.Signal(syscall.SIGSTOP))
+		must.NoError(t, p.Signal(syscall.SIGSTOP))
 		meanwhile()
 		time.Sleep(d) // This is how long Envoy stays suspended.
-		must(t, 0, p.Signal(syscall.SIGCONT))
+		must.NoError(t, p.Signal(syscall.SIGCONT))
 	}
 	for i := range 3 {
 		stop(2500*time.Millisecond, func() {
-			h.request(http.StatusOK, http.MethodPatch, fmt.Sprintf("/edsservice/%s/hosts/127.64.0.%d:9", h.Service, i+1), `{"load_balancing_weight":2}`)
+			h.Request(http.StatusOK, http.MethodPatch, fmt.Sprintf("/edsservice/%s/hosts/127.64.0.%d:9", h.Service, i+1), `{"load_balancing_weight":2}`)
 		})
 		time.Sleep(30 * time.Millisecond) // Envoy runs for a quarter of the time that it needs to read the update.
 		stop(1500*time.Millisecond, func() {})
-		h.eventually("envoy has the change", func(ctx context.Context) error {
+		h.Eventually("envoy has the change", func(ctx context.Context) error {
 			n, err := h.Admin.Updates(ctx, localfleet.Backend)
 			if err == nil && n < i+2 {
 				err = fmt.Errorf("%d updates", n)
@@ -52,7 +54,7 @@ func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 			return err
 		})
 	}
-	if n := mustFunc(h.Admin.UnansweredPings(t.Context(), "xds_cluster"))(t); n > 0 {
+	if n := must.Get(h.Admin.UnansweredPings(t.Context(), "xds_cluster"))(t); n > 0 {
 		t.Errorf("envoy has closed its connection %d times", n)
 	}
 }

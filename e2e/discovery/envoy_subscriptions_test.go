@@ -1,4 +1,4 @@
-package e2e
+package discovery
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -51,61 +53,61 @@ typed_config:
 `
 
 // Envoy waits 15 s for each thing that is not answered, and for routes over delta for good.
-func TestEnvoyThatAsksForMoreThanThereIsHasAllThereIs(t *testing.T) {
-	t.Parallel()
+func TestSubscribingToUnservedResourcesDoesNotBlockTheOthers(t *testing.T) {
+	harness.Parallel(t)
 	for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
 		t.Run(string(api), func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			policy, may := h.policyOfWeb()
+			harness.Parallel(t)
+			h := harness.New(t)
+			policy, may := h.PolicyOfWeb()
 			may("shop")
-			server := h.eds("--xds-policy", policy)
-			shop, cart := h.upstream("--service", "shop"), h.upstream("--service", "cart")
+			server := h.AddEDS("--xds-policy", policy)
+			shop, cart := h.AddUpstream("--service", "shop"), h.AddUpstream("--service", "cart")
 
-			bootstrap := h.writeYAML("asks.yaml", h.asking(api))
-			h.envoyWithBootstrap(bootstrap)
+			bootstrap := h.WriteYAML("asks.yaml", bootstrapAskingFor(h, api))
+			h.AddEnvoyWithBootstrap(bootstrap)
 			const timeouts = "/stats?filter=init_fetch_timeout&usedonly"
 			admin := localfleet.NewAPI(h.Addresses.Admin)
-			stats := mustFunc(admin.Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodGet, timeouts, ""))(t)
+			stats := must.Get(admin.Expect(harness.Context(t), http.StatusOK, http.MethodGet, timeouts, ""))(t)
 			if strings.TrimSpace(stats) != "" {
 				t.Errorf("Envoy became ready only by giving up on a response: %s", stats)
 			}
-			h.awaitServiceUpstreams("shop", shop)
-			h.awaitOutput(5, []string{"Envoy web receives no endpoints of cart: --xds-policy"}, "status")
-			h.awaitOutput(0, []string{"no endpoints of cart: --xds-policy"}, "clients")
-			h.awaitLogLine(server, "level=WARN", "local_route", "exists=rollcall")
+			h.AwaitServiceUpstreams("shop", shop)
+			h.AwaitOutput(5, []string{"Envoy web receives no endpoints of cart: --xds-policy"}, "status")
+			h.AwaitOutput(0, []string{"no endpoints of cart: --xds-policy"}, "clients")
+			h.AwaitLogLine(server, "level=WARN", "local_route", "exists=rollcall")
 
-			load := h.loadOn("shop")
+			load := h.StartLoadOn("shop")
 			may("shop, cart") // for the stream that stands
-			h.clusterHas("own-cart", cart.Port)
+			clusterHas(h, "own-cart", cart.Port)
 			may("shop")
-			h.clusterHas("own-cart")
-			h.assertNoFailures(load)
+			clusterHas(h, "own-cart")
+			h.AssertNoFailures(load)
 		})
 	}
 }
 
-// asking returns the bootstrap of a dynamic Envoy that asks for all of that.
-func (h *harness) asking(api envoy.API) bootstrap {
-	h.t.Helper()
-	boot := h.bootstrapWith("--dynamic", "--api", string(api), "--eds", h.Addresses.XDS, "--node-id", "web")
-	var own bootstrap
-	must(h.t, 0, yaml.Unmarshal([]byte(asksAll), &own))
+// bootstrapAskingFor returns the bootstrap of a dynamic Envoy that asks for all of that.
+func bootstrapAskingFor(h *harness.Fleet, api envoy.API) harness.Bootstrap {
+	h.T.Helper()
+	boot := h.BootstrapWith("--dynamic", "--api", string(api), "--eds", h.Addresses.XDS, "--node-id", "web")
+	var own harness.Bootstrap
+	must.NoError(h.T, yaml.Unmarshal([]byte(asksAll), &own))
 	if api == envoy.DeltaADS {
 		var secret any
-		must(h.t, 0, yaml.Unmarshal([]byte(asksSecret), &secret))
-		own.cluster("own-cart")["transport_socket"] = secret
+		must.NoError(h.T, yaml.Unmarshal([]byte(asksSecret), &secret))
+		own.Cluster("own-cart")["transport_socket"] = secret
 	}
-	clusters, _ := own.static()["clusters"].([]any)
-	own.static()["clusters"] = append(clusters, boot.cluster("xds_cluster"))
+	clusters, _ := own.Static()["clusters"].([]any)
+	own.Static()["clusters"] = append(clusters, boot.Cluster("xds_cluster"))
 	boot["static_resources"], boot["layered_runtime"] = own["static_resources"], own["layered_runtime"]
 	return boot
 }
 
 // clusterHas waits until Envoy has exactly these ports as the endpoints of a cluster.
-func (h *harness) clusterHas(cluster string, want ...int) {
-	h.t.Helper()
-	h.eventually("endpoints of "+cluster, func(ctx context.Context) error {
+func clusterHas(h *harness.Fleet, cluster string, want ...int) {
+	h.T.Helper()
+	h.Eventually("endpoints of "+cluster, func(ctx context.Context) error {
 		ports, err := h.Admin.HostPorts(ctx, cluster)
 		if err == nil && !slices.Equal(ports, want) {
 			err = fmt.Errorf("it has %v, want %v", ports, want)
@@ -116,15 +118,15 @@ func (h *harness) clusterHas(cluster string, want ...int) {
 
 // Its clusters come by CDS of its own, and name ADS as the source of their endpoints.
 func TestEnvoyWithoutADSIsToldWhatItsBootstrapNeeds(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	server := h.eds()
-	h.upstream("--service", "shop")
-	boot := h.bootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", h.Addresses.XDS, "--node-id", "web")
+	harness.Parallel(t)
+	h := harness.New(t)
+	server := h.AddEDS()
+	h.AddUpstream("--service", "shop")
+	boot := h.BootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", h.Addresses.XDS, "--node-id", "web")
 	dynamic, _ := boot["dynamic_resources"].(map[string]any)
 	ads, _ := dynamic["ads_config"].(map[string]any)
 	boot["dynamic_resources"] = map[string]any{"cds_config": map[string]any{"resource_api_version": "V3", "api_config_source": ads}}
-	mustFunc(h.StartEnvoyWithBootstrap(h.writeYAML("cds.yaml", boot)))(t)
-	h.awaitOutput(0, []string{"needs ads_config"}, "clients")
-	h.awaitLogLine(server, "level=WARN", "needs ads_config")
+	must.Get(h.StartEnvoyWithBootstrap(h.WriteYAML("cds.yaml", boot)))(t)
+	h.AwaitOutput(0, []string{"needs ads_config"}, "clients")
+	h.AwaitLogLine(server, "level=WARN", "needs ads_config")
 }

@@ -1,4 +1,4 @@
-package e2e
+package discovery
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -22,45 +23,45 @@ const warmWithin = 10 * time.Second
 // sends another request, except over delta ADS: there Envoy 1.40.0 takes the endpoints from its own
 // cache after initial_fetch_timeout.
 func TestClustersThatCDSChangesWarmAtOnce(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, api := range envoy.APIs() {
 		t.Run(string(api), func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			h.eds()
-			u := h.upstream()
-			cds := h.cds(api)
+			harness.Parallel(t)
+			h := harness.New(t)
+			h.AddEDS()
+			u := h.AddUpstream()
+			cds := startCDS(h, api)
 			cds.serve("first", 1)
-			h.envoyWithBootstrap(cds.bootstrap())
+			h.AddEnvoyWithBootstrap(cds.bootstrap())
 
 			cds.serve("first", 2)
-			h.warms("a cluster that CDS updated", u, "first", 2)
+			awaitWarmed(h, "a cluster that CDS updated", u, "first", 2)
 			cds.serve("first", 2, "second", 1)
-			h.warms("a second cluster of the service", u, "second", 1)
+			awaitWarmed(h, "a second cluster of the service", u, "second", 1)
 			cds.serve("second", 1)
 			cds.serve("second", 1, "first", 3)
-			h.warms("a cluster that was removed and added again", u, "first", 3)
+			awaitWarmed(h, "a cluster that was removed and added again", u, "first", 3)
 			cds.serve("second", 2)
-			h.warms("one removed and one updated at once", u, "second", 2)
+			awaitWarmed(h, "one removed and one updated at once", u, "second", 2)
 			cds.serve()
 			cds.serve("first", 4)
-			h.warms("the only cluster of the service, removed and added again", u, "first", 4)
+			awaitWarmed(h, "the only cluster of the service, removed and added again", u, "first", 4)
 		})
 	}
 }
 
 // cds is a cluster discovery service in a file.
 type cds struct {
-	h       *harness
-	boot    bootstrap
+	h       *harness.Fleet
+	boot    harness.Bootstrap
 	cluster map[string]any // from which all clusters are made
 	file    string
 }
 
-func (h *harness) cds(api envoy.API) cds {
-	h.t.Helper()
-	boot := h.bootstrap(api)
-	cluster := boot.cluster(localfleet.Backend)
+func startCDS(h *harness.Fleet, api envoy.API) cds {
+	h.T.Helper()
+	boot := h.Bootstrap(api)
+	cluster := boot.Cluster(localfleet.Backend)
 	if api == envoy.DeltaADS {
 		eds, _ := cluster["eds_cluster_config"].(map[string]any)["eds_config"].(map[string]any)
 		eds["initial_fetch_timeout"] = "1s"
@@ -71,7 +72,7 @@ func (h *harness) cds(api envoy.API) cds {
 // serve sets the clusters, each with a name and a connect timeout in seconds. The timeout shows which
 // version of a cluster Envoy uses.
 func (c cds) serve(nameAndTimeout ...any) {
-	c.h.t.Helper()
+	c.h.T.Helper()
 	var clusters []any
 	for i := 0; i < len(nameAndTimeout); i += 2 {
 		cluster := maps.Clone(c.cluster)
@@ -79,30 +80,30 @@ func (c cds) serve(nameAndTimeout ...any) {
 		cluster["name"], cluster["connect_timeout"] = nameAndTimeout[i], fmt.Sprintf("%ds", nameAndTimeout[i+1])
 		clusters = append(clusters, cluster)
 	}
-	next := c.h.writeYAML("cds.next.yaml", map[string]any{"version_info": fmt.Sprint(nameAndTimeout...), "resources": clusters})
+	next := c.h.WriteYAML("cds.next.yaml", map[string]any{"version_info": fmt.Sprint(nameAndTimeout...), "resources": clusters})
 	if err := os.Rename(next, c.file); err != nil { // Envoy notices a rename
-		c.h.t.Fatal(err)
+		c.h.T.Fatal(err)
 	}
 }
 
 // bootstrap writes a bootstrap that gets its clusters from c.
 func (c cds) bootstrap() string {
-	c.h.t.Helper()
+	c.h.T.Helper()
 	dynamic, _ := c.boot["dynamic_resources"].(map[string]any)
 	if dynamic == nil {
 		dynamic = make(map[string]any)
 	}
 	dynamic["cds_config"] = map[string]any{"resource_api_version": "V3", "path_config_source": map[string]any{"path": c.file}}
 	c.boot["dynamic_resources"] = dynamic
-	c.boot["static_resources"] = map[string]any{"clusters": []any{c.boot.cluster("xds_cluster")}}
-	return c.h.writeYAML("cds-bootstrap.yaml", c.boot)
+	c.boot["static_resources"] = map[string]any{"clusters": []any{c.boot.Cluster("xds_cluster")}}
+	return c.h.WriteYAML("cds-bootstrap.yaml", c.boot)
 }
 
-// warms waits until Envoy uses the latest version of a cluster, with u as its endpoint.
-func (h *harness) warms(what string, u *localfleet.Upstream, cluster string, timeout int) {
-	h.t.Helper()
+// awaitWarmed waits until Envoy uses the latest version of a cluster, with u as its endpoint.
+func awaitWarmed(h *harness.Fleet, what string, u *localfleet.Upstream, cluster string, timeout int) {
+	h.T.Helper()
 	began := time.Now()
-	h.eventually(what, func(ctx context.Context) error {
+	h.Eventually(what, func(ctx context.Context) error {
 		ports, err := h.Admin.HostPorts(ctx, cluster)
 		if err != nil || len(ports) != 1 || ports[0] != u.Port {
 			return fmt.Errorf("cluster %s has ports %v: %w", cluster, ports, err)
@@ -130,8 +131,8 @@ func (h *harness) warms(what string, u *localfleet.Upstream, cluster string, tim
 		return fmt.Errorf("cluster %s is not active as CDS says: %+v", cluster, got.Configs)
 	})
 	took := time.Since(began)
-	h.t.Logf("%s was warm after %s", what, took.Round(time.Millisecond))
+	h.T.Logf("%s was warm after %s", what, took.Round(time.Millisecond))
 	if took > warmWithin {
-		h.t.Errorf("%s was warm after %s, want %s at most", what, took, warmWithin)
+		h.T.Errorf("%s was warm after %s, want %s at most", what, took, warmWithin)
 	}
 }

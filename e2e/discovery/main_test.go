@@ -1,0 +1,18 @@
+package discovery
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+)
+
+// smokeTests also run in make test.
+var smokeTests = []func(*testing.T){
+	TestUpstreamsRegisterThemselvesAndDisappearWhenKilled,
+	TestDynamicEnvoyReachesEachServiceThatJoins,
+	TestTwoEDSServersServeTheSameVersion,
+}
+
+func TestMain(m *testing.M) {
+	harness.Main(m, smokeTests...)
+}
