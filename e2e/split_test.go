@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -82,39 +81,4 @@ func (h *harness) assertShare(all int64, percent, off float64, to ...*localfleet
 		h.t.Errorf("%.2f %% of the requests reached %d of %d upstreams, want %v %%", got, reached.Load(), len(to), percent)
 	}
 	return 100 * float64(refused.Load()) / float64(all)
-}
-
-// givesACanaryItsShare is for gRPC programs what TestSplitGivesACanaryItsShareHoweverManyItIs is for Envoy. The
-// canary has 15 %: with 5 %, as many percent of its share would take more than three times the calls.
-func givesACanaryItsShare(h *harness, command []string) {
-	h.eds()
-	var hosts, canary, all []string
-	for i := range 5 {
-		addr, version := h.backend(), "1"
-		if i < 2 {
-			canary, version = append(canary, addr), "2"
-		}
-		ip, port, _ := strings.Cut(addr, ":")
-		all, hosts = append(all, addr), append(hosts, fmt.Sprintf(`{"ip_address":%q,"port":%s,"tags":{"version":%q}}`, ip, port, version))
-	}
-	h.request(201, "POST", "/edsservice/payments", `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
-	client := h.caller(h.callerOptions(command))
-	client.awaitBackends(all...)
-	share := func(what string, want int, of []string) {
-		h.t.Helper()
-		const calls, off = 1_200, 50 // 4 standard deviations
-		seen, got := client.calls(calls), 0
-		for _, addr := range of {
-			got += seen[addr]
-		}
-		if got < want*calls/100-off || got > want*calls/100+off {
-			h.t.Errorf("%s: %d of %d calls, want %d %%: %v", what, got, calls, want, seen)
-		}
-	}
-	h.rollcall("split", "payments", "version=2:15%", "version=1:85%", "--wait")
-	share("two of a version", 15, canary)
-	h.request(200, "PUT", "/edsservice/payments?wait=acked", `{"hosts":[`+strings.Join(hosts[1:], ",")+`]}`)
-	share("one of a version", 15, canary)
-	h.request(200, "PUT", "/edsservice/payments?wait=acked", `{"hosts":[`+strings.Join(hosts[2:], ",")+`]}`)
-	share("none of a version", 85, all[2:]) // the other calls fail
 }

@@ -10,10 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/e2e/callers"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -70,44 +68,4 @@ func (h *harness) hasNo(port string) {
 		}
 		return err
 	})
-}
-
-// endsAfterItsCalls has a program call two servers, of which the one with a call in flight stops.
-func endsAfterItsCalls(h *harness, built *callers.Programs, language string) {
-	h.eds()
-	dir := h.t.TempDir()
-	addr := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(h.t))
-	_, port, _ := strings.Cut(addr, ":")
-	p := h.command(dir, "run", "--service", "payments", "--port", port, "--health", "tcp", "--drain-timeout", "1m",
-		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", built.Backend, addr, filepath.Join(dir, "finish"))
-	h.eventually("the server is in service", func(ctx context.Context) error {
-		s, err := h.API.Service(ctx, "payments")
-		if err == nil && (len(s.Hosts) != 1 || !s.Hosts[0].Served) {
-			err = fmt.Errorf("the endpoints are %+v", s.Hosts)
-		}
-		return err
-	})
-	c := h.caller(h.callerOptions(built.Callers[language]))
-	c.ask(10)
-	awaitLog(h.t, p, "asked")
-
-	// The other server is added only now, because it could otherwise answer all calls before the first is connected.
-	other := h.backend()
-	ip, otherPort, _ := strings.Cut(other, ":")
-	h.request(201, "POST", "/edsservice/payments?wait=acked", fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s}]}`, ip, otherPort))
-	must(h.t, 0, p.Signal(syscall.SIGTERM))
-	awaitLog(h.t, p, "draining")
-	select {
-	case <-p.Done():
-		h.t.Error("the server ended during a call")
-	case <-time.After(1500 * time.Millisecond): // it would have ended after half a second
-	}
-	must(h.t, 0, os.WriteFile(filepath.Join(dir, "finish"), nil, 0o600))
-	if seen := c.seen(); seen[addr]+seen[other] != 10 || seen[addr] == 0 {
-		h.t.Errorf("calls during a stop: %v", seen)
-	}
-	_ = p.Wait(testContext(h.t, waitTimeout)) // its code is the program's
-	if !strings.Contains(p.Log(), "msg=drained") {
-		h.t.Error("its drain did not end with its last call")
-	}
 }

@@ -77,21 +77,3 @@ func inZones(zones map[string]string) string {
 	}
 	return `{"hosts":[` + strings.Join(hosts, ",") + `]}`
 }
-
-// usesItsZoneFirst is for gRPC programs what TestEnvoyUsesTheEndpointsOfItsZoneFirst is for Envoy.
-func usesItsZoneFirst(h *harness, command []string) {
-	h.eds("--near", "zone")
-	near, alsoNear, beside, far := h.backend(), h.backend(), h.backend(), h.backend()
-	zones := map[string]string{near: "eu/a", alsoNear: "eu/a", beside: "eu/b", far: "us/a"}
-	h.request(201, "POST", "/edsservice/payments", inZones(zones))
-	client := h.caller(h.callerOptions(command, "--region", "eu", "--zone", "a"))
-	client.awaitBackends(near, alsoNear)
-	for _, step := range []struct {
-		leaves string
-		left   []string
-	}{{alsoNear, []string{near, beside}}, {near, []string{beside}}, {beside, []string{far}}} {
-		delete(zones, step.leaves)
-		h.request(200, "PUT", "/edsservice/payments", inZones(zones))
-		client.awaitBackends(step.left...)
-	}
-}

@@ -1,17 +1,18 @@
 //go:build long
 
-package e2e
+package proxyless
 
 import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -22,41 +23,39 @@ type readers struct {
 	log            *localfleet.Process // of HAProxy
 }
 
-func startReaders(t *testing.T, h *harness, port int) (r readers) {
+func startReaders(t *testing.T, h *harness.Fleet, port int) (r readers) {
 	t.Helper()
 	dir := t.TempDir()
 	start := func(name, path, config string, args ...string) *localfleet.Process {
 		t.Helper()
 		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.LoopbackAddr(port)), "payments", h.Service)
-		must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
-		p := mustFunc(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
+		p := must.Get(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
 		t.Cleanup(p.Kill)
 		return p
 	}
-	example := func(name string) string { return string(mustFunc(os.ReadFile("../examples/proxies/" + name))(t)) }
+	example := func(name string) string { return string(harness.ReadFile(t, "examples/proxies/"+name)) }
 	coredns := filepath.Join(dir, "coredns")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "coredns", "-o", coredns).CombinedOutput(); err != nil {
-		t.Fatalf("build CoreDNS: %v\n%s", err, out)
-	}
-	r.coredns = mustFunc(localfleet.FreePort())(t)
+	harness.GoBuild(t, "e2e/coredns", coredns)
+	r.coredns = harness.FreePort(t)
 	start("Corefile", coredns, strings.Replace(example("Corefile"), "rollcall {", fmt.Sprintf("rollcall:%d {\n    bind 127.0.0.1", r.coredns), 1), "-conf", "Corefile")
-	r.haproxy = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
+	r.haproxy = localfleet.LoopbackAddr(harness.FreePort(t))
 	r.log = start("haproxy.cfg", "haproxy", strings.Replace(example("haproxy.cfg"), "127.0.0.1:8002", r.haproxy, 1), "-f", "haproxy.cfg")
-	r.caddy = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
+	r.caddy = localfleet.LoopbackAddr(harness.FreePort(t))
 	start("Caddyfile", "caddy", "{\n\tadmin off\n}\n"+strings.Replace(example("Caddyfile"), "127.0.0.1:8003", r.caddy, 1), "run", "--config", "Caddyfile", "--adapter", "caddyfile")
 	return r
 }
 
-func TestLongReadersOfDNSSeeAKill(t *testing.T) {
-	t.Parallel()
-	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
-	h.eds("--dns", localfleet.LoopbackAddr(port))
-	up := []*localfleet.Upstream{h.upstream(), h.upstream(), h.upstream()}
+func TestLongDNSClientsStopUsingAKilledEndpoint(t *testing.T) {
+	harness.Parallel(t)
+	h, port := harness.New(t), harness.FreePort(t)
+	h.AddEDS("--dns", localfleet.LoopbackAddr(port))
+	up := []*localfleet.Upstream{h.AddUpstream(), h.AddUpstream(), h.AddUpstream()}
 	r := startReaders(t, h, port)
 	served := func() {
 		t.Helper()
 		for _, addr := range []string{r.haproxy, r.caddy} {
-			h.eventually(fmt.Sprintf("%d upstreams answer through %s", len(up), addr), func(ctx context.Context) error {
+			h.Eventually(fmt.Sprintf("%d upstreams answer through %s", len(up), addr), func(ctx context.Context) error {
 				client, ids := localfleet.NewClient(addr, false), []string(nil)
 				defer client.Close()
 				for _, u := range up {
@@ -72,11 +71,11 @@ func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 		killed, dead := time.Now(), up[0]
 		dead.Kill()
 		up = up[1:]
-		h.losesByDNS(port, dead)
+		losesByDNS(h, port, dead)
 		direct := time.Since(killed)
-		h.losesByDNS(r.coredns, dead)
+		losesByDNS(h, r.coredns, dead)
 		forwarded := time.Since(killed)
-		h.eventually("HAProxy lets go of it", func(context.Context) error {
+		h.Eventually("HAProxy lets go of it", func(context.Context) error {
 			if n := strings.Count(r.log.Log(), "entry removed from SRV record"); n < trial {
 				return fmt.Errorf("it has removed %d servers", n)
 			}
@@ -86,7 +85,7 @@ func TestLongReadersOfDNSSeeAKill(t *testing.T) {
 		served()
 		t.Logf("after a kill: dig %v, CoreDNS %v, HAProxy %v; last failed request: HAProxy %v, Caddy %v",
 			direct, forwarded, removed, lastFailure(haproxy, killed), lastFailure(caddy, killed))
-		up = append(up, h.upstream())
+		up = append(up, h.AddUpstream())
 	}
 }
 
@@ -95,7 +94,7 @@ func load(t *testing.T, addr string) *localfleet.Load {
 	t.Helper()
 	client := localfleet.NewClient(addr, false)
 	t.Cleanup(client.Close)
-	return localfleet.StartLoad(testContext(t, waitTimeout), client, 100)
+	return localfleet.StartLoad(harness.Context(t), client, 100)
 }
 
 // lastFailure stops l, and returns how long after since a request has failed; 0 if none has.
@@ -108,15 +107,15 @@ func lastFailure(l *localfleet.Load, since time.Time) time.Duration {
 }
 
 // losesByDNS waits until the DNS server at port does not know u. It asks without a pause, to see how soon.
-func (h *harness) losesByDNS(port int, u *localfleet.Upstream) {
-	h.t.Helper()
-	for ctx := testContext(h.t, waitTimeout); ; {
+func losesByDNS(h *harness.Fleet, port int, u *localfleet.Upstream) {
+	h.T.Helper()
+	for ctx := harness.Context(h.T); ; {
 		got, err := dig(ctx, port, fmt.Sprintf("_%s._tcp.rollcall", h.Service), "SRV")
 		if err == nil && len(got) > 0 && !strings.Contains(strings.Join(got, ""), fmt.Sprintf(" %d 7f000001.", u.Port)) {
 			return
 		}
 		if ctx.Err() != nil {
-			h.t.Fatalf("%s is still in DNS: %q, %v", u.ID, got, err)
+			h.T.Fatalf("%s is still in DNS: %q, %v", u.ID, got, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package proxyless
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -22,16 +23,16 @@ func dig(ctx context.Context, port int, name, kind string, args ...string) ([]st
 	return slices.Sorted(strings.Lines(string(out))), nil
 }
 
-func TestDigSeesWhoIsInService(t *testing.T) {
-	t.Parallel()
+func TestDNSListsOnlyEndpointsInService(t *testing.T) {
+	harness.Parallel(t)
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
-	h.eds("--dns", localfleet.LoopbackAddr(port))
-	first, second := h.upstream("--weight", "5"), h.upstream()
+	h, port := harness.New(t), harness.FreePort(t)
+	h.AddEDS("--dns", localfleet.LoopbackAddr(port))
+	first, second := h.AddUpstream("--weight", "5"), h.AddUpstream()
 	shows := func(kind, name string, args []string, want ...string) {
 		t.Helper()
 		slices.Sort(want)
-		h.eventually(fmt.Sprintf("%s of %s", kind, name), func(ctx context.Context) error {
+		h.Eventually(fmt.Sprintf("%s of %s", kind, name), func(ctx context.Context) error {
 			got, err := dig(ctx, port, name, kind, args...)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("dig shows %q, want %q", got, want)
@@ -52,14 +53,14 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 
 // More endpoints have the misspelt name than the right one, so that a new server could take it for the right one.
 func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
-	eds := h.eds("--dns", localfleet.LoopbackAddr(port))
-	first := h.upstream()
+	h, port := harness.New(t), harness.FreePort(t)
+	eds := h.AddEDS("--dns", localfleet.LoopbackAddr(port))
+	first := h.AddUpstream()
 	hasName := func(when string) {
 		t.Helper()
-		h.eventually(when+" the first service has the name", func(ctx context.Context) error {
+		h.Eventually(when+" the first service has the name", func(ctx context.Context) error {
 			got, err := dig(ctx, port, "_myservice._tcp.rollcall", "SRV")
 			if err == nil && (len(got) != 1 || !strings.Contains(got[0], fmt.Sprintf(" %d ", first.Port))) {
 				err = fmt.Errorf("dig shows %q", got)
@@ -70,14 +71,14 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	keeps := func(when string) {
 		t.Helper()
 		hasName(when)
-		h.awaitOutput(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
+		h.AwaitOutput(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
 	}
 	hasName("while it is alone,")
-	h.upstream("--service", "MyService")
-	h.upstream("--service", "MyService")
+	h.AddUpstream("--service", "MyService")
+	h.AddUpstream("--service", "MyService")
 	keeps("at first")
-	h.request(200, "PATCH", "/edsservice/other/hosts/10.1.2.3:80", `{"state":"drain"}`) // This write follows that of the name.
+	h.Request(200, "PATCH", "/edsservice/other/hosts/10.1.2.3:80", `{"state":"drain"}`) // This write follows that of the name.
 	eds.Kill()
-	h.eds("--dns", localfleet.LoopbackAddr(port))
+	h.AddEDS("--dns", localfleet.LoopbackAddr(port))
 	keeps("after a restart")
 }

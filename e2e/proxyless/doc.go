@@ -1,0 +1,2 @@
+// Package proxyless tests discovery without Envoy: gRPC's xDS clients, DNS and Prometheus.
+package proxyless
