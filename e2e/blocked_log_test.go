@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -18,15 +17,4 @@ func (h *harness) awaitEndpointCount(n int) {
 		}
 		return err
 	})
-}
-
-// allAnswered is like assertNoFailures, but for an application whose responses have no UUID.
-func (h *harness) allAnswered(l *localfleet.Load) {
-	h.t.Helper()
-	answers := l.Stop()
-	for _, a := range answers {
-		if a.Err != nil || a.Status != http.StatusOK {
-			h.t.Errorf("of %d requests one failed after %s: %v", len(answers), a.Sent.Sub(answers[0].Sent), a.Failure())
-		}
-	}
 }

@@ -15,8 +15,6 @@ import (
 //
 // A smoke test needs only Envoy and Python, runs without root, and passes while other packages are being tested.
 var smokeTests = []func(*testing.T){
-	TestAnyProgramIsRunAsAnUpstream,
-	TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest,
 	TestOperatorsOverrideOneHost,
 	TestKilledServersLoseNoRequestAndNoOverride,
 	TestARollingRestartLosesNoRequest,

@@ -1,4 +1,4 @@
-package e2e
+package registration
 
 import (
 	"os"
@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
@@ -20,18 +22,18 @@ finally:
 `
 
 func TestProgramGetsItsStopSignalAfterTheDrain(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	dir, port := h.pythonApp()
-	must(t, 0, os.WriteFile(filepath.Join(dir, "db.py"), []byte(stopsOnlyOnSIGINT), 0o600))
-	p := h.command(dir, "run", "--service", "db", "--port", port, "--stop-signal", "SIGINT", "--shutdown-timeout", "1h",
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	dir, port := h.WritePythonApp()
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "db.py"), []byte(stopsOnlyOnSIGINT), 0o600))
+	p := h.StartRollcall(dir, "run", "--service", "db", "--port", port, "--stop-signal", "SIGINT", "--shutdown-timeout", "1h",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "db.py", port)
-	h.awaitHealthyCount("db", 1)
+	h.AwaitHealthyCount("db", 1)
 
-	must(t, 0, p.Signal(syscall.SIGTERM))
-	must(t, 0, p.Wait(testContext(t, waitTimeout)))
+	must.NoError(t, p.Signal(syscall.SIGTERM))
+	must.NoError(t, p.Wait(harness.Context(t)))
 	if before, _, isClean := strings.Cut(p.Log(), "clean shutdown"); !isClean || !strings.Contains(before, "drained") {
 		t.Errorf("want a drain and then a clean shutdown:\n%s", p.Log())
 	}

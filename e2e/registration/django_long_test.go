@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package registration
 
 import (
 	"context"
@@ -14,6 +14,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -41,45 +46,45 @@ application = get_wsgi_application()
 func writeDjangoProject(t *testing.T, dir string) (packages string) {
 	t.Helper()
 	files := maps.Clone(djangoFiles)
-	files["settings.py"] += codeBlockWith(t, programsPage, "python", "SECURE_SSL_REDIRECT")
-	files["health.py"] = codeBlockWith(t, programsPage, "python", "get_response")
-	must(t, 0, os.Mkdir(filepath.Join(dir, "mysite"), 0o700))
+	files["settings.py"] += docs.CodeBlockWith(t, docs.ProgramsPage, "python", "SECURE_SSL_REDIRECT")
+	files["health.py"] = docs.CodeBlockWith(t, docs.ProgramsPage, "python", "get_response")
+	must.NoError(t, os.Mkdir(filepath.Join(dir, "mysite"), 0o700))
 	for name, text := range files {
-		must(t, 0, os.WriteFile(filepath.Join(dir, "mysite", name), []byte(text), 0o600))
+		must.NoError(t, os.WriteFile(filepath.Join(dir, "mysite", name), []byte(text), 0o600))
 	}
-	fetch := exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/django/requirements.txt")
+	fetch := exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/django/requirements.txt")
 	fetch.Stderr = t.Output()
-	return strings.TrimSpace(string(mustFunc(fetch.Output())(t)))
+	return strings.TrimSpace(string(must.Get(fetch.Output())(t)))
 }
 
 // awaitDjango waits until Django answers an HTTPS client, and knows the URL that the client used.
 func awaitDjango(t *testing.T, client *localfleet.Client) {
 	t.Helper()
 	t.Cleanup(client.Close)
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		if a := client.Get(ctx); a.Status != http.StatusOK || a.Body != "https://"+djangoHost+"/" {
 			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 		}
 		return nil
-	}))
+	})
 }
 
 func TestLongDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	dir := t.TempDir()
 	packages := writeDjangoProject(t, dir)
-	c := newHarness(t).https()
-	c.issue(djangoHost)
-	c.eds()
-	c.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live())
-	port := mustFunc(localfleet.FreePort())(t)
-	line := strings.ReplaceAll(commandsStarting(t, programsPage, "rollcall run --service site")[0], "8000", fmt.Sprint(port))
-	app := terminal(t, dir, fmt.Sprintf("env PYTHONPATH=%[1]s PATH=%[1]s/bin:$PATH ROLLCALL_JOIN=%s ROLLCALL_FLEET=%s %s",
+	c := harness.New(t).NewHTTPS()
+	c.Issue(djangoHost)
+	c.AddEDS()
+	c.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir())
+	port := harness.FreePort(t)
+	line := strings.ReplaceAll(docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service site")[0], "8000", fmt.Sprint(port))
+	app := harness.Terminal(t, dir, fmt.Sprintf("env PYTHONPATH=%[1]s PATH=%[1]s/bin:$PATH ROLLCALL_JOIN=%s ROLLCALL_FLEET=%s %s",
 		packages, c.Addresses.Gossip, c.Pool, line))
-	t.Cleanup(func() { killGroup(app) })
-	c.awaitHealthyCount("site", 1)
-	c.rollcall("route", "set", djangoHost, "site")
-	awaitDjango(t, c.asks(djangoHost))
+	t.Cleanup(func() { harness.KillGroup(app) })
+	c.AwaitHealthyCount("site", 1)
+	c.Rollcall("route", "set", djangoHost, "site")
+	awaitDjango(t, c.Caller(djangoHost))
 
 	// The production settings still apply to every other path.
 	direct := localfleet.NewClient(localfleet.LoopbackAddr(port), false)
@@ -87,12 +92,12 @@ func TestLongDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 	if got := direct.Get(t.Context()); got.Status != http.StatusBadRequest {
 		t.Errorf("a request for the IP address gets %+v, want status 400", got)
 	}
-	req := mustFunc(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+localfleet.LoopbackAddr(port), nil))(t)
+	req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+localfleet.LoopbackAddr(port), nil))(t)
 	req.Host, req.Close = djangoHost, true
-	if got := mustFunc(readProxiedResponse(new(http.Transport).RoundTrip(req)))(t); got.StatusCode != http.StatusMovedPermanently {
+	if got := must.Get(harness.ReadResponse(new(http.Transport).RoundTrip(req)))(t); got.StatusCode != http.StatusMovedPermanently {
 		t.Errorf("a request without TLS gets status %d, want 301", got.StatusCode)
 	}
-	must(t, 0, app.Stop(testContext(t, waitTimeout)))
+	must.NoError(t, app.Stop(harness.Context(t)))
 }
 
 // importDjangoImage makes the image my/site from this machine's Python, the project, and the packages in $packages.
@@ -105,23 +110,24 @@ tar -C image -c . | docker import --quiet -c "WORKDIR /app" \
 	-c "ENTRYPOINT [\"/usr/bin/python3\", \"-m\", \"gunicorn\", \"--bind\", \"0.0.0.0:8000\", \"mysite.wsgi\"]" - my/site`
 
 func TestLongDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
-	t.Parallel()
-	m := newReadmeHosts(t, fleetServer, fleetMachine)
-	packages := writeDjangoProject(t, m.home)
-	c := newHarness(t).https()
-	c.issue(djangoHost)
-	server := m.startOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946")
-	must(t, 0, server.Await(testContext(t, waitTimeout), m.api(fleetServer).Ready))
-	m.startOn(fleetServer, "rollcall envoy run --dynamic --tls-dir "+c.live())
-	engine := m.engines(fleetMachine)[0]
-	engine.sh("packages=" + packages + "\n" + importDjangoImage)
-	engine.typeCommand(fleetAgent)
+	harness.Parallel(t)
+	const fleetServer, fleetMachine = "10.0.0.5", "10.0.0.7"
+	m := lan.New(t, fleetServer, fleetMachine)
+	packages := writeDjangoProject(t, m.Home)
+	c := harness.New(t).NewHTTPS()
+	c.Issue(djangoHost)
+	server := m.StartOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946")
+	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
+	m.StartOn(fleetServer, "rollcall envoy run --dynamic --tls-dir "+c.LiveDir())
+	engine := engines.StartPodman(m, fleetMachine)[0]
+	engine.Sh("packages=" + packages + "\n" + importDjangoImage)
+	engine.Start("rollcall agent --insecure --join 10.0.0.5 --name web-1")
 
-	engine.sh(commandsStarting(t, programsPage, "docker run")[0])
-	m.awaitEndpoint(server, m.api(fleetServer), "site", m.addr(fleetMachine))
-	awaitExit(t, m.startOn(fleetServer, "rollcall route set "+djangoHost+" site"), 0)
-	dial := m.network.Dialer(m.index[fleetServer])
-	awaitDjango(t, localfleet.NewSecureClient(djangoHost, false, c.trusted,
+	engine.Sh(docs.CommandsStarting(t, docs.ProgramsPage, "docker run")[0])
+	m.AwaitEndpoint(server, m.API(fleetServer), "site", m.Addr(fleetMachine))
+	harness.AwaitExit(t, m.StartOn(fleetServer, "rollcall route set "+djangoHost+" site"), 0)
+	dial := m.Dialer(fleetServer)
+	awaitDjango(t, localfleet.NewSecureClient(djangoHost, false, c.Trusted,
 		func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return dial(ctx, network, localfleet.DefaultAddresses().Listener)
 		}))

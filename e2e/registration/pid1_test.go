@@ -1,9 +1,8 @@
-package e2e
+package registration
 
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -18,20 +19,20 @@ import (
 // inner returns the process id of process 1 in the namespace that p, an unshare, created.
 func inner(t *testing.T, p *localfleet.Process) int {
 	t.Helper()
-	b := mustFunc(os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", p.PID())))(t)
-	return mustFunc(strconv.Atoi(strings.TrimSpace(string(b))))(t)
+	b := harness.ReadFile(t, fmt.Sprintf("/proc/%d/task/%[1]d/children", p.PID()))
+	return must.Get(strconv.Atoi(strings.TrimSpace(string(b))))(t)
 }
 
 // leavesNoZombie creates orphans in the namespace of a process 1, as kubectl exec does, and waits
 // until process 1 has no zombie among its children.
-func (h *harness) leavesNoZombie(name string, pid int) {
-	h.t.Helper()
-	orphans := exec.CommandContext(testContext(h.t, waitTimeout), "nsenter", "--target", strconv.Itoa(pid), "--pid", "--mount", "sh", "-c", "for i in 1 2 3 4 5 6 7 8; do (sh -c 'exit 9' &); (sleep 0.1 &); done")
+func leavesNoZombie(h *harness.Fleet, name string, pid int) {
+	h.T.Helper()
+	orphans := exec.CommandContext(harness.Context(h.T), "nsenter", "--target", strconv.Itoa(pid), "--pid", "--mount", "sh", "-c", "for i in 1 2 3 4 5 6 7 8; do (sh -c 'exit 9' &); (sleep 0.1 &); done")
 	if out, err := orphans.CombinedOutput(); err != nil {
-		h.t.Fatalf("make orphans: %v: %s", err, out)
+		h.T.Fatalf("make orphans: %v: %s", err, out)
 	}
 	seen := 0
-	h.eventually("no zombies under "+name, func(ctx context.Context) error {
+	h.Eventually("no zombies under "+name, func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, "ps", "--no-headers", "--ppid", strconv.Itoa(pid), "-o", "stat=,comm=").Output()
 		for line := range strings.Lines(string(out)) {
 			if strings.HasPrefix(line, "Z") || strings.Contains(line, "sleep") {
@@ -48,32 +49,32 @@ func (h *harness) leavesNoZombie(name string, pid int) {
 
 // In a container rollcall is process 1: all orphans become its children, and signals without a
 // handler are ignored.
-func TestProcess1OfAContainer(t *testing.T) {
-	t.Parallel()
+func TestRollcallAsPID1ReapsOrphansAndHandlesSignals(t *testing.T) {
+	harness.Parallel(t)
 	prereq.Program(t, "ps", "procps")
 	prereq.Root(t, "create a PID namespace")
-	h := newHarness(t)
+	h := harness.New(t)
 	script := filepath.Join(t.TempDir(), "rollcall")
-	must(t, 0, writeScript(script, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --pid --fork --mount-proc --kill-child %s \"$@\"\n", binary)))
+	must.NoError(t, harness.WriteScript(script, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --pid --fork --mount-proc --kill-child %s \"$@\"\n", harness.Binary)))
 	h.Binary = script
-	eds, envoy, one := h.eds(), h.envoy("grpc"), h.upstream()
-	h.awaitUpstreams(one)
-	dir, port := h.pythonApp()
-	run := h.command(dir, "run", "--service", "myservice", "--port", port, "--health", "exec:sh -c 'exit 9' & true",
+	eds, envoy, one := h.AddEDS(), h.AddEnvoy("grpc"), h.AddUpstream()
+	h.AwaitUpstreams(one)
+	dir, port := h.WritePythonApp()
+	run := h.StartRollcall(dir, "run", "--service", "myservice", "--port", port, "--health", "exec:sh -c 'exit 9' & true",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--",
 		"sh", "-c", "for i in 1 2 3 4 5 6 7 8 9 10; do (setsid sleep 0.3 &); done; exec python3 app.py "+port)
-	h.awaitEndpointCount(2)
+	h.AwaitEndpointCount(2)
 	for _, p := range []*localfleet.Process{run, one.Process, envoy, eds} {
-		h.leavesNoZombie(p.Name, inner(t, p))
+		leavesNoZombie(h, p.Name, inner(t, p))
 	}
-	load := h.load()
-	h.awaitEnoughRequests(load)
+	load := h.StartLoad()
+	h.AwaitEnoughRequests(load)
 	for _, p := range []*localfleet.Process{run, one.Process, envoy, eds} {
 		if p == one.Process {
-			h.allAnswered(load)
+			h.AssertAllOK(load)
 		}
-		must(t, 0, syscall.Kill(inner(t, p), syscall.SIGTERM))
-		_ = p.Wait(testContext(t, waitTimeout))
+		must.NoError(t, syscall.Kill(inner(t, p), syscall.SIGTERM))
+		_ = p.Wait(harness.Context(t))
 		want := 0
 		if p == run { // the program's code
 			want = 128 + int(syscall.SIGTERM)

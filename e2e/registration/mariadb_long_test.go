@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package registration
 
 import (
 	"context"
@@ -13,9 +13,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
+
+// edsMachine runs the EDS server and Envoy.
+const edsMachine = "10.0.0.5"
 
 const (
 	mariaDBMachine = "10.0.0.9"
@@ -32,61 +39,61 @@ exec mariadbd $flags --userstat --socket=$PWD/socket --bind-address=10.0.0.9 --m
 
 // mariaDB is a database on one of the manual's machines.
 type mariaDB struct {
-	*readmeHosts
+	*lan.Machines
 	process *localfleet.Process
 }
 
-func newMariaDB(t *testing.T, m *readmeHosts) mariaDB {
+func newMariaDB(t *testing.T, m *lan.Machines) mariaDB {
 	t.Helper()
 	prereq.Program(t, "mariadbd", "mariadb-server-core")
 	prereq.Program(t, "mariadb", "mariadb-client-core")
-	must(t, 0, os.WriteFile(filepath.Join(m.home, "start.sh"), []byte(m.renames.Replace(startMariaDB)), 0o600))
-	db := mariaDB{m, m.startOn(mariaDBMachine, fmt.Sprint("unshare --mount sh -e start.sh ", maxConnectErrors))}
-	awaitLog(t, db.process, "ready for connections")
+	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "start.sh"), []byte(m.Renames.Replace(startMariaDB)), 0o600))
+	db := mariaDB{m, m.StartOn(mariaDBMachine, fmt.Sprint("unshare --mount sh -e start.sh ", maxConnectErrors))}
+	harness.AwaitLog(t, db.process, "ready for connections")
 	return db
 }
 
 // administer runs SQL through the database's Unix socket, and returns the result.
 func (db mariaDB) administer(sql string) string {
-	db.t.Helper()
-	must(db.t, 0, os.WriteFile(filepath.Join(db.home, "input.sql"), []byte(db.renames.Replace(sql)), 0o600))
-	client := db.startOn(mariaDBMachine, "mariadb --no-defaults --socket=socket --skip-column-names < input.sql")
-	return strings.TrimSpace(awaitExit(db.t, client, 0))
+	db.T.Helper()
+	must.NoError(db.T, os.WriteFile(filepath.Join(db.Home, "input.sql"), []byte(db.Renames.Replace(sql)), 0o600))
+	client := db.StartOn(mariaDBMachine, "mariadb --no-defaults --socket=socket --skip-column-names < input.sql")
+	return strings.TrimSpace(harness.AwaitExit(db.T, client, 0))
 }
 
 func (db mariaDB) counter(name string) int {
-	db.t.Helper()
+	db.T.Helper()
 	value := db.administer("SELECT variable_value FROM information_schema.global_status WHERE variable_name = '" + name + "'")
-	return mustFunc(strconv.Atoi(value))(db.t)
+	return must.Get(strconv.Atoi(value))(db.T)
 }
 
 // checkLikeTCP connects from the EDS server's machine without logging in, often enough to be blocked.
 func (db mariaDB) checkLikeTCP() {
-	db.t.Helper()
-	dial := db.network.Dialer(db.index[fleetServer])
+	db.T.Helper()
+	dial := db.Dialer(edsMachine)
 	for range 2 * maxConnectErrors {
-		conn := mustFunc(dial(db.t.Context(), "tcp", db.addr(mariaDBMachine)+":3306"))(db.t)
-		must(db.t, 0, conn.(*net.TCPConn).CloseWrite())
+		conn := must.Get(dial(db.T.Context(), "tcp", db.Addr(mariaDBMachine)+":3306"))(db.T)
+		must.NoError(db.T, conn.(*net.TCPConn).CloseWrite())
 		_, _ = io.Copy(io.Discard, conn) // MariaDB has counted the error by the time it closes the connection.
 		_ = conn.Close()
 	}
 }
 
 func TestLongMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
-	t.Parallel()
-	m := newReadmeHosts(t, fleetServer, mariaDBMachine)
+	harness.Parallel(t)
+	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
-	db.administer(codeBlockWith(t, applicationsReference, "sql", "CREATE USER"))
-	options := m.renames.Replace(codeBlockWith(t, applicationsReference, "ini", "[client]"))
-	must(t, 0, os.WriteFile(filepath.Join(m.home, "check.cnf"), []byte(options), 0o600))
-	api := m.api(fleetServer)
-	must(t, 0, m.startOn(fleetServer, m.line("rollcall eds --allow-address")).Await(testContext(t, waitTimeout), api.Ready))
-	envoy := m.startOn(fleetServer, "rollcall envoy run --dynamic --tcp 127.0.0.1:3306=db")
-	register := m.startOn(fleetServer, m.line("rollcall register --service db")+" --health-interval 100ms --health-timeout 10s")
-	m.awaitEndpoint(register, api, "db", m.addr(mariaDBMachine))
-	awaitLog(t, envoy, "Envoy takes requests")
+	db.administer(docs.CodeBlockWith(t, docs.ApplicationsReference, "sql", "CREATE USER"))
+	options := m.Renames.Replace(docs.CodeBlockWith(t, docs.ApplicationsReference, "ini", "[client]"))
+	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "check.cnf"), []byte(options), 0o600))
+	api := m.API(edsMachine)
+	must.NoError(t, m.StartOn(edsMachine, m.ManualCommand("rollcall eds --allow-address")).Await(harness.Context(t), api.Ready))
+	envoy := m.StartOn(edsMachine, "rollcall envoy run --dynamic --tcp 127.0.0.1:3306=db")
+	register := m.StartOn(edsMachine, m.ManualCommand("rollcall register --service db")+" --health-interval 100ms --health-timeout 10s")
+	m.AwaitEndpoint(register, api, "db", m.Addr(mariaDBMachine))
+	harness.AwaitLog(t, envoy, "Envoy takes requests")
 
-	must(t, 0, register.Await(testContext(t, waitTimeout), func(context.Context) error {
+	must.NoError(t, register.Await(harness.Context(t), func(context.Context) error {
 		logins := db.administer("SELECT total_connections FROM information_schema.user_statistics WHERE user = 'rollcall'")
 		if n, _ := strconv.Atoi(logins); n < 4*maxConnectErrors {
 			return fmt.Errorf("there have been %q checks", logins)
@@ -97,10 +104,10 @@ func TestLongMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 		t.Errorf("MariaDB has counted %d failed connections", aborted)
 	}
 	const throughEnvoy = "mariadb --defaults-file=check.cnf --host=127.0.0.1 -e 'SELECT 6 * 7'"
-	assertMentions(t, awaitExit(t, m.startOn(fleetServer, throughEnvoy), 0), "42")
+	harness.AssertContains(t, harness.AwaitExit(t, m.StartOn(edsMachine, throughEnvoy), 0), "42")
 
 	db.process.Kill()
-	must(t, 0, register.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+	must.NoError(t, register.Await(harness.Context(t), func(ctx context.Context) error {
 		s, err := api.Service(ctx, "db")
 		if err == nil && len(s.Hosts) > 0 && s.Hosts[0].Served {
 			err = fmt.Errorf("the dead database is still served: %+v", s.Hosts)
@@ -110,14 +117,14 @@ func TestLongMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 }
 
 func TestLongMariaDBBlocksTCPChecksUnlessItHasNoHostCache(t *testing.T) {
-	t.Parallel()
-	m := newReadmeHosts(t, fleetServer, mariaDBMachine)
+	harness.Parallel(t)
+	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
-	db.administer(codeBlockWith(t, applicationsReference, "sql", "CREATE USER"))
+	db.administer(docs.CodeBlockWith(t, docs.ApplicationsReference, "sql", "CREATE USER"))
 	const login = "mariadb --no-defaults --host=10.0.0.9 --user=rollcall --password=PASSWORD -e 'SELECT 1'"
 	db.checkLikeTCP()
-	assertMentions(t, awaitExit(t, m.startOn(fleetServer, login), 1), "is blocked")
+	harness.AssertContains(t, harness.AwaitExit(t, m.StartOn(edsMachine, login), 1), "is blocked")
 	db.administer("SET GLOBAL host_cache_size = 0")
 	db.checkLikeTCP()
-	awaitExit(t, m.startOn(fleetServer, login), 0)
+	harness.AwaitExit(t, m.StartOn(edsMachine, login), 0)
 }

@@ -1,6 +1,6 @@
 //go:build clients
 
-package e2e
+package registration
 
 import (
 	"bytes"
@@ -14,14 +14,16 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
 // The proxy replaces the Host header, as nginx does by default, so the responses list only the EDS server's own address.
 func TestClientsOfTheDocumentationDeregisterTheirInstanceThroughTheirProxy(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+	harness.Parallel(t)
+	h := harness.New(t)
 	h.Service = "shop"
-	h.eds()
+	h.AddEDS()
 	var instances sync.Map // By method and address.
 	proxy := httptest.NewServer(&httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(&url.URL{Scheme: "http", Host: h.Addresses.HTTP})

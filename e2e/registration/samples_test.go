@@ -1,6 +1,6 @@
 //go:build clients
 
-package e2e
+package registration
 
 import (
 	"context"
@@ -21,6 +21,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -38,42 +41,42 @@ const drainConfirmed = "deregistered, no requests in flight"
 
 // sampleFleet is a fleet in which the samples of docs/reference/registration.md run.
 type sampleFleet struct {
-	*harness
+	*harness.Fleet
 	dir    string
 	env    []string // Includes the EDS server that the samples contact first.
 	expect []string // The endpoints that Envoy should have, sorted.
 }
 
 // newSampleFleet copies the samples into dir and compiles those in Java.
-func newSampleFleet(h *harness, dir string, env ...string) *sampleFleet {
-	h.t.Helper()
-	copySamples(h.t, dir)
-	javac := exec.CommandContext(h.t.Context(), "javac", "-Xlint:all", "-Werror", "Rollcall.java", "Shop.java")
+func newSampleFleet(h *harness.Fleet, dir string, env ...string) *sampleFleet {
+	h.T.Helper()
+	docs.CopySamples(h.T, dir)
+	javac := exec.CommandContext(h.T.Context(), "javac", "-Xlint:all", "-Werror", "Rollcall.java", "Shop.java")
 	javac.Dir = dir
 	if out, err := javac.CombinedOutput(); err != nil {
-		h.t.Fatalf("javac: %v\n%s", err, out)
+		h.T.Fatalf("javac: %v\n%s", err, out)
 	}
-	return &sampleFleet{harness: h, dir: dir, env: env}
+	return &sampleFleet{Fleet: h, dir: dir, env: env}
 }
 
 // start runs an application on a free port of 127.0.0.1.
 func (p *sampleFleet) start(name string, command ...string) (program *localfleet.Process, addr string) {
-	p.t.Helper()
-	addr = localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(p.t))
+	p.T.Helper()
+	addr = localfleet.LoopbackAddr(harness.FreePort(p.T))
 	return p.startAt(addr, name, command...), addr
 }
 
 func (p *sampleFleet) startAt(addr, name string, command ...string) *localfleet.Process {
-	p.t.Helper()
-	program := mustFunc(localfleet.Start(localfleet.Command{
-		Name: name, Path: mustFunc(exec.LookPath(command[0]))(p.t), Args: command[1:], Dir: p.dir,
+	p.T.Helper()
+	program := must.Get(localfleet.Start(localfleet.Command{
+		Name: name, Path: must.Get(exec.LookPath(command[0]))(p.T), Args: command[1:], Dir: p.dir,
 		Env:     slices.Concat(p.env, []string{"ADDRESS=" + addr, "PYTHONUNBUFFERED=1"}),
 		LogFile: filepath.Join(p.dir, name+".log"),
-	}))(p.t)
-	p.t.Cleanup(func() {
-		killGroup(program)
-		if p.t.Failed() {
-			p.t.Logf("the last lines of %s:\n%s", name, program.Tail(10))
+	}))(p.T)
+	p.T.Cleanup(func() {
+		harness.KillGroup(program)
+		if p.T.Failed() {
+			p.T.Logf("the last lines of %s:\n%s", name, program.Tail(10))
 		}
 	})
 	return program
@@ -81,32 +84,32 @@ func (p *sampleFleet) startAt(addr, name string, command ...string) *localfleet.
 
 // stop sends a signal to a sample, which must exit only after rollcall has confirmed its drain.
 func (p *sampleFleet) stop(program *localfleet.Process, signal syscall.Signal) {
-	p.t.Helper()
-	must(p.t, 0, program.Signal(signal))
+	p.T.Helper()
+	must.NoError(p.T, program.Signal(signal))
 	p.awaitExit(program, drainConfirmed)
 }
 
-// awaitExit waits until an application has exited, and checks that its log contains the confirmation of a drain.
+// AwaitExit waits until an application has exited, and checks that its log contains the confirmation of a drain.
 func (p *sampleFleet) awaitExit(program *localfleet.Process, confirmation string) {
-	p.t.Helper()
+	p.T.Helper()
 	select {
 	case <-program.Done():
-	case <-testContext(p.t, waitTimeout).Done():
-		p.t.Fatalf("%s does not exit", program.Name)
+	case <-harness.Context(p.T).Done():
+		p.T.Fatalf("%s does not exit", program.Name)
 	}
 	if !strings.Contains(program.Log(), confirmation) {
-		p.t.Errorf("%s exited without a confirmed drain:\n%s", program.Name, program.Log())
+		p.T.Errorf("%s exited without a confirmed drain:\n%s", program.Name, program.Log())
 	}
 }
 
 // awaitRenewal waits until the endpoint is in service and renews its registration at the EDS server of this API.
 func (p *sampleFleet) awaitRenewal(api *localfleet.API, name, addr string) {
-	p.t.Helper()
+	p.T.Helper()
 	renews := func(host client.Host) bool {
 		r := host.Registered
 		return host.Addr().String() == addr && host.Served && r != nil && !r.Late && !r.Renewed.IsZero()
 	}
-	p.eventually(name+" renews its registration at the expected server", func(ctx context.Context) error {
+	p.Eventually(name+" renews its registration at the expected server", func(ctx context.Context) error {
 		var svc client.Service
 		err := api.Get(ctx, "/edsservice/"+p.Service, &svc)
 		if err == nil && !slices.ContainsFunc(svc.Hosts, renews) {
@@ -119,22 +122,22 @@ func (p *sampleFleet) awaitRenewal(api *localfleet.API, name, addr string) {
 // awaitServerList waits until a sample has read the response to its registration, from which it learns of the other EDS
 // servers. A server lists the registration before it responds.
 func (p *sampleFleet) awaitServerList(api *localfleet.API, program *localfleet.Process, addr string) {
-	p.t.Helper()
+	p.T.Helper()
 	p.awaitRenewal(api, program.Name, addr)
 	if program.Name != "shell" {
-		awaitLog(p.t, program, "in service")
+		harness.AwaitLog(p.T, program, "in service")
 		return
 	}
 	// This sample logs nothing on success, but it sleeps only after it has read a response.
-	p.eventually("the shell sample waits for its next renewal", func(ctx context.Context) error {
+	p.Eventually("the shell sample waits for its next renewal", func(ctx context.Context) error {
 		return exec.CommandContext(ctx, "pgrep", "--pgroup", fmt.Sprint(program.PID()), "--full", "^sleep [0-9]{2}$").Run()
 	})
 }
 
 // awaitEndpoints waits until Envoy has the expected endpoints.
 func (p *sampleFleet) awaitEndpoints() {
-	p.t.Helper()
-	p.eventually("the endpoints of Envoy", func(ctx context.Context) error {
+	p.T.Helper()
+	p.Eventually("the endpoints of Envoy", func(ctx context.Context) error {
 		got, err := p.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if slices.Sort(got); err == nil && !slices.Equal(got, p.expect) {
 			err = fmt.Errorf("it has %v, not %v", got, p.expect)
@@ -150,7 +153,7 @@ func (p *sampleFleet) expects(addr string) {
 
 // play starts all samples, kills the first EDS server, and stops the samples one after the other. No request may fail.
 func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
-	t := p.t
+	t := p.T
 	t.Helper()
 	programs, addrs := make(map[string]*localfleet.Process), make(map[string]string)
 	for name, command := range sampleCommands {
@@ -162,33 +165,33 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 		old.PID(), strings.TrimPrefix(addr, "127.0.0.1:"))
 	run := func(command ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(testContext(t, waitTimeout), "sh", append([]string{"deploy.sh"}, command...)...)
+		cmd := exec.CommandContext(harness.Context(t), "sh", append([]string{"deploy.sh"}, command...)...)
 		cmd.Dir, cmd.Env = p.dir, append(append(os.Environ(), p.env...), "ADDRESS="+addr)
-		must(t, 0, cmd.Run())
+		must.NoError(t, cmd.Run())
 	}
 	run("true")
 	p.expects(addr)
 	p.awaitEndpoints()
 
 	// The rate is low because Python's server has a backlog of only five connections.
-	load := localfleet.StartLoad(testContext(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
+	load := localfleet.StartLoad(harness.ContextFor(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
 	run("sh", "-c", restart+" 2>&1")
 	t.Cleanup(func() {
 		var pid int
-		_, _ = fmt.Sscan(string(mustFunc(os.ReadFile(filepath.Join(p.dir, "pid")))(t)), &pid)
+		_, _ = fmt.Sscan(string(harness.ReadFile(t, filepath.Join(p.dir, "pid"))), &pid)
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	})
 	for name, program := range programs {
 		p.awaitServerList(p.API, program, addrs[name])
 	}
 	// Nothing renews the registration that deploy.sh made, so it must be replicated before its server is killed.
-	p.eventually("the second server has every endpoint", hasServedCount(second, p.Service, len(p.expect)))
+	p.Eventually("the second server has every endpoint", harness.HasServedCount(second, p.Service, len(p.expect)))
 	eds.Kill()
 	for name, addr := range addrs {
 		p.awaitRenewal(second, name, addr)
 	}
 	// No drain is confirmed until some seconds after gossip has noticed the death, and a DELETE waits only ten seconds.
-	p.eventually("the second server knows that the first is dead", func(ctx context.Context) error {
+	p.Eventually("the second server knows that the first is dead", func(ctx context.Context) error {
 		var got struct{ Members []client.Member }
 		err := second.Get(ctx, "/members", &got)
 		if err == nil && slices.ContainsFunc(got.Members, func(m client.Member) bool {
@@ -225,49 +228,49 @@ func allSucceeded(t *testing.T, answers localfleet.Answers) {
 
 // awaitSecondServer waits until a second EDS server is ready, and both servers know each other. Until then, the first
 // would not tell the samples where to fail over.
-func (h *harness) awaitSecondServer(api *localfleet.API, gossipAddr string) {
-	h.t.Helper()
-	h.eventually("the second server is ready", api.Ready)
-	h.awaitPeer(h.API, gossipAddr)
-	h.awaitPeer(api, h.Addresses.Gossip)
+func awaitSecondServer(h *harness.Fleet, api *localfleet.API, gossipAddr string) {
+	h.T.Helper()
+	h.Eventually("the second server is ready", api.Ready)
+	h.AwaitPeer(h.API, gossipAddr)
+	h.AwaitPeer(api, h.Addresses.Gossip)
 }
 
 func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	t.Run("on one machine", func(t *testing.T) {
-		t.Parallel()
-		h := newHarness(t)
+		harness.Parallel(t)
+		h := harness.New(t)
 		h.Service = "shop"
-		second := mustFunc(localfleet.FreeAddresses())(t)
-		eds := h.eds("--join", second.Gossip)
-		mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-		h.awaitSecondServer(localfleet.NewAPI(second.HTTP), second.Gossip)
-		h.envoy("grpc", "--no-retries", "--eds", second.XDS)
+		second := harness.FreeAddresses(t)
+		eds := h.AddEDS("--join", second.Gossip)
+		must.Get(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
+		awaitSecondServer(h, localfleet.NewAPI(second.HTTP), second.Gossip)
+		h.AddEnvoy("grpc", "--no-retries", "--eds", second.XDS)
 		newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP).play(eds, localfleet.NewAPI(second.HTTP))
 	})
 	t.Run("with a token and a certificate", func(t *testing.T) {
-		t.Parallel()
-		l := newSecuredFleet(t)
+		harness.Parallel(t)
+		l := harness.NewSecured(t)
 		l.Service = "shop"
 		token, line, err := auth.NewToken(auth.Identity{Name: "shop", Role: auth.Registrar, Services: "shop"})
-		must(t, token, err)
-		tokens := mustFunc(os.ReadFile(l.at("tokens")))(t)
-		l.write(l.at("tokens"), append(append(tokens, '\n'), line...))
+		must.NoError(t, err)
+		tokens := harness.ReadFile(t, l.Path("tokens"))
+		l.Write(l.Path("tokens"), append(append(tokens, '\n'), line...))
 		trust := exec.CommandContext(t.Context(), "keytool", "-importcert", "-noprompt", "-file", "ca.pem", "-keystore", "ca.p12", "-storepass", "changeit")
-		trust.Dir = l.dir
+		trust.Dir = l.Dir
 		if out, err := trust.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		second, lock := mustFunc(localfleet.FreeAddresses())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
-		eds := l.eds(append(lock, "--join", second.Gossip)...)
-		mustFunc(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
+		second, lock := harness.FreeAddresses(t), []string{"--http-cert", l.Files.Cert, "--http-key", l.Files.Key, "--http-tokens", l.Path("tokens")}
+		eds := l.AddEDS(append(lock, "--join", second.Gossip)...)
+		must.Get(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
 		roots := x509.NewCertPool()
-		roots.AppendCertsFromPEM(l.ca.PEM)
+		roots.AppendCertsFromPEM(l.CA.PEM)
 		secondAPI := localfleet.NewAPI(second.HTTP)
-		secondAPI.UseTLS(&tls.Config{RootCAs: roots}, l.token)
-		l.awaitSecondServer(secondAPI, second.Gossip)
-		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
-		newSampleFleet(l.harness, l.dir,
+		secondAPI.UseTLS(&tls.Config{RootCAs: roots}, l.Token)
+		awaitSecondServer(l.Fleet, secondAPI, second.Gossip)
+		l.AddEnvoy("grpc", "--no-retries", "--eds", second.XDS)
+		newSampleFleet(l.Fleet, l.Dir,
 			"EDS=https://"+l.Addresses.HTTP, "TOKEN="+token,
 			"SSL_CERT_FILE=ca.pem", "NODE_EXTRA_CA_CERTS=ca.pem", "CURL_CA_BUNDLE=ca.pem",
 			"JDK_JAVA_OPTIONS=-Djavax.net.ssl.trustStore=ca.p12 -Djavax.net.ssl.trustStorePassword=changeit",
@@ -277,13 +280,13 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 
 // A stopped process stands in for a machine that has lost power, because neither closes its connections.
 func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+	harness.Parallel(t)
+	h := harness.New(t)
 	h.Service = "shop"
-	second := mustFunc(localfleet.FreeAddresses())(t)
-	eds := h.eds("--join", second.Gossip)
-	mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-	h.awaitSecondServer(localfleet.NewAPI(second.HTTP), second.Gossip)
+	second := harness.FreeAddresses(t)
+	eds := h.AddEDS("--join", second.Gossip)
+	must.Get(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
+	awaitSecondServer(h, localfleet.NewAPI(second.HTTP), second.Gossip)
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	programs := make(map[string]*localfleet.Process) // by address
 	for name, command := range sampleCommands {
@@ -293,7 +296,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	for addr, program := range programs {
 		p.awaitServerList(h.API, program, addr)
 	}
-	must(t, 0, eds.Signal(syscall.SIGSTOP))
+	must.NoError(t, eds.Signal(syscall.SIGSTOP))
 	for addr, program := range programs {
 		p.awaitRenewal(localfleet.NewAPI(second.HTTP), program.Name, addr)
 	}
@@ -303,23 +306,23 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 }
 
 func TestClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+	harness.Parallel(t)
+	h := harness.New(t)
 	h.Service = "shop"
-	h.eds()
+	h.AddEDS()
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	for name, command := range sampleCommands {
-		addr := fmt.Sprintf("[::1]:%d", mustFunc(localfleet.FreePort())(t))
+		addr := fmt.Sprintf("[::1]:%d", harness.FreePort(t))
 		// Tests that run as a background job inherit an ignored SIGINT, which Java and the shell would keep ignoring.
 		program := p.startAt(addr, name, slices.Concat([]string{"env", "--default-signal=INT"}, command)...)
 		p.awaitRenewal(h.API, name, addr)
-		must(t, 0, syscall.Kill(-program.PID(), syscall.SIGINT)) // Ctrl-C signals the whole process group.
+		must.NoError(t, syscall.Kill(-program.PID(), syscall.SIGINT)) // Ctrl-C signals the whole process group.
 		p.awaitExit(program, drainConfirmed)
 	}
 }
 
 func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	type registration struct{ Health, Instance string }
 	var received sync.Map // The latest registration of each address.
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -330,10 +333,10 @@ func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 		http.Error(w, "this server only records requests", http.StatusServiceUnavailable)
 	}))
 	t.Cleanup(server.Close)
-	p := newSampleFleet(newHarness(t), t.TempDir(), "EDS="+server.URL)
+	p := newSampleFleet(harness.New(t), t.TempDir(), "EDS="+server.URL)
 	for name, command := range sampleCommands {
 		program, addr := p.start(name, command...)
-		awaitLog(t, program, "this server only records requests") // A sample must show the server's explanation.
+		harness.AwaitLog(t, program, "this server only records requests") // A sample must show the server's explanation.
 		value, _ := received.Load(addr)
 		if body, _ := value.(registration); !strings.HasPrefix(body.Health, "/") || body.Instance == "" {
 			t.Errorf("%s sent %+v", name, body)
@@ -343,10 +346,10 @@ func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 
 // The kernel may deliver a signal to any thread of a process, but Python runs its handlers only in the main thread.
 func TestClientsInPythonDrainWhicheverThreadReceivesTheSignal(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+	harness.Parallel(t)
+	h := harness.New(t)
 	h.Service = "shop"
-	h.eds()
+	h.AddEDS()
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	// The added thread signals itself, once the test has sent SIGUSR1 to say that the sample is in service.
 	program, _ := p.start("python", "python3", "-c", `
@@ -360,6 +363,6 @@ signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 threading.Thread(target=signal_this_thread, daemon=True).start()
 shop.main()
 `)
-	awaitLog(t, program, "rollcall:in service")
+	harness.AwaitLog(t, program, "rollcall:in service")
 	p.stop(program, syscall.SIGUSR1)
 }

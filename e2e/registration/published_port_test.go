@@ -1,4 +1,4 @@
-package e2e
+package registration
 
 import (
 	"os"
@@ -6,6 +6,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // publisher accepts connections for a port of another machine, whether that does or not, as the proxy of a
@@ -37,26 +41,26 @@ with socket.create_server((sys.argv[1], int(sys.argv[2]))) as server:
         threading.Thread(target=serve, args=(server.accept()[0],)).start()
 `
 
-func TestProgramBehindAPublishedPort(t *testing.T) {
-	t.Parallel()
+func TestProgramBehindAPublishedPortIsServed(t *testing.T) {
+	harness.Parallel(t)
 	const eds, engine, container = "10.0.0.5", "10.0.0.7", "10.0.0.8"
-	m := newReadmeHosts(t, eds, engine, container)
-	must(t, 0, os.WriteFile(filepath.Join(m.home, "publish.py"), []byte(publisher), 0o600))
-	awaitLog(t, m.startOn(engine, "python3 publish.py 10.0.0.7 9000 10.0.0.8 8000"), "listens")
-	api := m.api(eds)
-	must(t, 0, m.startOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --allow-address 10.0.0.7").Await(testContext(t, waitTimeout), api.Ready))
+	m := lan.New(t, eds, engine, container)
+	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "publish.py"), []byte(publisher), 0o600))
+	harness.AwaitLog(t, m.StartOn(engine, "python3 publish.py 10.0.0.7 9000 10.0.0.8 8000"), "listens")
+	api := m.API(eds)
+	must.NoError(t, m.StartOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --allow-address 10.0.0.7").Await(harness.Context(t), api.Ready))
 	run := func(health string) string {
 		return "rollcall run --service web --address 10.0.0.7 --port 9000 --health " + health + " --join 10.0.0.5 --insecure -- python3 -m http.server 8000"
 	}
-	p := m.startOn(container, run("tcp"))
-	_ = p.Wait(testContext(t, waitTimeout))
+	p := m.StartOn(container, run("tcp"))
+	_ = p.Wait(harness.Context(t))
 	if log := p.Log(); p.ExitCode() != 1 || !strings.Contains(log, "set --health to a URL at which the program itself answers") {
 		t.Errorf("a port that is always open: exit code %d\n%s", p.ExitCode(), log)
 	}
 	for _, health := range []string{"/", "http://127.0.0.1:8000/"} {
-		p := m.startOn(container, run(health))
-		m.awaitEndpoint(p, api, "web", m.addr(engine))
-		must(t, 0, p.Signal(syscall.SIGTERM))
-		_ = p.Wait(testContext(t, waitTimeout)) // its code is the program's
+		p := m.StartOn(container, run(health))
+		m.AwaitEndpoint(p, api, "web", m.Addr(engine))
+		must.NoError(t, p.Signal(syscall.SIGTERM))
+		_ = p.Wait(harness.Context(t)) // its code is the program's
 	}
 }

@@ -1,0 +1,17 @@
+package registration
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+)
+
+// smokeTests also run in make test.
+var smokeTests = []func(*testing.T){
+	TestAnyProgramIsRunAsAnUpstream,
+	TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest,
+}
+
+func TestMain(m *testing.M) {
+	harness.Main(m, smokeTests...)
+}
