@@ -6,22 +6,10 @@ import (
 	"path/filepath"
 
 	"sigs.k8s.io/yaml"
-
-	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 // bootstrap is one of Envoy's, for a test to change.
 type bootstrap map[string]any
-
-// bootstrap returns what `rollcall envoy bootstrap` writes for the fleet's addresses.
-func (h *harness) bootstrap(api envoy.API, args ...string) bootstrap {
-	h.t.Helper()
-	server := h.Addresses.XDS
-	if api == envoy.REST {
-		server = h.Addresses.HTTP
-	}
-	return h.bootstrapWith(append([]string{"--api", string(api), "--eds", server, "--service", h.Service}, args...)...)
-}
 
 // bootstrapWith returns what `rollcall envoy bootstrap` writes for these flags.
 func (h *harness) bootstrapWith(args ...string) bootstrap {

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -25,18 +23,6 @@ class H(http.server.BaseHTTPRequestHandler):
     def log_message(self, *args): pass
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
 `
-
-// awaitStatus waits until Envoy answers with this status and body.
-func (h *harness) awaitStatus(status int, body string) {
-	h.t.Helper()
-	h.eventually(fmt.Sprintf("%d %q through envoy", status, body), func(ctx context.Context) error {
-		a := h.Client.Get(ctx)
-		if a.Status != status || a.Body != body {
-			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
-		}
-		return nil
-	})
-}
 
 // command starts rollcall in a folder.
 func (h *harness) command(dir string, args ...string) *localfleet.Process {

@@ -17,7 +17,6 @@ import (
 var smokeTests = []func(*testing.T){
 	TestOperatorsOverrideOneHost,
 	TestKilledServersLoseNoRequestAndNoOverride,
-	TestARollingRestartLosesNoRequest,
 }
 
 // isSmokeRun reports whether only the smoke tests should run: this is not a full run, and -run selects no other tests.

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -59,13 +58,6 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	io.Copy(conn, rw)
 }
 
-func (h *harness) upgrader(shutdown time.Duration) *localfleet.Process {
-	h.t.Helper()
-	p := h.startUpgrader(shutdown)
-	h.awaitStatus(http.StatusOK, "plain")
-	return p
-}
-
 func (h *harness) startUpgrader(shutdown time.Duration) *localfleet.Process {
 	h.t.Helper()
 	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
@@ -80,11 +72,6 @@ func (h *harness) startUpgrader(shutdown time.Duration) *localfleet.Process {
 type websocket struct {
 	net.Conn
 	r *bufio.Reader
-}
-
-func (h *harness) websocket() websocket {
-	h.t.Helper()
-	return h.websocketTo("x")
 }
 
 func (h *harness) websocketTo(host string) websocket {
@@ -108,58 +95,4 @@ func (ws websocket) echoes() error {
 	}
 	_, err := ws.r.ReadByte()
 	return err
-}
-
-// upgradingEnvoy starts an Envoy that passes websockets on.
-func (h *harness) upgradingEnvoy() {
-	h.t.Helper()
-	boot := h.bootstrap("grpc", "--no-retries")
-	listener := boot.static()["listeners"].([]any)[0].(map[string]any)
-	filter := listener["filter_chains"].([]any)[0].(map[string]any)["filters"].([]any)[0].(map[string]any)
-	filter["typed_config"].(map[string]any)["upgrade_configs"] = []any{map[string]any{"upgrade_type": "websocket"}}
-	h.envoyWithBootstrap(h.writeYAML("upgrading.yaml", boot))
-}
-
-// SIGTERM does not close connections that end by themselves within the shutdown timeout.
-func TestAWebsocketIsWaitedForWhenItsServerStops(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.upgradingEnvoy()
-	p := h.upgrader(time.Minute)
-	ws := h.websocket()
-	must(t, 0, p.Signal(syscall.SIGTERM))
-	h.awaitStatus(http.StatusServiceUnavailable, "no healthy upstream") // the upstream has drained
-	// The WebSocket must keep working for 4 s after the drain.
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if err := ws.echoes(); err != nil {
-			t.Fatalf("the websocket is cut off: %v", err)
-		}
-	}
-	select {
-	case <-p.Done():
-		t.Fatal("the server has ended")
-	default:
-	}
-	must(t, 0, ws.Close())
-	must(t, 0, p.Wait(testContext(t, waitTimeout)))
-}
-
-func TestWebsocketsAreCutOffAfterTheShutdownTimeout(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.upgradingEnvoy()
-	p := h.upgrader(3 * time.Second)
-	first, second := h.websocket(), h.websocket()
-	began := time.Now()
-	must(t, 0, p.Signal(syscall.SIGTERM))
-	_ = p.Wait(testContext(t, waitTimeout))
-	if took := time.Since(began); took < 3*time.Second || p.ExitCode() != 1 {
-		t.Errorf("it ended after %s with %d, want 1 after 3 s", took, p.ExitCode())
-	}
-	awaitLog(t, p, "still open 3s after the drain, and cut off: 0 connections with requests, 2 upgraded connections")
-	if first.echoes() == nil || second.echoes() == nil {
-		t.Error("a websocket is still open")
-	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package draining
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -16,31 +17,31 @@ import (
 // One of two EDS servers crashes, and its Envoy finds the other one. Envoys may need 4 s for that: an
 // upstream that is stopped in that time waits for them, a later one does not.
 func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const waits = 4 * time.Second
 	for _, back := range []bool{false, true} {
 		t.Run(fmt.Sprintf("back after a second: %t", back), func(t *testing.T) {
-			t.Parallel()
-			p := newServerPair(t)
-			p.args[0], p.args[1] = nil, nil
+			harness.Parallel(t)
+			p := harness.NewPair(t)
+			p.Args[0], p.Args[1] = nil, nil
 			times := []time.Duration{1, 5} // in seconds after the crash
 			programs := make([]*localfleet.Process, len(times))
 			for i := range programs {
-				dir, port := p.pythonApp()
-				programs[i] = p.command(dir, "run", "--service", p.Service, "--port", port, "--health", "/health",
-					"--join", p.at[0].Gossip+","+p.at[1].Gossip, "--fleet", p.Pool, "--", "python3", "app.py", port)
+				dir, port := p.WritePythonApp()
+				programs[i] = p.StartRollcall(dir, "run", "--service", p.Service, "--port", port, "--health", "/health",
+					"--join", p.At[0].Gossip+","+p.At[1].Gossip, "--fleet", p.Pool, "--", "python3", "app.py", port)
 			}
-			stays := p.upstream("--join", p.at[0].Gossip+","+p.at[1].Gossip)
-			p.envoyOfBoth(envoy.GRPC)
+			stays := p.AddUpstream("--join", p.At[0].Gossip+","+p.At[1].Gossip)
+			p.AddEnvoyOfBoth(envoy.GRPC)
 			for _, program := range append(programs, stays.Process) {
-				awaitLog(t, program, `msg="endpoint in service" envoys=1`)
+				harness.AwaitLog(t, program, `msg="endpoint in service" envoys=1`)
 			}
-			load := p.load()
-			at := p.fedBy()
-			p.eds[at].Kill()
+			load := p.StartLoad()
+			at := p.ConnectedServer()
+			p.Servers[at].Kill()
 			crash := time.Now()
 			if back {
-				time.AfterFunc(time.Second, func() { p.start(at) })
+				time.AfterFunc(time.Second, func() { p.Start(at) })
 			}
 			var stops sync.WaitGroup
 			for i, program := range programs {
@@ -49,7 +50,7 @@ func TestUpstreamStopsAsUsualSoonAfterAnEDSServerHasCrashed(t *testing.T) {
 					// Each application is stopped at a set time after the crash.
 					time.Sleep(time.Until(crash.Add(after)))
 					_ = program.Signal(syscall.SIGTERM)
-					_ = program.Wait(testContext(t, waitTimeout)) // its code is the program's
+					_ = program.Wait(harness.Context(t)) // its code is the program's
 					took := time.Since(crash) - after
 					t.Logf("stopped %s after the crash: took %s", after, took.Round(time.Millisecond))
 					if took > max(0, waits-after)+7*time.Second || !strings.Contains(program.Log(), "msg=drained") {

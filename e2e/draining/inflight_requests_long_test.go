@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package draining
 
 import (
 	"context"
@@ -15,34 +15,38 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 // The EDS server to which the Envoy reports is killed during the drain. Without its reports, the other
 // one would take the program for idle.
 func TestLongProgramEndsOnlyAfterRequestsThatALostServerKnewOf(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	dir, port := p.pythonApp()
-	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(heldServer), 0o600))
-	app := p.command(dir, "run", "--service", p.Service, "--port", port, "--health", "/health", "--join", p.Addresses.Gossip, "--fleet", p.Pool,
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	dir, port := p.WritePythonApp()
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "app.py"), []byte(heldServer), 0o600))
+	app := p.StartRollcall(dir, "run", "--service", p.Service, "--port", port, "--health", "/health", "--join", p.Addresses.Gossip, "--fleet", p.Pool,
 		"--drain-timeout", "1m", "--", "python3", "app.py", port)
-	p.envoyOfBoth(envoy.GRPC)
-	p.awaitStatus(200, "python")
+	p.AddEnvoyOfBoth(envoy.GRPC)
+	p.AwaitResponse(200, "python")
 	slow := make(chan error, 1)
-	go func() { slow <- completes(testContext(t, 3*waitTimeout), "http://"+p.Addresses.Listener+"/slow") }()
-	awaitLog(t, app, "asked")
-	awaitLog(t, p.upstream().Process, "endpoint in service") // half of them may then be unhealthy
-	at := p.reporting()
-	must(t, 0, app.Signal(syscall.SIGTERM))
-	awaitLog(t, app, "draining")
-	p.eds[at].Kill()
+	go func() {
+		slow <- completes(harness.ContextFor(t, 3*harness.Timeout), "http://"+p.Addresses.Listener+"/slow")
+	}()
+	harness.AwaitLog(t, app, "asked")
+	harness.AwaitLog(t, p.AddUpstream().Process, "endpoint in service") // half of them may then be unhealthy
+	at := loadReportServer(p)
+	must.NoError(t, app.Signal(syscall.SIGTERM))
+	harness.AwaitLog(t, app, "draining")
+	p.Servers[at].Kill()
 	time.Sleep(12 * time.Second) // The application must outlive the time that the drain allows for Envoy to reconnect.
-	must(t, 0, os.WriteFile(filepath.Join(dir, "release"), nil, 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "release"), nil, 0o600))
 	if err := <-slow; err != nil {
 		t.Errorf("a request in flight: %v", err)
 	}
-	_ = app.Wait(testContext(t, waitTimeout)) // its code is the program's
+	_ = app.Wait(harness.Context(t)) // its code is the program's
 }
 
 // completes sends a request that may take as long as ctx allows.
@@ -63,11 +67,11 @@ func completes(ctx context.Context, url string) error {
 	return err
 }
 
-// reporting returns the server to which the Envoy reports its requests in flight.
-func (p *serverPair) reporting() (at int) {
-	p.t.Helper()
-	p.eventually("a server that knows of a request in flight", func(ctx context.Context) error {
-		for i, api := range p.api {
+// loadReportServer returns the server to which the Envoy reports its requests in flight.
+func loadReportServer(p *harness.Pair) (at int) {
+	p.T.Helper()
+	p.Eventually("a server that knows of a request in flight", func(ctx context.Context) error {
+		for i, api := range p.APIs {
 			var s client.Service
 			if err := api.Get(ctx, "/edsservice/"+p.Service, &s); err != nil {
 				return err

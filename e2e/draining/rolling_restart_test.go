@@ -1,54 +1,56 @@
-package e2e
+package draining
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // The fleet has no Envoy, so no EDS server ever confirms that an instance is in service.
 func TestRollingRestartStopsAtAnInstanceThatIsNotAccepted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "nft", "nftables")
-	h := newHost(t, true)
-	h.write("/etc/rollcall/eds.yaml", 0o644, []byte("http: 127.0.0.1:8080\ngossip: 10.0.0.5:7946\ninsecure: true\ndata-dir: /var/lib/rollcall\n"))
+	h := systemd.NewHost(t, true)
+	h.WriteFile("/etc/rollcall/eds.yaml", 0o644, []byte("http: 127.0.0.1:8080\ngossip: 10.0.0.5:7946\ninsecure: true\ndata-dir: /var/lib/rollcall\n"))
 	for i := 1; i <= 2; i++ {
-		h.write(fmt.Sprintf("/etc/rollcall/web%d.yaml", i), 0o644, fmt.Appendf(nil,
+		h.WriteFile(fmt.Sprintf("/etc/rollcall/web%d.yaml", i), 0o644, fmt.Appendf(nil,
 			"service: shop\nport: 900%d\nhealth: /\ninsecure: true\naddress: 10.0.0.5\njoin: 10.0.0.5\ngossip: 10.0.0.5:795%[1]d\n"+
 				"drain-timeout: 1s\nprogram: [python3, -m, http.server, 900%[1]d]\n", i))
 	}
-	h.write("/etc/systemd/system/other.service", 0o644, []byte("[Service]\nExecStart=/bin/sleep infinity\n"))
-	h.sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
+	h.WriteFile("/etc/systemd/system/other.service", 0o644, []byte("[Service]\nExecStart=/bin/sleep infinity\n"))
+	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
 systemctl start rollcall-eds other; systemctl start rollcall@web1 rollcall@web2`)
-	h.awaitInService("shop", 2)
+	h.AwaitInService("shop", 2)
 
-	h.sh("rollcall drain shop 10.0.0.5:9001")
-	if said := h.sh("rollcall rolling-restart other 'rollcall@web*'"); strings.Count(said, "started after") != 3 {
+	h.Sh("rollcall drain shop 10.0.0.5:9001")
+	if said := h.Sh("rollcall rolling-restart other 'rollcall@web*'"); strings.Count(said, "started after") != 3 {
 		t.Errorf("it did not restart a foreign unit, a drained instance and an unused one:\n%s", said)
 	}
 
-	second := h.property("rollcall@web2", "MainPID")
+	second := h.Property("rollcall@web2", "MainPID")
 	assertStopsAtFirst := func(reason string) {
 		t.Helper()
-		said := h.sh("rollcall rolling-restart 'rollcall@web*' 2>&1 || echo code $?")
+		said := h.Sh("rollcall rolling-restart 'rollcall@web*' 2>&1 || echo code $?")
 		for _, want := range []string{"rollcall@web1.service failed", reason, "Not restarted: rollcall@web2.service", "code 1"} {
 			if !strings.Contains(said, want) {
 				t.Errorf("it does not say %q:\n%s", want, said)
 			}
 		}
-		if pid := h.property("rollcall@web2", "MainPID"); pid != second {
+		if pid := h.Property("rollcall@web2", "MainPID"); pid != second {
 			t.Fatal("the second instance was restarted")
 		}
-		if state := h.property("rollcall@web1", "ActiveState"); state != "active" {
+		if state := h.Property("rollcall@web1", "ActiveState"); state != "active" {
 			t.Errorf("the first instance is %s, but must still count as started", state)
 		}
 	}
-	h.sh("nft 'table inet test { chain in { type filter hook input priority 0; udp dport 7951 drop; }; }'")
+	h.Sh("nft 'table inet test { chain in { type filter hook input priority 0; udp dport 7951 drop; }; }'")
 	assertStopsAtFirst("an EDS server refuses the endpoint")
 
 	// Now the instance can join the pool, but not even the rejection reaches it.
-	h.sh("nft add rule inet test in tcp dport 7951 drop; echo 'ready-timeout: 2s' >>/etc/rollcall/web1.yaml")
+	h.Sh("nft add rule inet test in tcp dport 7951 drop; echo 'ready-timeout: 2s' >>/etc/rollcall/web1.yaml")
 	assertStopsAtFirst("it runs, but does not serve yet")
 }

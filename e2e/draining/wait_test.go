@@ -1,0 +1,172 @@
+package draining
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// waited is the answer to a write that waits.
+type waited struct {
+	Acked  bool
+	Behind []string
+	took   time.Duration
+}
+
+// overrideAndWait changes the override for u at the first server, and waits until that is acknowledged.
+func overrideAndWait(p *harness.Pair, u *localfleet.Upstream, state, timeout string) (w waited) {
+	p.T.Helper()
+	began := time.Now()
+	path := fmt.Sprintf("/edsservice/%s/hosts/%s?wait=acked&timeout=%s", p.Service, localfleet.LoopbackAddr(u.Port), timeout)
+	body := must.Get(p.APIs[0].Expect(harness.Context(p.T), http.StatusOK, http.MethodPatch, path, `{"state":`+state+`}`))(p.T)
+	w.took = time.Since(began)
+	must.NoError(p.T, json.Unmarshal([]byte(body), &w))
+	return w
+}
+
+// A process that is stopped after the answer loses no request: no Envoy has it any more, whichever
+// server that follows.
+func TestAcknowledgedDrainHasReachedTheEnvoysOfAllServers(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	a, b := p.AddUpstream(), p.AddUpstream()
+	one, _ := p.AddEnvoyAt(0)
+	two, pid := p.AddEnvoyAt(1)
+	one.AwaitUpstreams(a, b)
+	two.AwaitUpstreams(a, b)
+
+	var took []time.Duration
+	for range 30 {
+		w := overrideAndWait(p, a, `"drain"`, "10s")
+		for _, h := range []*harness.Fleet{one, two} {
+			if ports := must.Get(h.Admin.HostPorts(harness.Context(t), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
+				t.Fatalf("the answer is %+v, and an Envoy has the ports %v, with %d", w, ports, a.Port)
+			}
+		}
+		took = append(took, w.took)
+		if w := overrideAndWait(p, a, "null", "10s"); !w.Acked {
+			t.Fatalf("the way back: %+v", w)
+		}
+	}
+	slices.Sort(took)
+	t.Logf("an acknowledged drain takes %v, the slowest of %d %v", took[len(took)/2], len(took), took[len(took)-1])
+
+	must.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+	w := overrideAndWait(p, a, `"drain"`, "1s")
+	if w.Acked || len(w.Behind) != 1 || w.took < time.Second {
+		t.Errorf("with an Envoy that is stopped the answer is %+v", w)
+	}
+	must.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+	if w := overrideAndWait(p, a, `"drain"`, "10s"); !w.Acked {
+		t.Errorf("once it runs again: %+v", w)
+	}
+
+	must.NoError(t, p.Servers[1].Signal(syscall.SIGSTOP))
+	w = overrideAndWait(p, b, `"drain"`, "1s")
+	if w.Acked || !strings.Contains(strings.Join(w.Behind, "\n"), p.At[1].Gossip+": ") { // no answer, or that gossip misses it
+		t.Errorf("with a server that is stopped the answer is %+v", w)
+	}
+	must.NoError(t, syscall.Kill(p.Servers[1].PID(), syscall.SIGCONT))
+}
+
+// A program that drops its requests when it is stopped, and takes 200 ms for each.
+const slowServer = `
+import http.server, sys, time
+class H(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    def do_GET(self):
+        time.sleep(0.2)
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(sys.argv[2])))
+        self.end_headers()
+        self.wfile.write(sys.argv[2].encode())
+    def log_message(self, *args): pass
+class S(http.server.ThreadingHTTPServer):
+    request_queue_size = 128
+S(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
+`
+
+// The line on the page for operators stops such a program without losing a request.
+func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
+	harness.Parallel(t)
+	documented := docs.CodeBlockWith(t, docs.OperationsPage, "bash", " --wait --linger ")
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	stays := h.AddUpstream()
+	port, id := harness.FreePort(t), uuid.NewString()
+	program := exec.CommandContext(t.Context(), "python3", "-c", slowServer, strconv.Itoa(port), id)
+	must.NoError(t, program.Start())
+	ended := make(chan error, 1)
+	go func() { ended <- program.Wait() }()
+	t.Cleanup(func() { _ = program.Process.Kill() })
+	h.Eventually("the program answers", func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", localfleet.LoopbackAddr(port))
+		if err == nil {
+			err = conn.Close()
+		}
+		return err
+	})
+	h.RequestService(http.StatusCreated, http.MethodPost, localfleet.HostList(port))
+	h.AwaitUpstreams(stays, &localfleet.Upstream{ID: id})
+
+	load := h.StartLoad()
+	if _, err := load.First(harness.Context(t), func(a localfleet.Answer) bool { return a.ID() == id }); err != nil {
+		t.Fatal(err)
+	}
+	line := strings.NewReplacer("myservice 10.0.0.7:8081", h.Service+" "+localfleet.LoopbackAddr(port),
+		"systemctl stop myservice", fmt.Sprintf("kill -9 %d", program.Process.Pid)).Replace(documented)
+	script := exec.CommandContext(harness.Context(t), "bash", "-c", line)
+	script.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary)+":"+os.Getenv("PATH"), "ROLLCALL_SERVER="+h.Addresses.HTTP)
+	if out, err := script.CombinedOutput(); err != nil {
+		t.Fatalf("%s%v: %s", line, err, out)
+	}
+	select {
+	case <-ended:
+	case <-time.After(harness.Timeout):
+		t.Fatal("the program was not stopped")
+	}
+	h.AssertNoFailures(load)
+}
+
+// While the EDS servers are upgraded, one of an earlier version cannot say what its Envoys have.
+func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
+	harness.Parallel(t)
+	old := harness.Release(t, harness.StrictMetadata)
+	h := harness.New(t)
+	h.AddEDS()
+	u, at := h.AddUpstream(), harness.FreeAddresses(t)
+	h.Binary = old
+	must.Get(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(t)
+	h.Eventually("the servers meet", func(ctx context.Context) error {
+		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/members", "")
+		if err == nil && !strings.Contains(body, at.Gossip) {
+			err = fmt.Errorf("the members are %s", body)
+		}
+		return err
+	})
+	p := &harness.Pair{Fleet: h, APIs: [2]*localfleet.API{h.API}}
+	w := overrideAndWait(p, u, `"drain"`, "1s")
+	if w.Acked || len(w.Behind) != 1 || !strings.HasSuffix(w.Behind[0], at.Gossip+": no answer: it cannot be reached, or runs an earlier version") {
+		t.Errorf("the answer is %+v", w)
+	}
+}
