@@ -29,21 +29,6 @@ func awaitAnswers(t *testing.T, n int, loads ...*localfleet.Load) {
 	}
 }
 
-// awaitDepartedMember waits until the EDS server lists a member of the gossip pool as dead or as having left.
-func (h *harness) awaitDepartedMember() {
-	h.t.Helper()
-	h.eventually("gossip reports that a member is gone", func(ctx context.Context) error {
-		var got struct{ Members []client.Member }
-		if err := h.API.Get(ctx, "/members", &got); err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(got.Members, func(m client.Member) bool { return m.Liveness != "alive" }) {
-			return fmt.Errorf("all %d members are alive", len(got.Members))
-		}
-		return nil
-	})
-}
-
 // awaitPeer waits until the EDS server behind api has polled the one that gossips at the given address. Until then, it
 // neither lists that server nor tells anyone its addresses.
 func (h *harness) awaitPeer(api *localfleet.API, gossipAddr string) {

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -132,90 +130,4 @@ func (p *serverPair) hasHosts(us ...*localfleet.Upstream) {
 		}
 		return err
 	})
-}
-
-// connected returns the server to which an Envoy is connected.
-func (p *serverPair) connected() int {
-	p.t.Helper()
-	at := -1
-	p.eventually("a server that envoy is connected to", func(ctx context.Context) error {
-		for i, api := range p.api {
-			body, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/clients", "")
-			if err != nil {
-				return err
-			}
-			if strings.Contains(body, p.Service) {
-				at = i
-				return nil
-			}
-		}
-		return fmt.Errorf("there is none")
-	})
-	return at
-}
-
-// The server of an Envoy is killed. Envoy gets new overrides from the other server, which also has
-// those made at the first one.
-func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
-	t.Parallel()
-	for _, api := range []envoy.API{envoy.GRPC, envoy.DeltaADS, envoy.REST} {
-		t.Run(string(api), func(t *testing.T) {
-			t.Parallel()
-			p := newServerPair(t)
-			a, b, c := p.upstream(), p.upstream(), p.upstream()
-			watchedPair{p}.awaitServed(p.Service, 3) // A server rejects an override for a process that it does not know.
-			p.envoyOfBoth(api)
-			p.hasHosts(a, b, c)
-			at := p.connected()
-			p.patch(at, a.ID, `{"state":"exclude","reason":"test"}`)
-			p.hasHosts(b, c)
-			p.overridden(a.ID)
-			load := p.load()
-			p.eds[at].Kill()
-			killed := time.Now()
-			p.patch(1-at, b.ID, `{"state":"exclude"}`)
-			p.hasHosts(c)
-			t.Logf("it follows the other server %s after the kill", time.Since(killed).Round(time.Millisecond))
-			awaitAnswers(t, 200, load)
-			p.assertNoFailures(load)
-		})
-	}
-}
-
-// Servers are killed under load, one and then both. No request fails, all overrides exist after the
-// restart, and Envoy receives changes again.
-func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	a, b, c := p.upstream(), p.upstream(), p.upstream()
-	watchedPair{p}.awaitServed(p.Service, 3) // An incomplete first list would count as a change of Envoy's hosts.
-	p.envoyOfBoth(envoy.GRPC)
-	p.hasHosts(a, b, c)
-	load := p.load()
-	p.patch(0, a.ID, `{"state":"exclude"}`)
-	p.hasHosts(b, c)
-	p.eds[0].Kill()
-	p.patch(1, "10.9.9.9:80", `{"state":"drain"}`) // stored while the other one is down
-	p.start(0)
-	p.ready(0)
-	p.overridden(a.ID, "10.9.9.9:80")
-
-	p.patch(0, "10.9.9.8:80", `{"state":"drain"}`)
-	for i := range p.eds {
-		p.eds[i].Kill()
-	}
-	time.Sleep(2 * time.Second) // This is how long the load runs without any EDS server.
-	for i := range p.eds {
-		p.start(i)
-	}
-	for i := range p.eds {
-		p.ready(i)
-	}
-	p.overridden(a.ID, "10.9.9.9:80", "10.9.9.8:80")
-	p.patch(1, b.ID, `{"state":"exclude"}`)
-	p.hasHosts(c)
-	p.assertNoFailures(load)
-	if changes := mustFunc(p.Admin.MembershipChanges(testContext(t, waitTimeout), localfleet.Backend))(t); changes > 5 {
-		t.Errorf("the hosts of envoy changed %d times: it saw a list that was not the truth", changes)
-	}
 }

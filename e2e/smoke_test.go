@@ -16,7 +16,6 @@ import (
 // A smoke test needs only Envoy and Python, runs without root, and passes while other packages are being tested.
 var smokeTests = []func(*testing.T){
 	TestOperatorsOverrideOneHost,
-	TestKilledServersLoseNoRequestAndNoOverride,
 }
 
 // isSmokeRun reports whether only the smoke tests should run: this is not a full run, and -run selects no other tests.

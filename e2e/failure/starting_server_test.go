@@ -1,23 +1,26 @@
-package e2e
+package failure
 
 import (
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // One of two EDS servers starts again. An Envoy that comes to it is to go on to the other one, of which it
 // hears of changes. On a busy machine the server may know the fleet before it knows that the other one does.
 func TestEDSServerThatStartsSendsEnvoysToTheOneThatIsReady(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	p.hasPorts(0, p.upstream())
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	hasPorts(p, 0, p.AddUpstream())
 	for range 5 {
-		must(t, 0, p.eds[1].Signal(syscall.SIGKILL))
-		<-p.eds[1].Done()
-		p.start(1)
-		if strings.Contains(p.firstAnswer(1), "another one does") {
+		must.NoError(t, p.Servers[1].Signal(syscall.SIGKILL))
+		<-p.Servers[1].Done()
+		p.Start(1)
+		if strings.Contains(firstAnswer(p, 1), "another one does") {
 			return
 		}
 	}
@@ -25,13 +28,13 @@ func TestEDSServerThatStartsSendsEnvoysToTheOneThatIsReady(t *testing.T) {
 }
 
 // firstAnswer returns the error with which the i-th server ends a stream, or "" if it sends a response.
-func (p *serverPair) firstAnswer(i int) string {
-	p.t.Helper()
+func firstAnswer(p *harness.Pair, i int) string {
+	p.T.Helper()
 	// The sleep paces a bounded poll.
-	for ctx := testContext(p.t, waitTimeout); ; time.Sleep(10 * time.Millisecond) {
-		stream, err := openEDSStream(ctx, p.t, p.at[i].XDS, nil)
+	for ctx := harness.Context(p.T); ; time.Sleep(10 * time.Millisecond) {
+		stream, err := harness.OpenEDSStream(ctx, p.T, p.At[i].XDS, nil)
 		if err == nil {
-			err = stream.Send(edsRequest(p.Service))
+			err = stream.Send(harness.EDSRequest(p.Service))
 		}
 		if err == nil {
 			_, err = stream.Recv()
@@ -40,7 +43,7 @@ func (p *serverPair) firstAnswer(i int) string {
 		case err == nil:
 			return ""
 		case ctx.Err() != nil:
-			p.t.Fatal(err)
+			p.T.Fatal(err)
 		case !strings.Contains(err.Error(), "connection refused"): // it does not listen yet
 			return err.Error()
 		}

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package failure
 
 import (
 	"context"
@@ -13,6 +13,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/grpcapps"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -31,35 +36,34 @@ const failoverTimeout = 3 * time.Minute
 
 // twoSites is the fleet of the guide, in which the service shop has three endpoints in eu and two in us.
 type twoSites struct {
-	joinHosts
+	*lan.Machines
 	hostByID map[string]string // The machine of each endpoint, by the ID with which it responds.
 }
 
 // newTwoSites runs the commands of the guide, and waits until both EDS servers serve all endpoints.
 func newTwoSites(t *testing.T) twoSites {
 	t.Helper()
-	t.Parallel()
-	s := twoSites{joinHosts{newReadmeHosts(t, slices.Concat(euSite, usSite)...)}, make(map[string]string)}
-	line := func(prefix string) string { return commandsStarting(t, sitesPage, prefix)[0] }
+	s := twoSites{lan.New(t, slices.Concat(euSite, usSite)...), make(map[string]string)}
+	line := func(prefix string) string { return docs.CommandsStarting(t, docs.SitesPage, prefix)[0] }
 	joinEU, joinUS := line("rollcall join 10.0.0.5 TOKEN --region eu"), line("rollcall join 10.0.0.5 TOKEN --region us")
 
-	servers := commandsStarting(t, sitesPage, "rollcall eds") // The first two commands have no --near.
-	eu := s.startFirstServer(euServer, servers[0])
-	s.script(euServer, line("rollcall join --region eu"))
-	s.joinWithToken(usServer, joinUS, s.script(euServer, line("rollcall invite --role eds")+" --yes"))
-	us := s.startOn(usServer, servers[1])
-	awaitLog(t, us, "gossip has settled")
-	s.joinWithToken(euEdge, joinEU, s.script(euServer, "rollcall invite --role envoy"))
+	servers := docs.CommandsStarting(t, docs.SitesPage, "rollcall eds") // The first two commands have no --near.
+	eu := s.StartFirstServer(euServer, servers[0])
+	s.Script(euServer, line("rollcall join --region eu"))
+	s.JoinWithToken(usServer, joinUS, s.Script(euServer, line("rollcall invite --role eds")+" --yes"))
+	us := s.StartOn(usServer, servers[1])
+	harness.AwaitLog(t, us, "gossip has settled")
+	s.JoinWithToken(euEdge, joinEU, s.Script(euServer, "rollcall invite --role envoy"))
 	for i, host := range slices.Concat(euWebs, usWebs) {
 		join := joinUS
 		if slices.Contains(euWebs, host) {
 			join = strings.Replace(joinEU, "eu-1a", "eu-1"+string(rune('a'+i)), 1)
 		}
-		s.joinWithToken(host, join, s.script(euServer, "rollcall invite"))
-		s.startOn(host, line("rollcall upstream -p 8081 --service shop"))
+		s.JoinWithToken(host, join, s.Script(euServer, "rollcall invite"))
+		s.StartOn(host, line("rollcall upstream -p 8081 --service shop"))
 	}
 	for _, host := range slices.Concat(euWebs, usWebs) {
-		client := localfleet.NewClientVia(s.addr(host)+":8081", false, s.network.Dialer(s.index[host]))
+		client := localfleet.NewClientVia(s.Addr(host)+":8081", false, s.Dialer(host))
 		s.eventually(func(ctx context.Context) error {
 			answer := client.Get(ctx)
 			s.hostByID[answer.ID()] = host
@@ -67,27 +71,27 @@ func newTwoSites(t *testing.T) twoSites {
 		})
 	}
 	delete(s.hostByID, "")
-	must(t, 0, eu.Stop(testContext(t, waitTimeout)))
-	awaitLog(t, s.startOn(euServer, line("rollcall eds --ip 10.0.0.5 --near")), "gossip has settled")
-	must(t, 0, us.Stop(testContext(t, waitTimeout)))
-	awaitLog(t, s.startOn(usServer, line("rollcall eds --near")), "gossip has settled")
+	must.NoError(t, eu.Stop(harness.Context(t)))
+	harness.AwaitLog(t, s.StartOn(euServer, line("rollcall eds --ip 10.0.0.5 --near")), "gossip has settled")
+	must.NoError(t, us.Stop(harness.Context(t)))
+	harness.AwaitLog(t, s.StartOn(usServer, line("rollcall eds --near")), "gossip has settled")
 	s.awaitServed(euServer, 5)
 	s.awaitServed(usServer, 5)
 	return s
 }
 
 func (s twoSites) eventually(check func(context.Context) error) {
-	s.t.Helper()
-	must(s.t, 0, localfleet.Eventually(testContext(s.t, failoverTimeout), check))
+	s.T.Helper()
+	must.NoError(s.T, localfleet.Eventually(harness.ContextFor(s.T, failoverTimeout), check))
 }
 
 // awaitOutputOn repeats a command on an EDS server's machine until check accepts its output. The command asks that
 // server, and may exit with any code.
 func (s twoSites) awaitOutputOn(server, command string, check func(output string) error) {
-	s.t.Helper()
+	s.T.Helper()
 	s.eventually(func(ctx context.Context) error {
 		time.Sleep(250 * time.Millisecond) // Each attempt starts several processes.
-		output, err := s.tryScript(ctx, server, command+" --server "+server+" || true")
+		output, err := s.TryScript(ctx, server, command+" --server "+server+" || true")
 		if err != nil {
 			return err
 		}
@@ -97,7 +101,7 @@ func (s twoSites) awaitOutputOn(server, command string, check func(output string
 
 // awaitCount waits until a text occurs n times in an EDS server's list of the endpoints.
 func (s twoSites) awaitCount(server, text string, n int) {
-	s.t.Helper()
+	s.T.Helper()
 	s.awaitOutputOn(server, "rollcall hosts shop -o json", func(output string) error {
 		if got := strings.Count(strings.ReplaceAll(output, " ", ""), text); got != n {
 			return fmt.Errorf("%s occurs %d times, want %d:\n%s", text, got, n, output)
@@ -107,27 +111,27 @@ func (s twoSites) awaitCount(server, text string, n int) {
 }
 
 func (s twoSites) awaitServed(server string, n int) {
-	s.t.Helper()
+	s.T.Helper()
 	s.awaitCount(server, `"served":true`, n)
 }
 
 // setPower disconnects machines or reconnects them, which looks to all others like a loss of power and a restart.
 func (s twoSites) setPower(on bool, hosts []string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, host := range hosts {
-		must(s.t, 0, s.network.Cut(testContext(s.t, waitTimeout), s.index[host], !on))
+		must.NoError(s.T, s.Network.Cut(harness.Context(s.T), s.Index[host], !on))
 	}
 }
 
 // partition drops all packets between each of the hosts and the others. Without others, it restores the hosts' links.
 func (s twoSites) partition(hosts, others []string) {
-	s.t.Helper()
+	s.T.Helper()
 	var indexes []int
 	for _, other := range others {
-		indexes = append(indexes, s.index[other])
+		indexes = append(indexes, s.Index[other])
 	}
 	for _, host := range hosts {
-		must(s.t, 0, s.network.Partition(testContext(s.t, waitTimeout), s.index[host], indexes...))
+		must.NoError(s.T, s.Network.Partition(harness.Context(s.T), s.Index[host], indexes...))
 	}
 }
 
@@ -145,22 +149,22 @@ const siteLoadInterval = 40 * time.Millisecond
 
 // startEnvoy starts an Envoy on a host, connected to the given EDS server if there is one, and then a load through it.
 func (s twoSites) startEnvoy(host, server string) *siteLoad {
-	s.t.Helper()
-	command := commandsStarting(s.t, sitesPage, "rollcall envoy run")[0]
+	s.T.Helper()
+	command := docs.CommandsStarting(s.T, docs.SitesPage, "rollcall envoy run")[0]
 	if server != "" {
 		command += " --eds " + server + ":18000"
 	}
-	envoy := s.startOn(host, command)
-	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, s.network.Dialer(s.index[host])).
+	envoy := s.StartOn(host, command)
+	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, s.Dialer(host)).
 		WithHost("shop").WithPost()
-	must(s.t, 0, envoy.Await(testContext(s.t, waitTimeout), func(ctx context.Context) error {
+	must.NoError(s.T, envoy.Await(harness.Context(s.T), func(ctx context.Context) error {
 		return client.Get(ctx).Failure()
 	}))
 
 	var requests sync.WaitGroup
-	ctx, cancel := context.WithCancel(s.t.Context())
+	ctx, cancel := context.WithCancel(s.T.Context())
 	l := &siteLoad{sites: s, stop: func() { cancel(); requests.Wait(); client.Close() }}
-	s.t.Cleanup(l.stop)
+	s.T.Cleanup(l.stop)
 	requests.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(siteLoadInterval) {
 			requests.Go(func() {
@@ -184,7 +188,7 @@ func (l *siteLoad) sentAfter(since time.Time) localfleet.Answers {
 // awaitOnly waits until 50 new requests in a row have been answered by exactly these machines, and returns when the
 // first of them was sent.
 func (l *siteLoad) awaitOnly(hosts []string) (first time.Time) {
-	l.sites.t.Helper()
+	l.sites.T.Helper()
 	const inARow = 50
 	since := time.Now()
 	l.sites.eventually(func(context.Context) error {
@@ -205,11 +209,11 @@ func (l *siteLoad) awaitOnly(hosts []string) (first time.Time) {
 
 // assertNoFailuresAfter stops the load, and fails the test if a request that was sent after the time has failed.
 func (l *siteLoad) assertNoFailuresAfter(since time.Time) {
-	l.sites.t.Helper()
+	l.sites.T.Helper()
 	l.stop()
 	answers := l.sentAfter(since)
 	if failed := answers.Failed(); len(failed) > 0 {
-		l.sites.t.Errorf("%d of %d requests failed, the first after %s: %v",
+		l.sites.T.Errorf("%d of %d requests failed, the first after %s: %v",
 			len(failed), len(answers), failed[0].Sent.Sub(since), failed[0].Failure())
 	}
 }
@@ -217,22 +221,22 @@ func (l *siteLoad) assertNoFailuresAfter(since time.Time) {
 // startGRPCCaller starts a grpc-go application that calls shop from a host. It returns a function that makes 30 calls,
 // and fails the test unless exactly the given machines answer them.
 func (s twoSites) startGRPCCaller(host string) (awaitOnly func(hosts []string)) {
-	s.t.Helper()
-	program, args := s.network.Command(s.index[host], programs(s.t, callers.Go).Callers[callers.Go][0])
-	c := mustFunc(callers.Start(s.t.Context(), callers.Options{
+	s.T.Helper()
+	program, args := s.Network.Command(s.Index[host], grpcapps.Build(s.T, callers.Go).Callers[callers.Go][0])
+	c := must.Get(callers.Start(s.T.Context(), callers.Options{
 		Command:  append([]string{program}, args...),
 		Target:   "xds:///shop",
-		Rollcall: binary,
-		Flags:    []string{"--joined", s.folder(host)},
-		Dir:      s.t.TempDir(),
-		Log:      s.t.Output(),
-	}))(s.t)
-	s.t.Cleanup(c.Stop)
+		Rollcall: harness.Binary,
+		Flags:    []string{"--joined", s.JoinedDir(host)},
+		Dir:      s.T.TempDir(),
+		Log:      s.T.Output(),
+	}))(s.T)
+	s.T.Cleanup(c.Stop)
 	return func(hosts []string) {
-		s.t.Helper()
+		s.T.Helper()
 		var want []string
 		for _, host := range hosts {
-			want = append(want, s.addr(host)+":8081")
+			want = append(want, s.Addr(host)+":8081")
 		}
 		slices.Sort(want)
 		s.eventually(func(context.Context) error {
@@ -246,6 +250,7 @@ func (s twoSites) startGRPCCaller(host string) (awaitOnly func(hosts []string)) 
 }
 
 func TestLongSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
+	harness.Parallel(t)
 	s := newTwoSites(t)
 	load, awaitGRPC := s.startEnvoy(euEdge, ""), s.startGRPCCaller(euEdge)
 	load.awaitOnly(euWebs)
@@ -282,6 +287,7 @@ func TestLongSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
 }
 
 func TestLongEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testing.T) {
+	harness.Parallel(t)
 	s := newTwoSites(t)
 	cutOff, eu, us := s.startEnvoy(euServer, euServer), s.startEnvoy(euEdge, euServer), s.startEnvoy(usServer, euServer)
 	start := time.Now()
@@ -309,6 +315,7 @@ func TestLongEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testi
 }
 
 func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
+	harness.Parallel(t)
 	s := newTwoSites(t)
 	// The Envoy in us picks either EDS server. The one in eu must not, because the status in us would then also list it
 	// as cut off, which the guide does not show.
@@ -329,7 +336,7 @@ func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
 
 	s.partition(usSite, euSite)
 	awaitStatus(euServer, "problem: region us: all 2 endpoints")
-	s.awaitOutputOn(usServer, "rollcall status", printed(t, sitesPage, "rollcall status").compare)
+	s.awaitOutputOn(usServer, "rollcall status", docs.Printed(t, docs.SitesPage, "rollcall status").Compare)
 
 	s.partition(usSite, nil)
 	awaitStatus(euServer, "all is well")

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package failure
 
 import (
 	"bytes"
@@ -13,23 +13,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Each copy of a real database is damaged in another way. The server starts, or refuses with a
 // one-line error; with --recover it always starts.
 func TestLongDamagedDatabasesNeverCrashTheServer(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	p := h.eds()
+	harness.Parallel(t)
+	h := harness.New(t)
+	p := h.AddEDS()
 	for i := range 150 {
-		h.request(http.StatusOK, http.MethodPatch, fmt.Sprintf("/edsservice/web-%d/hosts/10.1.2.3:80", i),
+		h.Request(http.StatusOK, http.MethodPatch, fmt.Sprintf("/edsservice/web-%d/hosts/10.1.2.3:80", i),
 			`{"state":"exclude","reason":"`+strings.Repeat("x", i*6)+`"}`)
 	}
-	if err := p.Stop(testContext(t, waitTimeout)); err != nil {
+	if err := p.Stop(harness.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	whole := mustFunc(os.ReadFile(databaseOf(h)))(t)
+	whole := harness.ReadFile(t, harness.DatabaseOf(h))
 	refused := 0
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -72,8 +74,8 @@ func damagePages(whole []byte, seed uint64) []byte {
 }
 
 // damagedCopy starts a server on b, and reports whether it refused.
-func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
-	addrs := mustFunc(localfleet.FreeAddresses())(t)
+func damagedCopy(t *testing.T, h *harness.Fleet, b []byte) (refused bool) {
+	addrs := harness.FreeAddresses(t)
 	_, port, _ := strings.Cut(addrs.HTTP, ":")
 	dir := filepath.Join(h.Dir, "eds-"+port)
 	path := filepath.Join(dir, "rollcall.db")
@@ -84,9 +86,9 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 		t.Fatal(err)
 	}
 	api := localfleet.NewAPI(addrs.HTTP)
-	p := mustFunc(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName()))(t)
-	deadline := time.Now().Add(waitTimeout)
-	for api.Ready(testContext(t, time.Second)) != nil {
+	p := must.Get(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName()))(t)
+	deadline := time.Now().Add(harness.Timeout)
+	for api.Ready(harness.ContextFor(t, time.Second)) != nil {
 		select {
 		case <-p.Done():
 			refuses(t, p, path, "--recover")
@@ -101,20 +103,20 @@ func damagedCopy(t *testing.T, h *harness, b []byte) (refused bool) {
 		}
 	}
 	if refused {
-		p = mustFunc(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName(), "--recover"))(t)
-		if err := p.Await(testContext(t, waitTimeout), api.Ready); err != nil {
+		p = must.Get(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName(), "--recover"))(t)
+		if err := p.Await(harness.Context(t), api.Ready); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, ask := range [][2]string{{http.MethodGet, "/audit?limit=1000"}, {http.MethodGet, "/overrides"}} {
-		if _, err := api.Expect(testContext(t, waitTimeout), http.StatusOK, ask[0], ask[1], ""); err != nil {
+		if _, err := api.Expect(harness.Context(t), http.StatusOK, ask[0], ask[1], ""); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err := api.Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodPatch, "/edsservice/new/hosts/10.1.2.3:80", `{"state":"drain"}`); err != nil {
+	if _, err := api.Expect(harness.Context(t), http.StatusOK, http.MethodPatch, "/edsservice/new/hosts/10.1.2.3:80", `{"state":"drain"}`); err != nil {
 		t.Error(err)
 	}
-	if err := p.Stop(testContext(t, waitTimeout)); err != nil {
+	if err := p.Stop(harness.Context(t)); err != nil {
 		t.Error(err)
 	}
 	if strings.Contains(p.Log(), "goroutine ") {

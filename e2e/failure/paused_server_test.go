@@ -1,4 +1,4 @@
-package e2e
+package failure
 
 import (
 	"context"
@@ -21,6 +21,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -30,52 +32,52 @@ var portValue = regexp.MustCompile(`"port(?:_value)?": ?(\d+)`)
 
 // An EDS server stands still, as in a virtual machine that is paused. Meanwhile an endpoint dies, and
 // another one joins. What clients asked it then, it answers once it knows.
-func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	gone, stays := p.upstream(), p.upstream()
-	for i := range p.eds {
-		p.hasPorts(i, gone, stays)
+func TestPausedEDSServerServesNoStaleEndpoints(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	gone, stays := p.AddUpstream(), p.AddUpstream()
+	for i := range p.Servers {
+		hasPorts(p, i, gone, stays)
 	}
-	p.ready(1) // A server that is still catching up from a stall does not restart its wait after another pause.
-	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
+	p.AwaitReady(1) // A server that is still catching up from a stall does not restart its wait after another pause.
+	must.NoError(t, p.Servers[1].Signal(syscall.SIGSTOP))
 	gone.Kill()
-	want := portsOf([]*localfleet.Upstream{stays, p.upstream()})
-	p.eventually("the other server knows", func(ctx context.Context) error { return p.polled(ctx, 0, want) })
+	want := harness.PortsOf([]*localfleet.Upstream{stays, p.AddUpstream()})
+	p.Eventually("the other server knows", func(ctx context.Context) error { return checkPolledPorts(ctx, p, 0, want) })
 
-	ctx := testContext(t, waitTimeout)
+	ctx := harness.Context(t)
 	var polls sync.WaitGroup
 	for range 5 {
 		polls.Go(func() {
-			if got := p.streamed(ctx, 1); !slices.Equal(got, want) {
+			if got := streamedPorts(ctx, p, 1); !slices.Equal(got, want) {
 				t.Errorf("over gRPC it says %v, want %v", got, want)
 			}
 		})
 		polls.Go(func() { // for longer than it takes to know
 			for since := time.Now(); time.Since(since) < 5*time.Second; {
-				if err := p.polled(ctx, 1, want); err != nil {
+				if err := checkPolledPorts(ctx, p, 1, want); err != nil {
 					t.Error(err)
 				}
 			}
 		})
 	}
 	time.Sleep(2 * time.Second) // The server only treats a second or more as a pause.
-	must(t, 0, p.eds[1].Signal(syscall.SIGCONT))
+	must.NoError(t, p.Servers[1].Signal(syscall.SIGCONT))
 	resumed := time.Now()
-	p.eventually("it knows", func(ctx context.Context) error { return p.api[1].Ready(ctx) })
+	p.Eventually("it knows", func(ctx context.Context) error { return p.APIs[1].Ready(ctx) })
 	t.Logf("it answers %s after the pause", time.Since(resumed))
 	polls.Wait()
 }
 
 // hasPorts waits until the i-th server serves exactly these upstreams.
-func (p *serverPair) hasPorts(i int, us ...*localfleet.Upstream) {
-	p.t.Helper()
-	p.eventually("upstreams in service", func(ctx context.Context) error { return p.polled(ctx, i, portsOf(us)) })
+func hasPorts(p *harness.Pair, i int, us ...*localfleet.Upstream) {
+	p.T.Helper()
+	p.Eventually("upstreams in service", func(ctx context.Context) error { return checkPolledPorts(ctx, p, i, harness.PortsOf(us)) })
 }
 
-// polled returns an error if the i-th server answers a poll with other ports. It may refuse.
-func (p *serverPair) polled(ctx context.Context, i int, want []int) error {
-	status, body, err := p.api[i].Do(ctx, http.MethodPost, "/v3/discovery:endpoints", fmt.Sprintf(`{"node":{"id":"e2e"},"resource_names":[%q]}`, p.Service))
+// checkPolledPorts returns an error if the i-th server answers a poll with other ports. It may refuse.
+func checkPolledPorts(ctx context.Context, p *harness.Pair, i int, want []int) error {
+	status, body, err := p.APIs[i].Do(ctx, http.MethodPost, "/v3/discovery:endpoints", fmt.Sprintf(`{"node":{"id":"e2e"},"resource_names":[%q]}`, p.Service))
 	if err != nil || status == http.StatusServiceUnavailable {
 		return err
 	}
@@ -90,11 +92,11 @@ func (p *serverPair) polled(ctx context.Context, i int, want []int) error {
 	return nil
 }
 
-// streamed returns the ports in the i-th server's first response on a stream.
-func (p *serverPair) streamed(ctx context.Context, i int) (ports []int) {
-	conn, err := grpc.NewClient(p.at[i].XDS, grpc.WithTransportCredentials(insecure.NewCredentials()))
+// streamedPorts returns the ports in the i-th server's first response on a stream.
+func streamedPorts(ctx context.Context, p *harness.Pair, i int) (ports []int) {
+	conn, err := grpc.NewClient(p.At[i].XDS, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
-		p.t.Error(err)
+		p.T.Error(err)
 		return nil
 	}
 	defer conn.Close()
@@ -103,18 +105,18 @@ func (p *serverPair) streamed(ctx context.Context, i int) (ports []int) {
 		err = stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "e2e"}, ResourceNames: []string{p.Service}})
 	}
 	if err != nil {
-		p.t.Error(err)
+		p.T.Error(err)
 		return nil
 	}
 	answer, err := stream.Recv()
 	if err != nil {
-		p.t.Error(err)
+		p.T.Error(err)
 		return nil
 	}
 	for _, resource := range answer.GetResources() {
 		var a endpointv3.ClusterLoadAssignment
 		if err := resource.UnmarshalTo(&a); err != nil {
-			p.t.Error(err)
+			p.T.Error(err)
 		}
 		for _, locality := range a.GetEndpoints() {
 			for _, e := range locality.GetLbEndpoints() {
@@ -130,14 +132,14 @@ func (p *serverPair) streamed(ctx context.Context, i int) (ports []int) {
 
 // One of two EDS servers hangs. An Envoy that polls leaves it, and hears of all deaths from the other one.
 func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	us := []*localfleet.Upstream{p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream(), p.upstream()}
-	p.envoyOfBoth(envoy.REST)
-	p.hasHosts(us...)
-	hung := int(mustFunc(netip.ParseAddrPort(p.at[1].HTTP))(t).Port())
-	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
-	p.eventually("Envoy leaves it", func(ctx context.Context) error {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	us := []*localfleet.Upstream{p.AddUpstream(), p.AddUpstream(), p.AddUpstream(), p.AddUpstream(), p.AddUpstream(), p.AddUpstream(), p.AddUpstream()}
+	p.AddEnvoyOfBoth(envoy.REST)
+	p.AwaitEndpoints(us...)
+	hung := int(must.Get(netip.ParseAddrPort(p.At[1].HTTP))(t).Port())
+	must.NoError(t, p.Servers[1].Signal(syscall.SIGSTOP))
+	p.Eventually("Envoy leaves it", func(ctx context.Context) error {
 		if n, err := p.Admin.HealthyCount(ctx, words.XDSCluster); err != nil || n != 1 {
 			return fmt.Errorf("%d EDS servers pass its health checks: %w", n, err)
 		}
@@ -151,7 +153,7 @@ func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
 		us[0].Kill()
 		us = us[1:]
 		killed := time.Now()
-		p.hasHosts(us...)
+		p.AwaitEndpoints(us...)
 		took := time.Since(killed)
 		t.Logf("out after %s", took)
 		if took > 2*time.Second {

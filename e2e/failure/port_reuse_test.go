@@ -1,4 +1,4 @@
-package e2e
+package failure
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -18,11 +20,11 @@ func takeOver(t *testing.T, port int) *atomic.Int32 {
 	t.Helper()
 	var lc net.ListenConfig
 	var ln net.Listener
-	err := localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) (err error) {
+	err := localfleet.Eventually(harness.Context(t), func(ctx context.Context) (err error) {
 		ln, err = lc.Listen(ctx, "tcp", localfleet.LoopbackAddr(port))
 		return err
 	})
-	must(t, 0, err)
+	must.NoError(t, err)
 	var requests atomic.Int32
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
@@ -42,48 +44,48 @@ func takeOver(t *testing.T, port int) *atomic.Int32 {
 }
 
 func TestProgramOnADeadUpstreamsPortIsNeverServed(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, profile := range []string{"lan", "wan"} {
 		t.Run(profile, func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			h.eds("--profile", profile)
-			a, b, c := h.upstream("--profile", profile), h.upstream("--profile", profile), h.upstream("--profile", profile)
-			h.envoy("grpc")
-			h.awaitUpstreams(a, b, c)
-			load := h.load()
+			harness.Parallel(t)
+			h := harness.New(t)
+			h.AddEDS("--profile", profile)
+			a, b, c := h.AddUpstream("--profile", profile), h.AddUpstream("--profile", profile), h.AddUpstream("--profile", profile)
+			h.AddEnvoy("grpc")
+			h.AwaitUpstreams(a, b, c)
+			load := h.StartLoad()
 			c.Kill()
-			h.awaitRemoval(c) // this takes milliseconds; it must not be added again
+			h.AwaitRemoval(c) // this takes milliseconds; it must not be added again
 			requests := takeOver(t, c.Port)
 			time.Sleep(5 * time.Second) // The program must get no request for five probe intervals.
 			if profile == "lan" {       // With the wan profile, gossip takes much longer to notice the death.
-				h.awaitDepartedMember()
+				h.AwaitDepartedMember()
 			}
-			h.assertNoFailures(load)
+			h.AssertNoFailures(load)
 			if n := requests.Load(); n > 0 {
 				t.Errorf("it got %d requests", n)
 			}
-			h.awaitUpstreams(a, b)
+			h.AwaitUpstreams(a, b)
 		})
 	}
 }
 
 func TestUpstreamOfAnotherServiceOnADeadOnesPortIsNeverServed(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--profile", "wan")
-	a, b := h.upstream("--profile", "wan"), h.upstream("--profile", "wan")
-	h.envoy("grpc")
-	h.awaitUpstreams(a, b)
-	load := h.load()
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--profile", "wan")
+	a, b := h.AddUpstream("--profile", "wan"), h.AddUpstream("--profile", "wan")
+	h.AddEnvoy("grpc")
+	h.AwaitUpstreams(a, b)
+	load := h.StartLoad()
 	b.Kill()
-	h.awaitRemoval(b)
-	other := mustFunc(h.Upstream(testContext(t, waitTimeout), b.Port, "--profile", "wan", "--service", "other"))(t)
+	h.AwaitRemoval(b)
+	other := must.Get(h.Upstream(harness.Context(t), b.Port, "--profile", "wan", "--service", "other"))(t)
 	time.Sleep(3 * time.Second) // The other service must get no request for three probe intervals.
-	for _, answer := range h.assertNoFailures(load) {
+	for _, answer := range h.AssertNoFailures(load) {
 		if answer.ID() == other.ID {
 			t.Fatal("an upstream of another service answered")
 		}
 	}
-	h.awaitUpstreams(a)
+	h.AwaitUpstreams(a)
 }

@@ -1,4 +1,4 @@
-package e2e
+package failure
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -99,16 +101,16 @@ func (d stored) path() string {
 	return "/edsservice/" + d.Service + "/hosts/" + d.Host
 }
 
-// audit returns every entry, by reason.
-func (h *harness) audit() map[string]stored {
-	h.t.Helper()
+// auditByReason returns every entry, by reason.
+func auditByReason(h *harness.Fleet) map[string]stored {
+	h.T.Helper()
 	all, before := make(map[string]stored), ""
 	for {
 		var page struct {
 			Audit []struct{ Override stored }
 			Next  string
 		}
-		must(h.t, 0, h.API.Get(testContext(h.t, waitTimeout), "/audit?limit=1000&before="+before, &page))
+		must.NoError(h.T, h.API.Get(harness.Context(h.T), "/audit?limit=1000&before="+before, &page))
 		for _, e := range page.Audit {
 			all[e.Override.Reason] = e.Override
 		}
@@ -121,9 +123,9 @@ func (h *harness) audit() map[string]stored {
 // A server is killed thirty times while four operators write. Every write that was answered with 2xx
 // is in the audit after the restart, and for each target the latest of them, or a later write, is in
 // force.
-func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+func TestAcknowledgedWritesSurviveAKill(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
 	var writers []*writer
 	for i := range 4 {
 		writers = append(writers, &writer{
@@ -133,12 +135,12 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 	}
 	rounds, ends := 0, time.Now().Add(30*time.Second)
 	for ; rounds < 10 || (rounds < 30 && time.Now().Before(ends)); rounds++ {
-		h.writeUntilKilled(writers)
+		writeUntilKilled(h, writers)
 	}
-	h.eds()
-	audit := h.audit()
+	h.AddEDS()
+	audit := auditByReason(h)
 	var inForce struct{ Overrides []stored }
-	must(t, 0, h.API.Get(testContext(t, waitTimeout), "/overrides", &inForce))
+	must.NoError(t, h.API.Get(harness.Context(t), "/overrides", &inForce))
 	force := make(map[string]string) // reason, by target
 	for _, o := range inForce.Overrides {
 		force[o.path()] = o.Reason
@@ -164,7 +166,7 @@ func (w *writer) inForce(t *testing.T, about, last, got string) {
 	t.Helper()
 	may := append([]string{last}, w.since[about]...)
 	for i, reason := range may {
-		n := mustFunc(strconv.Atoi(strings.TrimPrefix(reason, w.name+"-")))(t)
+		n := must.Get(strconv.Atoi(strings.TrimPrefix(reason, w.name+"-")))(t)
 		if method, _, _ := w.nth(n, reason); method == http.MethodDelete {
 			may[i] = ""
 		}
@@ -175,22 +177,22 @@ func (w *writer) inForce(t *testing.T, about, last, got string) {
 }
 
 // writeUntilKilled starts a server, writes to it for a moment, and kills it.
-func (h *harness) writeUntilKilled(writers []*writer) {
-	h.t.Helper()
-	server := mustFunc(h.StartEDS())(h.t)
-	if err := server.Await(testContext(h.t, waitTimeout), func(ctx context.Context) error {
+func writeUntilKilled(h *harness.Fleet, writers []*writer) {
+	h.T.Helper()
+	server := must.Get(h.StartEDS())(h.T)
+	if err := server.Await(harness.Context(h.T), func(ctx context.Context) error {
 		_, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/healthz", "")
 		return err
 	}); err != nil {
-		h.t.Fatal(err)
+		h.T.Fatal(err)
 	}
-	ctx := testContext(h.t, waitTimeout)
+	ctx := harness.Context(h.T)
 	var running sync.WaitGroup
 	before := writes(writers)
 	for _, w := range writers {
 		running.Go(func() { w.write(ctx) })
 	}
-	h.eventually("writes are answered", func(context.Context) error {
+	h.Eventually("writes are answered", func(context.Context) error {
 		if n := writes(writers) - before; n < 10 {
 			return fmt.Errorf("%d of them are", n)
 		}

@@ -1,18 +1,20 @@
-package e2e
+package failure
 
 import (
 	"syscall"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // restartsAll restarts all EDS servers while the upstreams keep running. It fails the test unless
 // Envoy kept all upstreams and no request failed.
 func restartsAll(t *testing.T, r faults.Restart) {
-	t.Parallel()
-	saw, err := r.Run(testContext(t, 2*waitTimeout), newHarness(t).Fleet)
-	must(t, saw, err)
+	harness.Parallel(t)
+	saw, err := r.Run(harness.ContextFor(t, 2*harness.Timeout), harness.New(t).Local)
+	must.NoError(t, err)
 	t.Logf("all served again after %s", saw.Took)
 	if saw.MinEndpoints != r.Upstreams {
 		t.Errorf("envoy held %d of %d endpoints", saw.MinEndpoints, r.Upstreams)
@@ -26,7 +28,7 @@ func restartsAll(t *testing.T, r faults.Restart) {
 
 // One case of each kind; TestLongEDSServersThatRestartLoseNoEndpoint has all.
 func TestEDSServerThatRestartsLosesNoEndpoint(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, r := range []faults.Restart{
 		{API: "delta-ads", Upstreams: 5, Signal: syscall.SIGKILL, Early: true},
 		{API: "rest", Upstreams: 5, Signal: syscall.SIGKILL, LoseData: true},

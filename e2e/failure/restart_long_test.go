@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package failure
 
 import (
 	"context"
@@ -15,11 +15,13 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, r := range faults.RestartCases(5) {
 		t.Run(r.String(), func(t *testing.T) { restartsAll(t, r) })
 	}
@@ -28,36 +30,37 @@ func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
 // An endpoint dies while its EDS server is down. A server that never knew the endpoint keeps it for as long as
 // programs have to register again; a server that remembers it keeps it until gossip has settled.
 func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("data lost %v", lost), func(t *testing.T) {
-			f := fleet(t, "delta-ads", 3)
+			harness.Parallel(t)
+			f := harness.NewFaultFleet(t, "delta-ads", 3)
 			server := f.Processes()[0]
 			suspendOnceMembersAreSaved(t, server, f.Dir, len(f.Upstreams))
 			server.Kill()
 			dead := f.Upstreams[0]
 			dead.Kill()
 			if lost {
-				folders := mustFunc(filepath.Glob(filepath.Join(f.Dir, "eds-*")))(t)
+				folders := must.Get(filepath.Glob(filepath.Join(f.Dir, "eds-*")))(t)
 				for _, d := range folders {
-					must(t, 0, os.RemoveAll(d))
+					must.NoError(t, os.RemoveAll(d))
 				}
 			}
 			began := time.Now()
-			again := mustFunc(f.EDS(testContext(t, waitTimeout)))(t)
-			err := localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+			again := must.Get(f.EDS(harness.Context(t)))(t)
+			err := localfleet.Eventually(harness.Context(t), func(ctx context.Context) error {
 				hosts, err := f.Admin.HealthyAddrs(ctx, localfleet.Backend)
 				if err == nil && len(hosts) != 2 {
 					err = fmt.Errorf("envoy may use %d endpoints", len(hosts))
 				}
 				return err
 			})
-			must(t, 0, err)
+			must.NoError(t, err)
 			took := time.Since(began)
 			t.Logf("kept for %s", took)
 			const warning = "clients had more endpoints"
 			if lost {
-				awaitLog(t, again, warning)
+				harness.AwaitLog(t, again, warning)
 			}
 			warned := strings.Contains(again.Log(), warning)
 			switch {
@@ -74,24 +77,24 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 // is slow, a server sends new members to its clients before it has saved them.
 func suspendOnceMembersAreSaved(t *testing.T, server *localfleet.Process, dir string, n int) {
 	t.Helper()
-	original := mustFunc(filepath.Glob(filepath.Join(dir, "eds-*", "rollcall.db")))(t)[0]
+	original := must.Get(filepath.Glob(filepath.Join(dir, "eds-*", "rollcall.db")))(t)[0]
 	copied := filepath.Join(t.TempDir(), "rollcall.db")
-	must(t, 0, server.Await(testContext(t, waitTimeout), func(context.Context) error {
+	must.NoError(t, server.Await(harness.Context(t), func(context.Context) error {
 		// The server has locked its database, and a copy is consistent only if nothing is written meanwhile.
-		must(t, 0, server.Signal(syscall.SIGSTOP))
-		must(t, 0, os.WriteFile(copied, mustFunc(os.ReadFile(original))(t), 0o600))
-		db, saved := mustFunc(bbolt.Open(copied, 0o600, &bbolt.Options{ReadOnly: true}))(t), 0
-		must(t, 0, db.View(func(tx *bbolt.Tx) error {
+		must.NoError(t, server.Signal(syscall.SIGSTOP))
+		must.NoError(t, os.WriteFile(copied, harness.ReadFile(t, original), 0o600))
+		db, saved := must.Get(bbolt.Open(copied, 0o600, &bbolt.Options{ReadOnly: true}))(t), 0
+		must.NoError(t, db.View(func(tx *bbolt.Tx) error {
 			if members := tx.Bucket([]byte("remembered")); members != nil {
 				saved = members.Stats().KeyN
 			}
 			return nil
 		}))
-		must(t, 0, db.Close())
+		must.NoError(t, db.Close())
 		if saved == n {
 			return nil
 		}
-		must(t, 0, server.Signal(syscall.SIGCONT))
+		must.NoError(t, server.Signal(syscall.SIGCONT))
 		return fmt.Errorf("the database has %d members, want %d", saved, n)
 	}))
 }

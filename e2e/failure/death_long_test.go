@@ -1,0 +1,15 @@
+//go:build long
+
+package failure
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+)
+
+func TestLongBusyMachineRemovesNoEndpoint(t *testing.T) {
+	harness.Alone(t)
+	busyMachineRemovesNone(t, 30*time.Second)
+}

@@ -1,0 +1,16 @@
+package failure
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+)
+
+// smokeTests also run in make test.
+var smokeTests = []func(*testing.T){
+	TestKilledServersLoseNoRequestAndNoOverride,
+}
+
+func TestMain(m *testing.M) {
+	harness.Main(m, smokeTests...)
+}
