@@ -14,9 +14,7 @@ import (
 // -run selects them.
 //
 // A smoke test needs only Envoy and Python, runs without root, and passes while other packages are being tested.
-var smokeTests = []func(*testing.T){
-	TestOperatorsOverrideOneHost,
-}
+var smokeTests = []func(*testing.T){}
 
 // isSmokeRun reports whether only the smoke tests should run: this is not a full run, and -run selects no other tests.
 func isSmokeRun() bool {

@@ -1,4 +1,4 @@
-package e2e
+package overrides
 
 import (
 	"fmt"
@@ -7,16 +7,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 // A file is applied at one server, and is in force at the other one; who has what is known at both.
 func TestDeclaredOverridesAreSharedAndReachEnvoy(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	stays, drained := p.upstream(), p.upstream()
-	p.envoyOfBoth(envoy.Delta)
-	p.awaitUpstreams(stays, drained)
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	stays, drained := p.AddUpstream(), p.AddUpstream()
+	p.AddEnvoyOfBoth(envoy.Delta)
+	p.AwaitUpstreams(stays, drained)
 	file := filepath.Join(t.TempDir(), "fleet.yaml")
 	write := func(text string) {
 		t.Helper()
@@ -26,23 +28,23 @@ func TestDeclaredOverridesAreSharedAndReachEnvoy(t *testing.T) {
 	}
 	at := func(i, want int, said string, args ...string) {
 		t.Helper()
-		code, out := rollcall(t, append(args, "--server", "http://"+p.at[i].HTTP)...)
+		code, out := harness.Rollcall(t, append(args, "--server", "http://"+p.At[i].HTTP)...)
 		if code != want || !strings.Contains(out, said) {
 			t.Fatalf("rollcall %q ends with %d, want %d and %q: %s", args, code, want, said, out)
 		}
 	}
 	write(fmt.Sprintf("services: {%s: {hosts: {127.0.0.1:%d: {state: drain}}}}", p.Service, drained.Port))
 	at(0, 0, "acknowledged by every Envoy", "apply", "-f", file, "--actor", "ci", "--wait")
-	p.awaitUpstreams(stays)
+	p.AwaitUpstreams(stays)
 	at(1, 0, "nothing to change, 1 as in the file", "apply", "-f", file, "--actor", "ci")
 	at(1, 0, "served", "force", p.Service, fmt.Sprintf("127.0.0.1:%d", drained.Port), "--actor", "ann", "--wait")
 	at(0, 4, "1 conflict", "apply", "-f", file, "--actor", "ci")
 	at(0, 0, "1 changed", "apply", "-f", file, "--actor", "ci", "--force", "--wait")
 	write("")
 	at(1, 0, "1 revoked", "apply", "-f", file, "--actor", "ci", "--yes", "--wait")
-	p.awaitUpstreams(stays, drained)
+	p.AwaitUpstreams(stays, drained)
 
-	for _, example := range codeBlocks(t, declaredPage, "yaml") {
+	for _, example := range docs.CodeBlocks(t, docs.DeclaredPage, "yaml") {
 		write(strings.ReplaceAll(example, "10.0.0.7, port: 8081", fmt.Sprintf("127.0.0.1, port: %d", stays.Port)))
 		at(0, 0, "created", "apply", "-f", file, "--actor", "reader", "--yes")
 		at(0, 0, "nothing to change", "diff", "-f", file, "--actor", "reader")
