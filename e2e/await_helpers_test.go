@@ -4,30 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"testing"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
-
-// awaitAnswers waits until each load has the answers to n requests that were sent after this call.
-func awaitAnswers(t *testing.T, n int, loads ...*localfleet.Load) {
-	t.Helper()
-	began := time.Now()
-	for _, load := range loads {
-		answered := 0
-		_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
-			if a.Sent.After(began) {
-				answered++
-			}
-			return answered == n
-		})
-		if err != nil {
-			t.Fatalf("the load got %d answers, want %d: %v", answered, n, err)
-		}
-	}
-}
 
 // awaitPeer waits until the EDS server behind api has polled the one that gossips at the given address. Until then, it
 // neither lists that server nor tells anyone its addresses.

@@ -23,11 +23,6 @@ func (h *harness) bootstrapWith(args ...string) bootstrap {
 	return boot
 }
 
-func (b bootstrap) static() map[string]any {
-	static, _ := b["static_resources"].(map[string]any)
-	return static
-}
-
 // writeYAML writes v as YAML to a file of the fleet's and returns its path.
 func (h *harness) writeYAML(name string, v any) string {
 	h.t.Helper()

@@ -1,4 +1,4 @@
-package e2e
+package balancing
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -70,8 +72,8 @@ const (
 )
 
 func TestEndpointsGetTheDocumentedSharesInEveryCombination(t *testing.T) {
-	t.Parallel()
-	assertDocumentedShares(t, envoyPath, envoy.DeltaADS)
+	harness.Parallel(t)
+	assertDocumentedShares(t, harness.EnvoyPath, envoy.DeltaADS)
 }
 
 // assertDocumentedShares runs one Envoy for each mode and place. Each case is a service of its own.
@@ -80,10 +82,10 @@ func assertDocumentedShares(t *testing.T, envoyBinary string, api envoy.API) {
 	for _, mode := range shareDimensions[dimEnvoyMode] {
 		for _, envoyPlace := range shareDimensions[dimEnvoyPlace] {
 			t.Run(mode+" "+envoyPlace, func(t *testing.T) {
-				t.Parallel()
-				h := newHarness(t)
+				harness.Parallel(t)
+				h := harness.New(t)
 				h.Options.Envoy = envoyBinary
-				h.runShareCases(api, slices.DeleteFunc(slices.Clone(cases), func(c shareCase) bool {
+				runShareCases(h, api, slices.DeleteFunc(slices.Clone(cases), func(c shareCase) bool {
 					return c[dimEnvoyMode] != mode || c[dimEnvoyPlace] != envoyPlace
 				}))
 			})
@@ -157,43 +159,43 @@ func (c shareCase) service() string {
 }
 
 // runShareCases runs cases that all have the same kind of Envoy.
-func (h *harness) runShareCases(api envoy.API, cases []shareCase) {
-	h.eds()
+func runShareCases(h *harness.Fleet, api envoy.API, cases []shareCase) {
+	h.AddEDS()
 	var addrs []netip.AddrPort
 	for i := range numShareEndpoints {
-		addrs = append(addrs, startNumberedEndpoint(h.t, i))
+		addrs = append(addrs, startNumberedEndpoint(h.T, i))
 	}
 	for _, c := range cases {
-		h.createShareService(c, addrs)
+		createShareService(h, c, addrs)
 	}
-	h.startShareEnvoy(api, cases)
+	startShareEnvoy(h, api, cases)
 
-	sockets := h.openWebSockets(cases, "lasting-websockets")
+	sockets := openWebSockets(h, cases, "lasting-websockets")
 	time.Sleep(lastingWebSocket)
-	sockets = append(sockets, h.openWebSockets(cases, "brief-websockets")...)
+	sockets = append(sockets, openWebSockets(h, cases, "brief-websockets")...)
 	for _, ws := range sockets {
-		must(h.t, 0, ws.SetDeadline(time.Now().Add(waitTimeout)))
-		mustFunc(io.WriteString(ws, "x"))(h.t)
+		must.NoError(h.T, ws.SetDeadline(time.Now().Add(harness.Timeout)))
+		must.Get(io.WriteString(ws, "x"))(h.T)
 	}
 	for _, ws := range sockets {
-		mustFunc(io.Copy(io.Discard, ws.r))(h.t) // This returns when Envoy has seen the endpoint close the connection.
+		must.Get(io.Copy(io.Discard, ws.Reader))(h.T) // This returns when Envoy has seen the endpoint close the connection.
 	}
 
 	began := time.Now()
 	var running sync.WaitGroup
 	for _, c := range cases {
 		running.Go(func() {
-			counts, err := h.countAnswers(c.service())
+			counts, err := countAnswers(h, c.service())
 			if err == nil {
 				err = c.checkCounts(counts)
 			}
 			if err != nil {
-				h.t.Errorf("%s: %v", c.service(), err)
+				h.T.Errorf("%s: %v", c.service(), err)
 			}
 		})
 	}
 	running.Wait()
-	h.t.Logf("the requests of %d cases took %s", len(cases), time.Since(began))
+	h.T.Logf("the requests of %d cases took %s", len(cases), time.Since(began))
 }
 
 // startNumberedEndpoint starts a server that responds with its number. On a WebSocket it echoes one byte, and closes the
@@ -217,7 +219,7 @@ func startNumberedEndpoint(t *testing.T, number int) netip.AddrPort {
 	return netip.MustParseAddrPort(server.Listener.Addr().String())
 }
 
-func (h *harness) createShareService(c shareCase, addrs []netip.AddrPort) {
+func createShareService(h *harness.Fleet, c shareCase, addrs []netip.AddrPort) {
 	settings := fmt.Sprintf(`"lb_policy":%q,"near":%q`, c[dimPolicy], c[dimNear])
 	weights := endpointWeights[c[dimWeights]]
 	if c[dimWeights] == "split" {
@@ -232,28 +234,28 @@ func (h *harness) createShareService(c shareCase, addrs []netip.AddrPort) {
 		hosts = append(hosts, fmt.Sprintf(`{"ip_address":%q,"port":%d,"tags":{%s}}`, addrs[i].Addr(), addrs[i].Port(), tags))
 	}
 	path := "/edsservice/" + c.service()
-	h.request(http.StatusCreated, http.MethodPost, path+"?wait=acked", `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
-	h.request(http.StatusOK, http.MethodPatch, path+"?wait=acked", "{"+settings+"}")
+	h.Request(http.StatusCreated, http.MethodPost, path+"?wait=acked", `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	h.Request(http.StatusOK, http.MethodPatch, path+"?wait=acked", "{"+settings+"}")
 	if c[dimWeights] == "split" {
-		h.request(http.StatusOK, http.MethodPut, path+"/split?wait=acked", shareSplit)
+		h.Request(http.StatusOK, http.MethodPut, path+"/split?wait=acked", shareSplit)
 	}
 }
 
-func (h *harness) startShareEnvoy(api envoy.API, cases []shareCase) {
+func startShareEnvoy(h *harness.Fleet, api envoy.API, cases []shareCase) {
 	var args []string
 	if p := envoyPlaces[cases[0][dimEnvoyPlace]]; p != (place{}) {
 		args = []string{"--region", p.region, "--zone", p.zone}
 	}
 	if cases[0][dimEnvoyMode] == "dynamic" {
-		h.dynamicEnvoy(api, args...)
+		h.AddDynamicEnvoy(api, args...)
 	} else {
 		for _, c := range cases {
 			args = append(args, "--service", c.service())
 		}
-		h.envoy(api, args...)
+		h.AddEnvoy(api, args...)
 	}
 	for _, c := range cases {
-		h.eventually(c.service()+" answers", func(ctx context.Context) error {
+		h.Eventually(c.service()+" answers", func(ctx context.Context) error {
 			if a := h.Client.WithHost(c.service()).Get(ctx); a.Status != http.StatusOK {
 				return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 			}
@@ -263,24 +265,24 @@ func (h *harness) startShareEnvoy(api envoy.API, cases []shareCase) {
 }
 
 // openWebSockets opens WebSockets to the services of the cases that have the given kind.
-func (h *harness) openWebSockets(cases []shareCase, kind string) (sockets []websocket) {
+func openWebSockets(h *harness.Fleet, cases []shareCase, kind string) (sockets []harness.WebSocket) {
 	for _, c := range cases {
 		if c[dimWebSockets] != kind {
 			continue
 		}
 		for range webSocketsPerCase {
-			sockets = append(sockets, h.websocketTo(c.service()))
+			sockets = append(sockets, h.OpenWebSocket(c.service()))
 		}
 	}
 	return sockets
 }
 
 // countAnswers sends one request after another, so that no endpoint is busy, and counts the answers of each endpoint.
-func (h *harness) countAnswers(service string) (counts [numShareEndpoints]int, err error) {
-	caller := localfleet.NewClient(h.Addresses.Listener, true).WithHost(service).WithTimeout(waitTimeout)
+func countAnswers(h *harness.Fleet, service string) (counts [numShareEndpoints]int, err error) {
+	caller := localfleet.NewClient(h.Addresses.Listener, true).WithHost(service).WithTimeout(harness.Timeout)
 	defer caller.Close()
 	for range requestsPerCase {
-		a := caller.Get(h.t.Context())
+		a := caller.Get(h.T.Context())
 		number, err := strconv.Atoi(a.Body)
 		if a.Status != http.StatusOK || err != nil {
 			return counts, fmt.Errorf("a request failed with status %d, body %q, error %v", a.Status, a.Body, a.Err)

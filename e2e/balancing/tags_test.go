@@ -1,4 +1,4 @@
-package e2e
+package balancing
 
 import (
 	"context"
@@ -13,75 +13,77 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // A listener of the user's own takes the routes, and chooses a version by the path.
 func TestRequestsChooseEndpointsByTheirTags(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--subset-keys", "version")
-	boot := h.bootstrapWith("--dynamic", "--eds", h.Addresses.XDS)
-	boot.static()["listeners"] = []any{h.versionedListener()}
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--subset-keys", "version")
+	boot := h.BootstrapWith("--dynamic", "--eds", h.Addresses.XDS)
+	boot.Static()["listeners"] = []any{versionedListener(h)}
 	node, _ := boot["node"].(map[string]any)
 	delete(node, "metadata") // asks for a listener
-	h.envoyWithBootstrap(h.writeYAML("versions.yaml", boot))
-	one, two := h.upstream("--tag", "version=1"), h.upstream("--tag", "version=2")
-	h.awaitPathUpstreams(h.Service, "/", one, two)
-	h.awaitPathUpstreams(h.Service, "/1", one)
-	h.awaitPathUpstreams(h.Service, "/2", two)
-	h.awaitPathUpstreams(h.Service, "/3", one, two)
+	h.AddEnvoyWithBootstrap(h.WriteYAML("versions.yaml", boot))
+	one, two := h.AddUpstream("--tag", "version=1"), h.AddUpstream("--tag", "version=2")
+	h.AwaitPathUpstreams(h.Service, "/", one, two)
+	h.AwaitPathUpstreams(h.Service, "/1", one)
+	h.AwaitPathUpstreams(h.Service, "/2", two)
+	h.AwaitPathUpstreams(h.Service, "/3", one, two)
 }
 
 // One endpoint is in the Envoys' zone, so that it has half of the requests: a fifth if all shared alike.
 func TestHeadersChooseEndpoints(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+	harness.Parallel(t)
+	h := harness.New(t)
 	keys := []string{"--subset-keys", "version,canary,az,app.name,version+canary+az"} // any two, and these three
-	h.eds(append(keys, "--near", "zone")...)
-	own := h.upstream("--region", "eu", "--az", "a", "--tag", "version=1")
-	one, canary := h.upstream("--region", "eu", "--az", "b", "--tag", "version=1"), h.upstream("--region", "eu", "--az", "b", "--tag", "version=2", "--canary")
-	two, named := h.upstream("--region", "eu", "--az", "c", "--tag", "version=2"), h.upstream("--region", "eu", "--az", "c", "--tag", "version=3", "--tag", "app.name=cart")
+	h.AddEDS(append(keys, "--near", "zone")...)
+	own := h.AddUpstream("--region", "eu", "--az", "a", "--tag", "version=1")
+	one, canary := h.AddUpstream("--region", "eu", "--az", "b", "--tag", "version=1"), h.AddUpstream("--region", "eu", "--az", "b", "--tag", "version=2", "--canary")
+	two, named := h.AddUpstream("--region", "eu", "--az", "c", "--tag", "version=2"), h.AddUpstream("--region", "eu", "--az", "c", "--tag", "version=3", "--tag", "app.name=cart")
 	chosen := func() {
 		t.Helper()
-		h.chooses("version=1", own, one)
-		h.chooses("version=2", canary, two)
-		h.chooses("canary=true", canary)
-		h.chooses("canary=false", own, one, two, named)
-		h.chooses("az=a", own)
-		h.chooses("az=c", two, named)
-		h.chooses("app.name=cart", named)
-		h.chooses("version=1 az=b", one)
-		h.chooses("version=2 canary=false", two)
-		h.chooses("version=2 canary=false az=c", two)
-		h.chooses("version=4", own, one, canary, two, named)
+		awaitChosenByTags(h, "version=1", own, one)
+		awaitChosenByTags(h, "version=2", canary, two)
+		awaitChosenByTags(h, "canary=true", canary)
+		awaitChosenByTags(h, "canary=false", own, one, two, named)
+		awaitChosenByTags(h, "az=a", own)
+		awaitChosenByTags(h, "az=c", two, named)
+		awaitChosenByTags(h, "app.name=cart", named)
+		awaitChosenByTags(h, "version=1 az=b", one)
+		awaitChosenByTags(h, "version=2 canary=false", two)
+		awaitChosenByTags(h, "version=2 canary=false az=c", two)
+		awaitChosenByTags(h, "version=4", own, one, canary, two, named)
 		const n = 400
-		if stays := h.answeredBy("", n)[own.ID]; stays < n*40/100 || stays > n*60/100 {
+		if stays := answeredBy(h, "", n)[own.ID]; stays < n*40/100 || stays > n*60/100 {
 			t.Errorf("%d of %d requests stay in the zone, want half", stays, n)
 		}
 	}
-	envoyed := h.envoy(envoy.GRPC, append(keys, "--region", "eu", "--zone", "a")...)
+	envoyed := h.AddEnvoy(envoy.GRPC, append(keys, "--region", "eu", "--zone", "a")...)
 	chosen()
 	envoyed.Kill()
 	// Envoy is a child of the killed process, and can outlive it for a moment.
-	h.eventually("Envoy's ports are free", func(context.Context) error {
+	h.Eventually("Envoy's ports are free", func(context.Context) error {
 		return errors.Join(localfleet.CheckFree(h.Addresses.Listener), localfleet.CheckFree(h.Addresses.Admin))
 	})
-	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
+	h.AddDynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
 	chosen()
 }
 
-// chooses waits until exactly these upstreams answer requests that name tags, as "NAME=VALUE NAME=VALUE".
-func (h *harness) chooses(tags string, us ...*localfleet.Upstream) {
-	h.t.Helper()
+// awaitChosenByTags waits until exactly these upstreams answer requests that name tags, as "NAME=VALUE NAME=VALUE".
+func awaitChosenByTags(h *harness.Fleet, tags string, us ...*localfleet.Upstream) {
+	h.T.Helper()
 	var want []string
 	for _, u := range us {
 		want = append(want, u.ID)
 	}
 	slices.Sort(want)
-	h.eventually("requests with "+tags, func(context.Context) error {
-		if got := slices.Sorted(maps.Keys(h.answeredBy(tags, 30*len(us)))); !slices.Equal(got, want) {
+	h.Eventually("requests with "+tags, func(context.Context) error {
+		if got := slices.Sorted(maps.Keys(answeredBy(h, tags, 30*len(us)))); !slices.Equal(got, want) {
 			return fmt.Errorf("answered by %q, want %q", got, want)
 		}
 		return nil
@@ -89,11 +91,11 @@ func (h *harness) chooses(tags string, us ...*localfleet.Upstream) {
 }
 
 // answeredBy sends n requests that name tags, and counts the answers.
-func (h *harness) answeredBy(tags string, n int) map[string]int {
-	h.t.Helper()
+func answeredBy(h *harness.Fleet, tags string, n int) map[string]int {
+	h.T.Helper()
 	answers := make(map[string]int)
 	for range n {
-		req := mustFunc(http.NewRequestWithContext(h.t.Context(), http.MethodGet, "http://"+h.Addresses.Listener+"/", nil))(h.t)
+		req := must.Get(http.NewRequestWithContext(h.T.Context(), http.MethodGet, "http://"+h.Addresses.Listener+"/", nil))(h.T)
 		req.Host = h.Service
 		for tag := range strings.FieldsSeq(tags) {
 			name, value, _ := strings.Cut(tag, "=")
@@ -106,13 +108,13 @@ func (h *harness) answeredBy(tags string, n int) map[string]int {
 		}
 		id, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
-		answers[string(must(h.t, id, err))]++
+		answers[string(must.Get(id, err)(h.T))]++
 	}
 	return answers
 }
 
-func (h *harness) versionedListener() any {
-	h.t.Helper()
+func versionedListener(h *harness.Fleet) any {
+	h.T.Helper()
 	host, port, _ := strings.Cut(h.Addresses.Listener, ":")
 	var listener any
 	text := fmt.Sprintf(`
@@ -138,7 +140,7 @@ filter_chains:
         typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
 `, host, port)
 	if err := yaml.Unmarshal([]byte(text), &listener); err != nil {
-		h.t.Fatal(err)
+		h.T.Fatal(err)
 	}
 	return listener
 }

@@ -1,4 +1,4 @@
-package e2e
+package balancing
 
 import (
 	"bytes"
@@ -17,32 +17,35 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestFailingEndpointOfAQuietServiceGetsNoMoreThanItsShare(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	t.Run("one EDS server", func(t *testing.T) {
-		t.Parallel()
-		h := newHarness(t)
-		h.eds()
-		h.dynamicEnvoy(envoy.DeltaADS)
+		harness.Parallel(t)
+		h := harness.New(t)
+		h.AddEDS()
+		h.AddDynamicEnvoy(envoy.DeltaADS)
 		assertQuietServiceSwitchesToRoundRobin(t, h)
 	})
 	// Envoy opens its streams in turn, so its endpoints come from one server and its load reports go to the other.
 	t.Run("two EDS servers", func(t *testing.T) {
-		t.Parallel()
-		f := newMixedFleet(t, binary)
-		f.startServer(1, binary)
-		f.dynamicEnvoy(envoy.DeltaADS, "--eds", f.at[1].XDS)
-		assertQuietServiceSwitchesToRoundRobin(t, f.harness)
+		harness.Parallel(t)
+		f := mixed.New(t, harness.Binary)
+		f.StartServer(1, harness.Binary)
+		f.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
+		assertQuietServiceSwitchesToRoundRobin(t, f.Fleet)
 	})
 }
 
-func assertQuietServiceSwitchesToRoundRobin(t *testing.T, h *harness) {
-	shop := h.newBalancedService("shop")
-	shop.caller = shop.caller.WithTimeout(5 * waitTimeout)
+func assertQuietServiceSwitchesToRoundRobin(t *testing.T, h *harness.Fleet) {
+	shop := newBalancedService(h, "shop")
+	shop.caller = shop.caller.WithTimeout(5 * harness.Timeout)
 	endpoints := shop.addEndpoints(0, untagged(2)...)
 	shop.sendInTurn(1, "/stream") // Least request now sends 7 of 8 requests to the other endpoint.
 	failing := endpoints[0]
@@ -52,7 +55,7 @@ func assertQuietServiceSwitchesToRoundRobin(t *testing.T, h *harness) {
 	failing.fails.Store(true)
 
 	began := time.Now()
-	h.eventually("Envoy has the weight of a failure streak", func(ctx context.Context) error {
+	h.Eventually("Envoy has the weight of a failure streak", func(ctx context.Context) error {
 		shop.sendInTurn(1, "/")
 		time.Sleep(time.Second) // This sets the rate of the requests.
 		clusters, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
@@ -69,8 +72,8 @@ func assertQuietServiceSwitchesToRoundRobin(t *testing.T, h *harness) {
 }
 
 func TestRetryLeavesAZoneWhoseEndpointsAreAllLost(t *testing.T) {
-	t.Parallel()
-	assertRetryLeavesALostZone(t, envoyPath, envoy.DeltaADS)
+	harness.Parallel(t)
+	assertRetryLeavesALostZone(t, harness.EnvoyPath, envoy.DeltaADS)
 }
 
 // assertRetryLeavesALostZone lists more dead endpoints in the Envoy's zone than a request has attempts. They have no
@@ -78,21 +81,21 @@ func TestRetryLeavesAZoneWhoseEndpointsAreAllLost(t *testing.T) {
 func assertRetryLeavesALostZone(t *testing.T, envoyBinary string, api envoy.API) {
 	for _, mode := range []string{"dynamic", "service"} {
 		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
+			harness.Parallel(t)
+			h := harness.New(t)
 			h.Options.Envoy = envoyBinary
-			h.eds("--near", "zone", "--subset-keys", "version")
+			h.AddEDS("--near", "zone", "--subset-keys", "version")
 			zones := map[string]string{startNumberedEndpoint(t, 0).String(): "us/a"}
 			for _, zone := range []string{"eu/a", "eu/a", "eu/a", "eu/a", "eu/a", "eu/b"} {
-				zones[localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))] = zone
+				zones[localfleet.LoopbackAddr(harness.FreePort(t))] = zone
 			}
-			h.request(http.StatusCreated, http.MethodPost, "/edsservice/"+h.Service+"?wait=acked", inZones(zones))
+			h.Request(http.StatusCreated, http.MethodPost, "/edsservice/"+h.Service+"?wait=acked", harness.ZonedHosts(zones))
 			if mode == "dynamic" {
-				h.dynamicEnvoy(api, "--region", "eu", "--zone", "a")
+				h.AddDynamicEnvoy(api, "--region", "eu", "--zone", "a")
 			} else {
-				h.envoy(api, "--region", "eu", "--zone", "a")
+				h.AddEnvoy(api, "--region", "eu", "--zone", "a")
 			}
-			h.awaitProxied(h.Service, "/", http.StatusOK, "0")
+			h.AwaitProxied(h.Service, "/", http.StatusOK, "0")
 			for range 20 {
 				if a := h.Client.WithHost(h.Service).WithPost().Get(t.Context()); a.Status != http.StatusOK {
 					t.Fatalf("a request failed with status %d, body %q, error %v", a.Status, a.Body, a.Err)
@@ -103,59 +106,59 @@ func assertRetryLeavesALostZone(t *testing.T, envoyBinary string, api envoy.API)
 }
 
 func TestTCPConnectionsLeaveAZoneWhoseEndpointsAreAllLost(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--near", "zone")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--near", "zone")
 	zones := map[string]string{startNumberedEndpoint(t, 0).String(): "us/a"}
 	for range 2 {
-		zones[localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))] = "eu/a"
+		zones[localfleet.LoopbackAddr(harness.FreePort(t))] = "eu/a"
 	}
-	h.request(http.StatusCreated, http.MethodPost, "/edsservice/cache?wait=acked", inZones(zones))
-	port := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
-	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a", "--tcp", port+"=cache")
-	h.eventually("a connection reaches the other region", func(ctx context.Context) error {
+	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/cache?wait=acked", harness.ZonedHosts(zones))
+	port := localfleet.LoopbackAddr(harness.FreePort(t))
+	h.AddDynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a", "--tcp", port+"=cache")
+	h.Eventually("a connection reaches the other region", func(ctx context.Context) error {
 		if a := localfleet.NewClient(port, false).Get(ctx); a.Status != http.StatusOK {
 			return fmt.Errorf("status %d, error %v", a.Status, a.Err)
 		}
 		return nil
 	})
 	// This Envoy's clusters differ from those of the others, which must not make it seem to be behind.
-	h.rollcall("lb-policy", "cache", "round_robin", "--wait")
+	h.Rollcall("lb-policy", "cache", "round_robin", "--wait")
 }
 
 func TestFullScanSpreadsSimultaneousRequests(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--lb-policy", "full_scan")
-	h.dynamicEnvoy(envoy.DeltaADS)
-	model := h.newBalancedService("model")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--lb-policy", "full_scan")
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	model := newBalancedService(h, "model")
 	endpoints := model.addEndpoints(0, untagged(4)...)
 
 	// All requests use one connection, and so one of Envoy's threads.
-	conn := mustFunc(net.Dial("tcp", h.Addresses.Listener))(t)
+	conn := must.Get(net.Dial("tcp", h.Addresses.Listener))(t)
 	defer conn.Close()
 	var frames, headers bytes.Buffer
 	frames.WriteString(http2.ClientPreface)
 	framer := http2.NewFramer(&frames, nil)
-	must(t, 0, framer.WriteSettings())
+	must.NoError(t, framer.WriteSettings())
 	encoder := hpack.NewEncoder(&headers)
 	streamID := uint32(1)
 	for _, burst := range []int{1, 1, 1, 9} {
 		for range burst {
 			headers.Reset()
 			for name, value := range map[string]string{":method": "GET", ":scheme": "http", ":authority": "model", ":path": "/stream"} {
-				must(t, 0, encoder.WriteField(hpack.HeaderField{Name: name, Value: value}))
+				must.NoError(t, encoder.WriteField(hpack.HeaderField{Name: name, Value: value}))
 			}
-			must(t, 0, framer.WriteHeaders(http2.HeadersFrameParam{
+			must.NoError(t, framer.WriteHeaders(http2.HeadersFrameParam{
 				StreamID: streamID, BlockFragment: headers.Bytes(), EndStream: true, EndHeaders: true,
 			}))
 			streamID += 2
 		}
-		mustFunc(io.Copy(conn, &frames))(t)
+		must.Get(io.Copy(conn, &frames))(t)
 		for range burst {
 			select {
 			case <-model.held:
-			case <-time.After(waitTimeout):
+			case <-time.After(harness.Timeout):
 				t.Fatal("a request has not arrived")
 			}
 		}
@@ -168,23 +171,23 @@ func TestFullScanSpreadsSimultaneousRequests(t *testing.T) {
 }
 
 func TestEnvoyGetsOnlyTheRuntimeFlagsThatItHas(t *testing.T) {
-	t.Parallel()
-	assertNoUnknownRuntimeFlag(t, envoyPath, envoy.DeltaADS)
+	harness.Parallel(t)
+	assertNoUnknownRuntimeFlag(t, harness.EnvoyPath, envoy.DeltaADS)
 }
 
 func assertNoUnknownRuntimeFlag(t *testing.T, envoyBinary string, api envoy.API) {
-	h := newHarness(t)
+	h := harness.New(t)
 	h.Options.Envoy = envoyBinary
-	h.eds()
-	p := h.dynamicEnvoy(api)
-	awaitLog(t, p, "Envoy takes requests")
+	h.AddEDS()
+	p := h.AddDynamicEnvoy(api)
+	harness.AwaitLog(t, p, "Envoy takes requests")
 	if log := p.Log(); strings.Contains(log, "reloadable_features") {
 		t.Errorf("Envoy complains about a runtime flag:\n%s", log)
 	}
 }
 
 func TestRetryBudgetHasRoomForTheRequestsOfACrashedEndpoint(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const requests = 90
 	// All first attempts lose their connections at once. The retries are held, so that all are active together.
 	var arrived, retried atomic.Int64
@@ -209,14 +212,14 @@ func TestRetryBudgetHasRoomForTheRequestsOfACrashedEndpoint(t *testing.T) {
 		awaitAll(retried.Add(1), allRetried)
 	}))
 	t.Cleanup(app.Close)
-	h := newHarness(t)
-	h.eds()
-	h.send(http.StatusOK, http.MethodPut, "/register/reports/"+app.Listener.Addr().String(), `{"health":"none","retry_on":[503]}`)
-	h.dynamicEnvoy(envoy.DeltaADS)
-	h.awaitProxied("reports", "/", http.StatusOK, "")
+	h := harness.New(t)
+	h.AddEDS()
+	h.RequestWithHeaders(http.StatusOK, http.MethodPut, "/register/reports/"+app.Listener.Addr().String(), `{"health":"none","retry_on":[503]}`)
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	h.AwaitProxied("reports", "/", http.StatusOK, "")
 
 	releaseAll := sync.OnceFunc(func() { close(release) })
-	caller := h.Client.WithHost("reports").WithPath("/work").WithTimeout(waitTimeout)
+	caller := h.Client.WithHost("reports").WithPath("/work").WithTimeout(harness.Timeout)
 	var failed atomic.Int64
 	var sending sync.WaitGroup
 	for range requests {

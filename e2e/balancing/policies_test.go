@@ -1,4 +1,4 @@
-package e2e
+package balancing
 
 import (
 	"context"
@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -21,7 +24,7 @@ import (
 // balancedService is a service behind a dynamic Envoy whose endpoints are HTTP servers in the test process. A request to
 // /stream is never answered, and a request to /broken gets a 500 from every endpoint.
 type balancedService struct {
-	*harness
+	*harness.Fleet
 	name     string
 	caller   *localfleet.Client
 	held     chan struct{} // Receives a value for each request that an endpoint leaves unanswered.
@@ -38,10 +41,10 @@ type testEndpoint struct {
 // maxHeldRequests limits the requests that the endpoints of one service leave unanswered.
 const maxHeldRequests = 1000
 
-func (h *harness) newBalancedService(name string) *balancedService {
-	s := &balancedService{harness: h, name: name, held: make(chan struct{}, maxHeldRequests)}
+func newBalancedService(h *harness.Fleet, name string) *balancedService {
+	s := &balancedService{Fleet: h, name: name, held: make(chan struct{}, maxHeldRequests)}
 	s.caller = localfleet.NewClient(h.Addresses.Listener, true).WithHost(name).WithPost()
-	h.t.Cleanup(func() {
+	h.T.Cleanup(func() {
 		s.inFlight.Wait()
 		s.caller.Close()
 	})
@@ -50,7 +53,7 @@ func (h *harness) newBalancedService(name string) *balancedService {
 
 // addEndpoints starts one endpoint for each JSON object of tags. Each takes workTime for a request that succeeds.
 func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) (endpoints []*testEndpoint) {
-	s.t.Helper()
+	s.T.Helper()
 	var hosts []string
 	for _, endpointTags := range tags {
 		e := new(testEndpoint)
@@ -62,20 +65,20 @@ func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) (
 				case s.held <- struct{}{}:
 				default:
 				}
-				<-s.t.Context().Done()
+				<-s.T.Context().Done()
 			case e.fails.Load() || r.URL.Path == "/broken":
 				w.WriteHeader(http.StatusInternalServerError)
 			default:
 				time.Sleep(workTime)
 			}
 		}))
-		s.t.Cleanup(server.Close)
+		s.T.Cleanup(server.Close)
 		e.addr = netip.MustParseAddrPort(server.Listener.Addr().String())
 		endpoints = append(endpoints, e)
 		hosts = append(hosts, fmt.Sprintf(`{"ip_address":%q,"port":%d,"tags":%s}`, e.addr.Addr(), e.addr.Port(), endpointTags))
 	}
-	s.request(http.StatusCreated, http.MethodPost, "/edsservice/"+s.name, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
-	s.eventually("every endpoint gets requests", func(ctx context.Context) error {
+	s.Request(http.StatusCreated, http.MethodPost, "/edsservice/"+s.name, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	s.Eventually("every endpoint gets requests", func(ctx context.Context) error {
 		for range 5 * len(endpoints) {
 			s.caller.Get(ctx)
 		}
@@ -101,7 +104,7 @@ func resetCounts(endpoints []*testEndpoint) {
 func (s *balancedService) sendInTurn(n int, path string) (failed int) {
 	for range n {
 		answered := make(chan localfleet.Answer, 1)
-		s.inFlight.Go(func() { answered <- s.caller.WithPath(path).Get(s.t.Context()) })
+		s.inFlight.Go(func() { answered <- s.caller.WithPath(path).Get(s.T.Context()) })
 		select {
 		case <-s.held:
 		case a := <-answered:
@@ -115,16 +118,16 @@ func (s *balancedService) sendInTurn(n int, path string) (failed int) {
 
 // startLoad sends requests to a path at a steady rate until the test ends.
 func (s *balancedService) startLoad(path string, rate int) *localfleet.Load {
-	load := localfleet.StartLoad(testContext(s.t, 3*time.Minute), s.caller.WithPath(path), rate)
-	s.t.Cleanup(func() { load.Stop() })
+	load := localfleet.StartLoad(harness.ContextFor(s.T, 3*time.Minute), s.caller.WithPath(path), rate)
+	s.T.Cleanup(func() { load.Stop() })
 	return load
 }
 
 // balancingRule returns what `rollcall why` says about the balancing policy of an endpoint, or "" if it says nothing.
 func (s *balancedService) balancingRule(e *testEndpoint) string {
-	s.t.Helper()
+	s.T.Helper()
 	var why client.Why
-	must(s.t, 0, s.API.Get(testContext(s.t, waitTimeout), "/why/"+s.name+"/"+e.addr.String(), &why))
+	must.NoError(s.T, s.API.Get(harness.Context(s.T), "/why/"+s.name+"/"+e.addr.String(), &why))
 	if i := slices.IndexFunc(why.Rules, func(r client.Rule) bool { return r.Rule == "balancing" }); i >= 0 {
 		return why.Rules[i].Result
 	}
@@ -132,7 +135,7 @@ func (s *balancedService) balancingRule(e *testEndpoint) string {
 }
 
 // problemsOfKind returns the service and endpoint of each problem of one kind in the status.
-func (h *harness) problemsOfKind(ctx context.Context, kind string) (subjects []string, err error) {
+func problemsOfKind(ctx context.Context, h *harness.Fleet, kind string) (subjects []string, err error) {
 	var status client.Status
 	err = h.API.Get(ctx, "/status", &status)
 	for _, problem := range status.Problems {
@@ -144,7 +147,7 @@ func (h *harness) problemsOfKind(ctx context.Context, kind string) (subjects []s
 }
 
 func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const requests = 400
 	for name, tt := range map[string]struct {
 		flags    []string
@@ -156,13 +159,13 @@ func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {
 		"round_robin": {[]string{"--lb-policy", "round_robin"}, requests / 5 * 9 / 10, requests / 5 * 11 / 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			h.eds(tt.flags...)
-			h.dynamicEnvoy(envoy.DeltaADS)
-			shop := h.newBalancedService("shop")
+			harness.Parallel(t)
+			h := harness.New(t)
+			h.AddEDS(tt.flags...)
+			h.AddDynamicEnvoy(envoy.DeltaADS)
+			shop := newBalancedService(h, "shop")
 			// If a held request timed out, the hung endpoint would be idle again and get another.
-			shop.caller = shop.caller.WithTimeout(5 * waitTimeout)
+			shop.caller = shop.caller.WithTimeout(5 * harness.Timeout)
 			hung := shop.addEndpoints(0, untagged(5)...)[0]
 			hung.hangs.Store(true)
 			if failed := shop.sendInTurn(requests, "/"); failed > 0 {
@@ -176,24 +179,24 @@ func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {
 }
 
 func TestSlowVersionKeepsItsHalfOfASplit(t *testing.T) {
-	t.Parallel()
-	assertSlowVersionKeepsItsHalf(t, envoyPath, envoy.DeltaADS)
+	harness.Parallel(t)
+	assertSlowVersionKeepsItsHalf(t, harness.EnvoyPath, envoy.DeltaADS)
 }
 
 // assertSlowVersionKeepsItsHalf also uses zones and subsets, which a full scan configures in its own way.
 func assertSlowVersionKeepsItsHalf(t *testing.T, envoyBinary string, api envoy.API) {
-	h := newHarness(t)
+	h := harness.New(t)
 	h.Options.Envoy = envoyBinary
-	h.eds("--near", "zone", "--subset-keys", "version")
-	h.dynamicEnvoy(api, "--region", "eu", "--zone", "a")
+	h.AddEDS("--near", "zone", "--subset-keys", "version")
+	h.AddDynamicEnvoy(api, "--region", "eu", "--zone", "a")
 	for _, policy := range []string{"adaptive", "full_scan"} {
-		s := h.newBalancedService(strings.ReplaceAll(policy, "_", "-"))
-		h.rollcall("lb-policy", s.name, policy, "--ahead")
+		s := newBalancedService(h, strings.ReplaceAll(policy, "_", "-"))
+		h.Rollcall("lb-policy", s.name, policy, "--ahead")
 		local := s.addEndpoints(0, `{"region":"eu","az":"a","version":"1"}`, `{"region":"eu","az":"a","version":"2"}`)
 		if rule := s.balancingRule(local[1]); rule != "" {
 			t.Errorf("%s: without a split, rollcall why says %q", policy, rule)
 		}
-		h.rollcall("split", s.name, "version=1:50%", "version=2:50%", "--wait")
+		h.Rollcall("split", s.name, "version=1:50%", "version=2:50%", "--wait")
 		if rule := s.balancingRule(local[1]); !strings.Contains(rule, "weighted round robin") {
 			t.Errorf("%s: with a split, rollcall why says %q", policy, rule)
 		}
@@ -207,39 +210,39 @@ func assertSlowVersionKeepsItsHalf(t *testing.T, envoyBinary string, api envoy.A
 }
 
 func TestFullScanFollowsZonesAndHeaders(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--lb-policy", "full_scan", "--near", "zone", "--subset-keys", "version")
-	own := h.upstream("--region", "eu", "--az", "a", "--tag", "version=1")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--lb-policy", "full_scan", "--near", "zone", "--subset-keys", "version")
+	own := h.AddUpstream("--region", "eu", "--az", "a", "--tag", "version=1")
 	var others []*localfleet.Upstream
 	for range 4 {
-		others = append(others, h.upstream("--region", "eu", "--az", "b", "--tag", "version=2"))
+		others = append(others, h.AddUpstream("--region", "eu", "--az", "b", "--tag", "version=2"))
 	}
-	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
-	h.chooses("version=1", own)
-	h.chooses("version=2", others...)
+	h.AddDynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
+	awaitChosenByTags(h, "version=1", own)
+	awaitChosenByTags(h, "version=2", others...)
 	// A zone with one endpoint keeps 40% of its requests, which is twice the even share of that endpoint.
 	const n = 400
-	if stays := h.answeredBy("", n)[own.ID]; stays < n*35/100 || stays > n*60/100 {
+	if stays := answeredBy(h, "", n)[own.ID]; stays < n*35/100 || stays > n*60/100 {
 		t.Errorf("%d of %d requests stay in the zone", stays, n)
 	}
 }
 
 // An endpoint that refuses connections has no requests in flight, so least request prefers it for retries too.
 func TestRetryLeavesAnEndpointThatRefusesConnections(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	// With a full scan, a request can use up its retries just before Envoy has ejected the endpoint.
 	for policy, maxFailed := range map[string]int{"adaptive": 0, "full_scan": 10} {
 		t.Run(policy, func(t *testing.T) {
-			t.Parallel()
-			h := newHarness(t)
-			server := h.eds("--lb-policy", policy)
-			h.dynamicEnvoy(envoy.DeltaADS)
-			shop := h.newBalancedService("shop")
+			harness.Parallel(t)
+			h := harness.New(t)
+			server := h.AddEDS("--lb-policy", policy)
+			h.AddDynamicEnvoy(envoy.DeltaADS)
+			shop := newBalancedService(h, "shop")
 			busy := shop.addEndpoints(0, "{}")[0]
 			shop.sendInTurn(1, "/stream")
-			h.request(http.StatusOK, http.MethodPut, "/edsservice/shop?wait=acked",
-				localfleet.HostList(int(busy.addr.Port()), mustFunc(localfleet.FreePort())(t)))
+			h.Request(http.StatusOK, http.MethodPut, "/edsservice/shop?wait=acked",
+				localfleet.HostList(int(busy.addr.Port()), harness.FreePort(t)))
 			server.Kill() // Otherwise it would lower the endpoint's weight.
 			if failed := shop.sendInTurn(200, "/"); failed > maxFailed {
 				t.Errorf("%d of 200 requests failed, want at most %d", failed, maxFailed)
@@ -249,11 +252,11 @@ func TestRetryLeavesAnEndpointThatRefusesConnections(t *testing.T) {
 }
 
 func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--lb-policy", "full_scan") // This turns on Envoy's own outlier detection, which must not eject anything either.
-	h.dynamicEnvoy(envoy.DeltaADS)
-	shop, brokenPath, noDatabase := h.newBalancedService("shop"), h.newBalancedService("path"), h.newBalancedService("db")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--lb-policy", "full_scan") // This turns on Envoy's own outlier detection, which must not eject anything either.
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	shop, brokenPath, noDatabase := newBalancedService(h, "shop"), newBalancedService(h, "path"), newBalancedService(h, "db")
 	const workTime = 20 * time.Millisecond
 	endpoints := make(map[*balancedService][]*testEndpoint)
 	for _, s := range []*balancedService{brokenPath, noDatabase, shop} {
@@ -265,25 +268,25 @@ func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
 	sharedFailures := []*localfleet.Load{
 		brokenPath.startLoad("/", 50), brokenPath.startLoad("/broken", 50), noDatabase.startLoad("/", 50),
 	}
-	awaitAnswers(t, 50, sharedFailures...)
+	harness.AwaitAnswers(t, 50, sharedFailures...)
 	failing := endpoints[shop][0]
 	failing.fails.Store(true)
 	load := shop.startLoad("/", 100)
-	h.eventually("the failing endpoint is penalized", func(context.Context) error {
+	h.Eventually("the failing endpoint is penalized", func(context.Context) error {
 		if rule := shop.balancingRule(failing); !strings.Contains(rule, "10% of its weight") {
 			return fmt.Errorf("rollcall why says %q", rule)
 		}
 		return nil
 	})
-	h.eventually("the failing endpoint gets less than half of its share", func(context.Context) error {
+	h.Eventually("the failing endpoint gets less than half of its share", func(context.Context) error {
 		resetCounts(endpoints[shop])
-		if awaitAnswers(t, 120, load); failing.requests.Load() >= 20 {
+		if harness.AwaitAnswers(t, 120, load); failing.requests.Load() >= 20 {
 			return fmt.Errorf("it got %d of about 120 requests", failing.requests.Load())
 		}
 		return nil
 	})
-	h.eventually("the status reports the failing endpoint", func(ctx context.Context) error {
-		reported, err := h.problemsOfKind(ctx, "lying")
+	h.Eventually("the status reports the failing endpoint", func(ctx context.Context) error {
+		reported, err := problemsOfKind(ctx, h, "lying")
 		if err == nil && !slices.Contains(reported, "shop "+failing.addr.String()) {
 			err = fmt.Errorf("it reports %q", reported)
 		}
@@ -304,38 +307,38 @@ func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
 }
 
 func TestRampBehindADynamicEnvoyRollsBackAFailingCanary(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	s := h.newBalancedService(h.Service)
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	s := newBalancedService(h, h.Service)
 	canary := s.addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`, `{"version":"1"}`)[0]
-	h.rollcall("split", s.name, "version=2:0%", "rest:", "--wait")
+	h.Rollcall("split", s.name, "version=2:0%", "rest:", "--wait")
 	canary.fails.Store(true)
 	s.startLoad("/", 200)
-	h.rollcall("split", s.name, "version=2", "--ramp", "5%/1h,100%")
+	h.Rollcall("split", s.name, "version=2", "--ramp", "5%/1h,100%")
 	began := time.Now()
-	(&serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses}}).atStep(0, "after its errors", 0)
+	(&harness.Pair{Fleet: h, At: [2]localfleet.Addresses{h.Addresses}}).AwaitCanaryShare(0, "after its errors", 0)
 	if took := time.Since(began); took > 20*time.Second || canary.requests.Load() == 0 {
 		t.Errorf("the rollback took %s and %d requests, want about 2 s", took, canary.requests.Load())
 	}
 }
 
 func TestStatusReportsAHungEndpointButNotLongLivedStreams(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	shop, chat := h.newBalancedService("shop"), h.newBalancedService("chat")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	shop, chat := newBalancedService(h, "shop"), newBalancedService(h, "chat")
 	hung := shop.addEndpoints(0, untagged(3)...)[0]
 	chat.addEndpoints(0, untagged(3)...)
 	chat.sendInTurn(10, "/stream")
 	hung.hangs.Store(true)
-	h.eventually("the status reports the hung endpoint", func(ctx context.Context) error {
+	h.Eventually("the status reports the hung endpoint", func(ctx context.Context) error {
 		chat.sendInTurn(1, "/stream")
 		chat.sendInTurn(10, "/")
 		shop.sendInTurn(20, "/")
-		reported, err := h.problemsOfKind(ctx, "stalled")
+		reported, err := problemsOfKind(ctx, h, "stalled")
 		if want := []string{"shop " + hung.addr.String()}; err == nil && !slices.Equal(reported, want) {
 			err = fmt.Errorf("it reports %q, want %q", reported, want)
 			if len(reported) > 0 {
@@ -345,12 +348,12 @@ func TestStatusReportsAHungEndpointButNotLongLivedStreams(t *testing.T) {
 		time.Sleep(100 * time.Millisecond) // This limits the number of open streams.
 		return err
 	})
-	h.awaitOutput(5, []string{"requests to " + hung.addr.String() + " has finished", "rollcall why shop"}, "status")
+	h.AwaitOutput(5, []string{"requests to " + hung.addr.String() + " has finished", "rollcall why shop"}, "status")
 
 	hung.hangs.Store(false)
-	h.eventually("the report ends when the endpoint answers again", func(ctx context.Context) error {
+	h.Eventually("the report ends when the endpoint answers again", func(ctx context.Context) error {
 		shop.sendInTurn(20, "/")
-		reported, err := h.problemsOfKind(ctx, "stalled")
+		reported, err := problemsOfKind(ctx, h, "stalled")
 		if len(reported) > 0 {
 			err = fmt.Errorf("it reports %q", reported)
 		}
@@ -360,15 +363,15 @@ func TestStatusReportsAHungEndpointButNotLongLivedStreams(t *testing.T) {
 
 // A release that does not know a policy cannot apply it, but must keep serving and keep accepting other overrides.
 func TestPreviousReleaseKeepsServingAServiceWithANewPolicy(t *testing.T) {
-	t.Parallel()
-	f := newMixedFleet(t, binary)
-	a, b := f.joinByGossip(binary), f.joinByGossip(binary)
+	harness.Parallel(t)
+	f := mixed.New(t, harness.Binary)
+	a, b := f.JoinByGossip(harness.Binary), f.JoinByGossip(harness.Binary)
 	service := "/edsservice/" + f.Service
-	f.call(f.api[0], http.MethodPatch, service+"?ahead=true", `{"lb_policy":"full_scan"}`)
-	f.startServer(1, mustFunc(previousRelease())(t))
-	f.startEnvoys(a, b)
-	f.withoutFailedRequests(func() {
-		f.call(f.api[0], http.MethodPatch, service+"/hosts/"+localfleet.LoopbackAddr(a.Port), `{"state":"drain"}`)
-		f.allServe(b)
+	f.RequestAt(f.APIs[0], http.MethodPatch, service+"?ahead=true", `{"lb_policy":"full_scan"}`)
+	f.StartServer(1, harness.Release(t, "0.2.0"))
+	f.StartEnvoys(a, b)
+	f.WithoutFailedRequests(func() {
+		f.RequestAt(f.APIs[0], http.MethodPatch, service+"/hosts/"+localfleet.LoopbackAddr(a.Port), `{"state":"drain"}`)
+		f.AwaitAllServe(b)
 	})
 }

@@ -1,0 +1,3 @@
+// Package balancing tests which endpoint of a service gets a request: policies, retries, zones, tags, warm-up and
+// apertures.
+package balancing

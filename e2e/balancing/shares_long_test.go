@@ -1,0 +1,25 @@
+//go:build long
+
+package balancing
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+func TestLongOldestEnvoyGivesEndpointsTheDocumentedShares(t *testing.T) {
+	harness.Parallel(t)
+	assertDocumentedShares(t, harness.FetchOldestEnvoy(t), envoy.ADS)
+}
+
+func TestLongOldestEnvoyRetriesOutsideALostZone(t *testing.T) {
+	harness.Parallel(t)
+	assertRetryLeavesALostZone(t, harness.FetchOldestEnvoy(t), envoy.ADS)
+}
+
+func TestLongOldestEnvoyGetsOnlyTheRuntimeFlagsThatItHas(t *testing.T) {
+	harness.Parallel(t)
+	assertNoUnknownRuntimeFlag(t, harness.FetchOldestEnvoy(t), envoy.ADS)
+}
