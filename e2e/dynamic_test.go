@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -37,16 +36,5 @@ func (h *harness) awaitServiceUpstreams(service string, us ...*localfleet.Upstre
 	}
 	h.eventually(service+" through an Envoy that was not configured for it", func(ctx context.Context) error {
 		return h.Client.WithHost(service).ExpectIDs(ctx, ids...)
-	})
-}
-
-// awaitServiceStatus waits until requests for a service are answered with a status that is no upstream's.
-func (h *harness) awaitServiceStatus(service string, status int, body string) {
-	h.t.Helper()
-	h.eventually(fmt.Sprintf("%s is answered with %d", service, status), func(ctx context.Context) error {
-		if a := h.Client.WithHost(service).Get(ctx); a.Status != status || a.Body != body {
-			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
-		}
-		return nil
 	})
 }

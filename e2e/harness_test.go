@@ -102,16 +102,6 @@ func (h *harness) envoy(api envoy.API, args ...string) *localfleet.Process {
 	return must(h.t, p, err)
 }
 
-// envoyWithBootstrap starts Envoy with a bootstrap file and waits until it serves.
-func (h *harness) envoyWithBootstrap(bootstrap string) {
-	h.t.Helper()
-	p, err := h.StartEnvoyWithBootstrap(bootstrap)
-	must(h.t, p, err)
-	if err := p.Await(testContext(h.t, waitTimeout), h.Admin.Ready); err != nil {
-		h.t.Fatal(err)
-	}
-}
-
 // upstream starts an upstream on a free port, and waits until it answers and the EDS server lists it as a member. An
 // upstream answers before it has joined, and until then the server rejects commands for its service or its address.
 //

@@ -73,16 +73,6 @@ func (c configured) clusters() (list []string) {
 	return list
 }
 
-// listeners returns their names, contents and when they changed last.
-func (c configured) listeners() (list []string) {
-	for _, part := range c.Configs {
-		for _, l := range part.Listeners {
-			list = append(list, fmt.Sprintf("%s %s %s", l.Name, l.State.Updated, l.State.Listener))
-		}
-	}
-	return list
-}
-
 // routes returns them in the order in which Envoy compares them, as "host/prefix cluster".
 func (c configured) routes() (list []string) {
 	for _, part := range c.Configs {

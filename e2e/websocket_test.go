@@ -1,21 +1,17 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -56,43 +52,4 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	defer conn.Close()
 	io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
 	io.Copy(conn, rw)
-}
-
-func (h *harness) startUpgrader(shutdown time.Duration) *localfleet.Process {
-	h.t.Helper()
-	env := fmt.Sprintf("%s=%s,%s,%s,%s", upgraderEnv, localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(h.t)), h.Addresses.Gossip, h.Pool, shutdown)
-	p := mustFunc(localfleet.Start(localfleet.Command{
-		Name: "upgrader", Path: mustFunc(os.Executable())(h.t), Env: []string{env}, LogFile: filepath.Join(h.t.TempDir(), "log"),
-	}))(h.t)
-	h.t.Cleanup(p.Kill)
-	return p
-}
-
-// websocket is a client's upgraded connection through Envoy.
-type websocket struct {
-	net.Conn
-	r *bufio.Reader
-}
-
-func (h *harness) websocketTo(host string) websocket {
-	h.t.Helper()
-	conn := mustFunc(net.Dial("tcp", h.Addresses.Listener))(h.t)
-	h.t.Cleanup(func() { conn.Close() })
-	ws := websocket{conn, bufio.NewReader(conn)}
-	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
-	mustFunc(io.WriteString(conn, "GET / HTTP/1.1\r\nHost: "+host+"\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"))(h.t)
-	resp := mustFunc(http.ReadResponse(ws.r, nil))(h.t)
-	if resp.StatusCode != http.StatusSwitchingProtocols {
-		h.t.Fatalf("the upgrade is answered with %s", resp.Status)
-	}
-	must(h.t, 0, ws.echoes())
-	return ws
-}
-
-func (ws websocket) echoes() error {
-	if _, err := io.WriteString(ws, "x"); err != nil {
-		return err
-	}
-	_, err := ws.r.ReadByte()
-	return err
 }

@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"bufio"
@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -34,10 +36,9 @@ const appHost = "app.example.test"
 
 // forEachListener runs test in parallel for each kind of listener.
 func forEachListener(t *testing.T, test func(*testing.T, listenerKind)) {
-	t.Parallel()
 	for _, kind := range []listenerKind{dynamicListener, httpsListener, serviceListener} {
 		t.Run(string(kind), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			test(t, kind)
 		})
 	}
@@ -45,7 +46,7 @@ func forEachListener(t *testing.T, test func(*testing.T, listenerKind)) {
 
 // frontProxy is an EDS server and an Envoy in front of one application.
 type frontProxy struct {
-	*callersOfHTTPS
+	*harness.HTTPS
 	kind    listenerKind
 	process *localfleet.Process // The process of rollcall envoy run.
 	app     *proxiedApp
@@ -56,8 +57,8 @@ type frontProxy struct {
 // newFrontProxy starts everything, and waits until the application responds through Envoy.
 func newFrontProxy(t *testing.T, kind listenerKind, flags ...string) *frontProxy {
 	t.Helper()
-	f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: kind, app: newProxiedApp(t)}
-	f.eds()
+	f := &frontProxy{HTTPS: harness.New(t).NewHTTPS(), kind: kind, app: newProxiedApp(t)}
+	f.AddEDS()
 	f.register(appHost)
 	f.startEnvoy(flags...)
 	f.awaitHost(appHost)
@@ -65,37 +66,37 @@ func newFrontProxy(t *testing.T, kind listenerKind, flags ...string) *frontProxy
 }
 
 func (f *frontProxy) startEnvoy(flags ...string) {
-	f.t.Helper()
+	f.T.Helper()
 	if strings.Contains(strings.Join(flags, " "), "--proxy-protocol") {
 		f.proxyHeader = "PROXY TCP4 192.0.2.7 192.0.2.1 50000 443\r\n"
 	}
 	switch f.kind {
 	case dynamicListener:
-		f.process = f.dynamicEnvoy(envoy.DeltaADS, flags...)
+		f.process = f.AddDynamicEnvoy(envoy.DeltaADS, flags...)
 	case httpsListener:
-		f.issue("*.example.test")
-		f.process = f.dynamicEnvoy(envoy.DeltaADS, append(flags, "--tls-dir", f.live())...)
+		f.Issue("*.example.test")
+		f.process = f.AddDynamicEnvoy(envoy.DeltaADS, append(flags, "--tls-dir", f.LiveDir())...)
 	case serviceListener:
 		f.Service = appHost
-		f.process = f.envoy(envoy.DeltaADS, flags...)
+		f.process = f.AddEnvoy(envoy.DeltaADS, flags...)
 	}
 }
 
 // register makes the application an endpoint of a service.
 func (f *frontProxy) register(service string) {
-	f.t.Helper()
-	f.send(http.StatusCreated, http.MethodPost, "/edsservice/"+service, localfleet.HostList(f.app.port))
+	f.T.Helper()
+	f.RequestWithHeaders(http.StatusCreated, http.MethodPost, "/edsservice/"+service, localfleet.HostList(f.app.port))
 }
 
 // awaitHost waits until requests for host succeed.
-func (f *frontProxy) awaitHost(host string) { f.t.Helper(); f.awaitHostStatus(host, http.StatusOK) }
+func (f *frontProxy) awaitHost(host string) { f.T.Helper(); f.awaitHostStatus(host, http.StatusOK) }
 
 func (f *frontProxy) awaitHostStatus(host string, want int) {
-	f.t.Helper()
-	f.eventually(fmt.Sprintf("status %d for %s", want, host), func(ctx context.Context) error {
+	f.T.Helper()
+	f.Eventually(fmt.Sprintf("status %d for %s", want, host), func(ctx context.Context) error {
 		got, err := f.tryExchange(ctx, "GET / HTTP/1.1\r\nHost: "+host)
 		if err == nil && got.StatusCode != want {
-			err = fmt.Errorf("status %d, body %q", got.StatusCode, got.body)
+			err = fmt.Errorf("status %d, body %q", got.StatusCode, got.Text)
 		}
 		return err
 	})
@@ -103,13 +104,13 @@ func (f *frontProxy) awaitHostStatus(host string, want int) {
 
 // connect opens a connection to the listener. Over TLS, it offers only the given application protocol.
 func (f *frontProxy) connect(ctx context.Context, protocol string) (net.Conn, error) {
-	conn, err := f.dial(ctx, "", "")
+	conn, err := f.Dial(ctx, "", "")
 	if err != nil {
 		return nil, err
 	}
 	_, err = io.WriteString(conn, f.proxyHeader)
 	if err == nil && f.kind == httpsListener {
-		secured := tls.Client(conn, &tls.Config{RootCAs: f.trusted, ServerName: appHost, NextProtos: []string{protocol}})
+		secured := tls.Client(conn, &tls.Config{RootCAs: f.Trusted, ServerName: appHost, NextProtos: []string{protocol}})
 		conn, err = secured, secured.HandshakeContext(ctx)
 	}
 	if err != nil {
@@ -122,70 +123,55 @@ func (f *frontProxy) connect(ctx context.Context, protocol string) (net.Conn, er
 // begin sends the head of an HTTP/1 request on a new connection, which stays open until the test ends.
 func (f *frontProxy) begin(t *testing.T, head string) net.Conn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	conn := mustFunc(f.connect(ctx, "http/1.1"))(t)
+	conn := must.Get(f.connect(ctx, "http/1.1"))(t)
 	t.Cleanup(func() { _ = conn.Close() })
-	must(t, 0, conn.SetDeadline(time.Now().Add(3*waitTimeout)))
-	mustFunc(io.WriteString(conn, head+"\r\n\r\n"))(t)
+	must.NoError(t, conn.SetDeadline(time.Now().Add(3*harness.Timeout)))
+	must.Get(io.WriteString(conn, head+"\r\n\r\n"))(t)
 	return conn
 }
 
 // openWebSocket returns an upgraded connection on which the application echoes what it receives.
-func (f *frontProxy) openWebSocket(t *testing.T) websocket {
+func (f *frontProxy) openWebSocket(t *testing.T) harness.WebSocket {
 	t.Helper()
 	conn := f.begin(t, "GET /echo HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nHost: "+appHost)
-	ws := websocket{conn, bufio.NewReader(conn)}
-	if resp := mustFunc(http.ReadResponse(ws.r, nil))(t); resp.StatusCode != http.StatusSwitchingProtocols {
+	ws := harness.WebSocket{conn, bufio.NewReader(conn)}
+	if resp := must.Get(http.ReadResponse(ws.Reader, nil))(t); resp.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("the upgrade is answered with %s", resp.Status)
 	}
-	must(t, 0, ws.echoes())
+	must.NoError(t, ws.Ping())
 	return ws
 }
 
-// proxiedResponse is a response whose body has been read.
-type proxiedResponse struct {
-	*http.Response
-	body string
-}
-
-func readProxiedResponse(resp *http.Response, err error) (proxiedResponse, error) {
-	if err != nil {
-		return proxiedResponse{}, err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	return proxiedResponse{resp, string(body)}, err
-}
-
-// received returns the request as the application saw it, and fails the test if the request did not get there.
-func (r proxiedResponse) received(t *testing.T) (request receivedRequest) {
+// requestSeenByApp returns the request as the application saw it, and fails the test if the request did not get there.
+func requestSeenByApp(r harness.Response, t *testing.T) (request receivedRequest) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(r.body), &request); err != nil || r.StatusCode != http.StatusOK {
-		t.Fatalf("status %d, body %q", r.StatusCode, r.body)
+	if err := json.Unmarshal([]byte(r.Text), &request); err != nil || r.StatusCode != http.StatusOK {
+		t.Fatalf("status %d, body %q", r.StatusCode, r.Text)
 	}
 	return request
 }
 
 // tryExchange sends the head of an HTTP/1 request exactly as given, and reads the response.
-func (f *frontProxy) tryExchange(ctx context.Context, head string) (proxiedResponse, error) {
+func (f *frontProxy) tryExchange(ctx context.Context, head string) (harness.Response, error) {
 	conn, err := f.connect(ctx, "http/1.1")
 	if err != nil {
-		return proxiedResponse{}, err
+		return harness.Response{}, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if _, err := io.WriteString(conn, head+"\r\n\r\n"); err != nil {
-		return proxiedResponse{}, err
+		return harness.Response{}, err
 	}
-	return readProxiedResponse(http.ReadResponse(bufio.NewReader(conn), nil))
+	return harness.ReadResponse(http.ReadResponse(bufio.NewReader(conn), nil))
 }
 
-func (f *frontProxy) exchange(t *testing.T, head string) proxiedResponse {
+func (f *frontProxy) exchange(t *testing.T, head string) harness.Response {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	return mustFunc(f.tryExchange(ctx, head))(t)
+	return must.Get(f.tryExchange(ctx, head))(t)
 }
 
 // http2Client returns a client that sends its requests over HTTP/2. Its URLs begin with appURL.
@@ -195,7 +181,7 @@ func (f *frontProxy) http2Client(t *testing.T) *http.Client {
 	transport.Protocols.SetHTTP2(true)
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: 2 * waitTimeout}
+	return &http.Client{Transport: transport, Timeout: 2 * harness.Timeout}
 }
 
 func (f *frontProxy) appURL() string {
@@ -246,7 +232,7 @@ func newProxiedApp(t *testing.T) *proxiedApp {
 func (app *proxiedApp) serve(testCtx context.Context, w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/echo":
-		echo(w, r)
+		harness.Echo(w, r)
 		return
 	case "/download":
 		size, _ := strconv.ParseInt(r.URL.Query().Get("size"), 10, 64)
@@ -277,9 +263,9 @@ func (app *proxiedApp) serve(testCtx context.Context, w http.ResponseWriter, r *
 // awaitHeld waits until n requests have arrived at /hold.
 func (f *frontProxy) awaitHeld(t *testing.T, n int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
-	must(t, 0, localfleet.Eventually(ctx, func(context.Context) error {
+	must.NoError(t, localfleet.Eventually(ctx, func(context.Context) error {
 		if held := f.app.held.Load(); held < n {
 			return fmt.Errorf("%d of %d requests have reached the application", held, n)
 		}
@@ -300,7 +286,7 @@ func (z countingZeros) Read(p []byte) (int, error) {
 // can make it return early, which weakens a test but cannot fail it.
 func awaitStall(t *testing.T, transferred *atomic.Int64) {
 	t.Helper()
-	deadline := time.Now().Add(2 * waitTimeout)
+	deadline := time.Now().Add(2 * harness.Timeout)
 	for last := int64(0); last == 0 || last != transferred.Load(); {
 		if time.Now().After(deadline) {
 			t.Fatalf("the transfer has not stalled after %d bytes", last)

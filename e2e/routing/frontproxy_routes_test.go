@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -16,18 +16,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 func TestNoPathLeavesThePrefixOfItsRoute(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, kind := range []listenerKind{dynamicListener, httpsListener} {
 		t.Run(string(kind), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			f := newFrontProxy(t, kind)
-			f.rollcall("route", "set", "files.example.test/api", appHost)
+			f.Rollcall("route", "set", "files.example.test/api", appHost)
 			get := func(path string) string { return "GET " + path + " HTTP/1.1\r\nHost: files.example.test" }
-			f.eventually("the route", func(ctx context.Context) error {
+			f.Eventually("the route", func(ctx context.Context) error {
 				got, err := f.tryExchange(ctx, get("/api"))
 				if err == nil && got.StatusCode != http.StatusOK {
 					err = fmt.Errorf("status %d", got.StatusCode)
@@ -40,11 +42,11 @@ func TestNoPathLeavesThePrefixOfItsRoute(t *testing.T) {
 				"/api/\xff%2F..%2F..%2Fprivate",
 			} {
 				if got := f.exchange(t, get(path)); got.StatusCode != http.StatusBadRequest && got.StatusCode != http.StatusNotFound {
-					t.Errorf("%q: status %d, body %q", path, got.StatusCode, got.body)
+					t.Errorf("%q: status %d, body %q", path, got.StatusCode, got.Text)
 				}
 			}
 			for _, path := range []string{"/api/a%2Fb", "/api//a", "/api/a..b%2F...", "/api/v1..%2Fv2", "/api/?to=/..%2Fa"} {
-				if got := f.exchange(t, get(path)).received(t).URI; got != path {
+				if got := requestSeenByApp(f.exchange(t, get(path)), t).URI; got != path {
 					t.Errorf("%s arrives as %s", path, got)
 				}
 			}
@@ -52,31 +54,31 @@ func TestNoPathLeavesThePrefixOfItsRoute(t *testing.T) {
 	}
 }
 
-func (h *harness) writeRoutePolicy(policy string) string {
-	h.t.Helper()
+func writeRoutePolicy(h *harness.Fleet, policy string) string {
+	h.T.Helper()
 	file := filepath.Join(h.Dir, "route-policy.yaml")
-	must(h.t, 0, os.WriteFile(file, []byte(policy), 0o600))
+	must.NoError(h.T, os.WriteFile(file, []byte(policy), 0o600))
 	return file
 }
 
 func TestAPIGetsItsPathBelowAPageThatStartedFirst(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--route-policy", h.writeRoutePolicy("web: [shop.example.org]\napi: [shop.example.org]\n"))
-	h.dynamicEnvoy(envoy.DeltaADS)
-	web := h.upstream("--service", "web", "--route", "shop.example.org")
-	h.awaitServiceUpstreams("shop.example.org", web)
-	api := h.upstream("--service", "api", "--route", "shop.example.org/api")
-	h.eventually("the API", func(ctx context.Context) error {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--route-policy", writeRoutePolicy(h, "web: [shop.example.org]\napi: [shop.example.org]\n"))
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	web := h.AddUpstream("--service", "web", "--route", "shop.example.org")
+	h.AwaitServiceUpstreams("shop.example.org", web)
+	api := h.AddUpstream("--service", "api", "--route", "shop.example.org/api")
+	h.Eventually("the API", func(ctx context.Context) error {
 		return h.Client.WithHost("shop.example.org").WithPath("/api/cart").ExpectIDs(ctx, api.ID)
 	})
-	h.awaitServiceUpstreams("shop.example.org", web)
+	h.AwaitServiceUpstreams("shop.example.org", web)
 }
 
 func TestServiceNameNeedsPermissionOnTheHTTPSListener(t *testing.T) {
-	t.Parallel()
-	f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: httpsListener, app: newProxiedApp(t)}
-	f.eds("--route-policy", f.writeRoutePolicy(appHost+": ["+appHost+"]\n"))
+	harness.Parallel(t)
+	f := &frontProxy{HTTPS: harness.New(t).NewHTTPS(), kind: httpsListener, app: newProxiedApp(t)}
+	f.AddEDS("--route-policy", writeRoutePolicy(f.Fleet, appHost+": ["+appHost+"]\n"))
 	refused := []string{"admin.example.test", "192.0.2.1"}
 	for _, service := range append(refused, appHost) { // The allowed name comes last, so the others are known by then.
 		f.register(service)
@@ -88,11 +90,11 @@ func TestServiceNameNeedsPermissionOnTheHTTPSListener(t *testing.T) {
 			t.Errorf("%s: status %d", host, got.StatusCode)
 		}
 	}
-	f.awaitOutput(0, []string{"not served over HTTPS", "--route-policy"}, "routes")
-	f.rollcall("route", "set", "admin.example.test", "admin.example.test", "--wait")
+	f.AwaitOutput(0, []string{"not served over HTTPS", "--route-policy"}, "routes")
+	f.Rollcall("route", "set", "admin.example.test", "admin.example.test", "--wait")
 	f.awaitHost("admin.example.test")
 
-	must(t, 0, f.process.Stop(testContext(t, waitTimeout)))
+	must.NoError(t, f.process.Stop(harness.Context(t)))
 	f.kind = dynamicListener
 	f.startEnvoy()
 	f.awaitHost("192.0.2.1")
@@ -100,15 +102,15 @@ func TestServiceNameNeedsPermissionOnTheHTTPSListener(t *testing.T) {
 
 // A browser reuses a connection for every host that the connection's certificate covers.
 func TestConnectionServesEveryHostOfItsCertificate(t *testing.T) {
-	t.Parallel()
-	f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: httpsListener, app: newProxiedApp(t)}
-	f.issue(appHost, "b.example.test")
-	f.issueRSA("b.example.test", 20*365*24*time.Hour)
-	f.issue("c.example.test")
-	f.eds()
+	harness.Parallel(t)
+	f := &frontProxy{HTTPS: harness.New(t).NewHTTPS(), kind: httpsListener, app: newProxiedApp(t)}
+	f.Issue(appHost, "b.example.test")
+	issueRSA(f.HTTPS, "b.example.test", 20*365*24*time.Hour)
+	f.Issue("c.example.test")
+	f.AddEDS()
 	f.register("b.example.test")
 	f.register("c.example.test")
-	f.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", f.live())
+	f.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", f.LiveDir())
 	f.awaitHost("b.example.test")
 	f.awaitHostStatus("c.example.test", http.StatusMisdirectedRequest)
 }
@@ -124,18 +126,18 @@ context.wrap_socket(socket.create_connection(("127.0.0.1", sys.argv[1])), server
 `
 
 func TestClientsGetTheTypeOfCertificateThatTheySupport(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for name, validity := range map[string]time.Duration{"RSA expires first": 5 * 24 * time.Hour, "RSA expires last": 20 * 365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newHarness(t).https()
-			c.issue(appHost)
-			c.issueRSA(appHost, validity)
-			c.eds()
-			c.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live())
+			harness.Parallel(t)
+			c := harness.New(t).NewHTTPS()
+			c.Issue(appHost)
+			issueRSA(c, appHost, validity)
+			c.AddEDS()
+			c.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir())
 			_, port, _ := net.SplitHostPort(c.Addresses.Listener)
 			for _, cipher := range []string{"ECDHE-RSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"} {
-				c.eventually(cipher, func(ctx context.Context) error {
+				c.Eventually(cipher, func(ctx context.Context) error {
 					if out, err := exec.CommandContext(ctx, "python3", "-c", singleCipherClient, port, appHost, cipher).CombinedOutput(); err != nil {
 						return fmt.Errorf("%w: %s", err, out)
 					}
@@ -147,50 +149,50 @@ func TestClientsGetTheTypeOfCertificateThatTheySupport(t *testing.T) {
 }
 
 // issueRSA writes a self-signed RSA certificate that the test's clients trust.
-func (c *callersOfHTTPS) issueRSA(host string, validity time.Duration) {
-	c.t.Helper()
-	key := mustFunc(rsa.GenerateKey(rand.Reader, 2048))(c.t)
+func issueRSA(c *harness.HTTPS, host string, validity time.Duration) {
+	c.T.Helper()
+	key := must.Get(rsa.GenerateKey(rand.Reader, 2048))(c.T)
 	template := &x509.Certificate{DNSNames: []string{host}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(validity)}
 	template.Subject.CommonName = host
-	der := mustFunc(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(c.t)
-	c.trusted.AddCert(mustFunc(x509.ParseCertificate(der))(c.t))
+	der := must.Get(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(c.T)
+	c.Trusted.AddCert(must.Get(x509.ParseCertificate(der))(c.T))
 	for suffix, block := range map[string]*pem.Block{
 		".crt": {Type: "CERTIFICATE", Bytes: der}, ".key": {Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)},
 	} {
-		must(c.t, 0, os.WriteFile(filepath.Join(c.live(), host+"-rsa"+suffix), pem.EncodeToMemory(block), 0o600))
+		must.NoError(c.T, os.WriteFile(filepath.Join(c.LiveDir(), host+"-rsa"+suffix), pem.EncodeToMemory(block), 0o600))
 	}
 }
 
 // Each Envoy starts at an EDS server of the previous release, which is then upgraded while the Envoy keeps running.
 func TestEnvoysServeBeforeAndAfterTheirServerIsUpgraded(t *testing.T) {
-	t.Parallel()
-	release := mustFunc(previousRelease())(t)
+	harness.Parallel(t)
+	release := harness.Release(t, "0.2.0")
 	for name, tt := range map[string]struct {
 		kind   listenerKind
 		runner string
 		flags  string
 	}{
-		"current HTTPS Envoy":  {httpsListener, binary, ""},
-		"current plain Envoy":  {dynamicListener, binary, "--access-log --trusted-proxies 127.0.0.0/8"},
+		"current HTTPS Envoy":  {httpsListener, harness.Binary, ""},
+		"current plain Envoy":  {dynamicListener, harness.Binary, "--access-log --trusted-proxies 127.0.0.0/8"},
 		"released plain Envoy": {dynamicListener, release, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: tt.kind, app: newProxiedApp(t)}
+			harness.Parallel(t)
+			f := &frontProxy{HTTPS: harness.New(t).NewHTTPS(), kind: tt.kind, app: newProxiedApp(t)}
 			f.Binary, f.EnvoyRunner = release, tt.runner
-			server := f.eds()
+			server := f.AddEDS()
 			f.register(appHost)
 			f.startEnvoy(strings.Fields(tt.flags)...)
 			f.awaitHost(appHost)
 			ws := f.openWebSocket(t)
 
-			must(t, 0, server.Stop(testContext(t, waitTimeout)))
-			f.Binary = binary
-			f.eds()
+			must.NoError(t, server.Stop(harness.Context(t)))
+			f.Binary = harness.Binary
+			f.AddEDS()
 			f.register("later.example.test")
 			f.awaitHost("later.example.test")
 			f.awaitHost(appHost + ".") // Only the current listener accepts the dot.
-			must(t, 0, ws.echoes())
+			must.NoError(t, ws.Ping())
 		})
 	}
 }

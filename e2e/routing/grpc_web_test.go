@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
 const (
@@ -18,22 +20,22 @@ const (
 )
 
 func TestGRPCWebIsConvertedOnlyForServicesThatSpeakHTTP2(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, kind := range []listenerKind{dynamicListener, httpsListener} {
 		t.Run(string(kind), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			const other, split = "other.example.test", "split.example.test"
 			f := newFrontProxy(t, kind, "--grpc-web")
 			f.register(other)
-			f.rollcall("route", "set", split, appHost+"=1", other+"=1")
+			f.Rollcall("route", "set", split, appHost+"=1", other+"=1")
 			f.awaitGRPCWebOutcomes(split, "unchanged over HTTP/1.1")
 
-			f.rollcall("set", other, "--protocol", "h2", "--sticky")
+			f.Rollcall("set", other, "--protocol", "h2", "--sticky")
 			f.awaitGRPCWebOutcomes(other, "converted over HTTP/2.0")
 			f.awaitGRPCWebOutcomes(appHost, "unchanged over HTTP/1.1")
 			f.awaitGRPCWebOutcomes(split, "converted over HTTP/2.0", "unchanged over HTTP/1.1")
 
-			f.rollcall("set", other, "--protocol", "http1")
+			f.Rollcall("set", other, "--protocol", "http1")
 			f.awaitGRPCWebOutcomes(other, "unchanged over HTTP/1.1")
 		})
 	}
@@ -42,8 +44,8 @@ func TestGRPCWebIsConvertedOnlyForServicesThatSpeakHTTP2(t *testing.T) {
 // awaitGRPCWebOutcomes waits until a batch of gRPC-Web requests for host reaches the application in each of the wanted
 // ways, and in no other.
 func (f *frontProxy) awaitGRPCWebOutcomes(host string, want ...string) {
-	f.t.Helper()
-	f.eventually("gRPC-Web requests for "+host, func(ctx context.Context) error {
+	f.T.Helper()
+	f.Eventually("gRPC-Web requests for "+host, func(ctx context.Context) error {
 		seen := make(map[string]bool)
 		for range 12 {
 			got, err := f.tryExchange(ctx, grpcWebCall+host)
@@ -51,8 +53,8 @@ func (f *frontProxy) awaitGRPCWebOutcomes(host string, want ...string) {
 				return err
 			}
 			var request receivedRequest
-			if err := json.Unmarshal([]byte(got.body), &request); err != nil || got.StatusCode != http.StatusOK {
-				return fmt.Errorf("status %d, body %q", got.StatusCode, got.body)
+			if err := json.Unmarshal([]byte(got.Text), &request); err != nil || got.StatusCode != http.StatusOK {
+				return fmt.Errorf("status %d, body %q", got.StatusCode, got.Text)
 			}
 			outcome := "unchanged"
 			if !strings.Contains(request.Header.Get("Content-Type"), "grpc-web") {

@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/grpcapps"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 // The application rejects the first attempt of 600 simultaneous requests, and holds every retry so that the test can
 // count them.
 func TestRetriesOnStatusCannotMultiplyAnOverload(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const requests = 600 // The budget's minimum is 100 retries.
 	var (
 		attempted                   sync.Map // The paths of the requests that have arrived before.
@@ -42,24 +44,24 @@ func TestRetriesOnStatusCannotMultiplyAnOverload(t *testing.T) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
 	t.Cleanup(app.Close)
-	h := newHarness(t)
-	h.eds()
-	h.send(http.StatusOK, http.MethodPut, "/register/reports/"+app.Listener.Addr().String(), `{"health":"none","retry_on":[503]}`)
-	h.dynamicEnvoy(envoy.DeltaADS)
-	h.awaitProxied("reports", "/", http.StatusOK, "")
+	h := harness.New(t)
+	h.AddEDS()
+	h.RequestWithHeaders(http.StatusOK, http.MethodPut, "/register/reports/"+app.Listener.Addr().String(), `{"health":"none","retry_on":[503]}`)
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	h.AwaitProxied("reports", "/", http.StatusOK, "")
 
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer close(release)
 	for i := range requests {
 		sending.Go(func() {
-			if _, err := h.proxy(t.Context(), http.MethodGet, "reports", fmt.Sprint("/", i)); err != nil {
+			if _, err := h.Proxy(t.Context(), http.MethodGet, "reports", fmt.Sprint("/", i)); err != nil {
 				t.Error(err)
 			}
 			completed.Add(1)
 		})
 	}
-	h.eventually("each request has been answered or retried", func(context.Context) error {
+	h.Eventually("each request has been answered or retried", func(context.Context) error {
 		if n := completed.Load() + retried.Load(); n != requests {
 			return fmt.Errorf("%d of %d have", n, requests)
 		}
@@ -73,17 +75,17 @@ func TestRetriesOnStatusCannotMultiplyAnOverload(t *testing.T) {
 }
 
 func TestGRPCClientsAcceptAServiceWithSettings(t *testing.T) {
-	t.Parallel()
-	built := programs(t, callers.Go)
-	h := newHarness(t)
-	h.eds()
-	first, second := h.backend(), h.backend()
-	h.request(http.StatusCreated, http.MethodPost, "/edsservice/payments", weighted(map[string]int{first: 1}))
-	h.rollcall("set", "payments", "--strip-prefix", "--internal", "--sticky", "--request-timeout", "1m", "--retry-on", "503")
-	caller := h.caller(h.callerOptions(built.Callers[callers.Go]))
-	caller.awaitBackends(first)
+	harness.Parallel(t)
+	built := grpcapps.Build(t, callers.Go)
+	h := harness.New(t)
+	h.AddEDS()
+	first, second := grpcapps.StartBackend(h), grpcapps.StartBackend(h)
+	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/payments", harness.WeightedHosts(map[string]int{first: 1}))
+	h.Rollcall("set", "payments", "--strip-prefix", "--internal", "--sticky", "--request-timeout", "1m", "--retry-on", "503")
+	caller := grpcapps.StartCaller(h, grpcapps.CallerOptions(h, built.Callers[callers.Go]))
+	caller.AwaitBackends(first)
 
-	h.rollcall("set", "payments", "--protocol", "https")
-	h.request(http.StatusOK, http.MethodPut, "/edsservice/payments", weighted(map[string]int{second: 1}))
-	caller.awaitBackends(second)
+	h.Rollcall("set", "payments", "--protocol", "https")
+	h.Request(http.StatusOK, http.MethodPut, "/edsservice/payments", harness.WeightedHosts(map[string]int{second: 1}))
+	caller.AwaitBackends(second)
 }

@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -18,22 +18,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // listHTTPSEndpoint makes a loopback port the endpoint of a service whose protocol is https.
-func (h *harness) listHTTPSEndpoint(service string, port int) {
-	h.t.Helper()
-	h.send(http.StatusOK, http.MethodPatch, "/edsservice/"+service+"?ahead=true", `{"protocol":"https"}`)
-	h.send(http.StatusCreated, http.MethodPost, "/edsservice/"+service, localfleet.HostList(port))
+func listHTTPSEndpoint(h *harness.Fleet, service string, port int) {
+	h.T.Helper()
+	h.RequestWithHeaders(http.StatusOK, http.MethodPatch, "/edsservice/"+service+"?ahead=true", `{"protocol":"https"}`)
+	h.RequestWithHeaders(http.StatusCreated, http.MethodPost, "/edsservice/"+service, localfleet.HostList(port))
 }
 
 // serveTLS starts an application with a self-signed certificate for key, and returns its port.
 func serveTLS(t *testing.T, key crypto.Signer, config *tls.Config) int {
 	t.Helper()
 	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}
-	der := mustFunc(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(t)
+	der := must.Get(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	server.TLS = config
 	server.TLS.Certificates = []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}
@@ -43,14 +45,14 @@ func serveTLS(t *testing.T, key crypto.Signer, config *tls.Config) int {
 }
 
 func TestEnvoyReachesHTTPSEndpointsWithLessCommonKeysCurvesAndCiphers(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	ecdsaKey := func(curve elliptic.Curve) crypto.Signer { return mustFunc(ecdsa.GenerateKey(curve, rand.Reader))(t) }
-	rsaKey := mustFunc(rsa.GenerateKey(rand.Reader, 2048))(t)
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	ecdsaKey := func(curve elliptic.Curve) crypto.Signer { return must.Get(ecdsa.GenerateKey(curve, rand.Reader))(t) }
+	rsaKey := must.Get(rsa.GenerateKey(rand.Reader, 2048))(t)
 	_, edwardsKey, err := ed25519.GenerateKey(rand.Reader)
-	must(t, 0, err)
+	must.NoError(t, err)
 	ports := map[string]int{
 		"ed25519":    serveTLS(t, edwardsKey, &tls.Config{}),
 		"p521":       serveTLS(t, ecdsaKey(elliptic.P521()), &tls.Config{}),
@@ -62,37 +64,37 @@ func TestEnvoyReachesHTTPSEndpointsWithLessCommonKeysCurvesAndCiphers(t *testing
 		}),
 	}
 	for service, port := range ports {
-		h.listHTTPSEndpoint(service, port)
+		listHTTPSEndpoint(h, service, port)
 	}
 	for service := range ports {
-		h.awaitProxied(service, "/", http.StatusOK, "")
+		h.AwaitProxied(service, "/", http.StatusOK, "")
 	}
 }
 
 func TestRequestWaitsForTheHandshakeOfABusyHTTPSEndpoint(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	key := mustFunc(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	h.listHTTPSEndpoint("busy", serveTLS(t, key, &tls.Config{
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
+	listHTTPSEndpoint(h, "busy", serveTLS(t, key, &tls.Config{
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			time.Sleep(4 * time.Second) // This is longer than an attempt at a lost machine may take.
 			return nil, nil
 		},
 	}))
-	h.awaitProxied("busy", "/", http.StatusOK, "")
+	h.AwaitProxied("busy", "/", http.StatusOK, "")
 }
 
 func TestAttemptAtALostHTTPSEndpointEndsBeforeTheHandshakeTimeout(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
-	h.listHTTPSEndpoint("lost", listenWithFullQueue(t))
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	listHTTPSEndpoint(h, "lost", listenWithFullQueue(t))
 	// Envoy calls it a failure if Linux gives up, and a timeout if Envoy does. Four timeouts would take two minutes.
-	h.eventually("a failed connection", func(ctx context.Context) error {
-		a := h.Client.WithHost("lost").WithTimeout(waitTimeout).Get(ctx)
+	h.Eventually("a failed connection", func(ctx context.Context) error {
+		a := h.Client.WithHost("lost").WithTimeout(harness.Timeout).Get(ctx)
 		if !strings.Contains(a.Body, "remote connection failure") {
 			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
 		}

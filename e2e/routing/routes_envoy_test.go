@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
@@ -18,13 +20,13 @@ import (
 
 // The parts of Envoy's own configuration that are about what operators set are in a file, as
 // Envoy writes them: shares, time-outs, retries, protocol, policy and subsets.
-func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--subset-keys", "version")
-	h.dynamicEnvoy(envoy.DeltaADS)
-	h.send(200, "PATCH", "/edsservice/shop?ahead=true", `{"protocol":"h2","lb_policy":"ring_hash"}`)
-	h.send(200, "PUT", "/routes/Shop.example.org?prefix=/api/&ahead=true&wait=acked", `{"services":{"shop":95,"shop-next":5}}`)
+func TestOperatorsRoutesAndSettingsReachEnvoy(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--subset-keys", "version")
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	h.RequestWithHeaders(200, "PATCH", "/edsservice/shop?ahead=true", `{"protocol":"h2","lb_policy":"ring_hash"}`)
+	h.RequestWithHeaders(200, "PUT", "/routes/Shop.example.org?prefix=/api/&ahead=true&wait=acked", `{"services":{"shop":95,"shop-next":5}}`)
 
 	var dump struct {
 		Configs []struct {
@@ -36,13 +38,13 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 	}
 	set := make(map[string]any)
 	admin := localfleet.NewAPI(h.Addresses.Admin)
-	must(t, 0, admin.Get(testContext(t, waitTimeout), "/config_dump?resource=dynamic_active_clusters", &dump))
+	must.NoError(t, admin.Get(harness.Context(t), "/config_dump?resource=dynamic_active_clusters", &dump))
 	for _, c := range dump.Configs {
 		if c.Cluster["name"] == "shop" {
 			set["cluster"] = c.Cluster
 		}
 	}
-	must(t, 0, admin.Get(testContext(t, waitTimeout), "/config_dump?resource=dynamic_route_configs", &dump))
+	must.NoError(t, admin.Get(harness.Context(t), "/config_dump?resource=dynamic_route_configs", &dump))
 	for _, c := range dump.Configs {
 		for _, host := range c.Routes.Hosts {
 			if host["name"] == "shop.example.org" {
@@ -50,15 +52,15 @@ func TestEnvoyHasWhatOperatorsSet(t *testing.T) {
 			}
 		}
 	}
-	golden.Check(t, "testdata/operators.json", string(mustFunc(json.MarshalIndent(set, "", "  "))(t))+"\n")
+	golden.Check(t, "e2e/testdata/operators.json", string(must.Get(json.MarshalIndent(set, "", "  "))(t))+"\n")
 }
 
 // A service that breaks off each request has received a POST once, and a GET several times.
-func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.ADS)
+func TestOperatorsRouteDoesNotRetryPOST(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.ADS)
 	var received atomic.Int32
 	breaks := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -66,9 +68,9 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	t.Cleanup(breaks.Close)
-	h.send(201, "POST", "/edsservice/bad", localfleet.HostList(int(netip.MustParseAddrPort(breaks.Listener.Addr().String()).Port())))
-	h.rollcall("route", "set", "shop", "bad", "--wait")
-	h.eventually("Envoy has the endpoint", func(ctx context.Context) error {
+	h.RequestWithHeaders(201, "POST", "/edsservice/bad", localfleet.HostList(int(netip.MustParseAddrPort(breaks.Listener.Addr().String()).Port())))
+	h.Rollcall("route", "set", "shop", "bad", "--wait")
+	h.Eventually("Envoy has the endpoint", func(ctx context.Context) error {
 		if hosts, err := h.Admin.HostPorts(ctx, "bad"); err != nil || len(hosts) != 1 {
 			return fmt.Errorf("it has %v, %w", hosts, err)
 		}
@@ -79,7 +81,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 		want   int32
 	}{{h.Client.WithHost("shop").WithPost(), 1}, {h.Client.WithHost("shop"), 4}} {
 		received.Store(0)
-		if a := tt.client.Get(testContext(t, waitTimeout)); a.Status != http.StatusServiceUnavailable || received.Load() != tt.want {
+		if a := tt.client.Get(harness.Context(t)); a.Status != http.StatusServiceUnavailable || received.Load() != tt.want {
 			t.Errorf("received %d times, want %d; status %d, error %v", received.Load(), tt.want, a.Status, a.Err)
 		}
 	}
@@ -87,22 +89,22 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 
 // Envoy speaks to a service as an operator says, whatever its endpoints are.
 func TestOperatorSetsTheProtocolOfAService(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.dynamicEnvoy(envoy.DeltaADS)
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
 	speaks := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }))
 	speaks.Config.Protocols = new(http.Protocols)
 	speaks.Config.Protocols.SetHTTP1(true)
 	speaks.Config.Protocols.SetUnencryptedHTTP2(true)
 	speaks.Start()
 	t.Cleanup(speaks.Close)
-	h.send(201, "POST", "/edsservice/shop", localfleet.HostList(int(netip.MustParseAddrPort(speaks.Listener.Addr().String()).Port())))
-	h.awaitServiceStatus("shop", http.StatusOK, "HTTP/1.1")
+	h.RequestWithHeaders(201, "POST", "/edsservice/shop", localfleet.HostList(int(netip.MustParseAddrPort(speaks.Listener.Addr().String()).Port())))
+	h.AwaitServiceResponse("shop", http.StatusOK, "HTTP/1.1")
 	for _, set := range [][2]string{{"h2", "HTTP/2.0"}, {"auto", "HTTP/1.1"}} {
-		if code, out := rollcall(t, "protocol", "shop", set[0], "--server", "http://"+h.Addresses.HTTP); code != 0 {
+		if code, out := harness.Rollcall(t, "protocol", "shop", set[0], "--server", "http://"+h.Addresses.HTTP); code != 0 {
 			t.Fatalf("exit code %d: %s", code, out)
 		}
-		h.awaitServiceStatus("shop", http.StatusOK, set[1])
+		h.AwaitServiceResponse("shop", http.StatusOK, set[1])
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"context"
@@ -6,13 +6,13 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -51,7 +51,7 @@ func (d difference) isRefusal(status int) bool {
 
 // The same request must give the same result with and without Envoy, both for the application and for the caller.
 func TestProxiedRequestsDifferFromDirectOnesOnlyAsIntended(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	var seen sync.Map // The intended differences that have occurred, by their index.
 	var compared atomic.Int32
 	kinds := []listenerKind{dynamicListener, httpsListener, serviceListener}
@@ -64,7 +64,7 @@ func TestProxiedRequestsDifferFromDirectOnesOnlyAsIntended(t *testing.T) {
 	})
 	for _, kind := range kinds {
 		t.Run(string(kind), func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			for _, d := range compareThrough(t, kind) {
 				i := slices.IndexFunc(intendedDifferences, func(intended intendedDifference) bool { return intended.covers(d) })
 				if i < 0 {
@@ -82,15 +82,15 @@ func TestProxiedRequestsDifferFromDirectOnesOnlyAsIntended(t *testing.T) {
 func compareThrough(t *testing.T, kind listenerKind) (all []difference) {
 	const http2Host = "h2.example.test"
 	app := newComparedApp(t)
-	f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: kind}
-	f.eds()
+	f := &frontProxy{HTTPS: harness.New(t).NewHTTPS(), kind: kind}
+	f.AddEDS()
 	hosts := map[string]bool{appHost: false}
 	if kind != serviceListener { // That listener speaks only HTTP/1.1 to endpoints.
 		hosts[http2Host] = true
-		f.send(http.StatusOK, http.MethodPatch, "/edsservice/"+http2Host+"?ahead=true", `{"protocol":"h2"}`)
+		f.RequestWithHeaders(http.StatusOK, http.MethodPatch, "/edsservice/"+http2Host+"?ahead=true", `{"protocol":"h2"}`)
 	}
 	for host := range hosts {
-		f.send(http.StatusCreated, http.MethodPost, "/edsservice/"+host, localfleet.HostList(app.port))
+		f.RequestWithHeaders(http.StatusCreated, http.MethodPost, "/edsservice/"+host, localfleet.HostList(app.port))
 	}
 	f.startEnvoy("--grpc-web")
 	dialApp := func(ctx context.Context, _ string) (net.Conn, error) {
@@ -135,8 +135,8 @@ func compare(t *testing.T, base difference, direct, proxied facts) (found []diff
 }
 
 func TestManualListsTheIntendedDifferences(t *testing.T) {
-	t.Parallel()
-	page := string(mustFunc(os.ReadFile("../docs/proxy.md"))(t))
+	harness.Parallel(t)
+	page := string(harness.ReadFile(t, "docs/proxy.md"))
 	_, section, _ := strings.Cut(page, "\n## Differences from a direct call\n")
 	_, table, _ := strings.Cut(section, "|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")

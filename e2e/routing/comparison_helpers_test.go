@@ -1,4 +1,4 @@
-package e2e
+package routing
 
 import (
 	"bytes"
@@ -18,6 +18,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // facts holds what the application and the caller saw of one request, under names such as "request header Accept".
@@ -150,7 +153,7 @@ type comparingCaller struct {
 // send sends a request on a new connection, and returns what both sides saw.
 func (c comparingCaller) send(t *testing.T, request comparedRequest) facts {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	defer cancel()
 	var sawMixedCase atomic.Bool
 	transport := c.newTransport(&sawMixedCase)
@@ -174,7 +177,7 @@ func (c comparingCaller) send(t *testing.T, request comparedRequest) facts {
 		seen[factOutcome] = fmt.Sprint(resp.StatusCode, " ", fromApplication)
 	}
 	if upgraded, isUpgraded := resp.Body.(io.Writer); isUpgraded {
-		mustFunc(io.WriteString(upgraded, upgradedMessage))(t)
+		must.Get(io.WriteString(upgraded, upgradedMessage))(t)
 	}
 	seen["response body"] = summarize(resp.Body)
 	seen["response spelling"] = fmt.Sprint(sawMixedCase.Load())
@@ -194,7 +197,7 @@ func (c comparingCaller) newTransport(sawMixedCase *atomic.Bool) *http.Transport
 	}
 	transport := &http.Transport{
 		Protocols: new(http.Protocols), DialContext: connect, DialTLSContext: connect,
-		DisableCompression: true, ExpectContinueTimeout: waitTimeout,
+		DisableCompression: true, ExpectContinueTimeout: harness.Timeout,
 	}
 	transport.Protocols.SetHTTP1(!c.isHTTP2)
 	transport.Protocols.SetHTTP2(c.isHTTP2)
@@ -232,7 +235,7 @@ func (r comparedRequest) build(ctx context.Context, t *testing.T, url string) *h
 	if r.body != "" {
 		method, body = http.MethodPost, strings.NewReader(r.body)
 	}
-	req := mustFunc(http.NewRequestWithContext(ctx, cmp.Or(r.method, method), url+r.target, body))(t)
+	req := must.Get(http.NewRequestWithContext(ctx, cmp.Or(r.method, method), url+r.target, body))(t)
 	req.Host += r.hostSuffix
 	req.Header.Set("User-Agent", "comparison") // The default reveals the protocol.
 	for name, values := range r.header {
