@@ -4,9 +4,7 @@ package e2e
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -17,13 +15,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/miekg/dns"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -147,104 +143,9 @@ func (f *acmeFleet) startPebble() {
 
 func (f *acmeFleet) directory() string { return "https://" + f.addr(acmeHost) + ":14000/dir" }
 
-// serverLine completes a command that starts an EDS server, so that it uses the test's DNS and CA. The mount is private,
-// because ip netns exec gives each command a mount namespace.
-func (f *acmeFleet) serverLine(command string) string {
-	resolver := f.file("resolv.conf", []byte("nameserver "+f.addr(acmeHost)+"\n"))
-	return fmt.Sprintf("NO_PROXY='*' sh -c 'mount --bind %s /etc/resolv.conf && exec %s --acme-directory %s --acme-ca %s/acme-ca.pem'",
-		resolver, command, f.directory(), f.dir)
-}
-
-// manual returns the command on the page about HTTPS that starts with prefix.
-func (f *acmeFleet) manual(prefix string) string { return commandsStarting(f.t, httpsPage, prefix)[0] }
-
-// startServers starts an EDS server on acmeFirst and, if asked for, on acmeOther. It gives the service shop its endpoint.
-func (f *acmeFleet) startServers(both bool) []*localfleet.Process {
-	servers := []*localfleet.Process{f.startFirstServer(acmeFirst, f.serverLine(f.manual("rollcall eds")))}
-	if both {
-		f.admit("rollcall", acmeOther, acmeFirst, "other", "--role eds --yes --from "+acmeOther)
-		servers = append(servers, f.startOn(acmeOther, f.serverLine("rollcall eds --auto-https")))
-		f.awaitOutput(acmeFirst, "rollcall join; cat $ROLLCALL_JOINED/machine.yaml", acmeOther+":")
-	}
-	f.script(acmeFirst, listShop)
-	return servers
-}
-
-// addEnvoy lets a host join with the permission, and starts its Envoy.
-func (f *acmeFleet) addEnvoy(host, name, flags string) *localfleet.Process {
-	f.admit("rollcall", host, acmeFirst, name, strings.TrimPrefix(f.manual("rollcall invite"), "rollcall invite"))
-	return f.startEnvoy(host, flags)
-}
-
-func (f *acmeFleet) startEnvoy(host, flags string) *localfleet.Process {
-	return f.startOn(host, f.manual("rollcall envoy run --dynamic --https")+" "+flags)
-}
-
 // dialEnvoy returns a function with which an outside caller connects to port 443 of an Envoy.
 func (f *acmeFleet) dialEnvoy(edge string) localfleet.Dial {
 	return func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return f.network.Dialer(f.index[acmeHost])(ctx, network, f.addr(edge)+":443")
 	}
-}
-
-func (f *acmeFleet) handshake(ctx context.Context, edge, host string) (*tls.Conn, error) {
-	plain, err := f.dialEnvoy(edge)(ctx, "tcp", "")
-	if err != nil {
-		return nil, err
-	}
-	conn := tls.Client(plain, &tls.Config{RootCAs: f.roots, ServerName: host})
-	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, errors.Join(err, plain.Close())
-	}
-	return conn, nil
-}
-
-// awaitCertificate waits until the Envoys present the same trusted certificate for host. It must differ from previous,
-// which may be nil.
-func (f *acmeFleet) awaitCertificate(host string, previous *x509.Certificate, edges ...string) (current *x509.Certificate) {
-	f.t.Helper()
-	must(f.t, 0, localfleet.Eventually(testContext(f.t, 3*waitTimeout), func(ctx context.Context) error {
-		current = nil
-		for _, edge := range edges {
-			conn, err := f.handshake(ctx, edge, host)
-			if err != nil {
-				time.Sleep(100 * time.Millisecond) // Handshakes are expensive.
-				return fmt.Errorf("%s at %s: %w", host, edge, err)
-			}
-			presented := conn.ConnectionState().PeerCertificates[0]
-			_ = conn.Close()
-			if presented.Equal(previous) || (current != nil && !presented.Equal(current)) {
-				time.Sleep(100 * time.Millisecond)
-				return fmt.Errorf("%s presents the certificate %x", edge, presented.SerialNumber)
-			}
-			current = presented
-		}
-		return nil
-	}))
-	return current
-}
-
-func (f *acmeFleet) expectIssued(want int) {
-	f.t.Helper()
-	if got := strings.Count(f.pebble.Log(), "Issued certificate serial"); got != want {
-		f.t.Errorf("Pebble has issued %d certificates, want %d", got, want)
-	}
-}
-
-// fetchKeys asks an EDS server for the sites' keys with the certificate in a machine directory, as Envoy's machine does.
-func (f *acmeFleet) fetchKeys(host, server string) (sitekeys.Response, error) {
-	dir := f.folder(host)
-	config := mustFunc(certs.Client(certs.Files{PeerCA: dir + "/ca.pem", Cert: dir + "/machine.pem", Key: dir + "/machine-key.pem"}))(f.t)
-	config.ServerName = f.addr(server)
-	dial := func(ctx context.Context, address string) (*tls.Conn, error) {
-		plain, err := f.network.Dialer(f.index[host])(ctx, "tcp", address)
-		if err != nil {
-			return nil, err
-		}
-		conn := tls.Client(plain, config)
-		return conn, conn.HandshakeContext(ctx)
-	}
-	// The names keep this request from counting as an Envoy that lacks the certificates.
-	request := sitekeys.Request{Listener: "test", OwnNames: []string{"*.example.org"}}
-	return sitekeys.Exchange[sitekeys.Response](f.t.Context(), dial, f.addr(server)+":8080", request)
 }

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package https
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -26,48 +28,49 @@ exec unshare --user --map-root-user sh -ec 'echo 128 >/proc/sys/user/max_inotify
 `
 
 func TestLongEnvoyServesAThousandCertificates(t *testing.T) {
+	harness.Alone(t)
 	prereq.Program(t, "unshare", "util-linux")
-	if out, err := exec.CommandContext(t.Context(), "../scripts/fetch-envoy.sh", oldestEnvoy).CombinedOutput(); err != nil {
-		t.Fatalf("fetch Envoy %s: %v: %s", oldestEnvoy, err, out)
+	if out, err := exec.CommandContext(t.Context(), "scripts/fetch-envoy.sh", harness.OldestEnvoy).CombinedOutput(); err != nil {
+		t.Fatalf("fetch Envoy %s: %v: %s", harness.OldestEnvoy, err, out)
 	}
 	cache := os.Getenv("ROLLCALL_CACHE")
 	if cache == "" {
-		cache = filepath.Join(mustFunc(os.UserCacheDir())(t), "rollcall")
+		cache = filepath.Join(must.Get(os.UserCacheDir())(t), "rollcall")
 	}
-	for name, path := range map[string]string{"newest": envoyPath, "oldest": filepath.Join(cache, "envoy-"+oldestEnvoy, "envoy")} {
+	for name, path := range map[string]string{"newest": harness.EnvoyPath, "oldest": filepath.Join(cache, "envoy-"+harness.OldestEnvoy, "envoy")} {
 		t.Run(name, func(t *testing.T) {
-			h := newHarness(t)
+			h := harness.New(t)
 			h.Options.Envoy = path
 			h.EnvoyRunner = filepath.Join(t.TempDir(), "runner")
-			must(t, 0, writeScript(h.EnvoyRunner, fmt.Appendf(nil, withFewInotifyInstances, binary)))
-			c := h.https()
+			must.NoError(t, harness.WriteScript(h.EnvoyRunner, fmt.Appendf(nil, withFewInotifyInstances, harness.Binary)))
+			c := h.NewHTTPS()
 			var hosts []string
 			for i := range 1000 {
 				hosts = append(hosts, fmt.Sprintf("h%d.example.test", i))
-				c.issue(hosts[i])
+				c.Issue(hosts[i])
 			}
-			h.eds()
-			h.upstream("--service", "shop", "--route", hosts[0])
+			h.AddEDS()
+			h.AddUpstream("--service", "shop", "--route", hosts[0])
 			started := time.Now()
-			h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live())
+			h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir())
 			for _, host := range hosts {
-				c.awaitCertificate(host, host, nil)
+				c.AwaitCertificate(host, host, nil)
 			}
 			t.Logf("all hosts were served %s after the start", time.Since(started))
 
-			client := c.asks(hosts[0])
-			c.eventually("the shop", func(ctx context.Context) error { return client.Get(ctx).Failure() })
-			before := c.awaitCertificate(hosts[0], hosts[0], nil)
-			load := localfleet.StartLoad(testContext(t, 3*waitTimeout), client, 100)
-			c.issue(hosts[0])
-			c.awaitCertificate(hosts[0], hosts[0], before)
+			client := c.Caller(hosts[0])
+			c.Eventually("the shop", func(ctx context.Context) error { return client.Get(ctx).Failure() })
+			before := c.AwaitCertificate(hosts[0], hosts[0], nil)
+			load := localfleet.StartLoad(harness.ContextFor(t, 3*harness.Timeout), client, 100)
+			c.Issue(hosts[0])
+			c.AwaitCertificate(hosts[0], hosts[0], before)
 			started = time.Now()
-			c.issue("new.example.test")
-			c.awaitCertificate("new.example.test", "new.example.test", nil)
+			c.Issue("new.example.test")
+			c.AwaitCertificate("new.example.test", "new.example.test", nil)
 			t.Logf("a further host was served after %s", time.Since(started))
-			t.Logf("%d requests were answered", len(h.assertNoFailures(load)))
+			t.Logf("%d requests were answered", len(h.AssertNoFailures(load)))
 
-			dump := mustFunc(exec.CommandContext(t.Context(), "curl", "-sS",
+			dump := must.Get(exec.CommandContext(t.Context(), "curl", "-sS",
 				"http://"+h.Addresses.Admin+"/config_dump?resource=dynamic_active_secrets").Output())(t)
 			const redacted, pemStart = "W3JlZGFjdGVkXQ==", "LS0tLS1CRUdJTiBQUklWQVRF" // "[redacted]" and "-----BEGIN PRIVATE"
 			if !strings.Contains(string(dump), redacted) || strings.Contains(string(dump), pemStart) {

@@ -1,4 +1,4 @@
-package e2e
+package https
 
 import (
 	"bufio"
@@ -19,14 +19,16 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// balanced asks as a load balancer does for a caller at 192.0.2.7, by the PROXY protocol. It returns the status and the body.
-func (c *callersOfHTTPS) balanced(ctx context.Context, config *tls.Config, request string) (string, error) {
-	raw, err := c.dial(ctx, "", "")
+// requestViaProxyProtocol asks as a load balancer does for a caller at 192.0.2.7, by the PROXY protocol. It returns the status and the body.
+func requestViaProxyProtocol(ctx context.Context, c *harness.HTTPS, config *tls.Config, request string) (string, error) {
+	raw, err := c.Dial(ctx, "", "")
 	if err != nil {
 		return "", err
 	}
@@ -47,13 +49,13 @@ func (c *callersOfHTTPS) balanced(ctx context.Context, config *tls.Config, reque
 }
 
 func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	c := h.https()
-	c.issue("shop.example.test")
-	c.issue("*.apps.example.test")
-	h.eds()
-	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--proxy-protocol", "--grpc-web", "--access-log")
+	harness.Parallel(t)
+	h := harness.New(t)
+	c := h.NewHTTPS()
+	c.Issue("shop.example.test")
+	c.Issue("*.apps.example.test")
+	h.AddEDS()
+	edge := h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir(), "--proxy-protocol", "--grpc-web", "--access-log")
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		if r.URL.Path == "/private" {
@@ -62,14 +64,14 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		fmt.Fprint(w, r.Header.Get("X-Forwarded-For"), " ", r.Header.Get("X-Forwarded-Proto"), " ", r.Header.Get("Content-Type"))
 	}))
 	t.Cleanup(service.Close)
-	h.command(t.TempDir(), "register", "--service", "inside", "--address", strings.TrimPrefix(service.URL, "http://"), "--health", "tcp",
+	h.StartRollcall(t.TempDir(), "register", "--service", "inside", "--address", strings.TrimPrefix(service.URL, "http://"), "--health", "tcp",
 		"--route", "shop.example.test", "--route", "wiki.apps.example.test", "--join", h.Addresses.Gossip, "--fleet", h.Pool)
 	const get, shop, wiki = "GET / HTTP/1.1\r\nHost: ", "shop.example.test", "wiki.apps.example.test"
 	named := func(name string) *tls.Config {
-		return &tls.Config{ServerName: name, RootCAs: c.trusted, InsecureSkipVerify: name == ""}
+		return &tls.Config{ServerName: name, RootCAs: c.Trusted, InsecureSkipVerify: name == ""}
 	}
-	h.eventually("the service", func(ctx context.Context) error {
-		got, err := c.balanced(ctx, named(shop), get+shop)
+	h.Eventually("the service", func(ctx context.Context) error {
+		got, err := requestViaProxyProtocol(ctx, c, named(shop), get+shop)
 		if err == nil && !strings.HasPrefix(got, "200") {
 			err = fmt.Errorf("it answers %q", got)
 		}
@@ -89,25 +91,25 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		{"", get + "inside", "421"},
 		{wiki, get + "inside:.apps.example.test", "4"},
 	} {
-		if got, err := c.balanced(testContext(t, waitTimeout), named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) {
+		if got, err := requestViaProxyProtocol(harness.Context(t), c, named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%.80q at %q: %q, %v, want %q", tt.request, tt.name, got, err, tt.want)
 		}
 	}
 	for version, takes := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		config := named(shop)
 		config.MinVersion, config.MaxVersion = version, version
-		if _, err := c.balanced(testContext(t, waitTimeout), config, get+shop); (err == nil) != takes {
+		if _, err := requestViaProxyProtocol(harness.Context(t), c, config, get+shop); (err == nil) != takes {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
 		}
 	}
-	h.awaitLogLine(edge, "192.0.2.7 GET https://shop.example.test/private HTTP/1.1 403")
+	h.AwaitLogLine(edge, "192.0.2.7 GET https://shop.example.test/private HTTP/1.1 403")
 }
 
 // problemsOfEnvoys waits until rollcall status has a line with each of these texts, and no other one about an Envoy.
-func (h *harness) problemsOfEnvoys(want ...string) {
-	h.t.Helper()
-	h.eventually("the problems of certificates", func(context.Context) error {
-		_, said := rollcall(h.t, "status", "--server", h.Addresses.HTTP)
+func problemsOfEnvoys(h *harness.Fleet, want ...string) {
+	h.T.Helper()
+	h.Eventually("the problems of certificates", func(context.Context) error {
+		_, said := harness.Rollcall(h.T, "status", "--server", h.Addresses.HTTP)
 		if strings.Count(said, "Envoy envoy at ") != len(want) || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(said, text) }) {
 			return fmt.Errorf("want %q in\n%s", want, said)
 		}
@@ -116,27 +118,27 @@ func (h *harness) problemsOfEnvoys(want ...string) {
 }
 
 func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	c := h.https()
-	c.issue("shop.example.test")
-	chain, key, err := c.authority.Issue(certs.Leaf{Hosts: []string{"old.example.test"}, Validity: -1})
-	must(t, 0, err)
+	harness.Parallel(t)
+	h := harness.New(t)
+	c := h.NewHTTPS()
+	c.Issue("shop.example.test")
+	chain, key, err := c.Authority.Issue(certs.Leaf{Hosts: []string{"old.example.test"}, Validity: -1})
+	must.NoError(t, err)
 	for name, content := range map[string][]byte{"old.crt": chain, "old.key": key, "broken.crt": []byte("<b>"), "broken.key": key} {
-		must(t, 0, os.WriteFile(filepath.Join(c.live(), name), content, 0o600))
+		must.NoError(t, os.WriteFile(filepath.Join(c.LiveDir(), name), content, 0o600))
 	}
-	h.eds()
-	h.upstream("--service", "cart", "--route", "cart.example.test")
-	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--server", h.Addresses.HTTP)
+	h.AddEDS()
+	h.AddUpstream("--service", "cart", "--route", "cart.example.test")
+	edge := h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir(), "--server", h.Addresses.HTTP)
 	const ended, broken, lacking = "old.crt: it expired on", "broken.crt: it cannot be used", "cart.example.test: the host has a route but no certificate"
-	h.problemsOfEnvoys(ended, broken, lacking)
+	problemsOfEnvoys(h, ended, broken, lacking)
 
 	prereq.Browser(t)
-	page, stop, err := browser.Open(testContext(t, 3*waitTimeout))
-	must(t, 0, err)
+	page, stop, err := browser.Open(harness.ContextFor(t, 3*harness.Timeout))
+	must.NoError(t, err)
 	t.Cleanup(stop)
-	must(t, 0, page.Do(chromedp.Navigate("http://"+h.Addresses.HTTP+"/")))
-	h.eventually("the page", func(context.Context) error {
+	must.NoError(t, page.Do(chromedp.Navigate("http://"+h.Addresses.HTTP+"/")))
+	h.Eventually("the page", func(context.Context) error {
 		shown, err := browser.Eval[string](page, "document.body.innerText")
 		if err == nil && !(strings.Contains(shown, ended) && strings.Contains(shown, broken) && strings.Contains(shown, lacking)) {
 			err = fmt.Errorf("it has %s", shown)
@@ -144,26 +146,26 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 		return err
 	})
 
-	c.issue("cart.example.test")
-	h.problemsOfEnvoys(ended, broken)
-	must(t, 0, edge.Stop(testContext(t, waitTimeout)))
-	if _, said := rollcall(t, "status", "--server", h.Addresses.HTTP); strings.Contains(said, ended) {
+	c.Issue("cart.example.test")
+	problemsOfEnvoys(h, ended, broken)
+	must.NoError(t, edge.Stop(harness.Context(t)))
+	if _, said := harness.Rollcall(t, "status", "--server", h.Addresses.HTTP); strings.Contains(said, ended) {
 		t.Errorf("of an Envoy that was stopped: %s", said)
 	}
 }
 
 func TestPortThatIsTakenBeforeTheFirstCertificateIsNamed(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	c := h.https()
-	h.eds()
-	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--server", h.Addresses.HTTP)
-	h.problemsOfEnvoys("no such file or directory")
-	h.awaitLogLine(edge, "once --tls-dir has a certificate")
-	other := mustFunc(net.Listen("tcp", h.Addresses.Listener))(t)
+	harness.Parallel(t)
+	h := harness.New(t)
+	c := h.NewHTTPS()
+	h.AddEDS()
+	edge := h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir(), "--server", h.Addresses.HTTP)
+	problemsOfEnvoys(h, "no such file or directory")
+	h.AwaitLogLine(edge, "once --tls-dir has a certificate")
+	other := must.Get(net.Listen("tcp", h.Addresses.Listener))(t)
 	defer other.Close()
-	c.issue("shop.example.test")
-	h.problemsOfEnvoys("is in use by another process")
+	c.Issue("shop.example.test")
+	problemsOfEnvoys(h, "is in use by another process")
 }
 
 // tidies removes what is older than a millisecond from a temporary folder, as systemd does after days.
@@ -177,15 +179,15 @@ func tidies(t *testing.T, dir string) {
 }
 
 func TestRenewalArrivesAfterTemporaryFilesWereTidied(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	c, temp := h.https(), t.TempDir()
-	c.issue("shop.example.test")
-	h.eds()
-	terminal(t, t.TempDir(), fmt.Sprintf("env TMPDIR=%s ENVOY=%s rollcall envoy run --dynamic --eds %s --listen %s --admin %s --tls-dir %s",
-		temp, envoyPath, h.Addresses.XDS, h.Addresses.Listener, h.Addresses.Admin, c.live()))
-	before := c.awaitCertificate("shop.example.test", "shop.example.test", nil)
+	harness.Parallel(t)
+	h := harness.New(t)
+	c, temp := h.NewHTTPS(), t.TempDir()
+	c.Issue("shop.example.test")
+	h.AddEDS()
+	harness.Terminal(t, t.TempDir(), fmt.Sprintf("env TMPDIR=%s ENVOY=%s rollcall envoy run --dynamic --eds %s --listen %s --admin %s --tls-dir %s",
+		temp, harness.EnvoyPath, h.Addresses.XDS, h.Addresses.Listener, h.Addresses.Admin, c.LiveDir()))
+	before := c.AwaitCertificate("shop.example.test", "shop.example.test", nil)
 	tidies(t, temp)
-	c.issue("shop.example.test")
-	c.awaitCertificate("shop.example.test", "shop.example.test", before)
+	c.Issue("shop.example.test")
+	c.AwaitCertificate("shop.example.test", "shop.example.test", before)
 }
