@@ -3,9 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os/exec"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -67,12 +65,4 @@ func (e *engineHost) runs(line string) container {
 	said := strings.Fields(e.sh(line + "; docker port --latest 8080"))
 	_, port, _ := strings.Cut(said[len(said)-1], ":") // of 0.0.0.0:34921
 	return container{e, said[0], e.addr(e.host) + ":" + port}
-}
-
-// does runs lines of shell where c is, with its id as $c, and returns when the last of them began. Those before it print nothing.
-func (c container) does(lines string) time.Time {
-	c.t.Helper()
-	last := strings.LastIndex(lines, "\n") + 1
-	said := strings.Fields(c.sh("c=" + c.id + "\n" + lines[:last] + "date +%s%N\n" + lines[last:]))
-	return time.Unix(0, mustFunc(strconv.ParseInt(said[0], 10, 64))(c.t))
 }

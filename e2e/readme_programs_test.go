@@ -54,12 +54,6 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	}
 }
 
-// copySamples copies the files of examples/programs into dir.
-func copySamples(t *testing.T, dir string) {
-	t.Helper()
-	must(t, 0, os.CopyFS(dir, os.DirFS("../examples/programs")))
-}
-
 // goTerminal is a terminal that uses the compiler's caches of the user who runs the tests.
 func goTerminal(t *testing.T, dir, line string) *localfleet.Process {
 	t.Helper()

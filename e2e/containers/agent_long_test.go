@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package containers
 
 import (
 	"context"
@@ -12,16 +12,20 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // One of two containers is stopped, each of which gets 100 requests a second through an Envoy that does not repeat them. Its
 // program ends as soon as it is told to. These tests run beside no other, which would take time from them.
 func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
+	harness.Alone(t)
 	s := newShops(t, "--no-retries")
-	stays := s.machines[1].runs(containerLine)
+	stays := s.machines[1].Run(engines.RunCommand)
 	s.awaitContainers(stays)
-	stalls := startStallMeter(t)
+	stalls := harness.StartStallMeter(t)
 	var atOnce, later []time.Duration // until a program that listens has its first request
 	for _, tt := range []struct {
 		way, lines string
@@ -37,11 +41,11 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 		var until []time.Duration
 		for range 5 {
 			for starts, listened := range map[string]*[]time.Duration{"0s": &atOnce, "500ms": &later} {
-				load := localfleet.StartLoad(testContext(t, waitTimeout), s.client, 200)
-				c := s.machines[0].runs(containerLine + " " + starts)
+				load := localfleet.StartLoad(harness.Context(t), s.client, 200)
+				c := s.machines[0].Run(engines.RunCommand + " " + starts)
 				s.awaitContainers(stays, c)
 				awaitDistinctUpstreams(t, 2, load)
-				began := c.does(tt.lines)
+				began := runOnContainer(c, tt.lines)
 				s.awaitContainers(stays)
 				// The load continues for a while, because a failure can follow its cause late.
 				time.Sleep(300 * time.Millisecond)
@@ -51,18 +55,18 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 					t.Errorf("%s loses %d requests, want %d at most: %v", tt.way, len(failed), tt.most, failed[0].Failure())
 				}
 				if len(failed) > 0 {
-					until = append(until, stalls.elapsed(began, failed[len(failed)-1].Sent))
+					until = append(until, stalls.Elapsed(began, failed[len(failed)-1].Sent))
 				}
-				*listened = append(*listened, stalls.elapsed(firstAnswer(t, answers)))
+				*listened = append(*listened, stalls.Elapsed(firstAnswer(t, answers)))
 			}
 		}
 		t.Logf("%s loses %v requests", tt.way, lost)
 		if tt.lines == killLines && len(until) > 0 {
-			assertMaxDuration(t, "kill -9 → last failed request", 10*50*time.Millisecond, until)
+			harness.AssertMaxDuration(t, "kill -9 → last failed request", 10*50*time.Millisecond, until)
 		}
 	}
-	assertMaxDuration(t, "program listens → first 200, where Podman says late that it has started", 10*300*time.Millisecond, atOnce)
-	assertMaxDuration(t, "program listens → first 200, where it takes a while to start", 10*300*time.Millisecond, later)
+	harness.AssertMaxDuration(t, "program listens → first 200, where Podman says late that it has started", 10*300*time.Millisecond, atOnce)
+	harness.AssertMaxDuration(t, "program listens → first 200, where it takes a while to start", 10*300*time.Millisecond, later)
 }
 
 // firstAnswer returns when the application that started last began to listen, and when its first response arrived.
@@ -73,7 +77,7 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (listening, received 
 		if a.Status != http.StatusOK {
 			continue
 		}
-		if since := mustFunc(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
+		if since := must.Get(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
 			last, received = since, a.Received
 		}
 	}
@@ -81,40 +85,42 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (listening, received 
 }
 
 func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
+	harness.Alone(t)
 	s := newShops(t, "")
 	m := s.machines[0]
-	older, newer := m.runs(containerLine), m.runs(containerLine)
+	older, newer := m.Run(engines.RunCommand), m.Run(engines.RunCommand)
 	s.awaitContainers(older, newer)
-	loads := faults.Loads{localfleet.StartLoad(testContext(t, 5*waitTimeout), s.client, 200)}
+	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 5*harness.Timeout), s.client, 200)}
 	for range 10 {
-		newest := m.runs(containerLine)
+		newest := m.Run(engines.RunCommand)
 		s.awaitContainers(older, newer, newest)
-		older.does("docker stop $c")
+		runOnContainer(older, "docker stop $c")
 		older, newer = newer, newest
 	}
-	assertNoneLost(t, loads)
+	harness.AssertNoneLost(t, loads)
 }
 
 func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
+	harness.Alone(t)
 	const containers = 100
 	s := newShops(t, "")
 	for range containers / 10 {
-		s.machines[0].sh("for i in $(seq 10); do " + containerLine + "; done")
+		s.machines[0].Sh("for i in $(seq 10); do " + engines.RunCommand + "; done")
 	}
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		usable, err := s.admin.HealthyCount(ctx, localfleet.Backend)
 		if err == nil && usable != containers {
 			err = fmt.Errorf("envoy has %d containers", usable)
 		}
 		return err
-	}))
+	})
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	const long = 20 * time.Second
-	agent := childOf(t, s.agents[0].PID())
-	before := mustFunc(faults.CPUTimeOfPID(agent))(t)
+	agent := harness.ChildOf(t, s.agents[0].PID())
+	before := must.Get(faults.CPUTimeOfPID(agent))(t)
 	time.Sleep(long) // CPU time is measured over this period.
-	used := (mustFunc(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
-	memory := resident(t, agent) / 1000
+	used := (must.Get(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
+	memory := harness.ResidentKB(t, agent) / 1000
 	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
 	if memory > 60 || used > 200*time.Millisecond {
 		t.Error("want 30 MB and 20 ms on a machine that does nothing else")
@@ -123,49 +129,51 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 
 // Nothing refuses a connection there: packets vanish.
 func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
+	harness.Alone(t)
 	s := newShops(t, "")
-	stays := s.machines[1].runs(containerLine)
+	stays := s.machines[1].Run(engines.RunCommand)
 	var took []time.Duration
 	for range 20 {
-		gone := s.machines[0].runs(containerLine) // another one: who comes and goes has to wait
+		gone := s.machines[0].Run(engines.RunCommand) // another one: who comes and goes has to wait
 		s.awaitContainers(gone, stays)
 		// Each cut happens at a random point between two heartbeats.
 		time.Sleep(time.Duration(rand.N(1000)) * time.Millisecond)
 		began := time.Now()
-		must(t, 0, s.network.Cut(t.Context(), s.index[gone.host], true))
+		must.NoError(t, s.Network.Cut(t.Context(), s.Index[gone.Host], true))
 		s.awaitContainers(stays)
 		took = append(took, time.Since(began))
-		must(t, 0, s.network.Cut(t.Context(), s.index[gone.host], false))
-		gone.does("docker rm -f $c >/dev/null")
+		must.NoError(t, s.Network.Cut(t.Context(), s.Index[gone.Host], false))
+		runOnContainer(gone, "docker rm -f $c >/dev/null")
 	}
-	assertMaxDuration(t, "a machine is cut off → no Envoy has its container", 10*1500*time.Millisecond, took)
+	harness.AssertMaxDuration(t, "a machine is cut off → no Envoy has its container", 10*1500*time.Millisecond, took)
 }
 
 // The machines share the processors of this one.
 func TestLongMachineInTroubleStaysInService(t *testing.T) {
+	harness.Alone(t)
 	s := newShops(t, "")
 	m := s.machines[0]
-	s.awaitContainers(m.runs(containerLine), s.machines[1].runs(containerLine))
+	s.awaitContainers(m.Run(engines.RunCommand), s.machines[1].Run(engines.RunCommand))
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
-	before := mustFunc(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
+	before := must.Get(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 	var others []int
-	for host, i := range s.index {
-		if host != m.host {
+	for host, i := range s.Index {
+		if host != m.Host {
 			others = append(others, i)
 		}
 	}
 	for what, trouble := range map[string]func(){
-		"all its processors are busy": func() { m.sh("for i in 1 2 3 4; do timeout 10 sh -c \"while :; do :; done\" & done; wait") },
+		"all its processors are busy": func() { m.Sh("for i in 1 2 3 4; do timeout 10 sh -c \"while :; do :; done\" & done; wait") },
 		"it loses 1 % of its packets": func() {
-			must(t, 0, s.network.SetPacketLoss(t.Context(), s.index[m.host], 1))
+			must.NoError(t, s.Network.SetPacketLoss(t.Context(), s.Index[m.Host], 1))
 			time.Sleep(30 * time.Second) // This is how long the packet loss lasts.
-			must(t, 0, s.network.SetPacketLoss(t.Context(), s.index[m.host], 0))
+			must.NoError(t, s.Network.SetPacketLoss(t.Context(), s.Index[m.Host], 0))
 		},
 		"it pauses for 500 ms": func() {
 			for range 10 {
-				must(t, 0, s.network.Partition(t.Context(), s.index[m.host], others...))
+				must.NoError(t, s.Network.Partition(t.Context(), s.Index[m.Host], others...))
 				time.Sleep(500 * time.Millisecond) // This is how long the partition lasts.
-				must(t, 0, s.network.Partition(t.Context(), s.index[m.host]))
+				must.NoError(t, s.Network.Partition(t.Context(), s.Index[m.Host]))
 				// The partitions are spaced irregularly.
 				time.Sleep(time.Duration(1000+rand.N(1000)) * time.Millisecond)
 			}
@@ -173,7 +181,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	} {
 		trouble()
 		time.Sleep(3 * time.Second) // The endpoints must not change after the trouble either.
-		after := mustFunc(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
+		after := must.Get(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 		if after != before {
 			t.Errorf("%s: the endpoints of envoy changed %d times", what, after-before)
 		}
@@ -185,7 +193,7 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 func awaitDistinctUpstreams(t *testing.T, n int, load *localfleet.Load) {
 	t.Helper()
 	seen := make(map[string]bool)
-	_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
+	_, err := load.First(harness.Context(t), func(a localfleet.Answer) bool {
 		if a.Failure() == nil {
 			seen[a.ID()] = true
 		}

@@ -1,15 +1,17 @@
-package e2e
+package containers
 
 import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -45,23 +47,21 @@ wait
 
 // TestContainersAreReplacedWithoutAFailedRequest has two Envoys, of which one reports no requests.
 func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "podman", "podman")
 	const eds, machine, reports, silent = "10.0.0.5", "10.0.0.7", "10.0.0.8", "10.0.0.9"
-	m := newReadmeHosts(t, eds, machine, reports, silent)
+	m := lan.New(t, eds, machine, reports, silent)
 	for name, text := range map[string]string{
-		"replace.sh":      m.renames.Replace(replacing),
-		"update.sh":       strings.Replace(m.renames.Replace(replaceLine), " -- ", " --settle 0s -- ", 1),                              // The drain must meet the slow requests.
+		"replace.sh":      m.Renames.Replace(replacing),
+		"update.sh":       strings.Replace(m.Renames.Replace(replaceLine), " -- ", " --settle 0s -- ", 1),                              // The drain must meet the slow requests.
 		"containers.conf": "[containers]\ncgroups = \"disabled\"\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n", // a machine may lack the capability for an engine's groups
 		"storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers\"\ngraphroot = \"/var/lib/containers\"\n",
 	} {
-		must(t, 0, os.WriteFile(filepath.Join(m.home, name), []byte(text), 0o600))
+		must.NoError(t, os.WriteFile(filepath.Join(m.Home, name), []byte(text), 0o600))
 	}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", m.home, "./testdata/abrupt").CombinedOutput(); err != nil {
-		t.Fatalf("%v:\n%s", err, out)
-	}
-	must(t, 0, m.startOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000").Await(testContext(t, waitTimeout), m.api(eds).Ready))
-	p := m.startOn(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
+	harness.GoBuild(t, "e2e/testdata/abrupt", m.Home)
+	must.NoError(t, m.StartOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000").Await(harness.Context(t), m.API(eds).Ready))
+	p := m.StartOn(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
 		loads  faults.Loads
 		slow   []*localfleet.Client
@@ -69,11 +69,11 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	)
 	for _, e := range []struct{ host, without, slow string }{{reports, "nothing", "/1500ms"}, {silent, "load_stats_config", "/3s"}} {
 		host := e.host
-		m.startOn(host, `sh -c "rollcall envoy bootstrap --no-retries --service shop --eds 10.0.0.5:18000 | sed '/`+e.without+`/,/transport_api_version/d' > `+host+`.yaml; exec $ENVOY --log-level warn --concurrency 1 -c `+host+`.yaml"`)
-		dial := m.network.Dialer(m.index[host])
+		m.StartOn(host, `sh -c "rollcall envoy bootstrap --no-retries --service shop --eds 10.0.0.5:18000 | sed '/`+e.without+`/,/transport_api_version/d' > `+host+`.yaml; exec $ENVOY --log-level warn --concurrency 1 -c `+host+`.yaml"`)
+		dial := m.Dialer(host)
 		admin, c := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 		t.Cleanup(c.Close)
-		must(t, 0, p.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		must.NoError(t, p.Await(harness.Context(t), func(ctx context.Context) error {
 			served, err := admin.HealthyAddrs(ctx, localfleet.Backend)
 			if err == nil && len(served) != 2 {
 				err = fmt.Errorf("envoy has %q, want two containers", served)
@@ -81,14 +81,14 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			return err
 		}))
 		slow, admins = append(slow, c.WithPost().WithPath(e.slow)), append(admins, admin)
-		loads = append(loads, localfleet.StartLoad(testContext(t, 6*waitTimeout), c.WithPath("/20ms"), 50), localfleet.StartLoad(testContext(t, 6*waitTimeout), c.WithPost().WithPath("/20ms"), 50))
+		loads = append(loads, localfleet.StartLoad(harness.ContextFor(t, 6*harness.Timeout), c.WithPath("/20ms"), 50), localfleet.StartLoad(harness.ContextFor(t, 6*harness.Timeout), c.WithPost().WithPath("/20ms"), 50))
 	}
 	answers := make(chan localfleet.Answer, 20)
 	for i := range cap(answers) {
-		go func() { answers <- slow[i%len(slow)].Get(testContext(t, waitTimeout)) }()
+		go func() { answers <- slow[i%len(slow)].Get(harness.Context(t)) }()
 	}
 	for _, admin := range admins {
-		must(t, 0, p.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		must.NoError(t, p.Await(harness.Context(t), func(ctx context.Context) error {
 			// On a busy machine the first slow requests can finish before this check sees all of them in flight.
 			active, err := admin.ActiveRequests(ctx, localfleet.Backend)
 			if want := cap(answers) / len(admins); err == nil && active < want && len(answers) == 0 {
@@ -97,13 +97,13 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			return err
 		}))
 	}
-	must(t, 0, os.WriteFile(filepath.Join(m.home, "replace"), nil, 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "replace"), nil, 0o600))
 	for range cap(answers) {
 		if err := (<-answers).Failure(); err != nil {
 			t.Errorf("a request that was in flight failed: %v", err)
 		}
 	}
-	awaitLog(t, p, "[1/2] stopped") // Each step has its own time limit, because Podman is slow on a busy machine.
-	awaitLog(t, p, "all were replaced")
-	assertNoneLost(t, loads)
+	harness.AwaitLog(t, p, "[1/2] stopped") // Each step has its own time limit, because Podman is slow on a busy machine.
+	harness.AwaitLog(t, p, "all were replaced")
+	harness.AssertNoneLost(t, loads)
 }

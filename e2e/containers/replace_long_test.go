@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package containers
 
 import (
 	"context"
@@ -15,6 +15,9 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -30,7 +33,7 @@ services:
 
 // The application exits at once on SIGTERM, requests take 2 seconds, and Envoy retries none of them.
 func TestLongReplaceLosesNoRequest(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	// Each command takes the image's tag, the published port and further flags from variables.
 	const (
 		withRun = "rollcall replace shop --settle 1s $FLAGS -- docker run -d --restart always -p ${PORTS:-8080} " +
@@ -43,111 +46,111 @@ func TestLongReplaceLosesNoRequest(t *testing.T) {
 		{"podman run", "podman", withRun, runShop + "my/shop:2"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			f := newContainerFleet(t, tt.engine)
-			must(t, 0, os.WriteFile(filepath.Join(f.home, "compose.yaml"), []byte(replacedComposeFile), 0o600))
+			must.NoError(t, os.WriteFile(filepath.Join(f.Home, "compose.yaml"), []byte(replacedComposeFile), 0o600))
 			start := func(variables string) *localfleet.Process {
-				return f.typeCommand("env " + variables + " sh -c 'exec " + tt.replace + "'")
+				return f.Start("env " + variables + " sh -c 'exec " + tt.replace + "'")
 			}
 			replace := func(code int, variables string) string {
 				t.Helper()
-				output := awaitExit(t, start(variables), code)
+				output := harness.AwaitExit(t, start(variables), code)
 				t.Logf("with %s:\n%s", variables, output)
 				return output
 			}
 			interruptAt := func(line, variables string) string {
 				t.Helper()
 				p := start(variables)
-				awaitLog(t, p, line)
-				assertMentions(t, replace(4, variables), "another rollcall replace is running")
-				must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
-				output := awaitExit(t, p, 1)
+				harness.AwaitLog(t, p, line)
+				harness.AssertContains(t, replace(4, variables), "another rollcall replace is running")
+				must.NoError(t, syscall.Kill(harness.ChildOf(t, p.PID()), syscall.SIGINT))
+				output := harness.AwaitExit(t, p, 1)
 				t.Logf("interrupted at %q:\n%s", line, output)
 				return output
 			}
 
-			assertMentions(t, replace(0, "TAG=1"), "so one will be started", "is in service on 1 client")
+			harness.AssertContains(t, replace(0, "TAG=1"), "so one will be started", "is in service on 1 client")
 			f.awaitImages("1", 0)
-			ctx := testContext(t, 15*waitTimeout)
+			ctx := harness.ContextFor(t, 15*harness.Timeout)
 			loads := faults.Loads{
 				localfleet.StartLoad(ctx, f.client.WithPost().WithPath("/2s"), 100),
 				localfleet.StartLoad(ctx, f.client.WithPost(), 20),
 			}
 			replace(0, "TAG=2") // A single replica.
 			f.awaitImages("2", 0)
-			f.sh(tt.addSecond)
+			f.Sh(tt.addSecond)
 			f.awaitEndpoints(2)
 
-			assertMentions(t, replace(2, "TAG=3 PORTS=9000:8080"), "nothing was changed", "fixed port")
-			assertMentions(t, replace(1, "TAG=exit"), "has exited", "DATABASE_URL is not set", "not replaced, and still running")
+			harness.AssertContains(t, replace(2, "TAG=3 PORTS=9000:8080"), "nothing was changed", "fixed port")
+			harness.AssertContains(t, replace(1, "TAG=exit"), "has exited", "DATABASE_URL is not set", "not replaced, and still running")
 			f.awaitImages("2 2", 0)
-			assertMentions(t, replace(1, "TAG=hang FLAGS=--start-timeout=3s"), "is not in service after 3s", "waiting for the database")
+			harness.AssertContains(t, replace(1, "TAG=hang FLAGS=--start-timeout=3s"), "is not in service after 3s", "waiting for the database")
 			f.awaitImages("2 2", 0)
 
 			// The new container already has requests in flight when its step is undone.
-			assertMentions(t, interruptAt("watching it for", "TAG=3 FLAGS=--settle=1h"), "undoing this step: interrupted")
+			harness.AssertContains(t, interruptAt("watching it for", "TAG=3 FLAGS=--settle=1h"), "undoing this step: interrupted")
 			f.awaitImages("2 2", 0)
 
 			// The signal may arrive at any time until the second step has settled, because that step is then undone.
 			p := start("TAG=3 FLAGS=--settle=10s")
-			awaitLog(t, p, "[1/2] draining")
-			must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
-			output := awaitExit(t, p, 1)
+			harness.AwaitLog(t, p, "[1/2] draining")
+			must.NoError(t, syscall.Kill(harness.ChildOf(t, p.PID()), syscall.SIGINT))
+			output := harness.AwaitExit(t, p, 1)
 			t.Logf("interrupted halfway:\n%s", output)
-			assertMentions(t, output, "[1/2] stopped", "already replaced")
+			harness.AssertContains(t, output, "[1/2] stopped", "already replaced")
 			f.awaitImages("2 3", 1)
 			rollback := regexp.MustCompile(`to bring the old containers back, run: (.*)`).FindStringSubmatch(output)
 			if rollback == nil {
 				t.Fatal("the output has no command that brings the old containers back")
 			}
-			f.sh(rollback[1])
+			f.Sh(rollback[1])
 			f.awaitImages("2 2", 0)
 
 			if output := replace(0, "TAG=3"); strings.Count(output, "\nremoved ") != 2 {
 				t.Error("the output does not report the removal of two containers")
 			}
 			f.awaitImages("3 3", 0)
-			assertNoneLost(t, loads)
+			harness.AssertNoneLost(t, loads)
 		})
 	}
 }
 
 // The image passes its TCP health check, and answers every request with the status 500.
 func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
-	f.sh(runShop + "--label rollcall.tag.team=web my/shop:1")
+	f.Sh(runShop + "--label rollcall.tag.team=web my/shop:1")
 	f.awaitEndpoints(1)
-	load := localfleet.StartLoad(testContext(t, 15*waitTimeout), f.client.WithPost(), 20)
+	load := localfleet.StartLoad(harness.ContextFor(t, 15*harness.Timeout), f.client.WithPost(), 20)
 	defer load.Stop()
 
-	output := f.exits(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
+	output := f.ShExit(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
 	t.Log(output)
-	assertMentions(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but all requests to",
+	harness.AssertContains(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but all requests to",
 		"--ignore-failing-requests", "not replaced, and still running")
 	f.awaitImages("1", 0)
 
 	// An old container whose requests fail does not prevent the deployment of a fix.
-	f.sh("rollcall replace shop --settle 0s --ignore-failing-requests -- " + runShop + "my/shop:fail")
+	f.Sh("rollcall replace shop --settle 0s --ignore-failing-requests -- " + runShop + "my/shop:fail")
 	f.awaitOutput("status", "fail even though its health check passes")
-	t.Log(f.exits(0, "rollcall replace shop --settle 1s -- "+runShop+"my/shop:2"))
+	t.Log(f.ShExit(0, "rollcall replace shop --settle 1s -- "+runShop+"my/shop:2"))
 	f.awaitImages("2", 0)
 }
 
 // The test's ssh function runs the command locally, so both addresses stand for the same machine. The second run has
 // a settling time of its own.
 func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
-	f.sh(runShop + "my/shop:1")
+	f.Sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
-	loads := faults.Loads{localfleet.StartLoad(testContext(t, 3*waitTimeout), f.client.WithPost(), 50)}
-	loop := strings.ReplaceAll(codeBlockWith(t, containersPage, "sh", "ssh "), "10.0.0.8", fleetMachine)
-	script := `ssh() { shift 2; "$@" && export ROLLCALL_SETTLE=1s; }` + "\n" + f.renames.Replace(loop)
-	must(t, 0, os.WriteFile(filepath.Join(f.home, "update.sh"), []byte(script), 0o600))
-	output := f.exits(0, "sh update.sh")
+	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 3*harness.Timeout), f.client.WithPost(), 50)}
+	loop := strings.ReplaceAll(docs.CodeBlockWith(t, docs.ContainersPage, "sh", "ssh "), "10.0.0.8", fleetMachine)
+	script := `ssh() { shift 2; "$@" && export ROLLCALL_SETTLE=1s; }` + "\n" + f.Renames.Replace(loop)
+	must.NoError(t, os.WriteFile(filepath.Join(f.Home, "update.sh"), []byte(script), 0o600))
+	output := f.ShExit(0, "sh update.sh")
 	f.awaitImages("2", 0)
-	assertNoneLost(t, loads)
+	harness.AssertNoneLost(t, loads)
 
 	// Docker invents the names. The lines about waiting depend on the machine's speed, and so does whether the settling
 	// time starts again, which repeats its line.
@@ -156,7 +159,7 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 		text = strings.Join(slices.Compact(strings.Split(text, "\n")), "\n")
 		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")
 	}
-	first := normalise(printed(t, containersPage, replaceLine).text)
+	first := normalise(docs.Printed(t, docs.ContainersPage, replaceLine).Text)
 	if want := first + strings.Replace(first, "for 20s", "for 1s", 1); normalise(output) != want {
 		t.Errorf("the loop prints:\n%s\nwant:\n%s", output, want)
 	}
@@ -164,25 +167,25 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 
 // The last drain is completed in spite of the interruption, but a loop over machines must not take that for success.
 func TestLongReplaceFailsIfItIsInterruptedDuringTheLastDrain(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
-	f.sh(runShop + "my/shop:1")
+	f.Sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
 	ctx, endRequest := context.WithCancel(t.Context())
 	var request sync.WaitGroup
 	defer request.Wait()
 	defer endRequest()
 	request.Go(func() { f.client.WithPost().WithPath("/1h").Get(ctx) })
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		if active, err := f.admin.ActiveRequests(ctx, localfleet.Backend); active == 0 {
 			return errors.Join(err, errors.New("no request is in flight"))
 		}
 		return nil
-	}))
-	p := f.typeCommand("rollcall replace shop --settle 0s --drain-timeout 1m -- " + runShop + "my/shop:2")
-	awaitLog(t, p, "[1/1] draining")
-	must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
+	})
+	p := f.Start("rollcall replace shop --settle 0s --drain-timeout 1m -- " + runShop + "my/shop:2")
+	harness.AwaitLog(t, p, "[1/1] draining")
+	must.NoError(t, syscall.Kill(harness.ChildOf(t, p.PID()), syscall.SIGINT))
 	endRequest()
-	assertMentions(t, awaitExit(t, p, 1), "interrupted, but all containers")
+	harness.AssertContains(t, harness.AwaitExit(t, p, 1), "interrupted, but all containers")
 	f.awaitImages("2", 0)
 }

@@ -1,4 +1,4 @@
-package e2e
+package containers
 
 import (
 	"context"
@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -17,32 +20,32 @@ const secondAddress = "10.77.0.77" // In the subnet of the test's hosts, but not
 func startAgentWithSecondAddress(t *testing.T, rollcall string) (eds, agent *localfleet.API) {
 	t.Helper()
 	const server, machine = "10.0.0.5", "10.0.0.7"
-	m := newReadmeHosts(t, server, machine)
+	m := lan.New(t, server, machine)
 	addAddress := "sh -c 'ip address add " + secondAddress + "/24 dev $(ip -o -4 address show scope global | cut -d\" \" -f2)'"
-	must(t, 0, m.startOn(machine, addAddress).Wait(testContext(t, waitTimeout)))
-	m.startOn(server, rollcall+" eds --insecure --consul --gossip 10.0.0.5:7946")
+	must.NoError(t, m.StartOn(machine, addAddress).Wait(harness.Context(t)))
+	m.StartOn(server, rollcall+" eds --insecure --consul --gossip 10.0.0.5:7946")
 	for _, port := range []string{"9000", "9001"} {
-		m.startOn(machine, "python3 -m http.server --bind "+secondAddress+" "+port)
+		m.StartOn(machine, "python3 -m http.server --bind "+secondAddress+" "+port)
 	}
-	awaitLog(t, m.startOn(machine, "rollcall agent --insecure --containers none --join 10.0.0.5 --http 127.0.0.1:8080 --consul"),
+	harness.AwaitLog(t, m.StartOn(machine, "rollcall agent --insecure --containers none --join 10.0.0.5 --http 127.0.0.1:8080 --consul"),
 		"connected to an EDS server")
-	return m.api(server), m.api(machine)
+	return m.API(server), m.API(machine)
 }
 
 // awaitAnswer repeats a request until its response has the status and contains the text.
 func awaitAnswer(t *testing.T, api *localfleet.API, method, path, body string, status int, text string) {
 	t.Helper()
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		got, err := api.Expect(ctx, status, method, path, body)
 		if err == nil && !strings.Contains(got, text) {
 			err = fmt.Errorf("the response lacks %s: %s", text, got)
 		}
 		return err
-	}))
+	})
 }
 
 func TestApplicationRegistersASecondAddressOfItsMachineThroughTheAgent(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	eds, agent := startAgentWithSecondAddress(t, "rollcall")
 	const path = "/register/shop/" + secondAddress + ":9000"
 	awaitAnswer(t, agent, http.MethodPut, path, "", http.StatusOK, `"served":true`)
@@ -55,8 +58,8 @@ func TestApplicationRegistersASecondAddressOfItsMachineThroughTheAgent(t *testin
 }
 
 func TestPreviousReleaseRejectsTheProofOfASecondAddress(t *testing.T) {
-	t.Parallel()
-	_, agent := startAgentWithSecondAddress(t, mustFunc(previousRelease())(t))
+	harness.Parallel(t)
+	_, agent := startAgentWithSecondAddress(t, harness.Release(t, "0.2.0"))
 	awaitAnswer(t, agent, http.MethodPut, "/register/shop/"+secondAddress+":9000", "", http.StatusForbidden, "--allow-address")
 	awaitAnswer(t, agent, http.MethodGet, "/v1/agent/services", "", http.StatusOK, "")
 }

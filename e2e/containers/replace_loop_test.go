@@ -1,4 +1,4 @@
-package e2e
+package containers
 
 import (
 	"errors"
@@ -6,11 +6,14 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 )
 
 // The test's ssh function prints its arguments, and exits with the given code for the first machine.
 func TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, tt := range []struct{ firstCode, wantCode, wantMachines int }{
 		{0, 0, 2},
 		{5, 0, 2}, // A WebSocket was still open.
@@ -19,7 +22,7 @@ func TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated(t *testing.T) {
 		{255, 255, 1}, // ssh could not connect.
 	} {
 		script := fmt.Sprintf(`next=%d; ssh() { echo "$@"; result=$next; next=0; return $result; }`, tt.firstCode) +
-			"\n" + codeBlockWith(t, containersPage, "sh", "ssh ")
+			"\n" + docs.CodeBlockWith(t, docs.ContainersPage, "sh", "ssh ")
 		for _, flags := range []string{"-c", "-ec"} {
 			output, err := exec.CommandContext(t.Context(), "sh", flags, script).Output()
 			code := 0

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package containers
 
 import (
 	"context"
@@ -12,39 +12,43 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // startPortServer starts an application that answers with the number of its port.
-func (j joinHosts) startPortServer(host string, port int) *localfleet.Upstream {
-	j.t.Helper()
-	dir := j.t.TempDir()
-	must(j.t, 0, os.WriteFile(filepath.Join(dir, "index.html"), []byte(strconv.Itoa(port)), 0o600))
-	return &localfleet.Upstream{Process: j.startOn(host, fmt.Sprintf("python3 -m http.server -d %s %d", dir, port)), Port: port}
+func startPortServer(m *lan.Machines, host string, port int) *localfleet.Upstream {
+	m.T.Helper()
+	dir := m.T.TempDir()
+	must.NoError(m.T, os.WriteFile(filepath.Join(dir, "index.html"), []byte(strconv.Itoa(port)), 0o600))
+	return &localfleet.Upstream{Process: m.StartOn(host, fmt.Sprintf("python3 -m http.server -d %s %d", dir, port)), Port: port}
 }
 
 func TestLongRestoreKeepsEachServiceOnItsOwnContainers(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	t.Run("the ports are unchanged", func(t *testing.T) { testRestoreWithContainers(t, false) })
 	t.Run("the ports were swapped", func(t *testing.T) { testRestoreWithContainers(t, true) })
 }
 
 func testRestoreWithContainers(t *testing.T, swapPorts bool) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "python3", "python3")
 	const first, web, edge = "10.0.0.5", "10.0.0.7", "10.0.0.8"
-	j := joinHosts{newReadmeHosts(t, first, web, edge)}
-	server := j.startFirstServer(first, "rollcall eds --ip "+first)
-	j.script(web, j.script(first, "rollcall invite")+" --name web-1")
-	j.script(edge, j.script(first, "rollcall invite --role envoy")+" --name edge-1")
-	j.startOn(edge, "rollcall envoy run --dynamic")
-	engine := startFakeEngine(t)
-	agentCommand := "rollcall agent --containers " + engine.socket
-	agent := j.startOn(web, agentCommand)
+	j := lan.New(t, first, web, edge)
+	server := j.StartFirstServer(first, "rollcall eds --ip "+first)
+	j.Script(web, j.Script(first, "rollcall invite")+" --name web-1")
+	j.Script(edge, j.Script(first, "rollcall invite --role envoy")+" --name edge-1")
+	j.StartOn(edge, "rollcall envoy run --dynamic")
+	engine := mixed.StartFakeEngine(t)
+	agentCommand := "rollcall agent --containers " + engine.Socket
+	agent := j.StartOn(web, agentCommand)
 
 	clientOf := func(service string) *localfleet.Client {
-		dial := j.network.Dialer(j.index[edge])
+		dial := j.Dialer(edge)
 		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, dial).WithHost(service)
 		t.Cleanup(client.Close)
 		return client
@@ -55,28 +59,28 @@ func testRestoreWithContainers(t *testing.T, swapPorts bool) {
 	awaitAnswerFrom := func(service string, app *localfleet.Upstream) {
 		t.Helper()
 		client := clientOf(service)
-		j.eventually(func(ctx context.Context) error {
+		j.Eventually(func(ctx context.Context) error {
 			if a := client.Get(ctx); !isFrom(app, a) {
 				return fmt.Errorf("%s answers with %d %q (%v), want %d", service, a.Status, a.Body, a.Err, app.Port)
 			}
 			return nil
 		})
 	}
-	apps := map[string]*localfleet.Upstream{"shop": j.startPortServer(web, 8081), "api": j.startPortServer(web, 8082)}
+	apps := map[string]*localfleet.Upstream{"shop": startPortServer(j, web, 8081), "api": startPortServer(j, web, 8082)}
 	deploy := func() (containers []string) {
 		for service, app := range apps {
-			containers = append(containers, engine.add(service, app))
+			containers = append(containers, engine.Add(service, app))
 			awaitAnswerFrom(service, app)
 		}
 		return containers
 	}
 	containers := deploy()
-	j.stopServer(server) // This saves the registrations, so the backup is sure to have them.
-	j.runBackupPageCommand(first, "rollcall backup")
+	j.StopServer(server) // This saves the registrations, so the backup is sure to have them.
+	j.RunBackupPageCommand(first, "rollcall backup")
 	if swapPorts {
-		server = j.startOn(first, "rollcall eds")
+		server = j.StartOn(first, "rollcall eds")
 		for _, id := range containers {
-			engine.remove(id)
+			engine.Remove(id)
 		}
 		apps["shop"], apps["api"] = apps["api"], apps["shop"]
 		deploy()
@@ -88,24 +92,24 @@ func testRestoreWithContainers(t *testing.T, swapPorts bool) {
 	for service := range apps {
 		loads[service] = localfleet.StartLoad(t.Context(), clientOf(service), 5)
 	}
-	j.runBackupPageCommand(first, "rollcall restore")
-	server = j.startOn(first, "rollcall eds")
+	j.RunBackupPageCommand(first, "rollcall restore")
+	server = j.StartOn(first, "rollcall eds")
 	// An ordinary start protects an Envoy's endpoints for 30 s. The agent's machine stays away for longer.
 	unprotected := time.After(35 * time.Second)
-	j.awaitOutput(first, "rollcall clients", edge)
+	j.AwaitOutput(first, "rollcall clients", edge)
 	<-unprotected
-	j.script(web, "rollcall join")
+	j.Script(web, "rollcall join")
 	if swapPorts {
-		j.startOn(web, agentCommand)
+		j.StartOn(web, agentCommand)
 	}
-	awaitLog(t, server, "gossip has settled")
-	added := j.startPortServer(web, 8083)
-	engine.add("added", added)
+	harness.AwaitLog(t, server, "gossip has settled")
+	added := startPortServer(j, web, 8083)
+	engine.Add("added", added)
 	awaitAnswerFrom("added", added) // The Envoy now uses what the restored server sends.
 
 	for service, load := range loads {
 		now := time.Now()
-		mustFunc(load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool { return a.Sent.After(now) }))(t)
+		must.Get(load.First(harness.Context(t), func(a localfleet.Answer) bool { return a.Sent.After(now) }))(t)
 		answers := load.Stop()
 		var wrong localfleet.Answers
 		for _, a := range answers {

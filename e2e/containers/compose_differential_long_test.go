@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package containers
 
 import (
 	"cmp"
@@ -12,6 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // composeShop begins each Compose file of these tests. The rollcall service has the name of the project.
@@ -146,7 +149,7 @@ configs: {greeting: {content: "hello ${TAG:-1}"}}
 
 // One copy of each project is updated with docker compose up, and another with rollcall replace.
 func TestLongReplaceDoesWhatComposeDoesOrRefuses(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	for i, u := range composeUpdates {
 		t.Log("case:", u.name)
@@ -159,10 +162,10 @@ func TestLongReplaceDoesWhatComposeDoesOrRefuses(t *testing.T) {
 		if u.refusal != "" {
 			const state = `docker inspect --format "{{.Id}} {{.State.Status}} {{.State.StartedAt}}" $(docker ps -aq)
 docker network ls -q; docker volume ls -q`
-			before := f.sh(state)
+			before := f.Sh(state)
 			output := subject.exits(2, "TAG=2 "+command)
-			assertMentions(t, output, "nothing was changed", u.refusal, "run: ")
-			if after := f.sh(state); after != before {
+			harness.AssertContains(t, output, "nothing was changed", u.refusal, "run: ")
+			if after := f.Sh(state); after != before {
 				t.Errorf("%s: the refusal changed\n%s\nto\n%s", u.name, before, after)
 			}
 			if !u.followsAdvice {
@@ -171,7 +174,7 @@ docker network ls -q; docker volume ls -q`
 			}
 			command = regexp.MustCompile(`run: (.*)`).FindStringSubmatch(output)[1]
 		}
-		assertMentions(t, subject.exits(0, "TAG=2 "+command), u.says)
+		harness.AssertContains(t, subject.exits(0, "TAG=2 "+command), u.says)
 		got := subject.describe()
 		subject.remove()
 
@@ -180,50 +183,50 @@ docker network ls -q; docker volume ls -q`
 		if want := reference.describe(); got != want {
 			t.Errorf("%s: only replace has\n%s\nand only Compose has\n%s", u.name, linesNotIn(got, want), linesNotIn(want, got))
 		}
-		assertMentions(t, got, "my/shop:2", u.has)
+		harness.AssertContains(t, got, "my/shop:2", u.has)
 		reference.remove()
 	}
 }
 
 // These are the cases in which replace is meant to differ from Compose.
 func TestLongReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	p := f.startProject("shop", composeUpdate{
 		before:  anyPort + "    scale: 1\n    volumes: [/cache]\n",
 		prepare: "docker compose up -d --scale shop=2",
 	})
-	volume := f.sh(`docker inspect --format "{{(index .Mounts 0).Name}}" shop-shop-1`)
+	volume := f.Sh(`docker inspect --format "{{(index .Mounts 0).Name}}" shop-shop-1`)
 	// The next release has a directory of its own.
 	output := p.exits(0, "mkdir -p ../next; cp -r . ../next/shop; cd ../next/shop; TAG=2 rollcall replace shop --compose --settle 0s")
-	assertMentions(t, output, "someone may have used --scale", "anonymous volume "+volume)
+	harness.AssertContains(t, output, "someone may have used --scale", "anonymous volume "+volume)
 	f.awaitImages("2 2", 0)
-	f.sh("docker volume inspect " + volume)
+	f.Sh("docker volume inspect " + volume)
 
 	// After a change of the label, the running containers no longer belong to the service.
 	const (
 		rename       = `sed -i "s/rollcall.service: [^,]*/rollcall.service: store/" compose.yaml`
 		replaceStore = "rollcall replace store --compose --settle 0s"
 	)
-	assertMentions(t, p.exits(0, rename+"\n"+replaceStore), "shop-shop-3 is not replaced and keeps running")
+	harness.AssertContains(t, p.exits(0, rename+"\n"+replaceStore), "shop-shop-3 is not replaced and keeps running")
 	p.exits(0, "docker rm -f shop-shop-5")
-	must(t, 0, os.WriteFile(filepath.Join(f.home, p.name, "compose.override.yaml"), []byte(otherMTU), 0o644))
-	assertMentions(t, p.exits(2, replaceStore), "_default has changed")
+	must.NoError(t, os.WriteFile(filepath.Join(f.Home, p.name, "compose.override.yaml"), []byte(otherMTU), 0o644))
+	harness.AssertContains(t, p.exits(2, replaceStore), "_default has changed")
 }
 
 func TestLongFailedReplaceRestartsTheContainersThatComposeStopped(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	p := f.startProject("shop", composeUpdate{before: replicasTwo + secondService, after: replicasTwo + secondService + otherMTU})
 	f.awaitEndpoints(2)
 	// This docker command has no dry run, so nothing reveals the changed network in time.
-	wrapper := "#!/bin/sh\ncase \"$*\" in *--dry-run*) exit 1;; esac\nexec " + f.sh("command -v docker") + " \"$@\"\n"
-	must(t, 0, os.WriteFile(filepath.Join(f.home, p.name, "docker"), []byte(wrapper), 0o700))
+	wrapper := "#!/bin/sh\ncase \"$*\" in *--dry-run*) exit 1;; esac\nexec " + f.Sh("command -v docker") + " \"$@\"\n"
+	must.NoError(t, os.WriteFile(filepath.Join(f.Home, p.name, "docker"), []byte(wrapper), 0o700))
 	output := p.exits(1, "PATH=$PWD:$PATH TAG=2 rollcall replace shop --compose --settle 0s")
-	assertMentions(t, output, "restarted shop-shop-1", "restarted shop-shop-2")
+	harness.AssertContains(t, output, "restarted shop-shop-1", "restarted shop-shop-2")
 	f.awaitImages("1 1 1", 0)
 	f.awaitEndpoints(2)
-	assertMentions(t, f.sh(`docker inspect --format "{{json .NetworkSettings.Networks}}" shop-shop-1`), `"shop"`)
+	harness.AssertContains(t, f.Sh(`docker inspect --format "{{json .NetworkSettings.Networks}}" shop-shop-1`), `"shop"`)
 }
 
 // composeCopy is a running copy of a project, in a directory with its name.
@@ -235,11 +238,11 @@ type composeCopy struct {
 
 // startProject starts a project as it was before the update, and then updates its file.
 func (f *containerFleet) startProject(name string, u composeUpdate) composeCopy {
-	f.t.Helper()
+	f.T.Helper()
 	write := func(file, text string) {
-		must(f.t, 0, os.WriteFile(filepath.Join(f.home, name, file), []byte(text), 0o644))
+		must.NoError(f.T, os.WriteFile(filepath.Join(f.Home, name, file), []byte(text), 0o644))
 	}
-	must(f.t, 0, os.Mkdir(filepath.Join(f.home, name), 0o755))
+	must.NoError(f.T, os.Mkdir(filepath.Join(f.Home, name), 0o755))
 	for file, text := range u.files {
 		write(file, text)
 	}
@@ -251,18 +254,18 @@ func (f *containerFleet) startProject(name string, u composeUpdate) composeCopy 
 }
 
 func (p composeCopy) exits(code int, lines string) string {
-	p.fleet.t.Helper()
-	return p.fleet.exits(code, "cd "+p.name+"; PROJECT="+p.name+"\n"+lines)
+	p.fleet.T.Helper()
+	return p.fleet.ShExit(code, "cd "+p.name+"; PROJECT="+p.name+"\n"+lines)
 }
 
 func (p composeCopy) remove() {
-	p.fleet.t.Helper()
+	p.fleet.T.Helper()
 	p.exits(0, "docker compose "+p.flags+" down --volumes --timeout 0")
 }
 
 // describe returns the settings and files of all the project's containers, including stopped ones.
 func (p composeCopy) describe() string {
-	t := p.fleet.t
+	t := p.fleet.T
 	t.Helper()
 	var descriptions []string
 	for id := range strings.FieldsSeq(p.exits(0, "docker compose "+p.flags+" ps --all --quiet")) {
@@ -280,14 +283,14 @@ func (p composeCopy) describe() string {
 				Networks map[string]struct{ Aliases []string }
 			}
 		}
-		must(t, 0, json.Unmarshal(mustFunc(os.ReadFile(filepath.Join(p.fleet.home, p.name, "inspect.json")))(t), &inspected))
+		must.NoError(t, json.Unmarshal(harness.ReadFile(t, filepath.Join(p.fleet.Home, p.name, "inspect.json")), &inspected))
 		c := inspected[0]
 		delete(c.Config, "Hostname") // It is the container's ID.
 		for _, label := range differingComposeLabels {
 			delete(c.Config["Labels"].(map[string]any), "com.docker.compose."+label)
 		}
 		// The lines are sorted, because Compose builds lists such as Env from maps.
-		text := strings.ReplaceAll(string(mustFunc(json.MarshalIndent(c, "", " "))(t)), ",\n", "\n")
+		text := strings.ReplaceAll(string(must.Get(json.MarshalIndent(c, "", " "))(t)), ",\n", "\n")
 		text = regexp.MustCompile(`-shop-\d+`).ReplaceAllString(strings.ReplaceAll(text, p.name, "PROJECT"), "-shop-N")
 		descriptions = append(descriptions, strings.Join(slices.Sorted(strings.Lines(text+"\n")), "")+files)
 	}

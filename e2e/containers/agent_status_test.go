@@ -1,0 +1,87 @@
+package containers
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+func TestStatusReportsADrainedMachineThatIsBackUnderAnotherName(t *testing.T) {
+	harness.Parallel(t)
+	f := mixed.New(t, harness.Binary)
+	engine := mixed.StartFakeEngine(t)
+	startAgent := func(name string) *localfleet.Process {
+		return harness.Terminal(t, t.TempDir(), fmt.Sprintf("rollcall agent --joined none --join %s --fleet %s --gossip 127.0.0.1:0 "+
+			"--name %s --containers %s", f.Addresses.Gossip, f.Pool, name, engine.Socket))
+	}
+	engine.Add(f.Service, f.AddUnregisteredApp())
+	agent := startAgent("web-1")
+	harness.AwaitLog(t, agent, "msg=served")
+	operate := func(command string) {
+		p := harness.Terminal(t, t.TempDir(), "rollcall "+command+" --joined none --server "+f.Addresses.HTTP)
+		if err := p.Wait(harness.Context(t)); err != nil {
+			t.Fatalf("%s: %v\n%s", command, err, p.Log())
+		}
+	}
+	operate("drain --machine web-1 --yes")
+	must.NoError(t, agent.Stop(harness.Context(t)))
+	startAgent("web-1.example.org")
+	harness.AwaitFinding(t, f.APIs[0], "drain_missed", "web-1", true)
+	operate("drain --machine web-1.example.org --yes")
+	harness.AwaitFinding(t, f.APIs[0], "drain_missed", "web-1", false)
+}
+
+func TestStatusWarnsOfTwoMachinesWithOneName(t *testing.T) {
+	harness.Parallel(t)
+	m := lan.New(t, "10.0.0.5", "10.0.0.7", "10.0.0.8")
+	m.StartOn("10.0.0.5", "rollcall eds --insecure --gossip 10.0.0.5:7946")
+	const agent = "rollcall agent --insecure --join 10.0.0.5 --containers none --name localhost"
+	m.StartOn("10.0.0.7", agent)
+	second := m.StartOn("10.0.0.8", agent)
+	harness.AwaitFinding(t, m.API("10.0.0.5"), "same_name", "localhost", true)
+	must.NoError(t, second.Stop(harness.Context(t)))
+	harness.AwaitFinding(t, m.API("10.0.0.5"), "same_name", "localhost", false)
+}
+
+// Whichever of the two is older, the agent's answers let a current `rollcall replace` or `rollcall stop` go ahead.
+func TestControlRequestsWorkWithAnAgentAndAServerOfTwoVersions(t *testing.T) {
+	harness.Parallel(t)
+	mixed.InBothOrders(t, func(t *testing.T, server, agentVersion string) {
+		f := mixed.New(t, server)
+		agent := f.StartAgent(agentVersion)
+		id := agent.Engine.Add(f.Service, f.AddUnregisteredApp())
+		f.Eventually("the container is served", func(ctx context.Context) error {
+			var service client.Service
+			if err := f.APIs[0].Get(ctx, "/edsservice/"+f.Service, &service); err != nil || service.Served == 1 {
+				return err
+			}
+			return fmt.Errorf("the service is %+v", service)
+		})
+		if agentVersion == harness.Binary {
+			want := `{"clients":0}`
+			if server == harness.Release(t, "0.2.0") {
+				want = `{"clients":-1}` // A 0.2.0 server does not count clients, and the agent does without.
+			}
+			f.Eventually("the agent reports the server's count of clients", func(ctx context.Context) error {
+				status, err := agent.Control.Expect(ctx, http.StatusOK, http.MethodGet, "/containers/"+id, "")
+				if err == nil && strings.TrimSpace(status) != want {
+					err = fmt.Errorf("the status is %s", status)
+				}
+				return err
+			})
+		}
+		progress := f.RequestAt(agent.Control, http.MethodPost, "/drain/"+id+"?wait=1m&ends=10s&start=1s&force=true", "")
+		if !strings.HasSuffix(strings.TrimSpace(progress), `{"done":true}`) {
+			t.Errorf("the drain did not complete: %s", progress)
+		}
+	})
+}
