@@ -11,13 +11,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-const (
-	containersPage      = "docs/containers.md"
-	containersReference = "docs/reference/containers.md"
-	shopLabels          = "--label rollcall.service=shop --label rollcall.health=/healthz"
-	replaceLine         = "rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
-)
-
 // newEngine boots a machine at 10.0.0.5 that has an EDS server, and a container engine with the image my/shop: an HTTP server
 // on port 8080. Podman takes the commands of Docker.
 func newEngine(t *testing.T) *host {

@@ -1,9 +1,8 @@
 //go:build long
 
-package e2e
+package install
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,6 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -20,42 +24,32 @@ const exampleFirst, exampleSecond, exampleWeb = "10.0.0.5", "10.0.0.6", "10.0.0.
 
 // exampleMachines are three empty machines with systemd on one network.
 type exampleMachines struct {
-	*readmeHosts
+	*lan.Machines
 	machines map[string]*systemdhost.Machine
 }
 
 func bootExampleMachines(t *testing.T) exampleMachines {
 	prereq.Program(t, "systemctl", "systemd")
-	mustFunc(rollcallDeb())(t) // Other tests wait while this one has machines, so the packages are built first.
-	mustFunc(envoyDeb())(t)
-	systemds.Lock()
-	t.Cleanup(systemds.Unlock)
-	e := exampleMachines{newReadmeHosts(t, exampleFirst, exampleSecond, exampleWeb), map[string]*systemdhost.Machine{}}
+	rollcallDeb(t) // Other tests wait while this one has machines, so the packages are built first.
+	envoyDeb(t)
+	systemd.Reserve(t)
+	e := exampleMachines{lan.New(t, exampleFirst, exampleSecond, exampleWeb), map[string]*systemdhost.Machine{}}
 	for i, host := range []string{exampleFirst, exampleSecond, exampleWeb} {
-		options := systemdhost.Options{Dir: t.TempDir(), Network: e.network.Namespace(e.index[host])}
-		m := mustFunc(systemdhost.Boot(testContext(t, waitTimeout), options))(t)
-		t.Cleanup(func() {
-			if t.Failed() {
-				journal, _ := m.Run(context.Background(), "journalctl", "--no-pager", "-n", "40", "-u", "rollcall*")
-				t.Logf("the journal of %s:\n%s", host, journal)
-			}
-			m.Kill()
-		})
-		e.machines[host] = m
+		e.machines[host] = systemd.Boot(t, systemdhost.Options{Network: e.Network.Namespace(e.Index[host])})
 		e.sh(host, fmt.Sprintf("hostname machine-%d; rm -f /var/lib/man-db/auto-update", i))
 	}
 	return e
 }
 
 func (e exampleMachines) sh(host, lines string) string {
-	e.t.Helper()
-	out, err := e.machines[host].Run(testContext(e.t, 3*waitTimeout), "sh", "-ec", e.renames.Replace(lines))
-	return strings.TrimSpace(must(e.t, out, err))
+	e.T.Helper()
+	out, err := e.machines[host].Run(harness.ContextFor(e.T, 3*harness.Timeout), "sh", "-ec", e.Renames.Replace(lines))
+	return strings.TrimSpace(must.Get(out, err)(e.T))
 }
 
 // awaitApplication waits until both EDS servers serve the application.
 func (e exampleMachines) awaitApplication() {
-	e.t.Helper()
+	e.T.Helper()
 	for _, server := range []string{exampleFirst, exampleSecond} {
 		e.sh(server, "until rollcall hosts 2>&1 | grep '10.0.0.7:9000 *up '; do sleep 0.2; done")
 	}
@@ -63,19 +57,19 @@ func (e exampleMachines) awaitApplication() {
 
 // The application's machine has its units running before it joins, as with an image and cloud-init.
 func TestLongExampleOfSeveralHostsWorksInAnyOrder(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	e := bootExampleMachines(t)
 	for host, m := range e.machines {
 		copyPackages(t, m, "/root")
 		e.sh(host, "dpkg -i /root/*.deb")
 	}
-	commands := commandsOf(t, "examples/hosts/README.md")
+	commands := docs.Commands(t, "examples/hosts/README.md")
 	if len(commands) != 6 {
 		t.Fatalf("the example has the commands %q, want six", commands)
 	}
 	found, inviteServer, inviteWeb, setUp, startApp, request := commands[0], commands[1], commands[2], commands[3], commands[4], commands[5]
 
-	copyToMachine(t, e.machines[exampleWeb], "/etc/rollcall", "../examples/hosts/web.yaml")
+	copyToMachine(t, e.machines[exampleWeb], "/etc/rollcall", "examples/hosts/web.yaml")
 	e.sh(exampleWeb, "systemctl start rollcall-agent rollcall-envoy; "+startApp)
 	const processes = "systemctl show -p MainPID rollcall@web rollcall-agent rollcall-envoy"
 	before := e.sh(exampleWeb, processes)
@@ -114,22 +108,22 @@ exec nsenter --target "$pid" --all --root --wd env -i PATH=/usr/sbin:/usr/bin:/s
 `
 
 func TestLongExampleForAnsibleFoundsOnlyOneFleet(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "ansible-playbook", "ansible-core")
 	e, dir := bootExampleMachines(t), t.TempDir()
 	write := func(name, content string) {
-		must(t, 0, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700))
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700))
 	}
-	connect := func(host string) { write(e.addr(host)+".pid", fmt.Sprint(e.machines[host].PID())) }
-	must(t, 0, os.CopyFS(dir, os.DirFS("../examples/ansible")))
-	must(t, 0, os.Symlink(mustFunc(rollcallDeb())(t), filepath.Join(dir, "rollcall.deb")))
-	must(t, 0, os.Symlink(mustFunc(envoyDeb())(t), filepath.Join(dir, "rollcall-envoy.deb")))
-	inventory := string(mustFunc(os.ReadFile("../examples/ansible/inventory.yaml"))(t))
-	write("inventory.yaml", e.renames.Replace(strings.Replace(inventory, "    10.0.0.8:\n", "", 1)))
+	connect := func(host string) { write(e.Addr(host)+".pid", fmt.Sprint(e.machines[host].PID())) }
+	must.NoError(t, os.CopyFS(dir, os.DirFS("examples/ansible")))
+	must.NoError(t, os.Symlink(rollcallDeb(t), filepath.Join(dir, "rollcall.deb")))
+	must.NoError(t, os.Symlink(envoyDeb(t), filepath.Join(dir, "rollcall-envoy.deb")))
+	inventory := string(harness.ReadFile(t, "examples/ansible/inventory.yaml"))
+	write("inventory.yaml", e.Renames.Replace(strings.Replace(inventory, "    10.0.0.8:\n", "", 1)))
 	write("ssh", fakeSSH)
 	play := func(hosts string) (string, error) {
-		cmd := exec.CommandContext(testContext(t, 10*waitTimeout), "ansible-playbook", "-i", "inventory.yaml", "site.yaml",
-			"--limit", e.renames.Replace(hosts), "-e", "ansible_python_interpreter=/usr/bin/python3 ansible_become=false")
+		cmd := exec.CommandContext(harness.ContextFor(t, 10*harness.Timeout), "ansible-playbook", "-i", "inventory.yaml", "site.yaml",
+			"--limit", e.Renames.Replace(hosts), "-e", "ansible_python_interpreter=/usr/bin/python3 ansible_become=false")
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "HOME="+dir, "ANSIBLE_SSH_EXECUTABLE="+dir+"/ssh",
 			"ANSIBLE_SSH_TRANSFER_METHOD=piped", "ANSIBLE_PIPELINING=1", "ANSIBLE_SSH_ARGS=-C")
@@ -146,16 +140,16 @@ func TestLongExampleForAnsibleFoundsOnlyOneFleet(t *testing.T) {
 	}
 	connect(exampleSecond)
 	connect(exampleWeb)
-	mustFunc(play("all"))(t)
+	must.Get(play("all"))(t)
 	e.awaitApplication()
-	if out := mustFunc(play(exampleFirst))(t); !strings.Contains(out, "changed=0") {
+	if out := must.Get(play(exampleFirst))(t); !strings.Contains(out, "changed=0") {
 		t.Errorf("the first server needs no change, but the playbook says\n%s", out)
 	}
 
 	const showCA = "cat /etc/rollcall/machine/ca.pem"
 	ca := e.sh(exampleFirst, showCA)
 	e.sh(exampleFirst, "dpkg --purge rollcall; rm -rf /etc/rollcall")
-	if out := mustFunc(play("all"))(t); strings.Count(out, "changed=0") != 2 {
+	if out := must.Get(play("all"))(t); strings.Count(out, "changed=0") != 2 {
 		t.Errorf("only the first server needs a change, but the playbook says\n%s", out)
 	}
 	if e.sh(exampleFirst, showCA) != ca {

@@ -1,13 +1,11 @@
 //go:build long
 
-package e2e
+package install
 
 import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,12 +13,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
-
-const goToProductionPage = "docs/go-to-production.md"
 
 // dockerUnit uses the storage driver vfs, because a machine's files are on an overlay already.
 const dockerUnit = `[Service]
@@ -32,68 +34,56 @@ Delegate=yes
 WantedBy=multi-user.target
 `
 
-// rentedMachine is a machine with systemd and Docker on a host of an acmeFleet. It has the images my/shop, my/shop:1 and
+// rentedMachine is a machine with systemd and Docker on a host of an Fleet. It has the images my/shop, my/shop:1 and
 // my/shop:2, and the packages are in root's home directory.
 type rentedMachine struct {
 	*systemdhost.Machine
-	fleet *acmeFleet
+	fleet *pebble.Fleet
 	host  string
 }
 
-// rent boots a machine. The caller must hold systemds. app is the binary for the images.
-func (f *acmeFleet) rent(host, name, app string) *rentedMachine {
-	t := f.t
+// rent boots a machine. The caller must have called systemd.Reserve. app is the binary for the images.
+func rent(f *pebble.Fleet, host, name, app string) *rentedMachine {
+	t := f.T
 	t.Helper()
-	programs, err := exec.CommandContext(t.Context(), "../scripts/fetch-docker.sh").Output()
-	if err != nil {
-		prereq.Missing(t, "this test needs Docker, which scripts/fetch-docker.sh could not fetch: %v", err)
-	}
-	options := systemdhost.Options{Dir: t.TempDir(), Network: f.network.Namespace(f.index[host])}
-	m := &rentedMachine{mustFunc(systemdhost.Boot(testContext(t, waitTimeout), options))(t), f, host}
-	t.Cleanup(func() {
-		if t.Failed() {
-			journal, _ := m.Run(context.Background(), "journalctl", "--no-pager", "-n", "50", "-t", "rollcall")
-			t.Logf("the journal of %s:\n%s", name, journal)
-		}
-		m.Kill()
-	})
+	programs := engines.FetchDocker(t)
+	m := &rentedMachine{systemd.Boot(t, systemdhost.Options{Network: f.Network.Namespace(f.Index[host])}), f, host}
 	copyPackages(t, m.Machine, "/root")
-	copyToMachine(t, m.Machine, "/root", filepath.Join(f.dir, "acme-ca.pem"))
-	must(t, 0, m.Write(testContext(t, waitTimeout), "/root/release", 0o755, mustFunc(os.ReadFile(app))(t)))
-	must(t, 0, m.Write(testContext(t, waitTimeout), "/etc/systemd/system/docker.service", 0o644, []byte(dockerUnit)))
+	copyToMachine(t, m.Machine, "/root", filepath.Join(f.Dir, "acme-ca.pem"))
+	must.NoError(t, m.Write(harness.Context(t), "/root/release", 0o755, harness.ReadFile(t, app)))
+	must.NoError(t, m.Write(harness.Context(t), "/etc/systemd/system/docker.service", 0o644, []byte(dockerUnit)))
 	m.sh(fmt.Sprintf(`echo %s >/etc/hostname; hostname %[1]s
 rm -f /etc/resolv.conf /etc/apt/sources.list /etc/apt/sources.list.d/*; echo nameserver %s >/etc/resolv.conf
 ln -sf %s/* /usr/bin/
 systemctl enable --quiet --now docker
 for tag in latest 1 2; do
 	tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"$tag\"]" -c "EXPOSE 8080" - my/shop:$tag
-done`, name, acmeHost, strings.TrimSpace(string(programs))))
+done`, name, pebble.CAHost, programs))
 	return m
 }
 
-// rentTwoMachines boots web-1 and web-2 on the hosts acmeFirst and acmeOther of a new acmeFleet.
+// rentTwoMachines boots web-1 and web-2 on the hosts FirstServer and SecondServer of a new Fleet.
 func rentTwoMachines(t *testing.T) (first, second *rentedMachine) {
 	t.Helper()
 	prereq.Program(t, "systemctl", "systemd")
 	prereq.Program(t, "iptables", "iptables")
 	app := filepath.Join(t.TempDir(), "release")
-	must(t, 0, runBuildStep(".", []string{"CGO_ENABLED=0"}, "go", "build", "-o", app, "./testdata/release"))
-	systemds.Lock()
-	t.Cleanup(systemds.Unlock)
-	f := newACMEFleet(t, acmeFirst)
-	return f.rent(acmeFirst, "web-1", app), f.rent(acmeOther, "web-2", app)
+	harness.GoBuild(t, "e2e/testdata/release", app)
+	systemd.Reserve(t)
+	f := pebble.New(t, pebble.FirstServer)
+	return rent(f, pebble.FirstServer, "web-1", app), rent(f, pebble.SecondServer, "web-2", app)
 }
 
 // try runs lines of shell as root. As for every test, the environment points rollcall init at Pebble.
 func (m *rentedMachine) try(ctx context.Context, lines string) (string, error) {
-	environment := "export ROLLCALL_ACME_DIRECTORY=" + m.fleet.directory() + " ROLLCALL_ACME_CA=/root/acme-ca.pem"
-	return m.Run(ctx, "sh", "-ec", environment+"\ncd /root\n"+m.fleet.renames.Replace(lines))
+	environment := "export ROLLCALL_ACME_DIRECTORY=" + m.fleet.DirectoryURL() + " ROLLCALL_ACME_CA=/root/acme-ca.pem"
+	return m.Run(ctx, "sh", "-ec", environment+"\ncd /root\n"+m.fleet.Renames.Replace(lines))
 }
 
 func (m *rentedMachine) sh(lines string) string {
-	t := m.fleet.t
+	t := m.fleet.T
 	t.Helper()
-	out := mustFunc(m.try(testContext(t, 3*waitTimeout), lines))(t)
+	out := must.Get(m.try(harness.ContextFor(t, 3*harness.Timeout), lines))(t)
 	if strings.HasPrefix(lines, "rollcall") {
 		t.Logf("%s# %s\n%s", m.host, lines, out)
 	}
@@ -102,35 +92,35 @@ func (m *rentedMachine) sh(lines string) string {
 
 // mentions runs lines of shell, and checks that their output has all the texts.
 func (m *rentedMachine) mentions(lines string, texts ...string) string {
-	m.fleet.t.Helper()
+	m.fleet.T.Helper()
 	out := m.sh(lines)
 	for _, text := range texts {
-		assertMentions(m.fleet.t, out, m.fleet.renames.Replace(text))
+		harness.AssertContains(m.fleet.T, out, m.fleet.Renames.Replace(text))
 	}
 	return out
 }
 
 // leavesUnchanged is like mentions, and also checks that the configuration and the units' processes stay the same.
 func (m *rentedMachine) leavesUnchanged(lines string, texts ...string) {
-	m.fleet.t.Helper()
+	m.fleet.T.Helper()
 	const state = "stat -c '%n %i %y' /etc/rollcall/*.*; systemctl show -p MainPID,UnitFileState rollcall-eds rollcall-agent rollcall-envoy"
 	before := m.sh(state)
 	m.mentions(lines, texts...)
 	if after := m.sh(state); after != before {
-		m.fleet.t.Errorf("%s has changed the machine from\n%s\nto\n%s", lines, before, after)
+		m.fleet.T.Errorf("%s has changed the machine from\n%s\nto\n%s", lines, before, after)
 	}
 }
 
 // refuses checks that a command exits with 1, prints all the texts and changes nothing.
 func (m *rentedMachine) refuses(command string, texts ...string) {
-	m.fleet.t.Helper()
+	m.fleet.T.Helper()
 	m.leavesUnchanged(command+" || echo exit code $?", append(texts, "exit code 1")...)
 }
 
 // awaitSuccess repeats lines of shell until they succeed.
 func (m *rentedMachine) awaitSuccess(lines string) {
-	m.fleet.t.Helper()
-	m.fleet.eventually(func(ctx context.Context) error {
+	m.fleet.T.Helper()
+	m.fleet.Eventually(func(ctx context.Context) error {
 		_, err := m.try(ctx, lines)
 		return err
 	})
@@ -138,23 +128,23 @@ func (m *rentedMachine) awaitSuccess(lines string) {
 
 // caller returns an outside caller of the machine's Envoy, which verifies the certificate.
 func (m *rentedMachine) caller() *localfleet.Client {
-	c := localfleet.NewSecureClient(shopHost, true, m.fleet.roots, m.fleet.dialEnvoy(m.host))
-	m.fleet.t.Cleanup(c.Close)
+	c := localfleet.NewSecureClient(pebble.ShopHost, true, m.fleet.Roots, m.fleet.DialEnvoy(m.host))
+	m.fleet.T.Cleanup(c.Close)
 	return c
 }
 
 // awaitSite waits until 20 requests in a row succeed and reach the given number of containers. It returns how long after
 // since the first of them was sent.
 func (m *rentedMachine) awaitSite(containers int, since time.Time) time.Duration {
-	m.fleet.t.Helper()
+	m.fleet.T.Helper()
 	return m.awaitInstances(m.caller(), containers, since)
 }
 
 // awaitInstances is like awaitSite for any caller.
 func (m *rentedMachine) awaitInstances(caller *localfleet.Client, instances int, since time.Time) (took time.Duration) {
-	m.fleet.t.Helper()
+	m.fleet.T.Helper()
 	caller = caller.WithTimeout(2 * time.Second)
-	m.fleet.eventually(func(ctx context.Context) error {
+	m.fleet.Eventually(func(ctx context.Context) error {
 		took = time.Since(since)
 		seen := make(map[string]bool)
 		for range 20 {
@@ -177,8 +167,8 @@ func (m *rentedMachine) startLoad() (assertNoFailures func()) { return m.startLo
 
 // startLoadFrom is like startLoad for any caller.
 func (m *rentedMachine) startLoadFrom(caller *localfleet.Client) (assertNoFailures func()) {
-	t := m.fleet.t
-	load := localfleet.StartLoad(testContext(t, 10*waitTimeout), caller, 20)
+	t := m.fleet.T
+	load := localfleet.StartLoad(harness.ContextFor(t, 10*harness.Timeout), caller, 20)
 	t.Cleanup(func() { load.Stop() })
 	return func() {
 		t.Helper()
@@ -193,9 +183,9 @@ func (m *rentedMachine) startLoadFrom(caller *localfleet.Client) (assertNoFailur
 // openPorts returns the TCP ports of the machine that accept a connection from another host of the test's network.
 func (m *rentedMachine) openPorts() (ports []int) {
 	f := m.fleet
-	must(f.t, 0, f.network.Within(f.index[acmeHost], func() error {
+	must.NoError(f.T, f.Network.Within(f.Index[pebble.CAHost], func() error {
 		for port := 1; port <= 65535; port++ {
-			if conn, err := net.DialTimeout("tcp", net.JoinHostPort(f.addr(m.host), strconv.Itoa(port)), waitTimeout); err == nil {
+			if conn, err := net.DialTimeout("tcp", net.JoinHostPort(f.Addr(m.host), strconv.Itoa(port)), harness.Timeout); err == nil {
 				ports = append(ports, port)
 				_ = conn.Close()
 			}
@@ -208,13 +198,13 @@ func (m *rentedMachine) openPorts() (ports []int) {
 // TestLongFromAnEmptyMachineToProduction starts with one machine on loopback, grows from there, and on the way runs every
 // command of the page "Go to production".
 func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	first, second := rentTwoMachines(t)
 	f := first.fleet
 
-	unused := commandsOf(t, goToProductionPage)
+	unused := docs.Commands(t, docs.GoToProductionPage)
 	page := func(prefix string) string {
-		command := commandsStarting(t, goToProductionPage, prefix)[0]
+		command := docs.CommandsStarting(t, docs.GoToProductionPage, prefix)[0]
 		unused = slices.DeleteFunc(unused, func(c string) bool { return c == command })
 		return command
 	}
@@ -222,7 +212,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	found, run, update := page("rollcall init --ip"), page("docker run"), page("rollcall replace")
 
 	// The README's three commands give HTTPS on a single machine.
-	readme := func(prefix string) string { return commandsStarting(t, "README.md", prefix)[0] }
+	readme := func(prefix string) string { return docs.CommandsStarting(t, "README.md", prefix)[0] }
 	start := time.Now()
 	first.sh(readme("apt install"))
 	first.mentions(readme("rollcall init"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
@@ -238,7 +228,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	first.leavesUnchanged("rollcall init --domain example.org", "Nothing needed to be changed")
 
 	start = time.Now()
-	must(t, 0, first.Reboot(testContext(t, waitTimeout)))
+	must.NoError(t, first.Reboot(harness.Context(t)))
 	t.Log("the site was back", first.awaitSite(1, start), "after the power cut")
 
 	// The fleet moves to a real address.
@@ -252,22 +242,22 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 		! grep ::127.0.0.1: endpoints`)
 
 	second.sh(page("apt install"))
-	foundByMistake(second, strings.ReplaceAll(found, acmeFirst, acmeOther))
+	foundByMistake(second, strings.ReplaceAll(found, pebble.FirstServer, pebble.SecondServer))
 
 	// The second machine joins.
 	invitation := first.sh(page("rollcall invite") + " --yes")
 	second.sh(strings.Replace(page("rollcall join"), "TOKEN", invitation[strings.LastIndex(invitation, " ")+1:], 1))
-	must(t, 0, f.network.Cut(t.Context(), f.index[acmeOther], true))
+	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], true))
 	second.refuses("rollcall init", "cannot fetch the fleet's settings")
-	must(t, 0, f.network.Cut(t.Context(), f.index[acmeOther], false))
+	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], false))
 	unused = slices.DeleteFunc(unused, func(c string) bool { return c == "rollcall init" })
 	second.mentions("rollcall init", "-p 10.0.0.6::8080", "rollcall.route=shop.example.org")
 	assertSecondNeverFailed := second.startLoad()
 	second.sh(withPorts(run, "-p 10.0.0.6::8080"))
 	first.awaitSite(2, start)
 	second.awaitSite(2, start)
-	must(t, 0, first.Write(testContext(t, waitTimeout), "/root/site-ca.pem", 0o644, []byte(f.script(acmeHost,
-		"curl -sSf --noproxy '*' --cacert "+f.dir+"/acme-ca.pem https://"+acmeHost+":15000/roots/0"))))
+	must.NoError(t, first.Write(harness.Context(t), "/root/site-ca.pem", 0o644, []byte(f.Script(pebble.CAHost,
+		"curl -sSf --noproxy '*' --cacert "+f.Dir+"/acme-ca.pem https://"+pebble.CAHost+":15000/roots/0"))))
 	first.sh("CURL_CA_BUNDLE=site-ca.pem " + page("curl") + " --fail")
 	first.awaitSuccess("rollcall status")
 	if status := first.mentions(page("rollcall status"), "all is well"); strings.Contains(status, "127.0.0.1") {
@@ -295,15 +285,15 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 		lost, survivor := pair[0], pair[1]
 		survivor.awaitSite(2, start)
 		survivor.awaitSuccess("rollcall status")
-		must(t, 0, f.network.Cut(t.Context(), f.index[lost.host], true))
+		must.NoError(t, f.Network.Cut(t.Context(), f.Index[lost.host], true))
 		t.Log(survivor.host, "served the site alone", survivor.awaitSite(1, time.Now()), "after the loss")
-		must(t, 0, f.network.Cut(t.Context(), f.index[lost.host], false))
+		must.NoError(t, f.Network.Cut(t.Context(), f.Index[lost.host], false))
 	}
-	if orders := strings.Count(f.pebble.Log(), "Added order"); orders != 1 {
+	if orders := strings.Count(f.CA.Log(), "Added order"); orders != 1 {
 		t.Errorf("the CA has received %d orders, want 1", orders)
 	}
 	if len(unused) > 0 {
-		t.Errorf("these commands of %s were not run: %q", goToProductionPage, unused)
+		t.Errorf("these commands of %s were not run: %q", docs.GoToProductionPage, unused)
 	}
 }
 

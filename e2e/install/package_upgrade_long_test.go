@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package install
 
 import (
 	"fmt"
@@ -8,15 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
-	t.Parallel()
-	oldDeb := mustFunc(latestReleaseDeb())(t)
-	mustFunc(envoyDeb())(t) // Other tests wait while this one has a machine, so everything is built first.
-	m, sh := bare(t)
+	harness.Parallel(t)
+	oldDeb := releaseDeb(t, "0.3.0")
+	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
+	m, sh := bootEmptyMachine(t)
 	copyPackages(t, m, "/root")
 	copyToMachine(t, m, "/root/old", oldDeb)
 	sh("dpkg -i old/*.deb; for file in /etc/rollcall/*.yaml; do echo '# Edited.' >>$file; done")
@@ -55,8 +57,8 @@ func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 // TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
 // 0.3.0. Each has an EDS server, an Envoy, a container and an application under rollcall run.
 func TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
-	t.Parallel()
-	oldDeb := mustFunc(latestReleaseDeb())(t)
+	harness.Parallel(t)
+	oldDeb := releaseDeb(t, "0.3.0")
 	first, second := rentTwoMachines(t)
 	machines := []*rentedMachine{first, second}
 
@@ -141,7 +143,7 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 // plainCaller returns an outside caller of the machine's plain Envoy.
 func (m *rentedMachine) plainCaller() *localfleet.Client {
 	f := m.fleet
-	c := localfleet.NewClientVia(f.addr(m.host)+":10000", true, f.network.Dialer(f.index[acmeHost])).WithHost(shopHost)
-	f.t.Cleanup(c.Close)
+	c := localfleet.NewClientVia(f.Addr(m.host)+":10000", true, f.Dialer(pebble.CAHost)).WithHost(pebble.ShopHost)
+	f.T.Cleanup(c.Close)
 	return c
 }

@@ -1,0 +1,91 @@
+//go:build long
+
+package install
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
+)
+
+// nfpmBinary returns the path of the program that builds packages.
+func nfpmBinary(t *testing.T) string {
+	t.Helper()
+	return must.Get(harness.BuildOnce("nfpm", func(dir string) (string, error) {
+		path := filepath.Join(dir, "nfpm")
+		return path, runBuildStep("tools", nil, "go", "build", "-o", path, "github.com/goreleaser/nfpm/v2/cmd/nfpm")
+	}))(t)
+}
+
+// rollcallDeb returns the path of a package of the build under test, as version 1.2.3.
+func rollcallDeb(t *testing.T) string {
+	t.Helper()
+	return packageRollcall(t, ".", filepath.Dir(harness.Binary), "1.2.3")
+}
+
+// releaseDeb returns the path of the package of an earlier release.
+func releaseDeb(t *testing.T, version string) string {
+	t.Helper()
+	dir := filepath.Dir(harness.Release(t, version))
+	return packageRollcall(t, dir, dir, version)
+}
+
+// envoyDeb returns the path of the package rollcall-envoy.
+func envoyDeb(t *testing.T) string {
+	t.Helper()
+	nfpm := nfpmBinary(t)
+	return must.Get(harness.BuildOnce("deb-envoy", func(dir string) (string, error) {
+		err := runBuildStep(".", nil, "python3", "scripts/package-envoy.py", "--nfpm", nfpm, "--out", dir,
+			"--version", "1.2.3", "--compression", "zstd")
+		return filepath.Join(dir, "rollcall-envoy_1.2.3_"+runtime.GOARCH+".deb"), err
+	}))(t)
+}
+
+func runBuildStep(dir string, env []string, command ...string) error {
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), env...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", strings.Join(command, " "), err, out)
+	}
+	return nil
+}
+
+// packageRollcall builds an uncompressed deb from the packaging files of a checkout and from existing binaries, which
+// is much faster than make release. Its manual page and completions are empty.
+func packageRollcall(t *testing.T, checkout, binaries, version string) string {
+	t.Helper()
+	nfpm := nfpmBinary(t)
+	const script = `mkdir -p "$BUILD/man" "$BUILD/completion"
+touch "$BUILD/man/rollcall.1.gz" "$BUILD"/completion/{bash,zsh,fish}
+ln -s "$1" "$BUILD/linux-$ARCH"
+"$2" package -f packaging/nfpm.yaml -p deb -t "$3"`
+	return must.Get(harness.BuildOnce("deb-"+version, func(dir string) (string, error) {
+		deb := filepath.Join(dir, "rollcall_"+version+"_"+runtime.GOARCH+".deb")
+		env := []string{"ARCH=" + runtime.GOARCH, "VERSION=" + version, "BUILD=" + dir}
+		return deb, runBuildStep(checkout, env, "bash", "-ec", script, "package", binaries, nfpm, deb)
+	}))(t)
+}
+
+// copyPackages copies the packages rollcall and rollcall-envoy to a directory of the machine.
+func copyPackages(t *testing.T, m *systemdhost.Machine, dir string) {
+	t.Helper()
+	copyToMachine(t, m, dir, rollcallDeb(t))
+	copyToMachine(t, m, dir, envoyDeb(t))
+	// Without this file, dpkg does not index the manual pages of the whole machine after each installation.
+	must.Get(m.Run(harness.Context(t), "rm", "-f", "/var/lib/man-db/auto-update"))(t)
+}
+
+func copyToMachine(t *testing.T, m *systemdhost.Machine, dir, file string) {
+	t.Helper()
+	content := harness.ReadFile(t, file)
+	must.NoError(t, m.Write(harness.Context(t), filepath.Join(dir, filepath.Base(file)), 0o644, content))
+}
