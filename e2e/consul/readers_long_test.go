@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package consul
 
 import (
 	"context"
@@ -10,13 +10,14 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -27,7 +28,7 @@ const noInstance = "no instance"
 // readerScenario has one service on two machines, which are two loopback addresses. Each instance of the service is
 // registered both with Consul and with rollcall, and each of those has its own proxies.
 type readerScenario struct {
-	*harness
+	*harness.Fleet
 	consul, rollcall discoverySystem
 }
 
@@ -50,12 +51,12 @@ type scenarioInstance struct {
 }
 
 func TestLongTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "caddy", "caddy")
-	s := &readerScenario{harness: newHarness(t)}
+	s := &readerScenario{Fleet: harness.New(t)}
 	s.consul, s.rollcall = s.startConsul(), s.startRollcall()
 	// The port to which an instance moves is the lower one, so that a leftover entry for the old port would be listed last.
-	ports := []int{mustFunc(localfleet.FreePort())(t), mustFunc(localfleet.FreePort())(t)}
+	ports := []int{harness.FreePort(t), harness.FreePort(t)}
 	port, otherPort := slices.Max(ports), slices.Min(ports)
 
 	a, b := s.startInstance("a1", scenarioMachines[0], port), s.startInstance("b1", scenarioMachines[1], port)
@@ -71,7 +72,7 @@ func TestLongTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
 	b.failsCheck.Store(false)
 	s.compare("both pass again", "a1", "b1")
 
-	must(t, 0, a.server.Close())
+	must.NoError(t, a.server.Close())
 	s.compare("a crash", "b1")
 	a = s.startInstance("a2", a.machine, port)
 	s.compare("a restart after the crash", "a2", "b1")
@@ -92,7 +93,7 @@ func TestLongTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
 	delete(s.rollcall.proxyAddrs, cachingCaddy)
 
 	// Traefik watches only Consul's lists of services and checks, so it notices a new port only if a check changes too.
-	must(t, 0, b.server.Close())
+	must.NoError(t, b.server.Close())
 	s.compare("a crash on the other machine", "a3")
 	b = s.startInstance("b2", b.machine, otherPort)
 	s.compare("a restart on another port", "a3", "b2")
@@ -102,7 +103,7 @@ func TestLongTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
 	s.send(b.machine, "deregister/"+s.Service, "")
 	s.compare("the last deregistration", noInstance)
 	for _, system := range s.systems() {
-		s.eventually(system.name+" no longer lists the service", func(ctx context.Context) error {
+		s.Eventually(system.name+" no longer lists the service", func(ctx context.Context) error {
 			var services map[string][]string
 			err := system.apis[a.machine].Get(ctx, "/v1/catalog/services", &services)
 			if _, isListed := services[s.Service]; isListed {
@@ -118,10 +119,10 @@ func (s *readerScenario) systems() []discoverySystem { return []discoverySystem{
 // compare waits until the requests through every proxy of both systems reach exactly the given instances. Consul goes
 // first, so a failure there means that the expectation is wrong, and a failure at rollcall means that the two differ.
 func (s *readerScenario) compare(step string, want ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, system := range s.systems() {
 		for proxy, addr := range system.proxyAddrs {
-			s.eventually(fmt.Sprintf("%s: %s with %s", step, proxy, system.name), func(ctx context.Context) error {
+			s.Eventually(fmt.Sprintf("%s: %s with %s", step, proxy, system.name), func(ctx context.Context) error {
 				got, err := s.reachedInstances(ctx, addr)
 				if err == nil && !slices.Equal(got, want) {
 					err = fmt.Errorf("requests reach %q, want %q", got, want)
@@ -130,7 +131,7 @@ func (s *readerScenario) compare(step string, want ...string) {
 			})
 		}
 	}
-	s.t.Logf("%s: requests reach %q with both", step, want)
+	s.T.Logf("%s: requests reach %q with both", step, want)
 }
 
 // reachedInstances returns the sorted names of the instances that answer through a proxy. Caddy chooses at random, so it
@@ -154,7 +155,7 @@ func (s *readerScenario) reachedInstances(ctx context.Context, proxyAddr string)
 
 // startInstance starts the application and registers it. It sets no ID, so the ID is the service's name.
 func (s *readerScenario) startInstance(name, machine string, port int) *scenarioInstance {
-	s.t.Helper()
+	s.T.Helper()
 	in := &scenarioInstance{machine: machine}
 	in.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/health" && in.failsCheck.Load() {
@@ -162,10 +163,10 @@ func (s *readerScenario) startInstance(name, machine string, port int) *scenario
 		}
 		_, _ = io.WriteString(w, name)
 	})}
-	listener := mustFunc(net.Listen("tcp", net.JoinHostPort(machine, strconv.Itoa(port))))(s.t)
+	listener := must.Get(net.Listen("tcp", net.JoinHostPort(machine, strconv.Itoa(port))))(s.T)
 	stopped := make(chan error)
 	go func() { stopped <- in.server.Serve(listener) }()
-	s.t.Cleanup(func() {
+	s.T.Cleanup(func() {
 		_ = in.server.Close()
 		<-stopped
 	})
@@ -176,25 +177,25 @@ func (s *readerScenario) startInstance(name, machine string, port int) *scenario
 
 // stopInstance shuts the application down as Consul's clients do.
 func (s *readerScenario) stopInstance(in *scenarioInstance) {
-	s.t.Helper()
+	s.T.Helper()
 	s.send(in.machine, "deregister/"+s.Service, "")
-	must(s.t, 0, in.server.Close())
+	must.NoError(s.T, in.server.Close())
 }
 
 // send sends a request from a machine to a path below /v1/agent/service/ of both systems.
 func (s *readerScenario) send(machine, path, body string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, system := range s.systems() {
-		_, err := system.apis[machine].Expect(testContext(s.t, waitTimeout), http.StatusOK, http.MethodPut, "/v1/agent/service/"+path, body)
-		must(s.t, 0, err)
+		_, err := system.apis[machine].Expect(harness.Context(s.T), http.StatusOK, http.MethodPut, "/v1/agent/service/"+path, body)
+		must.NoError(s.T, err)
 	}
 }
 
 // startConsul starts a Consul agent on each machine. The first is also the server.
 func (s *readerScenario) startConsul() discoverySystem {
-	s.t.Helper()
-	program := fetchCondaBinary(s.t, "consul", "1.7.3")
-	port := func() int { return mustFunc(localfleet.FreePort())(s.t) }
+	s.T.Helper()
+	program := harness.FetchCondaBinary(s.T, "consul", "1.7.3")
+	port := func() int { return harness.FreePort(s.T) }
 	httpPort, dnsPort, serverPort, gossipPort := port(), port(), port(), port()
 	at := func(machine string, port int) string { return net.JoinHostPort(machine, strconv.Itoa(port)) }
 	server := scenarioMachines[0]
@@ -211,9 +212,9 @@ func (s *readerScenario) startConsul() discoverySystem {
 		} else {
 			args = append(args, "-data-dir", "DIR/data", "-join", at(server, gossipPort))
 		}
-		s.program(program, "", args...)
+		s.StartConfigured(program, "", args...)
 		api := localfleet.NewAPI(at(machine, httpPort))
-		s.eventually("the Consul agent at "+machine+" is in the catalog", func(ctx context.Context) error {
+		s.Eventually("the Consul agent at "+machine+" is in the catalog", func(ctx context.Context) error {
 			var nodes []struct{ Address string }
 			err := api.Get(ctx, "/v1/catalog/nodes", &nodes)
 			if err == nil && len(nodes) <= i {
@@ -228,12 +229,12 @@ func (s *readerScenario) startConsul() discoverySystem {
 
 // startRollcall starts an EDS server, which tells machines apart by the source address of their requests.
 func (s *readerScenario) startRollcall() discoverySystem {
-	s.t.Helper()
+	s.T.Helper()
 	system := discoverySystem{
-		name: "rollcall", http: s.Addresses.HTTP, dns: localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(s.t)), dnsDomain: "rollcall",
+		name: "rollcall", http: s.Addresses.HTTP, dns: localfleet.LoopbackAddr(harness.FreePort(s.T)), dnsDomain: "rollcall",
 		apis: make(map[string]*localfleet.API), proxyAddrs: make(map[string]string),
 	}
-	s.eds("--consul", "--dns", system.dns)
+	s.AddEDS("--consul", "--dns", system.dns)
 	for _, machine := range scenarioMachines {
 		dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(machine)}}
 		system.apis[machine] = localfleet.NewAPIVia(system.http, dialer.DialContext)
@@ -243,13 +244,13 @@ func (s *readerScenario) startRollcall() discoverySystem {
 
 // startTraefik starts a Traefik with the manual's example for each system.
 func (s *readerScenario) startTraefik(name string) {
-	s.t.Helper()
-	program := fetchCondaBinary(s.t, "traefik", "3.7.1")
-	example := string(mustFunc(os.ReadFile("../examples/consul/traefik.yaml"))(s.t))
+	s.T.Helper()
+	program := harness.FetchCondaBinary(s.T, "traefik", "3.7.1")
+	example := string(harness.ReadFile(s.T, "examples/consul/traefik.yaml"))
 	for _, system := range s.systems() {
-		addr := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(s.t))
+		addr := localfleet.LoopbackAddr(harness.FreePort(s.T))
 		config := strings.NewReplacer("127.0.0.1:8000", addr, "127.0.0.1:8080", system.http).Replace(example)
-		s.program(program, config+"global:\n  checkNewVersion: false\n", "--configFile=FILE")
+		s.StartConfigured(program, config+"global:\n  checkNewVersion: false\n", "--configFile=FILE")
 		system.proxyAddrs[name] = addr
 	}
 }
@@ -257,10 +258,10 @@ func (s *readerScenario) startTraefik(name string) {
 // startCaddy starts a Caddy with the manual's example for each system. It does not retry, because that would hide an
 // instance that is still listed after it has crashed.
 func (s *readerScenario) startCaddy(name, refresh string) {
-	s.t.Helper()
-	example := string(mustFunc(os.ReadFile("../examples/proxies/Caddyfile"))(s.t))
+	s.T.Helper()
+	example := string(harness.ReadFile(s.T, "examples/proxies/Caddyfile"))
 	for _, system := range s.systems() {
-		port := mustFunc(localfleet.FreePort())(s.t)
+		port := harness.FreePort(s.T)
 		config := strings.NewReplacer(
 			"127.0.0.1:8003 {", fmt.Sprintf("%s:%d {\n    bind 127.0.0.1", s.Service, port),
 			"127.0.0.1:8053", system.dns,
@@ -268,7 +269,7 @@ func (s *readerScenario) startCaddy(name, refresh string) {
 			"refresh 1s", "refresh "+refresh,
 			"lb_try_duration 2s", "",
 		).Replace(example)
-		s.program("env", "{\n    admin off\n}\n"+config, "XDG_DATA_HOME=DIR", "XDG_CONFIG_HOME=DIR",
+		s.StartConfigured("env", "{\n    admin off\n}\n"+config, "XDG_DATA_HOME=DIR", "XDG_CONFIG_HOME=DIR",
 			"caddy", "run", "--config", "FILE", "--adapter", "caddyfile")
 		system.proxyAddrs[name] = localfleet.LoopbackAddr(port)
 	}

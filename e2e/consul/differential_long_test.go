@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package consul
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -106,19 +108,19 @@ func withoutIntendedDifferences(path string, value any) any {
 
 // consulPair sends each request to a real Consul and to rollcall.
 type consulPair struct {
-	*harness
+	*harness.Fleet
 	consul *localfleet.API
 }
 
 func newConsulPair(t *testing.T) consulPair {
 	t.Helper()
-	program, h, dir := fetchCondaBinary(t, "consul", "1.7.3"), newHarness(t), t.TempDir()
-	h.eds("--consul")
-	port := func() int { return mustFunc(localfleet.FreePort())(t) }
+	program, h, dir := harness.FetchCondaBinary(t, "consul", "1.7.3"), harness.New(t), t.TempDir()
+	h.AddEDS("--consul")
+	port := func() int { return harness.FreePort(t) }
 	httpPort := port()
 	config := fmt.Sprintf("disable_update_check=true ports{http=%d server=%d serf_lan=%d serf_wan=-1 dns=-1 grpc=-1}",
 		httpPort, port(), port())
-	process := mustFunc(localfleet.Start(localfleet.Command{
+	process := must.Get(localfleet.Start(localfleet.Command{
 		Name: "consul", Path: program, Dir: dir, LogFile: filepath.Join(dir, "log"),
 		Args: []string{"agent", "-dev", "-bind", "127.0.0.1", "-node", "127.0.0.1", "-datacenter", h.Pool, "-hcl", config},
 	}))(t)
@@ -128,7 +130,7 @@ func newConsulPair(t *testing.T) consulPair {
 		}
 	})
 	p := consulPair{h, localfleet.NewAPI(localfleet.LoopbackAddr(httpPort))}
-	must(t, 0, process.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+	must.NoError(t, process.Await(harness.Context(t), func(ctx context.Context) error {
 		body, err := p.consul.Expect(ctx, http.StatusOK, http.MethodGet, "/v1/catalog/nodes", "")
 		if err == nil && !strings.Contains(body, "lan_ipv4") {
 			err = errors.New("the agent has not registered its node yet")
@@ -148,7 +150,7 @@ func (p consulPair) compare(ctx context.Context, method, path, body string) (str
 		}
 		var decoded any
 		if json.Unmarshal([]byte(text), &decoded) == nil {
-			text = string(mustFunc(json.Marshal(withoutIntendedDifferences("", decoded)))(p.t))
+			text = string(must.Get(json.Marshal(withoutIntendedDifferences("", decoded)))(p.T))
 		}
 		answers[i] = strconv.Itoa(status) + " " + strings.TrimSpace(text)
 	}
@@ -159,18 +161,18 @@ func (p consulPair) compare(ctx context.Context, method, path, body string) (str
 }
 
 func (p consulPair) put(path, body string) {
-	p.t.Helper()
-	if _, err := p.compare(testContext(p.t, waitTimeout), http.MethodPut, "agent/"+path, body); err != nil {
-		p.t.Error(err)
+	p.T.Helper()
+	if _, err := p.compare(harness.Context(p.T), http.MethodPut, "agent/"+path, body); err != nil {
+		p.T.Error(err)
 	}
 }
 
 // agree waits until both give the same answers, because each runs its checks at its own pace. The answer for the first
 // path must contain want, which shows that the last change has taken effect.
 func (p consulPair) agree(want string, paths ...string) {
-	p.t.Helper()
+	p.T.Helper()
 	for i, path := range paths {
-		p.eventually("the answers are equal", func(ctx context.Context) error {
+		p.Eventually("the answers are equal", func(ctx context.Context) error {
 			answer, err := p.compare(ctx, http.MethodGet, path, "")
 			if err == nil && i == 0 && !strings.Contains(answer, want) {
 				err = fmt.Errorf("%s lacks %s: %s", path, want, answer)
@@ -182,14 +184,14 @@ func (p consulPair) agree(want string, paths ...string) {
 
 // agreeOnHealth waits until a service has the given status, and compares every route that shows it.
 func (p consulPair) agreeOnHealth(service, status string) {
-	p.t.Helper()
+	p.T.Helper()
 	p.agree(status, "agent/health/service/name/"+service+"?format=text", "agent/health/service/name/"+service,
 		"health/service/"+service, "health/service/"+service+"?passing", "health/checks/"+service,
 		"health/state/"+status, "health/node/127.0.0.1", "agent/checks")
 }
 
 func TestLongConsulAPIRespondsLikeARealConsul(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	p := newConsulPair(t)
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()
@@ -257,7 +259,7 @@ func TestLongConsulAPIRespondsLikeARealConsul(t *testing.T) {
 
 	for _, d := range intendedStatusDifferences {
 		for api, want := range map[*localfleet.API]int{p.consul: d.consul, p.API: d.rollcall} {
-			if _, err := api.Expect(testContext(t, waitTimeout), want, d.method, "/v1/"+d.path, d.body); err != nil {
+			if _, err := api.Expect(harness.Context(t), want, d.method, "/v1/"+d.path, d.body); err != nil {
 				t.Errorf("the list of differences is outdated (%s): %v", d.reason, err)
 			}
 		}

@@ -1,37 +1,28 @@
-package e2e
+package consul
 
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// buildClient builds a program that has Consul's own client into dir.
-func buildClient(t *testing.T, dir, program string) {
-	t.Helper()
-	c := exec.CommandContext(t.Context(), "go", "build", "-o", dir, program)
-	c.Dir = filepath.Join("testdata", "consul")
-	if out, err := c.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", program, err, out)
-	}
-}
-
 // Consul's own client reads all that it asks for, and its query is answered when an endpoint dies.
 func TestConsulsClientFollowsTheFleet(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	dir := t.TempDir()
-	buildClient(t, dir, ".")
-	h := newHarness(t)
-	h.eds("--consul")
-	first, second := h.upstream("--tag", "version=2", "--az", "eu-a", "--weight", "5"), h.upstream()
-	h.eventually("both endpoints are served", func(ctx context.Context) error {
+	harness.GoBuild(t, "e2e/testdata/consul", dir)
+	h := harness.New(t)
+	h.AddEDS("--consul")
+	first, second := h.AddUpstream("--tag", "version=2", "--az", "eu-a", "--weight", "5"), h.AddUpstream()
+	h.Eventually("both endpoints are served", func(ctx context.Context) error {
 		var list []any
 		err := h.API.Get(ctx, "/v1/catalog/service/"+h.Service, &list)
 		if err == nil && len(list) != 2 {
@@ -39,7 +30,7 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		}
 		return err
 	})
-	reader := mustFunc(localfleet.Start(localfleet.Command{
+	reader := must.Get(localfleet.Start(localfleet.Command{
 		Name: "reader", Path: filepath.Join(dir, "consul"), Args: []string{h.Addresses.HTTP, h.Service}, LogFile: filepath.Join(dir, "log"),
 	}))(t)
 	t.Cleanup(func() {
@@ -54,7 +45,7 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 			want = append(want, localfleet.LoopbackAddr(u.Port)+"=passing")
 		}
 		slices.Sort(want)
-		h.eventually(fmt.Sprintf("the reader has %q", want), func(context.Context) error {
+		h.Eventually(fmt.Sprintf("the reader has %q", want), func(context.Context) error {
 			lines := strings.Split(strings.TrimSpace(reader.Log()), "\n")
 			got := strings.Fields(lines[len(lines)-1])
 			if len(got) == 0 || got[0] != "serving" || !slices.Equal(slices.Sorted(slices.Values(got[1:])), want) {
@@ -64,8 +55,8 @@ func TestConsulsClientFollowsTheFleet(t *testing.T) {
 		})
 	}
 	serving(first, second)
-	h.awaitLogLine(reader, "datacenter "+h.Pool, "leader "+h.Addresses.HTTP, "known true", "tags [version=2]")
-	h.awaitLogLine(reader, "endpoint "+first.ID, "127.0.0.1", fmt.Sprint(first.Port), "map[version:2]", " 5 eu-a")
+	h.AwaitLogLine(reader, "datacenter "+h.Pool, "leader "+h.Addresses.HTTP, "known true", "tags [version=2]")
+	h.AwaitLogLine(reader, "endpoint "+first.ID, "127.0.0.1", fmt.Sprint(first.Port), "map[version:2]", " 5 eu-a")
 	killed := time.Now()
 	first.Kill()
 	serving(second)

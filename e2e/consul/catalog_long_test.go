@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package consul
 
 import (
 	"context"
@@ -8,41 +8,30 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// sample returns a file of examples/consul, for the EDS server of h.
-func (h *harness) sample(name string) string {
-	h.t.Helper()
-	return strings.ReplaceAll(string(mustFunc(os.ReadFile("../examples/consul/"+name))(h.t)), "127.0.0.1:8080", h.Addresses.HTTP)
-}
-
-// fetchCondaBinary returns the path of a program from conda-forge.
-func fetchCondaBinary(t *testing.T, name, version string) string {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "../scripts/fetch-program.sh", name, version).Output()
-	if err != nil {
-		prereq.Missing(t, "this test needs %s %s: install micromamba, which fetches it (%v)", name, version, err)
-	}
-	return strings.TrimSpace(string(out))
+// exampleConfig returns a file of examples/consul, for the EDS server of h.
+func exampleConfig(h *harness.Fleet, name string) string {
+	h.T.Helper()
+	return strings.ReplaceAll(string(harness.ReadFile(h.T, "examples/consul/"+name)), "127.0.0.1:8080", h.Addresses.HTTP)
 }
 
 // Debian's Prometheus is built without Consul.
 func TestLongPrometheusReadsTheCatalog(t *testing.T) {
-	t.Parallel()
-	prometheus := fetchCondaBinary(t, "prometheus", "2.34.0")
-	h := newHarness(t)
-	h.eds("--consul")
-	first, second := h.upstream(), h.upstream()
-	shows := h.prometheusOn(mustFunc(localfleet.FreePort())(t), prometheus, h.sample("prometheus.yaml"))
+	harness.Parallel(t)
+	prometheus := harness.FetchCondaBinary(t, "prometheus", "2.34.0")
+	h := harness.New(t)
+	h.AddEDS("--consul")
+	first, second := h.AddUpstream(), h.AddUpstream()
+	shows := h.StartPrometheus(harness.FreePort(t), prometheus, exampleConfig(h, "prometheus.yaml"))
 	one, two := localfleet.LoopbackAddr(first.Port)+" "+h.Service, localfleet.LoopbackAddr(second.Port)+" "+h.Service
 	shows(one+" passing", two+" passing")
 	killed := time.Now()
@@ -52,20 +41,20 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 }
 
 func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
-	t.Parallel()
-	traefik := fetchCondaBinary(t, "traefik", "3.7.1")
-	h := newHarness(t)
-	h.eds("--consul")
+	harness.Parallel(t)
+	traefik := harness.FetchCondaBinary(t, "traefik", "3.7.1")
+	h := harness.New(t)
+	h.AddEDS("--consul")
 	claim := "traefik.http.routers.claim."
-	h.upstream("--service", "other", "--tag", claim+"rule=Host(`"+h.Service+"`)", "--tag", claim+"priority=1000")
-	first, second := h.upstream(), h.upstream()
-	address := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
-	h.program(traefik, strings.ReplaceAll(h.sample("traefik.yaml"), "127.0.0.1:8000", address), "--configFile=FILE")
+	h.AddUpstream("--service", "other", "--tag", claim+"rule=Host(`"+h.Service+"`)", "--tag", claim+"priority=1000")
+	first, second := h.AddUpstream(), h.AddUpstream()
+	address := localfleet.LoopbackAddr(harness.FreePort(t))
+	h.StartConfigured(traefik, strings.ReplaceAll(exampleConfig(h, "traefik.yaml"), "127.0.0.1:8000", address), "--configFile=FILE")
 	client := localfleet.NewClient(address, true).WithHost(h.Service)
 	t.Cleanup(client.Close)
 	answer := func(ids ...string) {
 		t.Helper()
-		h.eventually(fmt.Sprintf("%d endpoints answer through Traefik", len(ids)), func(ctx context.Context) error { return client.ExpectIDs(ctx, ids...) })
+		h.Eventually(fmt.Sprintf("%d endpoints answer through Traefik", len(ids)), func(ctx context.Context) error { return client.ExpectIDs(ctx, ids...) })
 	}
 	answer(first.ID, second.ID)
 	killed := time.Now()
@@ -75,23 +64,23 @@ func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 }
 
 // A thousand queries wait for a change, and cost an EDS server little.
-func TestLongAThousandQueriesWait(t *testing.T) {
-	t.Parallel()
+func TestLongServerHoldsAThousandBlockingQueries(t *testing.T) {
+	harness.Parallel(t)
 	const queries = 1000
-	h := newHarness(t)
-	eds, first := h.eds("--consul", "--max-connections", "2000"), h.upstream()
+	h := harness.New(t)
+	eds, first := h.AddEDS("--consul", "--max-connections", "2000"), h.AddUpstream()
 	url := "http://" + h.Addresses.HTTP + "/v1/health/service/" + h.Service
 	var index string
-	h.eventually("the endpoint is served", func(ctx context.Context) error {
+	h.Eventually("the endpoint is served", func(ctx context.Context) error {
 		body, next, err := query(ctx, url)
 		if index = next; err == nil && !strings.Contains(body, first.ID) {
 			err = fmt.Errorf("the answer is %s", body)
 		}
 		return err
 	})
-	before := resident(t, eds.PID())
+	before := harness.ResidentKB(t, eds.PID())
 	answered := make(chan error, queries)
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.ContextFor(t, 3*time.Minute)
 	for range queries {
 		go func() {
 			body, has, err := "passing", index, error(nil)
@@ -101,22 +90,22 @@ func TestLongAThousandQueriesWait(t *testing.T) {
 			answered <- err
 		}()
 	}
-	h.eventually("all queries wait", func(ctx context.Context) error {
+	h.Eventually("all queries wait", func(ctx context.Context) error {
 		metrics, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 		if err == nil && !strings.Contains(metrics, fmt.Sprintf("rollcall_blocking_queries %d\n", queries)) {
 			err = errors.New("some do not")
 		}
 		return err
 	})
-	cost := resident(t, eds.PID()) - before
+	cost := harness.ResidentKB(t, eds.PID()) - before
 	t.Logf("%d waiting queries cost %d KB", queries, cost)
 	if cost > 40_000 {
 		t.Errorf("%d waiting queries cost %d KB, want 40,000 at most", queries, cost)
 	}
 	changed := time.Now()
-	must(t, 0, first.Signal(syscall.SIGTERM))
+	must.NoError(t, first.Signal(syscall.SIGTERM))
 	for range queries {
-		must(t, 0, <-answered)
+		must.NoError(t, <-answered)
 	}
 	t.Logf("all are answered %v after a change", time.Since(changed).Round(time.Millisecond))
 }
@@ -134,16 +123,4 @@ func query(ctx context.Context, url string) (body, index string, err error) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	return string(b), resp.Header.Get("X-Consul-Index"), err
-}
-
-// resident returns the memory of a process, in KB.
-func resident(t *testing.T, pid int) (kb int) {
-	t.Helper()
-	for line := range strings.Lines(string(mustFunc(os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)))(t))) {
-		if n, _ := fmt.Sscanf(line, "VmRSS: %d kB", &kb); n == 1 {
-			return kb
-		}
-	}
-	t.Fatalf("process %d has no VmRSS", pid)
-	return 0
 }

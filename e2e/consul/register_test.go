@@ -1,4 +1,4 @@
-package e2e
+package consul
 
 import (
 	"context"
@@ -15,20 +15,22 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestConsulsClientRegisters(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	dir := t.TempDir()
-	buildClient(t, dir, "./register")
+	harness.GoBuild(t, "e2e/testdata/consul/register", dir)
 	registersAtConsul(t, noRetries, filepath.Join(dir, "register"))
 }
 
 func TestConsulsClientInPythonRegisters(t *testing.T) {
-	t.Parallel()
-	folder := mustFunc(exec.CommandContext(t.Context(), "../scripts/fetch-python.sh", "testdata/consul/requirements.txt").Output())(t)
-	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+strings.TrimSpace(string(folder)), "python3", mustFunc(filepath.Abs("testdata/consul/register.py"))(t))
+	harness.Parallel(t)
+	folder := must.Get(exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/consul/requirements.txt").Output())(t)
+	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+strings.TrimSpace(string(folder)), "python3", must.Get(filepath.Abs("e2e/testdata/consul/register.py"))(t))
 }
 
 var noRetries = []string{"--no-retries"} // of an Envoy
@@ -37,49 +39,44 @@ var noRetries = []string{"--no-retries"} // of an Envoy
 // and leave without the loss of a request.
 func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	t.Helper()
-	h := newHarness(t)
-	consul := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
-	eds := h.eds("--consul-http", consul)
-	h.envoy("grpc", envoy...)
+	h := harness.New(t)
+	consul := localfleet.LoopbackAddr(harness.FreePort(t))
+	eds := h.AddEDS("--consul-http", consul)
+	h.AddEnvoy("grpc", envoy...)
 	start := func() (*localfleet.Process, string) {
-		port, id, dir := strconv.Itoa(mustFunc(localfleet.FreePort())(t)), uuid.NewString(), t.TempDir()
-		p := mustFunc(localfleet.Start(localfleet.Command{
-			Name: "program", Path: mustFunc(exec.LookPath(command[0]))(t), Dir: dir, LogFile: filepath.Join(dir, "log"),
+		port, id, dir := strconv.Itoa(harness.FreePort(t)), uuid.NewString(), t.TempDir()
+		p := harness.Start(t, localfleet.Command{
+			Name: "program", Path: must.Get(exec.LookPath(command[0]))(t), Dir: dir, LogFile: filepath.Join(dir, "log"),
 			Args: slices.Concat(command[1:], []string{consul, h.Service, port, id}),
-		}))(t)
-		t.Cleanup(func() {
-			if p.Kill(); t.Failed() {
-				t.Logf("the program:\n%s", p.Tail(25))
-			}
 		})
 		return p, id
 	}
 	serves := func(ids ...string) {
 		t.Helper()
-		h.eventually("the programs are served", func(ctx context.Context) error { return h.Client.ExpectIDs(ctx, ids...) })
+		h.Eventually("the programs are served", func(ctx context.Context) error { return h.Client.ExpectIDs(ctx, ids...) })
 	}
 	first, one := start()
 	serves(one)
 	_, two := start()
 	serves(one, two)
-	load := h.load()
+	load := h.StartLoad()
 	time.Sleep(16 * time.Second) // No registration may become overdue for twice its TTL.
 	if log := eds.Log(); strings.Contains(log, "were not renewed") {
 		t.Errorf("the programs are late: %s", log)
 	}
-	must(t, 0, first.Signal(syscall.SIGTERM))
+	must.NoError(t, first.Signal(syscall.SIGTERM))
 	<-first.Done()
 	removalCause := regexp.MustCompile(`endpoint removed.*it is about to leave`)
 	if !slices.Equal(envoy, noRetries) {
 		// An application that needs retries closes its port before it deregisters, so a health check may notice first.
 		removalCause = regexp.MustCompile(`endpoint removed.*(it is about to leave|refuses? connections)`)
 	}
-	h.eventually("the endpoint is removed", func(context.Context) error {
+	h.Eventually("the endpoint is removed", func(context.Context) error {
 		if !removalCause.MatchString(eds.Log()) {
 			return fmt.Errorf("the log does not match %s", removalCause)
 		}
 		return nil
 	})
-	h.assertNoFailures(load)
+	h.AssertNoFailures(load)
 	serves(two)
 }
