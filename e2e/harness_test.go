@@ -193,14 +193,6 @@ func (h *harness) request(want int, method, path, body string) string {
 	return must(h.t, got, err)
 }
 
-// rollcall runs a CLI command against the EDS server, and fails the test unless it succeeds.
-func (h *harness) rollcall(args ...string) {
-	h.t.Helper()
-	if code, out := rollcall(h.t, append(args, "--server", "http://"+h.Addresses.HTTP)...); code != 0 {
-		h.t.Fatalf("rollcall %q: exit code %d: %s", args, code, out)
-	}
-}
-
 // requestService sends a request to /edsservice for the fleet's service, and fails the test unless its status is want.
 func (h *harness) requestService(want int, method, body string) string {
 	h.t.Helper()

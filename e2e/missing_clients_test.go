@@ -51,8 +51,3 @@ func (p *serverPair) awaitVerdictAt(text string, servers ...int) {
 		})
 	}
 }
-
-// drainCommand drains u and waits briefly, so that a command that is expected to time out can be repeated.
-func (p *serverPair) drainCommand(u *localfleet.Upstream) string {
-	return fmt.Sprintf("drain %s %s --for 2h --wait-timeout 1s", p.Service, local(u.Port))
-}

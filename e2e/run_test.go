@@ -1,9 +1,7 @@
 package e2e
 
 import (
-	"os"
 	"path/filepath"
-	"strconv"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -38,11 +36,4 @@ func (h *harness) command(dir string, args ...string) *localfleet.Process {
 		}
 	})
 	return p
-}
-
-func (h *harness) pythonApp() (dir, port string) {
-	h.t.Helper()
-	dir, port = h.t.TempDir(), strconv.Itoa(mustFunc(localfleet.FreePort())(h.t))
-	must(h.t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(pythonServer), 0o600))
-	return dir, port
 }

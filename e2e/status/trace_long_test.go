@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package status
 
 import (
 	"context"
@@ -8,12 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -35,34 +36,32 @@ type traced struct {
 
 // The receiver of the real OpenTelemetry collector takes a trace of each change.
 func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
-	t.Parallel()
-	dir, addr := t.TempDir(), localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
-	if out, err := exec.CommandContext(t.Context(), "go", "-C", "testdata/collector", "build", "-o", dir, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	collector := mustFunc(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
+	harness.Parallel(t)
+	dir, addr := t.TempDir(), localfleet.LoopbackAddr(harness.FreePort(t))
+	harness.GoBuild(t, "e2e/testdata/collector", dir)
+	collector := must.Get(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(collector.Kill)
-	must(t, 0, collector.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+	must.NoError(t, collector.Await(harness.Context(t), func(ctx context.Context) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return err
 		}
 		return conn.Close()
 	}))
-	h := newHarness(t)
-	h.Binary = wrapBinary(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)
-	h.eds()
-	h.envoy(envoy.DeltaADS, "--node-id", "edge-7")
+	h := harness.New(t)
+	h.Binary = harness.WrapBinary(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)
+	h.AddEDS()
+	h.AddEnvoy(envoy.DeltaADS, "--node-id", "edge-7")
 	awaitTraces := func(n int) {
 		t.Helper()
-		h.eventually(fmt.Sprintf("the collector has %d traces", n), func(context.Context) error {
+		h.Eventually(fmt.Sprintf("the collector has %d traces", n), func(context.Context) error {
 			return checkTraces(collector.Log(), n, []string{"decide", "acknowledge edge-7", "change of " + h.Service})
 		})
 	}
-	u := h.upstream()
-	h.awaitUpstreams(u)
+	u := h.AddUpstream()
+	h.AwaitUpstreams(u)
 	awaitTraces(1)
-	must(t, 0, u.Stop(testContext(t, waitTimeout)))
+	must.NoError(t, u.Stop(harness.Context(t)))
 	awaitTraces(2)
 }
 

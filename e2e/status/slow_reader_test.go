@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"bufio"
@@ -12,13 +12,16 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-// readers waits until n clients read events.
-func (h *harness) readers(want float64) {
-	h.t.Helper()
-	h.eventually("readers of events", func(ctx context.Context) error {
-		got, err := h.metric(ctx, "rollcall_event_readers")
+// awaitEventReaders waits until n clients read events.
+func awaitEventReaders(h *harness.Fleet, want float64) {
+	h.T.Helper()
+	h.Eventually("readers of events", func(ctx context.Context) error {
+		got, err := harness.Metric(ctx, h.API, "rollcall_event_readers")
 		if err == nil && got != want {
 			err = fmt.Errorf("there are %v, want %v", got, want)
 		}
@@ -26,68 +29,68 @@ func (h *harness) readers(want float64) {
 	})
 }
 
-// deaf requests events with a tiny buffer, and reads none.
-func (h *harness) deaf() net.Conn {
-	h.t.Helper()
+// openStalledReader requests events with a tiny buffer, and reads none.
+func openStalledReader(h *harness.Fleet) net.Conn {
+	h.T.Helper()
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		control := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 4096) })
 		return errors.Join(err, control)
 	}}
-	conn := mustFunc(dialer.DialContext(testContext(h.t, waitTimeout), "tcp", h.Addresses.HTTP))(h.t)
-	h.t.Cleanup(func() { _ = conn.Close() })
-	mustFunc(fmt.Fprintf(conn, "GET /events HTTP/1.1\r\nHost: %s\r\n\r\n", h.Addresses.HTTP))(h.t)
+	conn := must.Get(dialer.DialContext(harness.Context(h.T), "tcp", h.Addresses.HTTP))(h.T)
+	h.T.Cleanup(func() { _ = conn.Close() })
+	must.Get(fmt.Fprintf(conn, "GET /events HTTP/1.1\r\nHost: %s\r\n\r\n", h.Addresses.HTTP))(h.T)
 	return conn
 }
 
 // Readers that do not read are disconnected. Meanwhile others receive all events, and writes are
 // answered without delay.
 func TestReadersThatReadNothingAreDisconnectedAndDelayNoOther(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds("--http-rate", "0")
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS("--http-rate", "0")
 	const many, hosts = 50, 1000
-	hears := h.subscribeEvents("")
+	hears := h.SubscribeEvents("")
 	deaf := make([]net.Conn, many)
 	for i := range deaf {
-		deaf[i] = h.deaf()
+		deaf[i] = openStalledReader(h)
 	}
-	h.readers(1 + many)
+	awaitEventReaders(h, 1+many)
 	memory := func() float64 {
-		return mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t)
+		return must.Get(harness.Metric(harness.Context(t), h.API, "process_resident_memory_bytes"))(t)
 	}
 	before := memory()
 
 	list := listOf(hosts)
-	var heard []event
+	var heard []harness.Event
 	var slowest time.Duration
 	for began, left := time.Now(), 1.0+many; left > 1; {
-		if time.Since(began) > 3*waitTimeout { // the kernel takes megabytes for each first
+		if time.Since(began) > 3*harness.Timeout { // the kernel takes megabytes for each first
 			t.Fatalf("after %d events there are still %v readers", len(heard), left)
 		}
 		for _, step := range []struct {
 			status       int
 			method, body string
 		}{{http.StatusCreated, "POST", list}, {http.StatusNoContent, "DELETE", ""}} {
-			h.request(step.status, step.method, "/edsservice/large", step.body)
+			h.Request(step.status, step.method, "/edsservice/large", step.body)
 			for range 1 + hosts { // the list and its hosts
-				heard = append(heard, hears.next(t))
+				heard = append(heard, hears.Next(t))
 			}
 		}
 		asked := time.Now()
-		h.override(200, "PATCH", "10.0.0.1:80", fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+len(heard)%1000))
+		h.RequestOverride(200, "PATCH", "10.0.0.1:80", fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+len(heard)%1000))
 		slowest = max(slowest, time.Since(asked))
-		heard = append(heard, hears.next(t))
-		left = mustFunc(h.metric(testContext(t, waitTimeout), "rollcall_event_readers"))(t)
+		heard = append(heard, hears.Next(t))
+		left = must.Get(harness.Metric(harness.Context(t), h.API, "rollcall_event_readers"))(t)
 		time.Sleep(100 * time.Millisecond) // Pacing the writes leaves CPU time for the tests that run in parallel.
 	}
 	consecutive(t, heard)
 	grown := memory() - before
 	t.Logf("%d events, the slowest write took %s, %.1f MB more", len(heard), slowest, grown/1e6)
-	if slowest > prompt || grown > 200<<20 {
+	if slowest > 5*time.Second || grown > 200<<20 {
 		t.Error("that is too much")
 	}
 	for _, conn := range deaf {
-		_ = conn.SetReadDeadline(time.Now().Add(waitTimeout))
+		_ = conn.SetReadDeadline(time.Now().Add(harness.Timeout))
 		if _, err := io.Copy(io.Discard, bufio.NewReader(conn)); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal("a connection was not closed")
 		}

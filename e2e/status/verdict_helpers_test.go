@@ -1,10 +1,9 @@
-package e2e
+package status
 
 import (
 	"context"
 	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,20 +11,23 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // paged is a fleet with two EDS servers, each of which has its console open.
 type paged struct {
-	*serverPair
+	*harness.Pair
 	pages [2]*browser.Page
 }
 
-func (p *serverPair) paged() *paged {
-	p.t.Helper()
-	w := &paged{serverPair: p}
+func openPages(p *harness.Pair) *paged {
+	p.T.Helper()
+	w := &paged{Pair: p}
 	for i := range w.pages {
-		w.pages[i] = p.console().page
+		w.pages[i] = webconsole.Open(p.Fleet).Page
 		w.visit(i)
 	}
 	return w
@@ -33,8 +35,8 @@ func (p *serverPair) paged() *paged {
 
 // visit opens the i-th server's console in its tab.
 func (w *paged) visit(i int) {
-	w.t.Helper()
-	must(w.t, 0, w.pages[i].Do(chromedp.Navigate("http://"+w.at[i].HTTP+"/")))
+	w.T.Helper()
+	must.NoError(w.T, w.pages[i].Do(chromedp.Navigate("http://"+w.At[i].HTTP+"/")))
 }
 
 // bothServers are those of a pair.
@@ -42,14 +44,14 @@ var bothServers = []int{0, 1}
 
 // names waits until rollcall status and the open page begin with a problem that has these parts, at each of the servers.
 func (w *paged) names(servers []int, parts ...string) {
-	w.t.Helper()
+	w.T.Helper()
 	page := fmt.Sprintf("document.title.startsWith('✕') && document.querySelector('h1.bad') && %s", hasAll(".trouble", parts))
 	w.verdict(servers, 5, parts, page)
 }
 
 // isWell waits until both say at both servers that all is well.
 func (w *paged) isWell() {
-	w.t.Helper()
+	w.T.Helper()
 	w.verdict(bothServers, 0, []string{"all is well"}, "document.title.startsWith('✓ All is well') && document.querySelector('h1.good') && !document.querySelector('.bad:not(path), .truth p')")
 }
 
@@ -64,8 +66,8 @@ func hasAll(selector string, parts []string) string {
 
 // verdict waits for the exit code and the first line of rollcall status, and until page is true, and logs how long each took.
 func (w *paged) verdict(servers []int, code int, parts []string, page string) {
-	w.t.Helper()
-	ctx, began := testContext(w.t, waitTimeout), time.Now()
+	w.T.Helper()
+	ctx, began := harness.Context(w.T), time.Now()
 	var (
 		waiting  sync.WaitGroup
 		commands [2]time.Duration
@@ -74,7 +76,7 @@ func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 	timed := func(took *time.Duration, wait func() error) {
 		waiting.Go(func() {
 			if err := wait(); err != nil {
-				w.t.Error(err)
+				w.T.Error(err)
 			}
 			*took = time.Since(began).Round(100 * time.Millisecond)
 		})
@@ -83,15 +85,15 @@ func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 		timed(&commands[i], func() error { return w.begins(ctx, i, code, parts) })
 		timed(&pages[i], func() error { return w.pages[i].Until(ctx, page) })
 	}
-	if waiting.Wait(); w.t.Failed() {
-		w.t.FailNow()
+	if waiting.Wait(); w.T.Failed() {
+		w.T.FailNow()
 	}
-	w.t.Logf("status after %v, the page after %v: %q", commands, pages, parts)
+	w.T.Logf("status after %v, the page after %v: %q", commands, pages, parts)
 }
 
 // begins waits until rollcall status at the i-th server ends with code, and has these parts in its first line.
 func (w *paged) begins(ctx context.Context, i, code int, parts []string) error {
-	return awaitFirstLineOf(ctx, code, parts, binary, "status", "--server", w.at[i].HTTP)
+	return awaitFirstLineOf(ctx, code, parts, harness.Binary, "status", "--server", w.At[i].HTTP)
 }
 
 // awaitFirstLineOf repeats a command until it exits with code, and has these parts in its first line.
@@ -100,7 +102,7 @@ func awaitFirstLineOf(ctx context.Context, code int, parts []string, program str
 		cmd := exec.CommandContext(ctx, program, args...)
 		out, err := cmd.CombinedOutput()
 		first, _, _ := strings.Cut(string(out), "\n")
-		if cmd.ProcessState.ExitCode() == code && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(first, part) }) {
+		if cmd.ProcessState.ExitCode() == code && harness.ContainsAll(first, parts) {
 			return nil
 		}
 		time.Sleep(100 * time.Millisecond) // The poll is slow because each attempt starts a process.

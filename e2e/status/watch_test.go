@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"bufio"
@@ -7,12 +7,13 @@ import (
 	"errors"
 	"io"
 	"os/exec"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -25,14 +26,14 @@ type piped struct {
 	stderr bytes.Buffer
 }
 
-func (h *harness) watch(args ...string) *piped {
-	h.t.Helper()
-	p := &piped{t: h.t, lines: make(chan string, 10_000)}
-	p.cmd = exec.CommandContext(testContext(h.t, 2*waitTimeout), binary, append([]string{"watch", "--server", "http://" + h.Addresses.HTTP}, args...)...)
+func startWatch(h *harness.Fleet, args ...string) *piped {
+	h.T.Helper()
+	p := &piped{t: h.T, lines: make(chan string, 10_000)}
+	p.cmd = exec.CommandContext(harness.ContextFor(h.T, 2*harness.Timeout), harness.Binary, append([]string{"watch", "--server", "http://" + h.Addresses.HTTP}, args...)...)
 	p.cmd.Stderr = &p.stderr
-	p.out = mustFunc(p.cmd.StdoutPipe())(h.t)
-	must(h.t, 0, p.cmd.Start())
-	h.t.Cleanup(func() { _ = p.cmd.Process.Kill() })
+	p.out = must.Get(p.cmd.StdoutPipe())(h.T)
+	must.NoError(h.T, p.cmd.Start())
+	h.T.Cleanup(func() { _ = p.cmd.Process.Kill() })
 	go func() {
 		defer close(p.lines)
 		for r := bufio.NewReader(p.out); ; {
@@ -49,13 +50,13 @@ func (h *harness) watch(args ...string) *piped {
 // line waits for the next line that contains each of the parts.
 func (p *piped) line(parts ...string) string {
 	p.t.Helper()
-	for timeout := time.After(waitTimeout); ; {
+	for timeout := time.After(harness.Timeout); ; {
 		select {
 		case line, ok := <-p.lines:
 			if !ok {
 				p.t.Fatalf("it ended before a line with %q: %s", parts, p.stderr.String())
 			}
-			if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(line, part) }) {
+			if harness.ContainsAll(line, parts) {
 				return line
 			}
 		case <-timeout:
@@ -77,28 +78,28 @@ func (p *piped) wait() syscall.WaitStatus {
 // watched is a fleet with one upstream. The server coalesces changes in quick succession, so a test must read the events
 // of one change before it makes the next.
 type watched struct {
-	*harness
+	*harness.Fleet
 	one *localfleet.Upstream
 }
 
 func newWatched(t *testing.T) watched {
 	t.Helper()
-	h := newHarness(t)
-	h.eds()
-	w := watched{h, h.upstream()}
-	w.awaitListed(w.one)
+	h := harness.New(t)
+	h.AddEDS()
+	w := watched{h, h.AddUpstream()}
+	w.AwaitListed(w.one)
 	return w
 }
 
 func (w watched) drainOne() {
-	w.t.Helper()
-	w.override(200, "PATCH", w.one.ID, `{"state":"drain","reason":"disk"}`)
+	w.T.Helper()
+	w.RequestOverride(200, "PATCH", w.one.ID, `{"state":"drain","reason":"disk"}`)
 }
 
 // stop sends a signal, and returns the remaining output.
 func (p *piped) stop(sig syscall.Signal) (rest []string) {
 	p.t.Helper()
-	must(p.t, 0, p.cmd.Process.Signal(sig))
+	must.NoError(p.t, p.cmd.Process.Signal(sig))
 	for line := range p.lines {
 		rest = append(rest, line)
 	}
@@ -109,18 +110,18 @@ func (p *piped) stop(sig syscall.Signal) (rest []string) {
 }
 
 func TestWatchWritesALineForEachChangeIntoAPipe(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		w := newWatched(t)
-		p := w.watch()
-		p.line("endpoint is ", w.Service, local(w.one.Port), w.one.ID[:8], "up, weight 1")
-		two := w.upstream()
-		p.line("endpoint added ", w.Service, local(two.Port), two.ID[:8], "up, weight 1")
+		p := startWatch(w.Fleet)
+		p.line("endpoint is ", w.Service, localfleet.LoopbackAddr(w.one.Port), w.one.ID[:8], "up, weight 1")
+		two := w.AddUpstream()
+		p.line("endpoint added ", w.Service, localfleet.LoopbackAddr(two.Port), two.ID[:8], "up, weight 1")
 		w.drainOne()
 		p.line("override added ", w.Service, w.one.ID, "drain", "disk")
-		p.line("endpoint changed ", w.Service, local(w.one.Port), w.one.ID[:8]+" out")
+		p.line("endpoint changed ", w.Service, localfleet.LoopbackAddr(w.one.Port), w.one.ID[:8]+" out")
 		two.Kill()
-		p.line("endpoint changed ", local(two.Port), two.ID[:8], "down: its ports refuse connections") // it stays listed while none is served
+		p.line("endpoint changed ", localfleet.LoopbackAddr(two.Port), two.ID[:8], "down: its ports refuse connections") // it stays listed while none is served
 		for _, line := range p.stop(sig) {
 			if !strings.HasSuffix(line, "\n") {
 				t.Errorf("the last line is cut off: %q", line)
@@ -130,9 +131,9 @@ func TestWatchWritesALineForEachChangeIntoAPipe(t *testing.T) {
 }
 
 func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	w := newWatched(t)
-	p := w.watch("-o", "json")
+	p := startWatch(w.Fleet, "-o", "json")
 	type object struct {
 		Event, ID string
 		Data      struct {
@@ -143,7 +144,7 @@ func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
 	}
 	decode := func(line string) (o object) {
 		t.Helper()
-		must(t, 0, json.Unmarshal([]byte(line), &o))
+		must.NoError(t, json.Unmarshal([]byte(line), &o))
 		return o
 	}
 	begins := decode(p.line())
@@ -158,7 +159,7 @@ func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
 			}
 		}
 	}
-	two := w.upstream()
+	two := w.AddUpstream()
 	awaitEvent(func(o object) bool { return o.Event == "member" && o.Data.Change == "added" && o.Data.ID == two.ID })
 	awaitEvent(func(o object) bool { return o.Event == "endpoint" && o.Data.ID == two.ID && o.Data.Served })
 	w.drainOne()
@@ -175,13 +176,13 @@ func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
 
 // As in `rollcall watch | head -1`: it exits at the next change, without an error.
 func TestWatchEndsWhenThePipeIsClosed(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for _, args := range [][]string{nil, {"-o", "json"}} {
 		w := newWatched(t)
-		p := w.watch(args...)
+		p := startWatch(w.Fleet, args...)
 		p.line(w.one.ID[:8])
-		must(t, 0, p.out.Close())
-		w.override(200, "PATCH", w.one.ID, `{"state":"drain"}`)
+		must.NoError(t, p.out.Close())
+		w.RequestOverride(200, "PATCH", w.one.ID, `{"state":"drain"}`)
 		if status := p.wait(); !status.Signaled() || status.Signal() != syscall.SIGPIPE || p.stderr.Len() > 0 {
 			t.Errorf("%v: it ends with %v: %s", args, status, p.stderr.String())
 		}

@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -28,14 +30,14 @@ type incidents struct {
 }
 
 // Who is paged asks any EDS server that lives, or looks at its page. With -v the test says how long that takes.
-func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
-	t.Parallel()
-	f := incidents{paged: newServerPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
-	f.cart = f.upstream("--service", "cart", "--az", "b")
+func TestEachServerReportsTheCauseAndRemedyOfAnIncident(t *testing.T) {
+	harness.Parallel(t)
+	f := incidents{paged: openPages(harness.NewPair(t)), in: make(map[string]*localfleet.Upstream)}
+	f.cart = f.AddUpstream("--service", "cart", "--az", "b")
 	f.starts("a", "b", "c")
 	// A server that does not know all three endpoints yet would report "1 of 2" instead of "1 of 3".
-	watchedPair{f.serverPair}.awaitServed(f.Service, len(f.in))
-	f.envoy(envoy.GRPC)
+	f.Pair.AwaitServed(f.Service, len(f.in))
+	f.AddEnvoy(envoy.GRPC)
 	f.isWell()
 	for _, incident := range []struct {
 		name string
@@ -52,8 +54,8 @@ func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 		{"the server whose page is open dies", f.ownServerFallsSilent},
 	} {
 		if !t.Run(incident.name, func(sub *testing.T) {
-			f.t = sub
-			defer func() { f.t = t }()
+			f.T = sub
+			defer func() { f.T = t }()
 			incident.play()
 			f.isWell()
 		}) {
@@ -64,7 +66,7 @@ func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 
 func (f incidents) starts(zones ...string) {
 	for _, zone := range zones {
-		f.in[zone] = f.upstream("--az", zone, "--tag", "version=1")
+		f.in[zone] = f.AddUpstream("--az", zone, "--tag", "version=1")
 	}
 }
 
@@ -89,18 +91,18 @@ func (f incidents) endpointFails() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))
-	f.t.Cleanup(program.Close)
+	f.T.Cleanup(program.Close)
 	bad := program.Listener.Addr().String()
-	f.rollcall("merge", f.Service, bad, "--probe", "--wait")
-	load := f.load()
+	f.Rollcall("merge", f.Service, bad, "--probe", "--wait")
+	load := f.StartLoad()
 	broken.Store(true)
 	f.names(bothServers, "all requests", bad, "even though its health check passes", "rollcall why "+f.Service+" "+bad)
 	broken.Store(false)
 	f.isWell()
 	load.Stop()
-	f.rollcall("unpin", f.Service)
-	for _, api := range f.api { // A server that still lists the program when it closes would count it as lost.
-		f.eventually("the server has removed the program", func(ctx context.Context) error {
+	f.Rollcall("unpin", f.Service)
+	for _, api := range f.APIs { // A server that still lists the program when it closes would count it as lost.
+		f.Eventually("the server has removed the program", func(ctx context.Context) error {
 			var s client.Service
 			err := api.Get(ctx, "/edsservice/"+f.Service, &s)
 			if err == nil && slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Addr().String() == bad }) {
@@ -114,20 +116,20 @@ func (f incidents) endpointFails() {
 func (f incidents) zoneFallsSilent() {
 	zone := []*localfleet.Upstream{f.in["b"], f.cart}
 	for _, u := range zone {
-		must(f.t, 0, u.Signal(syscall.SIGSTOP))
+		must.NoError(f.T, u.Signal(syscall.SIGSTOP))
 	}
 	f.names(bothServers, "zone b", "endpoints have been down", "affected services: cart, "+f.Service, "rollcall hosts")
 	for _, u := range zone {
-		must(f.t, 0, u.Signal(syscall.SIGCONT))
+		must.NoError(f.T, u.Signal(syscall.SIGCONT))
 	}
 }
 
 func (f incidents) envoyRefuses() {
-	at := mustFunc(localfleet.FreeAddresses())(f.t)
-	boot := f.bootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", f.at[0].XDS, "--listen", at.Listener, "--admin", at.Admin)
+	at := harness.FreeAddresses(f.T)
+	boot := f.BootstrapWith("--dynamic", "--api", string(envoy.ADS), "--eds", f.At[0].XDS, "--listen", at.Listener, "--admin", at.Admin)
 	node, _ := boot["node"].(map[string]any)
 	node["id"], node["metadata"] = "edge-3", map[string]any{"rollcall": map[string]any{"listen": []any{"192.0.2.1:80"}}} // another machine's
-	refuses := f.command(f.t.TempDir(), "envoy", "run", "--envoy", envoyPath, "--bootstrap", f.writeYAML("refuses.yaml", boot))
+	refuses := f.StartRollcall(f.T.TempDir(), "envoy", "run", "--envoy", harness.EnvoyPath, "--bootstrap", f.WriteYAML("refuses.yaml", boot))
 	f.names(bothServers, "Envoy edge-3 rejected an update", "192.0.2.1", "rollcall clients")
 	refuses.Kill()
 }
@@ -135,21 +137,21 @@ func (f incidents) envoyRefuses() {
 // A release replaces the endpoint to which a list is pinned.
 func (f incidents) pinnedAreGone() {
 	pinned := f.in["a"]
-	f.rollcall("pin", f.Service, localfleet.LoopbackAddr(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
+	f.Rollcall("pin", f.Service, localfleet.LoopbackAddr(pinned.Port), "--reason", "bad deploy", "--actor", "ann")
 	f.starts("a")
-	must(f.t, 0, pinned.Stop(testContext(f.t, waitTimeout)))
+	must.NoError(f.T, pinned.Stop(harness.Context(f.T)))
 	f.names(bothServers, "every endpoint in the list that ann pinned", "(bad deploy) has been down", "3 other endpoints are healthy", "rollcall unpin "+f.Service)
-	f.rollcall("unpin", f.Service)
+	f.Rollcall("unpin", f.Service)
 }
 
 func (f incidents) canaryDies() {
-	canary := f.upstream("--az", "c", "--tag", "version=2")
-	f.awaitUpstreams(f.in["a"], f.in["b"], f.in["c"], canary)
-	f.rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
+	canary := f.AddUpstream("--az", "c", "--tag", "version=2")
+	f.AwaitUpstreams(f.in["a"], f.in["b"], f.in["c"], canary)
+	f.Rollcall("split", f.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
 	canary.Kill()
 	takenBack := []string{"version=2 no longer gets traffic: its ramp was rolled back", localfleet.LoopbackAddr(canary.Port), "rollcall hosts " + f.Service}
 	f.names(bothServers, takenBack...)
-	f.eventually("gossip has lost the canary", func(ctx context.Context) error {
+	f.Eventually("gossip has lost the canary", func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)
 		if err == nil && len(s.Hosts) > len(f.in) {
 			err = fmt.Errorf("the endpoints are %+v", s.Hosts)
@@ -157,21 +159,21 @@ func (f incidents) canaryDies() {
 		return err
 	})
 	f.names(bothServers, append(takenBack, "rollcall split "+f.Service+" auto")...)
-	f.rollcall("split", f.Service, "auto")
-	f.upstream("--az", "c") // in the place of the canary
+	f.Rollcall("split", f.Service, "auto")
+	f.AddUpstream("--az", "c") // in the place of the canary
 }
 
 func (f incidents) otherServerDies() {
-	f.eds[1].Kill()
-	f.names(bothServers[:1], "EDS server "+f.at[1].Gossip, "does not respond", "rollcall members")
+	f.Servers[1].Kill()
+	f.names(bothServers[:1], "EDS server "+f.At[1].Gossip, "does not respond", "rollcall members")
 	f.leadsToTheOther(1)
-	_, port, _ := net.SplitHostPort(f.at[1].HTTP)
-	must(f.t, 0, os.RemoveAll(filepath.Join(f.Dir, "eds-"+port))) // as a container without a volume
-	f.start(1)
+	_, port, _ := net.SplitHostPort(f.At[1].HTTP)
+	must.NoError(f.T, os.RemoveAll(filepath.Join(f.Dir, "eds-"+port))) // as a container without a volume
+	f.Start(1)
 	f.isWell()
-	f.eventually("the new server knows how old the state of an endpoint is", func(ctx context.Context) error {
+	f.Eventually("the new server knows how old the state of an endpoint is", func(ctx context.Context) error {
 		var since [2]time.Time
-		for i, api := range f.api {
+		for i, api := range f.APIs {
 			s, err := api.Service(ctx, f.Service)
 			if err != nil {
 				return err
@@ -192,20 +194,20 @@ func (f incidents) otherServerDies() {
 // A server whose machine is off closes no connection.
 func (f incidents) ownServerFallsSilent() {
 	// The other server has just restarted. The page can link to it only after it has loaded a status that lists it.
-	must(f.t, 0, f.pages[0].AwaitText(testContext(f.t, waitTimeout), "2 EDS servers"))
-	must(f.t, 0, f.eds[0].Signal(syscall.SIGSTOP))
-	silent := []string{"EDS server " + f.at[0].Gossip, "does not respond", "rollcall members"}
+	must.NoError(f.T, f.pages[0].AwaitText(harness.Context(f.T), "2 EDS servers"))
+	must.NoError(f.T, f.Servers[0].Signal(syscall.SIGSTOP))
+	silent := []string{"EDS server " + f.At[0].Gossip, "does not respond", "rollcall members"}
 	began := time.Now()
 	f.leadsToTheOther(0)
-	f.t.Logf("its own page after %s", time.Since(began).Round(100*time.Millisecond))
+	f.T.Logf("its own page after %s", time.Since(began).Round(100*time.Millisecond))
 	f.names(bothServers[1:], silent...)
-	must(f.t, 0, f.eds[0].Signal(syscall.SIGCONT))
+	must.NoError(f.T, f.Servers[0].Signal(syscall.SIGCONT))
 }
 
 // leadsToTheOther waits until the page of the i-th server says that it is gone, is no longer green, and links to the other one.
 func (f incidents) leadsToTheOther(i int) {
-	f.t.Helper()
-	must(f.t, 0, f.pages[i].Until(testContext(f.t, waitTimeout), fmt.Sprintf(
+	f.T.Helper()
+	must.NoError(f.T, f.pages[i].Until(harness.Context(f.T), fmt.Sprintf(
 		"%s && document.querySelector('.truth a')?.href === 'http://%s/' && document.title.startsWith('? no connection') && !document.querySelector('h1.good')",
-		hasAll(".truth", []string{"Connection lost", "the server does not answer"}), f.at[1-i].HTTP)))
+		hasAll(".truth", []string{"Connection lost", "the server does not answer"}), f.At[1-i].HTTP)))
 }

@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"context"
@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// counted waits until both servers know of the same requests to the fleet's service, and of so many at least.
-func (p *serverPair) counted(least uint32) (n uint32) {
-	p.t.Helper()
-	p.eventually("requests", func(ctx context.Context) error {
+// awaitSameRequestCount waits until both servers know of the same requests to the fleet's service, and of so many at least.
+func awaitSameRequestCount(p *harness.Pair, least uint32) (n uint32) {
+	p.T.Helper()
+	p.Eventually("requests", func(ctx context.Context) error {
 		var sums [2]uint32
-		for i, api := range p.api {
+		for i, api := range p.APIs {
 			var v client.Overview
 			if err := api.Get(ctx, "/overview?service="+p.Service, &v); err != nil {
 				return err
@@ -37,11 +38,11 @@ func (p *serverPair) counted(least uint32) (n uint32) {
 }
 
 // awaitNextPoint waits until each server has completed a data point that ended after this call.
-func (p *serverPair) awaitNextPoint() {
-	p.t.Helper()
+func awaitNextPoint(p *harness.Pair) {
+	p.T.Helper()
 	began := time.Now()
-	for i, api := range p.api {
-		p.eventually("the next data point", func(ctx context.Context) error {
+	for i, api := range p.APIs {
+		p.Eventually("the next data point", func(ctx context.Context) error {
 			var v client.Overview
 			err := api.Get(ctx, "/overview", &v)
 			if err == nil && !v.At.After(began) {
@@ -53,21 +54,21 @@ func (p *serverPair) awaitNextPoint() {
 }
 
 // An Envoy reports its requests to one server alone.
-func TestEachServerKnowsTheRequestsOfThePoolAfterARestartToo(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
+func TestEachServerReportsFleetWideRequestsEvenAfterARestart(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
 	// In its first exchange with a peer, a server may skip the requests that the peer has counted so far.
-	p.awaitNextPoint()
-	p.envoyOfBoth(envoy.GRPC)
-	p.awaitUpstreams(p.upstream())
+	awaitNextPoint(p)
+	p.AddEnvoyOfBoth(envoy.GRPC)
+	p.AwaitUpstreams(p.AddUpstream())
 	// Requests are counted only for a service that the server knows, and only once Envoy has begun to report.
-	watchedPair{p}.awaitServed(p.Service, 1)
-	p.requests(p.Service, func(s client.Service) bool { return s.Load.Clients == 1 })
+	p.AwaitServed(p.Service, 1)
+	p.AwaitReportedLoad(p.Service, func(s client.Service) bool { return s.Load.Clients == 1 })
 	const requests = 50
 	for range requests {
-		p.Client.Get(testContext(t, waitTimeout))
+		p.Client.Get(harness.Context(t))
 	}
-	before := p.counted(requests)
-	p.restart(p.fedBy(), syscall.SIGKILL)
-	p.counted(before)
+	before := awaitSameRequestCount(p, requests)
+	p.Restart(p.ConnectedServer(), syscall.SIGKILL)
+	awaitSameRequestCount(p, before)
 }

@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"context"
@@ -12,15 +12,17 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// history is that of the fleet's service, oldest first.
-func (h *harness) history() []client.StateChange {
-	h.t.Helper()
-	c := mustFunc(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(h.t)
+// readHistory is that of the fleet's service, oldest first.
+func readHistory(h *harness.Fleet) []client.StateChange {
+	h.T.Helper()
+	c := must.Get(client.New(client.Options{Servers: []string{h.Addresses.HTTP}}))(h.T)
 	defer c.Close()
-	got := mustFunc(c.History(testContext(h.t, waitTimeout), client.HistoryQuery{Service: h.Service}))(h.t)
+	got := must.Get(c.History(harness.Context(h.T), client.HistoryQuery{Service: h.Service}))(h.T)
 	slices.Reverse(got.Value)
 	return got.Value
 }
@@ -37,14 +39,14 @@ func states(u *localfleet.Upstream, changes []client.StateChange) string {
 }
 
 func TestHistoryOutlivesAnEDSServerThatCrashes(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	server := h.eds()
-	stays, dies := h.upstream(), h.upstream()
+	harness.Parallel(t)
+	h := harness.New(t)
+	server := h.AddEDS()
+	stays, dies := h.AddUpstream(), h.AddUpstream()
 	has := func(u *localfleet.Upstream, want string) {
 		t.Helper()
-		h.eventually("history", func(context.Context) error {
-			if got := states(u, h.history()); got != want {
+		h.Eventually("history", func(context.Context) error {
+			if got := states(u, readHistory(h)); got != want {
 				return fmt.Errorf("the states of %s are %q, want %q", u.ID, got, want)
 			}
 			return nil
@@ -54,19 +56,19 @@ func TestHistoryOutlivesAnEDSServerThatCrashes(t *testing.T) {
 	has(dies, "healthy")
 	dies.Kill()
 	has(dies, "healthy dead")
-	h.eventually("the death is written", func(context.Context) error {
-		db, err := os.ReadFile(databaseOf(h))
+	h.Eventually("the death is written", func(context.Context) error {
+		db, err := os.ReadFile(harness.DatabaseOf(h))
 		if err == nil && !regexp.MustCompile(`"id":"`+dies.ID+`","kind":"endpoint","state":"dead"`).Match(db) {
 			err = errors.New("it is not in the database")
 		}
 		return err
 	})
-	h.request(200, "PATCH", "/edsservice/other/hosts/10.1.2.3:80", `{"state":"drain"}`) // is on disk after it
-	before := h.history()
+	h.Request(200, "PATCH", "/edsservice/other/hosts/10.1.2.3:80", `{"state":"drain"}`) // is on disk after it
+	before := readHistory(h)
 
 	server.Kill()
-	h.eds()
-	after := h.history()
+	h.AddEDS()
+	after := readHistory(h)
 	if len(after) < len(before) || !slices.EqualFunc(before, after[:len(before)], func(a, b client.StateChange) bool { return a.At.Equal(b.At) && a.State == b.State }) {
 		t.Errorf("after the crash the history is\n%+v\nit was\n%+v", after, before)
 	}
@@ -81,16 +83,16 @@ func TestHistoryOutlivesAnEDSServerThatCrashes(t *testing.T) {
 }
 
 func TestRemovalSaysForHowLongEnvoysCouldUseTheEndpoint(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	stays, leaves := h.upstream(), h.upstream()
-	h.envoy("delta-ads")
-	h.awaitUpstreams(stays, leaves)
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	stays, leaves := h.AddUpstream(), h.AddUpstream()
+	h.AddEnvoy("delta-ads")
+	h.AwaitUpstreams(stays, leaves)
 	asked := time.Now()
-	h.request(200, "PATCH", "/edsservice/"+h.Service+"/hosts/"+leaves.ID, `{"state":"drain","reason":"disk"}`)
-	h.eventually("exposure", func(context.Context) error {
-		changes := h.history()
+	h.Request(200, "PATCH", "/edsservice/"+h.Service+"/hosts/"+leaves.ID, `{"state":"drain","reason":"disk"}`)
+	h.Eventually("exposure", func(context.Context) error {
+		changes := readHistory(h)
 		if len(changes) == 0 {
 			return errors.New("the history is empty")
 		}

@@ -1,4 +1,4 @@
-package e2e
+package status
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -65,8 +67,8 @@ func without(v any, path string) {
 }
 
 // fetchComparable returns the answer of the i-th server without its own fields, and its ETag.
-func (p *serverPair) fetchComparable(ctx context.Context, i int, path string, own []string) (any, string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.at[i].HTTP+path, http.NoBody)
+func fetchComparable(ctx context.Context, p *harness.Pair, i int, path string, own []string) (any, string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.At[i].HTTP+path, http.NoBody)
 	if err != nil {
 		return nil, "", err
 	}
@@ -93,16 +95,16 @@ func (p *serverPair) fetchComparable(ctx context.Context, i int, path string, ow
 }
 
 // sayTheSame waits until both servers give the same answers.
-func (p *serverPair) sayTheSame(host string) {
-	p.t.Helper()
+func sayTheSame(p *harness.Pair, host string) {
+	p.T.Helper()
 	for _, a := range alike {
 		path := strings.NewReplacer("{host}", host).Replace(a.path)
-		p.eventually(path+" is answered alike", func(ctx context.Context) error {
-			one, tag, err := p.fetchComparable(ctx, 0, path, a.own)
+		p.Eventually(path+" is answered alike", func(ctx context.Context) error {
+			one, tag, err := fetchComparable(ctx, p, 0, path, a.own)
 			if err != nil {
 				return err
 			}
-			other, otherTag, err := p.fetchComparable(ctx, 1, path, a.own)
+			other, otherTag, err := fetchComparable(ctx, p, 1, path, a.own)
 			if err == nil && (!reflect.DeepEqual(one, other) || tag != otherTag) {
 				err = fmt.Errorf("one says %s %v\nthe other %s %v", tag, one, otherTag, other)
 			}
@@ -111,29 +113,29 @@ func (p *serverPair) sayTheSame(host string) {
 	}
 }
 
-// version returns the version of a service's assignment at the i-th server, as sent to an Envoy that
+// assignmentVersion returns the version of a service's assignment at the i-th server, as sent to an Envoy that
 // polls.
-func (p *serverPair) version(i int, service string) string {
-	p.t.Helper()
-	body := mustFunc(p.api[i].Expect(testContext(p.t, waitTimeout), http.StatusOK, http.MethodPost, "/v3/discovery:endpoints", fmt.Sprintf(
-		`{"node":{"id":"poller","cluster":"c"},"type_url":"type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment","resource_names":[%q]}`, service)))(p.t)
+func assignmentVersion(p *harness.Pair, i int, service string) string {
+	p.T.Helper()
+	body := must.Get(p.APIs[i].Expect(harness.Context(p.T), http.StatusOK, http.MethodPost, "/v3/discovery:endpoints", fmt.Sprintf(
+		`{"node":{"id":"poller","cluster":"c"},"type_url":"type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment","resource_names":[%q]}`, service)))(p.T)
 	var answer struct {
 		Version   string           `json:"version_info"`
 		Resources []map[string]any `json:"resources"`
 	}
-	must(p.t, 0, json.Unmarshal([]byte(body), &answer))
+	must.NoError(p.T, json.Unmarshal([]byte(body), &answer))
 	if answer.Version == "" || len(answer.Resources) != 1 {
-		p.t.Fatalf("server %d is asked for %s and says %s", i, service, body)
+		p.T.Fatalf("server %d is asked for %s and says %s", i, service, body)
 	}
 	return answer.Version
 }
 
-// acknowledged waits until Envoy has acknowledged a version of the fleet's service, at either server.
-func (p *serverPair) acknowledged(version string) {
-	p.t.Helper()
-	p.eventually("envoy has version "+version, func(ctx context.Context) error {
+// awaitAckedVersion waits until Envoy has acknowledged a version of the fleet's service, at either server.
+func awaitAckedVersion(p *harness.Pair, version string) {
+	p.T.Helper()
+	p.Eventually("envoy has version "+version, func(ctx context.Context) error {
 		var seen strings.Builder
-		for _, api := range p.api {
+		for _, api := range p.APIs {
 			clients, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/clients", "")
 			if err != nil {
 				return err
@@ -155,51 +157,51 @@ func (p *serverPair) acknowledged(version string) {
 
 // All servers of a pool give the same answers and the same versions, so that an Envoy that connects
 // to another server is sent nothing.
-func TestTheServersOfAPoolSayTheSame(t *testing.T) {
-	t.Parallel()
-	p := newServerPair(t)
-	a := p.upstream("--az", "us-1a", "--tag", "rack=r1")
-	b, c := p.upstream("--weight", "3"), p.unroutedUpstream()
-	p.envoyOfBoth(envoy.GRPC)
-	p.hasHosts(a, b)
+func TestAllServersGiveTheSameAPIResponses(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	a := p.AddUpstream("--az", "us-1a", "--tag", "rack=r1")
+	b, c := p.AddUpstream("--weight", "3"), p.AddUnroutedUpstream()
+	p.AddEnvoyOfBoth(envoy.GRPC)
+	p.AwaitEndpoints(a, b)
 
 	at := func(i, want int, method, path, body string) {
 		t.Helper()
-		_, err := p.api[i].Expect(testContext(t, waitTimeout), want, method, path, body)
-		must(t, 0, err)
+		_, err := p.APIs[i].Expect(harness.Context(t), want, method, path, body)
+		must.NoError(t, err)
 	}
-	p.patch(0, a.ID, `{"load_balancing_weight":7,"tags":{"rack":"r2","canary":true},"reason":"try","expires_in":"1h"}`)
-	p.overridden(a.ID)
-	p.patch(1, a.ID, `{"reason":"try again"}`)
-	p.patch(1, "10.9.9.9:80", `{"state":"drain"}`)
-	p.overridden(a.ID, "10.9.9.9:80")
+	p.Patch(0, a.ID, `{"load_balancing_weight":7,"tags":{"rack":"r2","canary":true},"reason":"try","expires_in":"1h"}`)
+	p.AwaitOverrides(a.ID)
+	p.Patch(1, a.ID, `{"reason":"try again"}`)
+	p.Patch(1, "10.9.9.9:80", `{"state":"drain"}`)
+	p.AwaitOverrides(a.ID, "10.9.9.9:80")
 	at(1, http.StatusCreated, "POST", "/edsservice/other?reason=more", localfleet.HostList(c.Port, 9))
-	p.overridden(a.ID, "10.9.9.9:80", "")
+	p.AwaitOverrides(a.ID, "10.9.9.9:80", "")
 	at(1, http.StatusOK, "PUT", "/edsservice/other?reason=less&expires_in=1s", localfleet.HostList(c.Port))
-	p.overridden(a.ID, "10.9.9.9:80") // the list has expired
+	p.AwaitOverrides(a.ID, "10.9.9.9:80") // the list has expired
 	at(0, http.StatusOK, "PUT", "/edsservice/"+p.Service, localfleet.HostList(a.Port, b.Port))
-	p.overridden(a.ID, "10.9.9.9:80", "")
-	p.sayTheSame(a.ID)
+	p.AwaitOverrides(a.ID, "10.9.9.9:80", "")
+	sayTheSame(p, a.ID)
 	at(0, http.StatusNoContent, "DELETE", "/edsservice/"+p.Service+"/hosts/10.9.9.9:80", "")
-	p.overridden(a.ID, "")
-	p.sayTheSame(a.ID)
+	p.AwaitOverrides(a.ID, "")
+	sayTheSame(p, a.ID)
 	for _, service := range []string{p.Service, "other"} {
-		if one, other := p.version(0, service), p.version(1, service); one != other {
+		if one, other := assignmentVersion(p, 0, service), assignmentVersion(p, 1, service); one != other {
 			t.Errorf("%s has version %s and %s", service, one, other)
 		}
 	}
-	version := p.version(0, p.Service)
-	p.acknowledged(version)
+	version := assignmentVersion(p, 0, p.Service)
+	awaitAckedVersion(p, version)
 
-	for i := range p.eds { // the same holds for a server that reads its disk and then hears from the other one
-		must(t, 0, p.eds[i].Stop(testContext(t, waitTimeout)))
-		p.start(i)
-		p.ready(i)
-		p.hasHosts(a, b)
-		p.sayTheSame(a.ID)
-		if now := p.version(i, p.Service); now != version {
+	for i := range p.Servers { // the same holds for a server that reads its disk and then hears from the other one
+		must.NoError(t, p.Servers[i].Stop(harness.Context(t)))
+		p.Start(i)
+		p.AwaitReady(i)
+		p.AwaitEndpoints(a, b)
+		sayTheSame(p, a.ID)
+		if now := assignmentVersion(p, i, p.Service); now != version {
 			t.Errorf("before it was started again its version was %s, now %s", version, now)
 		}
-		p.acknowledged(version)
+		awaitAckedVersion(p, version)
 	}
 }

@@ -1,6 +1,6 @@
 //go:build long
 
-package e2e
+package status
 
 import (
 	"context"
@@ -17,32 +17,34 @@ import (
 
 	statusv1 "google.golang.org/genproto/googleapis/rpc/status"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // alarm is a Prometheus with the packaged rules.
 type alarm struct {
-	*harness
+	*harness.Fleet
 	url string
 }
 
 // newAlarm starts a Prometheus that scrapes EDS servers. The rules are as packaged, but what has to
 // last for minutes has to last for a second.
-func (h *harness) newAlarm(servers ...string) alarm {
-	h.t.Helper()
-	dir, port := h.t.TempDir(), mustFunc(localfleet.FreePort())(h.t)
-	rules := mustFunc(os.ReadFile("../packaging/prometheus/rules.yaml"))(h.t)
+func newAlarm(h *harness.Fleet, servers ...string) alarm {
+	h.T.Helper()
+	dir, port := h.T.TempDir(), harness.FreePort(h.T)
+	rules := harness.ReadFile(h.T, "packaging/prometheus/rules.yaml")
 	rules = regexp.MustCompile(`for: [1-9]\w+`).ReplaceAll(rules, []byte("for: 1s"))
 	config := fmt.Sprintf("global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\n"+
 		"rule_files: [rules.yaml]\nscrape_configs: [{job_name: rollcall, static_configs: [{targets: [%s]}]}]\n", strings.Join(servers, ", "))
 	for name, content := range map[string][]byte{"rules.yaml": rules, "prometheus.yml": []byte(config)} {
-		must(h.t, 0, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+		must.NoError(h.T, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
-	p := mustFunc(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
+	p := must.Get(localfleet.Start(localfleet.Command{Name: "prometheus", Path: "prometheus", Dir: dir, LogFile: filepath.Join(dir, "log"), Args: []string{
 		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port),
-	}}))(h.t)
-	h.t.Cleanup(p.Kill)
+	}}))(h.T)
+	h.T.Cleanup(p.Kill)
 	return alarm{h, "http://" + localfleet.LoopbackAddr(port) + "/api/v1/"}
 }
 
@@ -79,9 +81,9 @@ func (a alarm) firing(ctx context.Context) (names []string, err error) {
 
 // fires waits until exactly these alerts fire.
 func (a alarm) fires(want ...string) {
-	a.t.Helper()
+	a.T.Helper()
 	slices.Sort(want)
-	a.eventually(fmt.Sprintf("%v fire", want), func(ctx context.Context) error {
+	a.Eventually(fmt.Sprintf("%v fire", want), func(ctx context.Context) error {
 		got, err := a.firing(ctx)
 		if err == nil && !slices.Equal(got, want) {
 			err = fmt.Errorf("%v do", got)
@@ -92,8 +94,8 @@ func (a alarm) fires(want ...string) {
 
 // scraped waits until Prometheus has a sample of each server.
 func (a alarm) scraped(servers int) {
-	a.t.Helper()
-	a.eventually("Prometheus has scraped the servers", func(ctx context.Context) error {
+	a.T.Helper()
+	a.Eventually("Prometheus has scraped the servers", func(ctx context.Context) error {
 		var data struct{ Result []any }
 		err := a.get(ctx, "query?query=rollcall_build_info", &data)
 		if err == nil && len(data.Result) != servers {
@@ -103,31 +105,31 @@ func (a alarm) scraped(servers int) {
 	})
 }
 
-func TestLongAlertsOfEnvoys(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	server := h.eds()
-	a := h.newAlarm(h.Addresses.HTTP)
-	proxy := childOf(t, h.envoy(envoy.GRPC).PID())
-	u := h.upstream()
-	h.awaitUpstreams(u)
+func TestLongAlertsFireForFaultsOfEnvoys(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	server := h.AddEDS()
+	a := newAlarm(h, h.Addresses.HTTP)
+	proxy := harness.ChildOf(t, h.AddEnvoy(envoy.GRPC).PID())
+	u := h.AddUpstream()
+	h.AwaitUpstreams(u)
 	a.scraped(1)
 	a.fires()
 
-	must(t, 0, syscall.Kill(proxy, syscall.SIGSTOP))
+	must.NoError(t, syscall.Kill(proxy, syscall.SIGSTOP))
 	u.Kill()
 	a.fires("EnvoyBehind", "ServiceHasNoEndpoint")
-	must(t, 0, syscall.Kill(proxy, syscall.SIGCONT))
+	must.NoError(t, syscall.Kill(proxy, syscall.SIGCONT))
 	a.fires("ServiceHasNoEndpoint")
-	h.upstream()
+	h.AddUpstream()
 	a.fires()
 
 	ctx, leave := context.WithCancel(t.Context())
-	stream := mustFunc(openEDSStream(ctx, t, h.Addresses.XDS, nil))(t)
-	request := edsRequest(h.Service)
-	must(t, 0, stream.Send(request))
-	request.ResponseNonce, request.ErrorDetail = mustFunc(stream.Recv())(t).GetNonce(), &statusv1.Status{Message: "bad port"}
-	must(t, 0, stream.Send(request))
+	stream := must.Get(harness.OpenEDSStream(ctx, t, h.Addresses.XDS, nil))(t)
+	request := harness.EDSRequest(h.Service)
+	must.NoError(t, stream.Send(request))
+	request.ResponseNonce, request.ErrorDetail = must.Get(stream.Recv())(t).GetNonce(), &statusv1.Status{Message: "bad port"}
+	must.NoError(t, stream.Send(request))
 	a.fires("EnvoyBehind", "EnvoyRefuses")
 	leave()
 	a.fires()
@@ -136,50 +138,50 @@ func TestLongAlertsOfEnvoys(t *testing.T) {
 }
 
 // Processes that hang answer neither probes nor gossip, as those that are cut off.
-func TestLongAlertsOfSilence(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	server := h.eds()
+func TestLongAlertsFireForUnresponsiveProcesses(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	server := h.AddEDS()
 	var ups []*localfleet.Upstream
 	for range 5 {
-		ups = append(ups, h.upstream())
+		ups = append(ups, h.AddUpstream())
 	}
-	h.awaitListed(ups...)
+	h.AwaitListed(ups...)
 	signal := func(sig syscall.Signal, ups ...*localfleet.Upstream) {
 		t.Helper()
 		for _, u := range ups {
-			must(t, 0, u.Signal(sig))
+			must.NoError(t, u.Signal(sig))
 		}
 	}
-	a := h.newAlarm(h.Addresses.HTTP)
+	a := newAlarm(h, h.Addresses.HTTP)
 	a.scraped(1)
 	signal(syscall.SIGSTOP, ups[1:]...)
 	a.fires("GuardActive")
 	signal(syscall.SIGSTOP, ups[0])
 	a.fires("GuardActive", "ServerIsolated")
-	must(t, 0, server.Stop(testContext(t, waitTimeout)))
-	mustFunc(h.StartEDS())(t)
+	must.NoError(t, server.Stop(harness.Context(t)))
+	must.Get(h.StartEDS())(t)
 	a.fires("ServerIsolated", "ServerNotSettled")
 	signal(syscall.SIGCONT, ups...)
 	a.fires()
 }
 
-func TestLongAlertsOfServersThatDiffer(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	withClock, set := setClock(t)
+func TestLongAlertsFireWhenServersDisagree(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	withClock, set := harness.BinaryWithClock(t)
 	start := func(args ...string) *localfleet.Process {
 		ordinary := h.Binary
 		h.Binary = withClock
 		defer func() { h.Binary = ordinary }()
-		return h.eds(args...)
+		return h.AddEDS(args...)
 	}
-	other := mustFunc(localfleet.FreeAddresses())(t)
+	other := harness.FreeAddresses(t)
 	api := localfleet.NewAPI(other.HTTP)
-	a := h.newAlarm(h.Addresses.HTTP, other.HTTP)
+	a := newAlarm(h, h.Addresses.HTTP, other.HTTP)
 	drain := func(api *localfleet.API, host string) {
 		t.Helper()
-		mustFunc(api.Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/"+host, `{"state":"drain"}`))(t)
+		must.Get(api.Expect(harness.Context(t), http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/"+host, `{"state":"drain"}`))(t)
 	}
 
 	set("-605000") // a little more than a week
@@ -190,52 +192,52 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 	set("+0")
 	a.fires("OverrideWithoutEnd")
 
-	second := mustFunc(h.StartEDSAt(other, "--max-services", "1"))(t)
-	must(t, 0, second.Await(testContext(t, waitTimeout), api.Ready))
+	second := must.Get(h.StartEDSAt(other, "--max-services", "1"))(t)
+	must.NoError(t, second.Await(harness.Context(t), api.Ready))
 	// Each server has the later override of one host, so that one comes too late whoever sends first.
 	drain(api, "10.1.2.3:80")
 	drain(api, "10.1.2.4:80")
 	a.scraped(2) // This also separates the two overrides of one host, whose stamps count whole milliseconds.
 	drain(h.API, "10.1.2.4:80")
-	must(t, 0, first.Stop(testContext(t, waitTimeout)))
+	must.NoError(t, first.Stop(harness.Context(t)))
 	start("--join", other.Gossip)
 	a.fires("OverrideOvertaken") // and the override of the first is replaced
 
-	h.upstream()
-	h.unroutedUpstream()
+	h.AddUpstream()
+	h.AddUnroutedUpstream()
 	a.fires("MembersRefused", "OverrideOvertaken", "ServersDisagree")
 	set("+3600")
 	a.fires("ClockOffset", "MembersRefused", "OverrideOvertaken", "ServersDisagree")
 	set("+0")
 	second.Kill()
 	a.fires("OverrideOvertaken", "ServerSilent") // what was overtaken is shown for an hour
-	mustFunc(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
+	must.Get(h.StartEDSAt(other, "--join", h.Addresses.Gossip))(t)
 	a.fires("OverrideOvertaken")
 }
 
-func TestLongAlertsOfDescriptorsAndPanics(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.Binary = wrapBinary(t, h.Binary, "ulimit -n 100")
-	h.eds()
-	a := h.newAlarm(h.Addresses.HTTP)
+func TestLongAlertsFireForFileDescriptorsAndPanics(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.Binary = harness.WrapBinary(t, h.Binary, "ulimit -n 100")
+	h.AddEDS()
+	a := newAlarm(h, h.Addresses.HTTP)
 	a.scraped(1)
 	ctx, leave := context.WithCancel(t.Context())
 	readers := &http.Client{Transport: &http.Transport{}}
 	for range 70 { // each has a connection of its own, until it leaves
-		req := mustFunc(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", nil))(t)
-		defer mustFunc(readers.Do(req))(t).Body.Close()
+		req := must.Get(http.NewRequestWithContext(ctx, http.MethodGet, "http://"+h.Addresses.HTTP+"/events", nil))(t)
+		defer must.Get(readers.Do(req))(t).Body.Close()
 	}
 	a.fires("FewDescriptors")
 	leave()
 	a.fires()
 
-	h.request(http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/10.1.2.3:80", `{"state":"exclude"}`)
-	db := mustFunc(os.OpenFile(databaseOf(h), os.O_WRONLY, 0))(t)
+	h.Request(http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/10.1.2.3:80", `{"state":"exclude"}`)
+	db := must.Get(os.OpenFile(harness.DatabaseOf(h), os.O_WRONLY, 0))(t)
 	defer db.Close()
-	for page := int64(2); page < mustFunc(db.Stat())(t).Size()/4096; page++ { // bbolt panics where a page is another one
-		mustFunc(db.WriteAt([]byte{99}, page*4096+7))(t)
+	for page := int64(2); page < must.Get(db.Stat())(t).Size()/4096; page++ { // bbolt panics where a page is another one
+		must.Get(db.WriteAt([]byte{99}, page*4096+7))(t)
 	}
-	h.request(http.StatusInternalServerError, http.MethodGet, "/audit", "")
+	h.Request(http.StatusInternalServerError, http.MethodGet, "/audit", "")
 	a.fires("Panic")
 }
