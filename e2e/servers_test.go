@@ -1,10 +1,6 @@
 package e2e
 
-import (
-	"testing"
-
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
-)
+import "github.com/rollcall-fleet/rollcall/internal/localfleet"
 
 // serverPair is a fleet with two EDS servers; its Envoys know both.
 type serverPair struct {
@@ -13,26 +9,6 @@ type serverPair struct {
 	api  [2]*localfleet.API
 	eds  [2]*localfleet.Process
 	args [2][]string
-}
-
-func newServerPair(t *testing.T, args ...string) *serverPair {
-	t.Helper()
-	return newHarness(t).pairWith(mustFunc(localfleet.FreeAddresses())(t), args...)
-}
-
-// pairWith has the second EDS server at these addresses.
-func (h *harness) pairWith(second localfleet.Addresses, args ...string) *serverPair {
-	h.t.Helper()
-	p := &serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses, second}}
-	for i, other := range []int{1, 0} {
-		p.api[i], p.args[i] = localfleet.NewAPI(p.at[i].HTTP), append([]string{"--join", p.at[other].Gossip}, args...)
-		p.start(i)
-	}
-	for i := range p.eds {
-		p.ready(i)
-	}
-	p.awaitEachOther()
-	return p
 }
 
 func (p *serverPair) start(i int) {

@@ -1,0 +1,38 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	h.AddUpstream("--sticky")
+	h.AwaitHealthyCount(h.Service, 1)
+	c := webconsole.Open(h)
+
+	c.Visit("#/services/myservice")
+	c.Click("", "Settings")
+	c.Fill("request-timeout", "soon")
+	c.AwaitText(`request_timeout "soon" is not valid`)
+	c.Fill("request-timeout", "2m")
+	c.AwaitText("1 of 1 endpoint will be in service")
+	c.Submit("Save")
+	c.AwaitText("request-timeout 2m0s. No expiry.")
+	c.Visit("#/routes")
+	c.AwaitText("sticky, request-timeout 2m0s")
+
+	c.Visit("#/services/myservice")
+	c.Click("", "Settings")
+	c.Fill("request-timeout", "")
+	c.AwaitText("1 of 1 endpoint will be in service")
+	c.Submit("Save")
+	h.AwaitWords("request-timeout off default", "set", h.Service)
+	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
+}
