@@ -127,13 +127,6 @@ func (h *harness) unjoinedUpstream(args ...string) *localfleet.Upstream {
 	return must(h.t, u, err)
 }
 
-// unroutedUpstream starts an upstream of another service: no request is routed to it until an operator
-// lists it.
-func (h *harness) unroutedUpstream() *localfleet.Upstream {
-	h.t.Helper()
-	return h.upstream("--service", "other")
-}
-
 // mustFunc is like must, but accepts the two results of a call directly: mustFunc(f())(t).
 func mustFunc[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
@@ -162,18 +155,6 @@ func (h *harness) awaitUpstreams(us ...*localfleet.Upstream) {
 	})
 }
 
-// awaitNoUpstreams waits until Envoy answers that it has no host.
-func (h *harness) awaitNoUpstreams() {
-	h.t.Helper()
-	h.eventually("no host behind envoy", func(ctx context.Context) error {
-		a := h.Client.Get(ctx)
-		if a.Status != http.StatusServiceUnavailable || a.Body != "no healthy upstream" {
-			return fmt.Errorf("status %d, body %q, error %v", a.Status, a.Body, a.Err)
-		}
-		return nil
-	})
-}
-
 // awaitRemoval waits until Envoy has removed the host on u's port.
 func (h *harness) awaitRemoval(u *localfleet.Upstream) {
 	h.t.Helper()
@@ -184,19 +165,6 @@ func (h *harness) awaitRemoval(u *localfleet.Upstream) {
 		}
 		return err
 	})
-}
-
-// request sends a request to the API and fails the test unless its status is want.
-func (h *harness) request(want int, method, path, body string) string {
-	h.t.Helper()
-	got, err := h.API.Expect(testContext(h.t, waitTimeout), want, method, path, body)
-	return must(h.t, got, err)
-}
-
-// requestService sends a request to /edsservice for the fleet's service, and fails the test unless its status is want.
-func (h *harness) requestService(want int, method, body string) string {
-	h.t.Helper()
-	return h.request(want, method, "/edsservice/"+h.Service, body)
 }
 
 // load starts sending requests through Envoy. Stop it with assertNoFailures.
@@ -218,17 +186,4 @@ func (h *harness) assertNoFailures(l *localfleet.Load) localfleet.Answers {
 			failed[0].Sent.Sub(answers[0].Sent), failed[0].Failure())
 	}
 	return answers
-}
-
-// awaitLogLine waits until p has logged a line that contains each of the parts.
-func (h *harness) awaitLogLine(p *localfleet.Process, parts ...string) {
-	h.t.Helper()
-	h.eventually(p.Name+" logs", func(context.Context) error {
-		for line := range strings.Lines(p.Log()) {
-			if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(line, part) }) {
-				return nil
-			}
-		}
-		return fmt.Errorf("no line with all of %q", parts)
-	})
 }

@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"context"
@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // beginning is the start of an encrypted message with its length. memberlist 0.7.0 reads the whole
@@ -20,14 +21,15 @@ func beginning(fleet string, size int) []byte {
 }
 
 // The attacker has no key. It begins large messages, and opens connections without sending data.
-func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
+func TestUnauthenticatedGossipConnectionsCostLittleAndBlockNoMember(t *testing.T) {
+	harness.Parallel(t)
 	s := newSecrets(t)
-	m := machinesOf(t, faults.Options{MemberFlags: s.member(), SpareHosts: 2}, 2)
+	m := harness.NewFaultMachines(t, faults.Options{MemberFlags: s.member(), SpareHosts: 2}, 2)
 	const stranger, newcomer = 3, 4
 	const rss = "process_resident_memory_bytes"
-	before := mustFunc(metricOf(testContext(t, waitTimeout), m.API, rss))(t)
+	before := must.Get(harness.Metric(harness.Context(t), m.API, rss))(t)
 
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
 	var attack sync.WaitGroup
 	defer attack.Wait()
 	defer cancel()
@@ -56,23 +58,23 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 		})
 	}
 	// The newcomer must join while the server is at its connection limit.
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
-		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="connections"}`)
+	harness.Eventually(t, func(ctx context.Context) error {
+		n, err := harness.Metric(ctx, m.API, `rollcall_gossip_refused_total{cause="connections"}`)
 		if err == nil && n == 0 {
 			err = fmt.Errorf("no connection was refused")
 		}
 		return err
-	}))
-	must(t, 0, m.StartUpstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
-	mustFunc(m.AwaitEndpointCount(ctx, 3))(t) // while the attack lasts
+	})
+	must.NoError(t, m.StartUpstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
+	must.Get(m.AwaitEndpointCount(ctx, 3))(t) // while the attack lasts
 	most := 0.0
 	for range 20 {
-		most = max(most, mustFunc(metricOf(ctx, m.API, rss))(t))
+		most = max(most, must.Get(harness.Metric(ctx, m.API, rss))(t))
 		time.Sleep(50 * time.Millisecond) // Memory is sampled over one second.
 	}
 	if most > before+300<<20 {
 		t.Errorf("memory went from %.0f to %.0f bytes", before, most)
 	}
 	t.Logf("memory went from %.0f to %.0f MB", before/1e6, most/1e6)
-	assertKeepsEndpoints(t, m, time.Second)
+	harness.AssertKeepsEndpoints(t, m, time.Second)
 }

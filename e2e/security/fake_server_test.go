@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"cmp"
@@ -20,6 +20,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
@@ -37,12 +39,12 @@ type secrets struct {
 func newSecrets(t *testing.T) secrets {
 	t.Helper()
 	s := secrets{dir: t.TempDir()}
-	key := mustFunc(gossip.NewKey())(t)
-	s.raw = mustFunc(base64.StdEncoding.DecodeString(key))(t)
+	key := must.Get(gossip.NewKey())(t)
+	s.raw = must.Get(base64.StdEncoding.DecodeString(key))(t)
 	private, public, err := keyfile.NewEDS()
-	must(t, 0, err)
+	must.NoError(t, err)
 	for name, text := range map[string]string{"gossip.key": key, "eds.key": private, "eds.pub": public} {
-		must(t, 0, os.WriteFile(filepath.Join(s.dir, name), []byte(text+"\n"), 0o600))
+		must.NoError(t, os.WriteFile(filepath.Join(s.dir, name), []byte(text+"\n"), 0o600))
 	}
 	return s
 }
@@ -59,23 +61,23 @@ func (s secrets) wary() []string {
 	return append(s.member(), "--eds-pub", filepath.Join(s.dir, "eds.pub"))
 }
 
-// impostor is a member with the gossip key that claims to be an EDS server with this id.
-func (h *harness) impostor(s secrets, id uuid.UUID, seeds ...string) *gossip.Pool {
-	h.t.Helper()
+// startImpostor is a member with the gossip key that claims to be an EDS server with this id.
+func startImpostor(h *harness.Fleet, s secrets, id uuid.UUID, seeds ...string) *gossip.Pool {
+	h.T.Helper()
 	p, err := gossip.Start(gossip.Options{
 		Member: words.Member{ID: id, Role: words.RoleEDS, Started: time.Now(), Version: words.FormatVersion},
 		Fleet:  h.Pool, Bind: netip.MustParseAddrPort("127.0.0.1:0"), Keys: [][]byte{s.raw}, Seeds: seeds, Logger: slog.New(slog.DiscardHandler),
 	})
-	must(h.t, p, err)
-	h.t.Cleanup(func() { _ = p.Close() })
+	must.NoError(h.T, err)
+	h.T.Cleanup(func() { _ = p.Close() })
 	return p
 }
 
-// gossiping starts an upstream with a known gossip address.
-func (h *harness) gossiping(args ...string) (*localfleet.Upstream, words.Member) {
-	h.t.Helper()
-	at := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(h.t))
-	u := h.upstream(append(args, "--gossip", at)...)
+// addUpstreamWithGossipAddr starts an upstream with a known gossip address.
+func addUpstreamWithGossipAddr(h *harness.Fleet, args ...string) (*localfleet.Upstream, words.Member) {
+	h.T.Helper()
+	at := localfleet.LoopbackAddr(harness.FreePort(h.T))
+	u := h.AddUpstream(append(args, "--gossip", at)...)
 	return u, words.Member{ID: uuid.MustParse(u.ID), Gossip: netip.MustParseAddrPort(at)}
 }
 
@@ -86,7 +88,7 @@ func serverAt(t *testing.T, api *localfleet.API, addr string) words.Member {
 		Members []struct{ ID, Gossip, Role string }
 	}
 	var server words.Member
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		if err := api.Get(ctx, "/members", &got); err != nil {
 			return err
 		}
@@ -97,43 +99,43 @@ func serverAt(t *testing.T, api *localfleet.API, addr string) words.Member {
 			}
 		}
 		return fmt.Errorf("no EDS server gossips at %s: %+v", addr, got)
-	}))
+	})
 	return server
 }
 
 const unsigned = "not signed with the EDS servers' key"
 
 func TestADrainWaitsForNoImpostor(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for name, wary := range map[string]bool{"with --eds-pub": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h, s := newHarness(t), newSecrets(t)
-			h.eds(s.server()...)
+			harness.Parallel(t)
+			h, s := harness.New(t), newSecrets(t)
+			h.AddEDS(s.server()...)
 			args := append(s.member(), "--drain-timeout", "3s")
 			if wary {
 				args = append(s.wary(), "--drain-timeout", "10m")
 			}
-			u, self := h.gossiping(args...)
-			fake := h.impostor(s, uuid.New(), self.Gossip.String())
+			u, self := addUpstreamWithGossipAddr(h, args...)
+			fake := startImpostor(h, s, uuid.New(), self.Gossip.String())
 			id := fake.Self().ID.String()
-			h.eventually("the impostor joins", func(context.Context) error {
+			h.Eventually("the impostor joins", func(context.Context) error {
 				if i, ok := words.FindMember(fake.Members(), self.ID); !ok || fake.Members()[i].Liveness != words.Alive {
 					return fmt.Errorf("it sees %+v", fake.Members())
 				}
 				return nil
 			})
-			must(t, 0, fake.SendReceipt(&self, words.Receipt{Revision: 1, State: words.ReceiptServing, Clients: 77}))
+			must.NoError(t, fake.SendReceipt(&self, words.Receipt{Revision: 1, State: words.ReceiptServing, Clients: 77}))
 			if wary {
-				h.awaitLogLine(u.Process, "member is quarantined", id)
-				h.awaitLogLine(u.Process, "ignored a message", unsigned)
+				h.AwaitLogLine(u.Process, "member is quarantined", id)
+				h.AwaitLogLine(u.Process, "ignored a message", unsigned)
 			} else {
-				h.awaitLogLine(u.Process, `msg="endpoint in service" envoys=77 `, id)
+				h.AwaitLogLine(u.Process, `msg="endpoint in service" envoys=77 `, id)
 			}
-			h.envoy(envoy.GRPC)
-			h.awaitUpstreams(u)
+			h.AddEnvoy(envoy.GRPC)
+			h.AwaitUpstreams(u)
 
-			must(t, 0, u.Stop(testContext(t, waitTimeout)))
+			must.NoError(t, u.Stop(harness.Context(t)))
 			log := u.Log()
 			waited := strings.Contains(log, "drain incomplete: stopping anyway")
 			drained := strings.Contains(log, "msg=drained")
@@ -150,28 +152,28 @@ func TestADrainWaitsForNoImpostor(t *testing.T) {
 // While the EDS server is suspended, an impostor claims in its name that no Envoy has the upstream
 // any longer.
 func TestForgedReceiptDoesNotEndADrain(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for name, wary := range map[string]bool{"with --eds-pub": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h, s := newHarness(t), newSecrets(t)
-			eds := h.eds(s.server()...)
-			h.envoy(envoy.GRPC)
+			harness.Parallel(t)
+			h, s := harness.New(t), newSecrets(t)
+			eds := h.AddEDS(s.server()...)
+			h.AddEnvoy(envoy.GRPC)
 			args := append(s.member(), "--drain-timeout", "10m")
 			if wary {
 				args = append(s.wary(), "--drain-timeout", "2s")
 			}
-			u, self := h.gossiping(args...)
-			h.awaitUpstreams(u)
+			u, self := addUpstreamWithGossipAddr(h, args...)
+			h.AwaitUpstreams(u)
 			server := serverAt(t, h.API, h.Addresses.Gossip)
-			fake := h.impostor(s, server.ID)
+			fake := startImpostor(h, s, server.ID)
 
-			must(t, 0, eds.Signal(syscall.SIGSTOP))
-			must(t, 0, fake.SendReceipt(&self, words.Receipt{Revision: 1 << 40, State: words.ReceiptGone}))
+			must.NoError(t, eds.Signal(syscall.SIGSTOP))
+			must.NoError(t, fake.SendReceipt(&self, words.Receipt{Revision: 1 << 40, State: words.ReceiptGone}))
 			if wary {
-				h.awaitLogLine(u.Process, "ignored a message", unsigned)
+				h.AwaitLogLine(u.Process, "ignored a message", unsigned)
 			}
-			must(t, 0, u.Stop(testContext(t, waitTimeout)))
+			must.NoError(t, u.Stop(harness.Context(t)))
 			log := u.Log()
 			waited := strings.Contains(log, "drain incomplete: stopping anyway") // for its answer, or for its Envoys once gossip misses it
 			if drained := strings.Contains(log, "msg=drained"); waited != wary || drained == wary {
@@ -185,7 +187,7 @@ func TestForgedReceiptDoesNotEndADrain(t *testing.T) {
 func exclusion(t *testing.T, service, host string, by uuid.UUID) []byte {
 	t.Helper()
 	now := time.Now()
-	list := mustFunc(json.Marshal([]map[string]any{{
+	list := must.Get(json.Marshal([]map[string]any{{
 		"Service": service, "Host": host, "State": "exclude", "Since": now.UTC(), "Actor": "impostor", "Hosts": nil,
 		"Stamp": fmt.Sprintf("%012x-%08x-%s", now.UnixMilli(), 0, hex.EncodeToString(by[:])),
 	}}))(t)
@@ -193,68 +195,68 @@ func exclusion(t *testing.T, service, host string, by uuid.UUID) []byte {
 }
 
 func TestOnlyServersWithTheKeyShareOverrides(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const forged, real = "10.9.9.1:80", "10.9.9.2:80"
 	for name, locked := range map[string]bool{"with --eds-key": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			h, s := newHarness(t), newSecrets(t)
+			harness.Parallel(t)
+			h, s := harness.New(t), newSecrets(t)
 			args := s.member()
 			if locked {
 				args = s.server()
 			}
-			first := h.eds(args...)
-			h.envoy(envoy.GRPC, "--no-retries")
-			u := h.upstream(s.member()...)
-			h.awaitUpstreams(u)
-			at, second := h.another(args...)
-			_, third := h.another(s.member()...) // like an EDS server, but without the key
+			first := h.AddEDS(args...)
+			h.AddEnvoy(envoy.GRPC, "--no-retries")
+			u := h.AddUpstream(s.member()...)
+			h.AwaitUpstreams(u)
+			at, second := addAnotherEDS(h, args...)
+			_, third := addAnotherEDS(h, s.member()...) // like an EDS server, but without the key
 
 			change(t, third, http.MethodPut, "/edsservice/"+h.Service, `{"hosts":[]}`)
 			if !locked {
-				h.overridden("list")
-				h.awaitNoUpstreams()
+				awaitOverrides(h, "list")
+				h.AwaitNoUpstreams()
 			}
-			fake := h.impostor(s, serverAt(t, h.API, at.Gossip).ID) // sends in the name of the second one
-			must(t, 0, fake.Share(new(serverAt(t, h.API, h.Addresses.Gossip)), exclusion(t, h.Service, forged, fake.Self().ID)))
+			fake := startImpostor(h, s, serverAt(t, h.API, at.Gossip).ID) // sends in the name of the second one
+			must.NoError(t, fake.Share(new(serverAt(t, h.API, h.Addresses.Gossip)), exclusion(t, h.Service, forged, fake.Self().ID)))
 			if !locked {
-				h.overridden(forged, "list")
+				awaitOverrides(h, forged, "list")
 				return
 			}
-			h.awaitLogLine(first, "ignored a message", unsigned)
+			h.AwaitLogLine(first, "ignored a message", unsigned)
 			// Sent after the forged ones, over the same paths.
 			change(t, second, http.MethodPatch, "/edsservice/"+h.Service+"/hosts/"+real, `{"state":"exclude"}`)
-			h.overridden(real)
-			load := h.load()
-			h.assertNoFailures(load)
-			h.overridden(real)
-			h.awaitUpstreams(u)
+			awaitOverrides(h, real)
+			load := h.StartLoad()
+			h.AssertNoFailures(load)
+			awaitOverrides(h, real)
+			h.AwaitUpstreams(u)
 		})
 	}
 }
 
-// another starts another EDS server, and waits until it is ready.
-func (h *harness) another(args ...string) (localfleet.Addresses, *localfleet.API) {
-	h.t.Helper()
-	at := mustFunc(localfleet.FreeAddresses())(h.t)
-	p := mustFunc(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.t)
+// addAnotherEDS starts another EDS server, and waits until it is ready.
+func addAnotherEDS(h *harness.Fleet, args ...string) (localfleet.Addresses, *localfleet.API) {
+	h.T.Helper()
+	at := harness.FreeAddresses(h.T)
+	p := must.Get(h.StartEDSAt(at, append(args, "--join", h.Addresses.Gossip)...))(h.T)
 	api := localfleet.NewAPI(at.HTTP)
-	must(h.t, 0, p.Await(testContext(h.t, waitTimeout), api.Ready))
+	must.NoError(h.T, p.Await(harness.Context(h.T), api.Ready))
 	return at, api
 }
 
 func change(t *testing.T, api *localfleet.API, method, path, body string) {
 	t.Helper()
-	if status, answer, err := api.Do(testContext(t, waitTimeout), method, path, body); err != nil || status/100 != 2 {
+	if status, answer, err := api.Do(harness.Context(t), method, path, body); err != nil || status/100 != 2 {
 		t.Fatalf("%s %s: status %d, %s, error %v", method, path, status, answer, err)
 	}
 }
 
-// overridden waits until the first EDS server has overrides for exactly these hosts; "list" is a
+// awaitOverrides waits until the first EDS server has overrides for exactly these hosts; "list" is a
 // manual list.
-func (h *harness) overridden(want ...string) {
-	h.t.Helper()
-	h.eventually("overrides", func(ctx context.Context) error {
+func awaitOverrides(h *harness.Fleet, want ...string) {
+	h.T.Helper()
+	h.Eventually("overrides", func(ctx context.Context) error {
 		var all struct{ Overrides []struct{ Host string } }
 		err := h.API.Get(ctx, "/overrides", &all)
 		var got []string

@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -17,22 +19,23 @@ import (
 
 // The attacker has the key. It joins members that accept everyone, and these announce it to the EDS
 // server.
-func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
+func TestProcessOutsideTheAllowedCIDRCannotJoinEvenWithTheKey(t *testing.T) {
+	harness.Parallel(t)
 	s := newSecrets(t)
-	m := machinesOf(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
+	m := harness.NewFaultMachines(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
-	must(t, 0, m.StartUpstream(3, "--join", m.Net.Addr(1)+":7946"))
-	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
-		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="stranger"}`)
+	must.NoError(t, m.StartUpstream(3, "--join", m.Net.Addr(1)+":7946"))
+	harness.Eventually(t, func(ctx context.Context) error {
+		n, err := harness.Metric(ctx, m.API, `rollcall_gossip_refused_total{cause="stranger"}`)
 		if err == nil && n < 2 { // directly, and through other members
 			err = fmt.Errorf("%v strangers are counted", n)
 		}
 		return err
-	}))
-	assertKeepsEndpoints(t, m, 2*time.Second)
-	must(t, 0, m.CheckEndpointCount(testContext(t, waitTimeout), 2)) // and no other network
+	})
+	harness.AssertKeepsEndpoints(t, m, 2*time.Second)
+	must.NoError(t, m.CheckEndpointCount(harness.Context(t), 2)) // and no other network
 	var got struct{ Members []struct{ Gossip string } }
-	must(t, 0, m.API.Get(testContext(t, waitTimeout), "/members", &got))
+	must.NoError(t, m.API.Get(harness.Context(t), "/members", &got))
 	if len(got.Members) != 3 {
 		t.Errorf("the members are %+v", got.Members)
 	}
@@ -45,11 +48,11 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 
 // An EDS server refuses each address that other machines can reach, with an error that names the
 // flags to set. With --insecure it opens the address and logs a warning.
-func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
-	t.Parallel()
+func TestUnprotectedReachablePortRequiresTheInsecureFlag(t *testing.T) {
+	harness.Parallel(t)
 	prereq.NetworkNamespaces(t)
-	network := mustFunc(netns.New(testContext(t, waitTimeout), 2))(t)
-	t.Cleanup(func() { must(t, 0, network.Close()) })
+	network := must.Get(netns.New(harness.Context(t), 2))(t)
+	t.Cleanup(func() { must.NoError(t, network.Close()) })
 	here := network.Addr(0)
 	for flag, c := range map[string]struct{ port, lock string }{
 		"--gossip": {"7946", "--gossip-key-file FILE (rollcall keygen gossip makes one)"},
@@ -60,27 +63,27 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 		start := func(args ...string) *localfleet.Process {
 			t.Helper()
 			dir := t.TempDir()
-			path, all := network.Command(0, binary, append([]string{"eds", flag, at, "--data-dir", dir}, args...)...)
-			p := mustFunc(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
+			path, all := network.Command(0, harness.Binary, append([]string{"eds", flag, at, "--data-dir", dir}, args...)...)
+			p := must.Get(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
 			t.Cleanup(p.Kill)
 			return p
 		}
 		refused := start()
-		_ = refused.Wait(testContext(t, waitTimeout))
+		_ = refused.Wait(harness.Context(t))
 		want := fmt.Sprintf("%s %s can be reached from other machines without authentication: pass %s\nor pass a loopback address, or --insecure to allow access without authentication\n", flag, here, c.lock)
 		if log := refused.Log(); refused.ExitCode() != 2 || !strings.Contains(log, want) {
 			t.Errorf("%s: exit code %d, want 2 and %q:\n%s", flag, refused.ExitCode(), want, log)
 		}
 
 		opened := start("--insecure")
-		must(t, 0, opened.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		must.NoError(t, opened.Await(harness.Context(t), func(ctx context.Context) error {
 			conn, err := network.Dialer(1)(ctx, "tcp", at) // from another machine
 			if err == nil {
 				err = conn.Close()
 			}
 			return err
 		}))
-		awaitLog(t, opened, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock)
-		must(t, 0, opened.Stop(testContext(t, waitTimeout)))
+		harness.AwaitLog(t, opened, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock)
+		must.NoError(t, opened.Stop(harness.Context(t)))
 	}
 }

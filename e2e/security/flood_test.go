@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
@@ -23,7 +25,7 @@ type crowd struct {
 
 func newCrowd(t *testing.T, service string) *crowd {
 	t.Helper()
-	return &crowd{meta: mustFunc(words.Encode(words.Member{
+	return &crowd{meta: must.Get(words.Encode(words.Member{
 		Role: words.RoleUpstream, Version: words.FormatVersion, Started: time.Now(), Service: service,
 		Endpoint: words.Endpoint{Addr: netip.MustParseAddrPort("127.0.0.1:9"), Weight: 1, Health: words.Healthy},
 		Probe:    words.Probe{Kind: words.ProbeHTTP, Path: words.DefaultHealthPath},
@@ -39,11 +41,11 @@ func (c *crowd) next() (string, netip.AddrPort) {
 // packets sends n of them to an address, each in its own packet.
 func (c *crowd) packets(t *testing.T, pool, to string, key []byte, n int) {
 	t.Helper()
-	conn := mustFunc(net.Dial("udp", to))(t)
+	conn := must.Get(net.Dial("udp", to))(t)
 	defer conn.Close()
 	for i := range n {
 		name, at := c.next()
-		_, _ = conn.Write(mustFunc(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
+		_, _ = conn.Write(must.Get(swimwire.Sealed(pool, key, swimwire.Alive(pool, name, at, 1, c.meta)))(t))
 		if i%100 == 0 {
 			time.Sleep(time.Millisecond) // Pacing the packets keeps the receive buffer from dropping most of them.
 		}
@@ -58,12 +60,12 @@ func (c *crowd) join(t *testing.T, pool, to string, key []byte, n int) {
 		name, at := c.next()
 		listed = append(listed, swimwire.Listed(name, at, 1, c.meta))
 	}
-	stream := mustFunc(swimwire.PushPull(pool, key, listed...))(t)
-	conn := mustFunc(net.Dial("tcp", to))(t)
+	stream := must.Get(swimwire.PushPull(pool, key, listed...))(t)
+	conn := must.Get(net.Dial("tcp", to))(t)
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(waitTimeout))
+	_ = conn.SetDeadline(time.Now().Add(harness.Timeout))
 	_, _ = conn.Write(stream)
-	if got := mustFunc(io.ReadAll(conn))(t); len(got) < 100 { // its own state, encrypted
+	if got := must.Get(io.ReadAll(conn))(t); len(got) < 100 { // its own state, encrypted
 		t.Fatalf("the join is answered by %q", got)
 	}
 }
@@ -71,38 +73,38 @@ func (c *crowd) join(t *testing.T, pool, to string, key []byte, n int) {
 // The attacker has the pool's key. Members stay in service, an operator's override reaches Envoy, and
 // the API answers.
 func TestFloodOfJoinsWithTheKeyRemovesNoMember(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const most = 200
-	h, s := newHarness(t), newSecrets(t)
-	h.eds(append(s.server(), "--max-members", fmt.Sprint(most))...)
-	h.envoy(envoy.GRPC, "--no-retries")
-	one, two := h.upstream(s.wary()...), h.upstream(s.member()...)
-	h.awaitUpstreams(one, two)
-	before := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t)
+	h, s := harness.New(t), newSecrets(t)
+	h.AddEDS(append(s.server(), "--max-members", fmt.Sprint(most))...)
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	one, two := h.AddUpstream(s.wary()...), h.AddUpstream(s.member()...)
+	h.AwaitUpstreams(one, two)
+	before := must.Get(harness.Metric(harness.Context(t), h.API, "process_resident_memory_bytes"))(t)
 
-	load := h.load()
+	load := h.StartLoad()
 	c := newCrowd(t, h.Service)
 	for weight := range 10 {
 		c.packets(t, h.Pool, h.Addresses.Gossip, s.raw, 1_000)
-		h.alive(most)
+		assertMaxLiveMembers(h, most)
 		c.join(t, h.Pool, h.Addresses.Gossip, s.raw, 1_000)
-		h.override(200, "PATCH", one.ID, fmt.Sprintf(`{"load_balancing_weight":%d}`, 2+weight))
+		h.RequestOverride(200, "PATCH", one.ID, fmt.Sprintf(`{"load_balancing_weight":%d}`, 2+weight))
 	}
-	h.awaitWeight(one, 11)
-	h.refusedByGossip("members", 5_000)
-	h.alive(most)
-	h.assertNoFailures(load)
-	h.awaitUpstreams(one, two)
-	if after := mustFunc(h.metric(testContext(t, waitTimeout), "process_resident_memory_bytes"))(t); after > before+200<<20 {
+	h.AwaitWeight(one, 11)
+	refusedByGossip(h, "members", 5_000)
+	assertMaxLiveMembers(h, most)
+	h.AssertNoFailures(load)
+	h.AwaitUpstreams(one, two)
+	if after := must.Get(harness.Metric(harness.Context(t), h.API, "process_resident_memory_bytes"))(t); after > before+200<<20 {
 		t.Errorf("memory went from %.0f to %.0f bytes", before, after)
 	}
 }
 
-// alive fails the test if the EDS server knows more than n live members.
-func (h *harness) alive(most int) {
-	h.t.Helper()
+// assertMaxLiveMembers fails the test if the EDS server knows more than n live members.
+func assertMaxLiveMembers(h *harness.Fleet, most int) {
+	h.T.Helper()
 	var got struct{ Members []struct{ Liveness string } }
-	must(h.t, 0, h.API.Get(testContext(h.t, waitTimeout), "/members", &got))
+	must.NoError(h.T, h.API.Get(harness.Context(h.T), "/members", &got))
 	n := 0
 	for _, m := range got.Members {
 		if m.Liveness == string(words.Alive) {
@@ -110,6 +112,6 @@ func (h *harness) alive(most int) {
 		}
 	}
 	if n > most {
-		h.t.Errorf("%d members are alive, want at most %d", n, most)
+		h.T.Errorf("%d members are alive, want at most %d", n, most)
 	}
 }

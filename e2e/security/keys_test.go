@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"context"
@@ -17,18 +17,20 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	words "github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// keys waits until all members have said which keys they have, and the list is as it should be. On a
+// awaitKeys waits until all members have said which keys they have, and the list is as it should be. On a
 // busy machine one may answer too late.
-func (h *harness) keys(is func(list string) bool) (list string) {
-	h.t.Helper()
-	h.eventually("the keys of all members", func(context.Context) error {
-		code, out := rollcall(h.t, "keys", "list", "--server", "http://"+h.Addresses.HTTP)
+func awaitKeys(h *harness.Fleet, is func(list string) bool) (list string) {
+	h.T.Helper()
+	h.Eventually("the keys of all members", func(context.Context) error {
+		code, out := harness.Rollcall(h.T, "keys", "list", "--server", "http://"+h.Addresses.HTTP)
 		if list = out; code != 0 || !is(out) {
 			return fmt.Errorf("exit code %d: %s", code, out)
 		}
@@ -37,13 +39,13 @@ func (h *harness) keys(is func(list string) bool) (list string) {
 	return list
 }
 
-func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
+func TestGossipKeyRotationUnderLoadIsAuditedAndLosesNoMember(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
 	dir := t.TempDir()
 	newKey := func(name string) string {
 		path := filepath.Join(dir, name)
-		code, out := rollcall(t, "keygen", "gossip")
+		code, out := harness.Rollcall(t, "keygen", "gossip")
 		if code != 0 {
 			t.Fatal(out)
 		}
@@ -61,46 +63,46 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 	if err := os.WriteFile(upstreamFile, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h.eds("--gossip-key-file", edsFile)
-	u := h.upstream("--gossip-key-file", upstreamFile)
-	h.envoy(envoy.GRPC, "--no-retries")
-	h.awaitUpstreams(u)
-	load := h.load()
+	h.AddEDS("--gossip-key-file", edsFile)
+	u := h.AddUpstream("--gossip-key-file", upstreamFile)
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	h.AwaitUpstreams(u)
+	load := h.StartLoad()
 
 	keys := func(ok bool, args ...string) string {
 		t.Helper()
-		code, out := rollcall(t, append(append([]string{"keys"}, args...), "--server", "http://"+h.Addresses.HTTP)...)
+		code, out := harness.Rollcall(t, append(append([]string{"keys"}, args...), "--server", "http://"+h.Addresses.HTTP)...)
 		if (code == 0) != ok {
 			t.Fatalf("keys %v: exit code %d: %s", args, code, out)
 		}
 		return out
 	}
 	fingerprint := func(out string, row int) string { return strings.Fields(strings.Split(out, "\n")[1+row])[0] }
-	first := fingerprint(h.keys(func(string) bool { return true }), 0)
-	added := mustFunc(os.ReadFile(next))(t)
-	if out := keys(false, "use", gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(next))(t)[0]).String()); !strings.Contains(out, "no key has a fingerprint") {
+	first := fingerprint(awaitKeys(h, func(string) bool { return true }), 0)
+	added := harness.ReadFile(t, next)
+	if out := keys(false, "use", gossip.FingerprintOf(must.Get(gossip.ReadKeyFile(next))(t)[0]).String()); !strings.Contains(out, "no key has a fingerprint") {
 		t.Errorf("using a key that no member has says %s", out)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {
-		must(t, 0, os.WriteFile(path, append(slices.Clone(old), added...), 0o600))
+		must.NoError(t, os.WriteFile(path, append(slices.Clone(old), added...), 0o600))
 	}
-	second := gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(next))(t)[0]).String()
-	h.keys(func(list string) bool { return strings.Count(list, second) == 3 }) // and which member has it
+	second := gossip.FingerprintOf(must.Get(gossip.ReadKeyFile(next))(t)[0]).String()
+	awaitKeys(h, func(list string) bool { return strings.Count(list, second) == 3 }) // and which member has it
 	if out := keys(false, "remove", first); !strings.Contains(out, "2 of 2 members encrypt with key") {
 		t.Errorf("removing a key in use says %s", out)
 	}
 	keys(true, "use", second[:6], "--actor", "ann")
-	if code, out := rollcall(t, "audit", "--server", h.Addresses.HTTP); code != 0 || !regexp.MustCompile(`key used .*key `+second+` .* ann`).MatchString(out) {
+	if code, out := harness.Rollcall(t, "audit", "--server", h.Addresses.HTTP); code != 0 || !regexp.MustCompile(`key used .*key `+second+` .* ann`).MatchString(out) {
 		t.Errorf("the audit does not say who used which key, exit code %d:\n%s", code, out)
 	}
 	if out := keys(true, "remove", first); strings.Contains(out, first) {
 		t.Errorf("the old key is still there: %s", out)
 	}
-	h.awaitListed(u)
-	after := h.upstream("--gossip-key-file", upstreamFile) // in the order of the file
-	h.awaitUpstreams(u, after)
-	h.assertNoFailures(load)
-	if n := mustFunc(h.Admin.MembershipChanges(testContext(t, waitTimeout), localfleet.Backend))(t); n != 2 {
+	h.AwaitListed(u)
+	after := h.AddUpstream("--gossip-key-file", upstreamFile) // in the order of the file
+	h.AwaitUpstreams(u, after)
+	h.AssertNoFailures(load)
+	if n := must.Get(h.Admin.MembershipChanges(harness.Context(t), localfleet.Backend))(t); n != 2 {
 		t.Errorf("the hosts of envoy changed %d times, want 2: a member was lost meanwhile", n)
 	}
 	for _, path := range []string{edsFile, upstreamFile} {
@@ -113,16 +115,16 @@ func TestGossipKeyIsRotatedUnderLoadWithoutLosingAMember(t *testing.T) {
 // An attacker has a leaked key and joins with it. The attacker receives no new key, does not block
 // a rotation that names its member, and does not stay in service, although it answers probes.
 func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	s, next := newSecrets(t), mustFunc(gossip.NewKey())(t)
+	harness.Parallel(t)
+	h := harness.New(t)
+	s, next := newSecrets(t), must.Get(gossip.NewKey())(t)
 	file := filepath.Join(s.dir, "gossip.key")
-	h.eds(s.member()...)
+	h.AddEDS(s.member()...)
 	own := uuid.New()
 	answers := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set(words.IDHeader, own.String()) }))
 	t.Cleanup(answers.Close)
 	endpoint := netip.MustParseAddrPort(answers.Listener.Addr().String())
-	thief := mustFunc(gossip.Start(gossip.Options{
+	thief := must.Get(gossip.Start(gossip.Options{
 		Member: words.Member{
 			ID: own, Role: words.RoleUpstream, Started: time.Now(), Version: words.FormatVersion, Service: h.Service, Probe: words.Probe{Kind: words.ProbeHTTP, Path: "/"},
 			Endpoint: words.Endpoint{Addr: endpoint, Weight: 1, Health: words.Healthy},
@@ -133,17 +135,17 @@ func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
 	id := thief.Self().ID.String()
 	keys := func(code int, args ...string) string {
 		t.Helper()
-		got, out := rollcall(t, append(append([]string{"keys"}, args...), "--server", "http://"+h.Addresses.HTTP)...)
+		got, out := harness.Rollcall(t, append(append([]string{"keys"}, args...), "--server", "http://"+h.Addresses.HTTP)...)
 		if got != code {
 			t.Fatalf("keys %v: exit code %d, want %d: %s", args, got, code, out)
 		}
 		return out
 	}
-	h.keys(func(list string) bool { return strings.Contains(list, id) })
-	honest := h.upstream(s.member()...)
+	awaitKeys(h, func(list string) bool { return strings.Contains(list, id) })
+	honest := h.AddUpstream(s.member()...)
 	served := func(ports ...uint16) {
 		t.Helper()
-		h.eventually(fmt.Sprintf("served are %v", ports), func(ctx context.Context) error {
+		h.Eventually(fmt.Sprintf("served are %v", ports), func(ctx context.Context) error {
 			var got map[string]struct {
 				Hosts []struct {
 					Port   uint16
@@ -169,16 +171,16 @@ func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
 	slices.Sort(both)
 	served(both...)
 	leaked := gossip.FingerprintOf(s.raw).String()
-	must(t, 0, os.WriteFile(file, append(mustFunc(os.ReadFile(file))(t), next+"\n"...), 0o600))
-	second := gossip.FingerprintOf(mustFunc(gossip.ReadKeyFile(file))(t)[1]).String()
-	h.keys(func(list string) bool { return strings.Count(list, second) == 3 }) // now two members have it
+	must.NoError(t, os.WriteFile(file, append(harness.ReadFile(t, file), next+"\n"...), 0o600))
+	second := gossip.FingerprintOf(must.Get(gossip.ReadKeyFile(file))(t)[1]).String()
+	awaitKeys(h, func(list string) bool { return strings.Count(list, second) == 3 }) // now two members have it
 	if out := keys(4, "use", second); !strings.Contains(out, id) {
 		t.Errorf("who stops the rotation is not named: %s", out)
 	}
 	keys(2, "use", second, "--without", id)
 	keys(0, "use", second, "--without", id, "--yes")
 	keys(0, "remove", leaked, "--without", id, "--yes")
-	h.eventually("it is gone", func(ctx context.Context) error {
+	h.Eventually("it is gone", func(ctx context.Context) error {
 		var got struct {
 			Members []struct{ ID, Liveness string }
 		}
@@ -192,6 +194,6 @@ func TestAHolderOfALeakedKeyIsLockedOutByARotation(t *testing.T) {
 		}
 		return nil
 	})
-	h.keys(func(list string) bool { return !strings.Contains(list, leaked) && !strings.Contains(list, id) })
+	awaitKeys(h, func(list string) bool { return !strings.Contains(list, leaked) && !strings.Contains(list, id) })
 	served(uint16(honest.Port))
 }

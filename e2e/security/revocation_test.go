@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"context"
@@ -15,26 +15,27 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// identity returns the TLS configuration of a client with such a certificate, which keeps its
+// clientTLSConfig returns the TLS configuration of a client with such a certificate, which keeps its
 // connections open.
-func (l *securedFleet) identity(leaf certs.Leaf) (*http.Client, *tls.Config) {
-	l.t.Helper()
-	cert, key, err := l.ca.Issue(leaf)
-	must(l.t, cert, err)
-	pair := mustFunc(tls.X509KeyPair(cert, key))(l.t)
+func clientTLSConfig(l *harness.Secured, leaf certs.Leaf) (*http.Client, *tls.Config) {
+	l.T.Helper()
+	cert, key, err := l.CA.Issue(leaf)
+	must.NoError(l.T, err)
+	pair := must.Get(tls.X509KeyPair(cert, key))(l.T)
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(l.ca.PEM)
+	pool.AppendCertsFromPEM(l.CA.PEM)
 	config := &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}}
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: config}}, config
 }
 
-func (l *securedFleet) get(client *http.Client, token, path string) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(l.t.Context(), http.MethodGet, "https://"+l.Addresses.HTTP+path, nil)
+func getAs(l *harness.Secured, client *http.Client, token, path string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(l.T.Context(), http.MethodGet, "https://"+l.Addresses.HTTP+path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -55,45 +56,39 @@ func ended(t *testing.T, what string, body io.ReadCloser) {
 	}()
 	select {
 	case <-over:
-	case <-time.After(waitTimeout):
+	case <-time.After(harness.Timeout):
 		t.Errorf("%s goes on", what)
 	}
 }
 
-// otherToken is a file of tokens in which no client of the test has one.
-func otherToken(t *testing.T) string {
-	_, line, err := auth.NewToken(auth.Identity{Name: "other", Role: auth.Viewer})
-	return must(t, line, err)
-}
-
-func TestARevokedTokenHearsNoMoreEvents(t *testing.T) {
-	t.Parallel()
-	l := newSecuredFleet(t)
-	l.start(envoy.GRPC)
-	client, _ := l.identity(certs.Leaf{Name: "unknown client"})
-	resp, err := l.get(client, l.token, "/events")
-	must(t, resp, err)
+func TestRevokedTokenReceivesNoMoreEvents(t *testing.T) {
+	harness.Parallel(t)
+	l := harness.NewSecured(t)
+	l.Start(envoy.GRPC)
+	client, _ := clientTLSConfig(l, certs.Leaf{Name: "unknown client"})
+	resp, err := getAs(l, client, l.Token, "/events")
+	must.NoError(t, err)
 	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("status %d", resp.StatusCode)
 	}
-	l.write(l.at("tokens"), []byte(otherToken(t)))
+	l.Write(l.Path("tokens"), []byte(harness.UnrelatedTokens(t)))
 	ended(t, "a stream of events whose token was revoked", resp.Body)
 }
 
 // The server checks the token before it reads the body, which may be slow.
 func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
-	t.Parallel()
-	l := newSecuredFleet(t)
-	l.start(envoy.GRPC)
-	client, _ := l.identity(certs.Leaf{Name: "unknown client"})
+	harness.Parallel(t)
+	l := harness.NewSecured(t)
+	l.Start(envoy.GRPC)
+	client, _ := clientTLSConfig(l, certs.Leaf{Name: "unknown client"})
 	body, write := io.Pipe()
 	t.Cleanup(func() { _ = body.Close() })
-	req := mustFunc(http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+l.Addresses.HTTP+"/edsservice/stolen", body))(t)
-	req.Header.Set("Authorization", "Bearer "+l.token)
+	req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+l.Addresses.HTTP+"/edsservice/stolen", body))(t)
+	req.Header.Set("Authorization", "Bearer "+l.Token)
 	req.Header.Set("Content-Type", "application/json")
 	// The client sends the body only after "100 Continue", which the server sends once it has accepted the token.
 	req.Header.Set("Expect", "100-continue")
-	client.Transport.(*http.Transport).ExpectContinueTimeout = waitTimeout
+	client.Transport.(*http.Transport).ExpectContinueTimeout = harness.Timeout
 	answered := make(chan int, 1)
 	go func() {
 		resp, err := client.Do(req)
@@ -108,8 +103,8 @@ func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
 	if _, err := io.WriteString(write, `{"hosts":[{"ip_address":"10.9.9.9","port":666,"tags":{}}]`); err != nil {
 		t.Fatalf("the request ended with status %d while its token was valid: %v", <-answered, err)
 	}
-	l.write(l.at("tokens"), []byte(otherToken(t)))
-	l.eventually("the server has noticed", func(context.Context) error {
+	l.Write(l.Path("tokens"), []byte(harness.UnrelatedTokens(t)))
+	l.Eventually("the server has noticed", func(context.Context) error {
 		if len(answered) == 0 && !strings.Contains(l.Processes()[0].Log(), "request ended: its token") {
 			return errors.New("the request continues")
 		}
@@ -123,14 +118,14 @@ func TestRevokedTokenCannotFinishASlowRequest(t *testing.T) {
 }
 
 func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
-	t.Parallel()
-	l := newSecuredFleet(t)
-	l.start(envoy.GRPC, "--http-operators", "ops")
+	harness.Parallel(t)
+	l := harness.NewSecured(t)
+	l.Start(envoy.GRPC, "--http-operators", "ops")
 	const life = 10 * time.Second // on a busy machine a request can take some of them
 	began := time.Now()
-	client, _ := l.identity(certs.Leaf{Name: "ops", Validity: life})
+	client, _ := clientTLSConfig(l, certs.Leaf{Name: "ops", Validity: life})
 	status := func() (int, error) {
-		resp, err := l.get(client, "", "/members")
+		resp, err := getAs(l, client, "", "/members")
 		if err != nil {
 			return 0, err
 		}
@@ -141,8 +136,8 @@ func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
 	if got, err := status(); got != http.StatusOK {
 		t.Fatalf("status %d, %v while it is good", got, err)
 	}
-	resp, err := l.get(client, "", "/events")
-	must(t, resp, err)
+	resp, err := getAs(l, client, "", "/events")
+	must.NoError(t, err)
 	ended(t, "a stream of events whose certificate has expired", resp.Body)
 	time.Sleep(time.Until(began.Add(life + time.Second))) // The certificate must have expired.
 	// On a connection from before it is 401; a new one is refused.
@@ -152,17 +147,17 @@ func TestExpiredCertificateCannotMakeChanges(t *testing.T) {
 }
 
 // An Envoy reads its certificate only when it starts.
-func TestAStreamOutlivesItsCertificateUnlessItIsToBeCut(t *testing.T) {
-	t.Parallel()
+func TestStreamOutlivesItsCertificateUnlessCutExpiredIsSet(t *testing.T) {
+	harness.Parallel(t)
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprintf("cut %v", cut), func(t *testing.T) {
-			t.Parallel()
-			l := newSecuredFleet(t)
-			l.start(envoy.GRPC, fmt.Sprintf("--xds-cut-expired=%v", cut))
-			_, config := l.identity(certs.Leaf{Name: "envoy", ID: certs.EnvoyID, Validity: 10 * time.Second}) // as above
-			stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, l.Addresses.XDS, config))(t)
-			must(t, 0, stream.Send(edsRequest(l.Service)))
-			mustFunc(stream.Recv())(t)
+			harness.Parallel(t)
+			l := harness.NewSecured(t)
+			l.Start(envoy.GRPC, fmt.Sprintf("--xds-cut-expired=%v", cut))
+			_, config := clientTLSConfig(l, certs.Leaf{Name: "envoy", ID: certs.EnvoyID, Validity: 10 * time.Second}) // as above
+			stream := must.Get(harness.OpenEDSStream(harness.Context(t), t, l.Addresses.XDS, config))(t)
+			must.NoError(t, stream.Send(harness.EDSRequest(l.Service)))
+			must.Get(stream.Recv())(t)
 			answer := make(chan error, 1)
 			go func() {
 				_, err := stream.Recv()
@@ -174,8 +169,8 @@ func TestAStreamOutlivesItsCertificateUnlessItIsToBeCut(t *testing.T) {
 				}
 				return
 			}
-			l.eventually("it is shown", func(ctx context.Context) error {
-				n, err := l.metric(ctx, "rollcall_xds_clients_certificate_expired")
+			l.Eventually("it is shown", func(ctx context.Context) error {
+				n, err := harness.Metric(ctx, l.API, "rollcall_xds_clients_certificate_expired")
 				if err == nil && n != 1 {
 					err = errors.New("no client is counted")
 				}

@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"fmt"
@@ -12,32 +12,34 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.envoy(envoy.GRPC, "--no-retries")
-	one := h.upstream()
-	h.awaitUpstreams(one)
+func TestClientOverTheLimitsIsRefusedWhileEnvoyKeepsGettingUpdates(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	one := h.AddUpstream()
+	h.AwaitUpstreams(one)
 
-	load := h.load()
+	load := h.StartLoad()
 	names := make([]string, 100_000)
 	for i := range names {
 		names[i] = fmt.Sprintf("service-%d", i)
 	}
 	for range 5 {
-		stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, h.Addresses.XDS, nil))(t)
-		_ = stream.Send(edsRequest(names...)) // Recv returns the error
+		stream := must.Get(harness.OpenEDSStream(harness.Context(t), t, h.Addresses.XDS, nil))(t)
+		_ = stream.Send(harness.EDSRequest(names...)) // Recv returns the error
 		if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("100,000 names: %v", err)
 		}
 	}
-	h.override(200, "PATCH", one.ID, `{"load_balancing_weight":7}`)
-	h.awaitWeight(one, 7)
-	metrics := h.request(http.StatusOK, http.MethodGet, "/metrics", "")
+	h.RequestOverride(200, "PATCH", one.ID, `{"load_balancing_weight":7}`)
+	h.AwaitWeight(one, 7)
+	metrics := h.Request(http.StatusOK, http.MethodGet, "/metrics", "")
 	if !strings.Contains(metrics, `rollcall_refused_total{reason="xds_names"} 5`+"\n") {
 		t.Error("the refusals are not counted")
 	}
@@ -46,24 +48,24 @@ func TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn(t *testing.T) {
 			t.Errorf("the metrics have no bound of %s", of)
 		}
 	}
-	h.assertNoFailures(load)
+	h.AssertNoFailures(load)
 }
 
 func TestNACKStormDelaysNoOtherClient(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	eds := h.eds()
-	h.envoy(envoy.GRPC, "--no-retries")
-	one := h.upstream()
-	h.awaitUpstreams(one)
+	harness.Parallel(t)
+	h := harness.New(t)
+	eds := h.AddEDS()
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	one := h.AddUpstream()
+	h.AwaitUpstreams(one)
 
-	load := h.load()
-	stream := mustFunc(openEDSStream(testContext(t, waitTimeout), t, h.Addresses.XDS, nil))(t)
-	must(t, 0, stream.Send(edsRequest(h.Service)))
-	first := mustFunc(stream.Recv())(t)
+	load := h.StartLoad()
+	stream := must.Get(harness.OpenEDSStream(harness.Context(t), t, h.Addresses.XDS, nil))(t)
+	must.NoError(t, stream.Send(harness.EDSRequest(h.Service)))
+	first := must.Get(stream.Recv())(t)
 	nack := func(nonce string) {
 		t.Helper()
-		must(t, 0, stream.Send(&discoveryv3.DiscoveryRequest{
+		must.NoError(t, stream.Send(&discoveryv3.DiscoveryRequest{
 			TypeUrl: resource.EndpointType, ResourceNames: []string{h.Service}, ResponseNonce: nonce,
 			ErrorDetail: &statusv1.Status{Message: "no"},
 		}))
@@ -71,15 +73,15 @@ func TestNACKStormDelaysNoOtherClient(t *testing.T) {
 	for range 5_000 {
 		nack(first.GetNonce())
 	}
-	h.override(200, "PATCH", one.ID, `{"load_balancing_weight":7}`)
+	h.RequestOverride(200, "PATCH", one.ID, `{"load_balancing_weight":7}`)
 	for range 5_000 {
 		nack(first.GetNonce())
 	}
-	h.awaitWeight(one, 7)
-	two := h.upstream()
-	h.awaitUpstreams(one, two)
+	h.AwaitWeight(one, 7)
+	two := h.AddUpstream()
+	h.AwaitUpstreams(one, two)
 	if n := strings.Count(eds.Log(), "node=attacker"); n > 100 {
 		t.Errorf("the storm wrote %d lines to the log", n)
 	}
-	h.assertNoFailures(load)
+	h.AssertNoFailures(load)
 }

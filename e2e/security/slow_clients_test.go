@@ -1,4 +1,4 @@
-package e2e
+package security
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -31,12 +33,12 @@ const slowDrip = 500 * time.Millisecond
 // attack opens the connections. The returned function waits until the server has closed all of them.
 func (s slowloris) attack(t *testing.T) (cutOff func()) {
 	t.Helper()
-	ctx := testContext(t, waitTimeout)
+	ctx := harness.Context(t)
 	var wg sync.WaitGroup
 	errs := make(chan error, s.count)
 	for range s.count {
 		since := time.Now()
-		conn := mustFunc(net.Dial("tcp", s.addr))(t)
+		conn := must.Get(net.Dial("tcp", s.addr))(t)
 		t.Cleanup(func() { _ = conn.Close() })
 		wg.Go(func() { errs <- s.hold(ctx, conn, since) })
 	}
@@ -92,52 +94,52 @@ const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 const clientHello = "\x16\x03\x01\x02\x00\x01\x00"
 
 func TestSlowConnectionsAreClosedAndDelayNoOtherClient(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t)
-	h.eds()
-	h.envoy(envoy.GRPC, "--no-retries")
-	one := h.upstream()
-	h.awaitUpstreams(one)
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddEnvoy(envoy.GRPC, "--no-retries")
+	one := h.AddUpstream()
+	h.AwaitUpstreams(one)
 
-	h.areCutOff(one,
+	areCutOff(h, one,
 		slowloris{h.Addresses.HTTP, "GET /members HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Slow: ", "a", 200},
 		slowloris{h.Addresses.XDS, preface, "", 200},
-		slowloris{h.Addresses.Gossip, h.pushPull(), "", 100}, // memberlist refuses more than 128 at a time
+		slowloris{h.Addresses.Gossip, pushPull(h), "", 100}, // memberlist refuses more than 128 at a time
 	)
 }
 
 // areCutOff fails the test unless the server closes all attacking connections and answers other
 // clients meanwhile: requests to an upstream, the API, and a new upstream.
-func (h *harness) areCutOff(one *localfleet.Upstream, attacks ...slowloris) {
-	h.t.Helper()
-	load := h.load()
+func areCutOff(h *harness.Fleet, one *localfleet.Upstream, attacks ...slowloris) {
+	h.T.Helper()
+	load := h.StartLoad()
 	var cutOff []func()
 	for _, s := range attacks {
-		cutOff = append(cutOff, s.attack(h.t))
+		cutOff = append(cutOff, s.attack(h.T))
 	}
-	h.request(http.StatusOK, http.MethodGet, "/members", "")
-	two := h.upstream()
-	h.awaitUpstreams(one, two)
+	h.Request(http.StatusOK, http.MethodGet, "/members", "")
+	two := h.AddUpstream()
+	h.AwaitUpstreams(one, two)
 	for _, done := range cutOff {
 		done()
 	}
-	h.assertNoFailures(load)
+	h.AssertNoFailures(load)
 }
 
 // pushPull is the beginning of the message with which a member joins: the pool's label, the kind of
 // the message, and a map of three fields that are missing.
-func (h *harness) pushPull() string {
+func pushPull(h *harness.Fleet) string {
 	return fmt.Sprintf("\xf4%c%s\x06\x83", len(h.Pool), h.Pool)
 }
 
 func TestSlowHandshakesAreClosedAndDelayNoOtherClient(t *testing.T) {
-	t.Parallel()
-	l := newSecuredFleet(t)
-	l.start(envoy.GRPC)
-	one := l.upstream()
-	l.awaitUpstreams(one)
+	harness.Parallel(t)
+	l := harness.NewSecured(t)
+	l.Start(envoy.GRPC)
+	one := l.AddUpstream()
+	l.AwaitUpstreams(one)
 
-	l.areCutOff(one,
+	areCutOff(l.Fleet, one,
 		slowloris{l.Addresses.HTTP, clientHello, "\x00", 200},
 		slowloris{l.Addresses.XDS, clientHello, "\x00", 200},
 	)
@@ -145,19 +147,19 @@ func TestSlowHandshakesAreClosedAndDelayNoOtherClient(t *testing.T) {
 
 // The same after the TLS handshake, which needs a certificate.
 func TestClientThatStopsAfterTheHandshakeIsDisconnected(t *testing.T) {
-	t.Parallel()
-	l := newSecuredFleet(t)
-	l.start(envoy.GRPC)
-	one := l.upstream()
-	l.awaitUpstreams(one)
-	cert := mustFunc(tls.LoadX509KeyPair(l.at("envoy.pem"), l.at("envoy-key.pem")))(t)
+	harness.Parallel(t)
+	l := harness.NewSecured(t)
+	l.Start(envoy.GRPC)
+	one := l.AddUpstream()
+	l.AwaitUpstreams(one)
+	cert := must.Get(tls.LoadX509KeyPair(l.Path("envoy.pem"), l.Path("envoy-key.pem")))(t)
 	since := time.Now()
-	conn := mustFunc(tls.Dial("tcp", l.Addresses.XDS, &tls.Config{
+	conn := must.Get(tls.Dial("tcp", l.Addresses.XDS, &tls.Config{
 		InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2"}, // it attacks any port that accepts it
 	}))(t)
 	defer conn.Close()
-	if err := (slowloris{began: preface}).hold(testContext(t, waitTimeout), conn, since); err != nil {
+	if err := (slowloris{began: preface}).hold(harness.Context(t), conn, since); err != nil {
 		t.Error(err)
 	}
-	l.awaitUpstreams(one)
+	l.AwaitUpstreams(one)
 }
