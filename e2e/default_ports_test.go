@@ -3,34 +3,10 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
-
-// defaultPorts is held by the test that uses rollcall's default ports.
-var defaultPorts sync.Mutex
-
-// acquireDefaultPorts waits until no other test uses rollcall's default ports, and requires that no other process does.
-func acquireDefaultPorts(t *testing.T) localfleet.Addresses {
-	t.Helper()
-	t.Parallel()
-	defaultPorts.Lock()
-	t.Cleanup(defaultPorts.Unlock)
-	startQueue.begin(t) // it has waited, and others wait for it
-	a := localfleet.DefaultAddresses()
-	err := a.CheckFree()
-	for end := time.Now().Add(waitTimeout); err != nil && time.Now().Before(end); err = a.CheckFree() {
-		time.Sleep(50 * time.Millisecond) // This paces the poll while an earlier test's Envoy exits.
-	}
-	if err != nil {
-		prereq.Missing(t, "this test needs rollcall's default ports; stop the process that uses them: %v", err)
-	}
-	return a
-}
 
 // terminal runs command lines as typed in a shell. It has a home directory of its own, which is
 // also the working directory, with rollcall in the PATH.

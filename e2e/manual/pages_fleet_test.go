@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -6,12 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // TestPagesRunOnOneMachine runs all commands of these pages, each page in its order on a machine of its own.
 func TestPagesRunOnOneMachine(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for page, before := range map[string][]string{
 		"docs/traffic.md": {"rollcall upstream -p 8082 --service payments"},
 		"docs/reference/traffic.md": {
@@ -24,23 +27,23 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 		"docs/consul.md":           nil,
 	} {
 		t.Run(page, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			steps := stepsOf(t, page)
 			if len(steps) == 0 {
 				t.Fatal("it has no commands")
 			}
 			const host = "10.0.0.5"
-			m := newReadmeHosts(t, host)
-			must(t, 0, terminal(t, m.home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(testContext(t, waitTimeout)))
+			m := lan.New(t, host)
+			must.NoError(t, harness.Terminal(t, m.Home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(harness.Context(t)))
 			running := make(map[string]*localfleet.Process)
 			for _, line := range before {
-				m.typeCommand(host, line, running)
+				typeCommand(m, host, line, running)
 			}
 			for _, step := range steps {
 				if step.output != nil {
-					m.awaitStep(host, step)
+					awaitStep(m, host, step)
 				} else {
-					m.typeCommand(host, step.command, running)
+					typeCommand(m, host, step.command, running)
 				}
 			}
 		})
@@ -49,7 +52,7 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 
 // TestFailurePageListsAndReleasesAGuard runs the commands of the page while a guard is active.
 func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	steps := stepsOf(t, "docs/failure.md")
 	if len(steps) == 0 {
 		t.Fatal("the page has no commands")
@@ -57,31 +60,31 @@ func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
 	f := startExampleFleet(t)
 	f.freezeTwoUpstreams()
 	for _, step := range steps {
-		f.awaitStep(exampleHost, step)
+		awaitStep(f.Machines, exampleHost, step)
 	}
 }
 
-// typeCommand runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
-func (m *readmeHosts) typeCommand(host, line string, running map[string]*localfleet.Process) {
-	m.t.Helper()
+// Start runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
+func typeCommand(m *lan.Machines, host, line string, running map[string]*localfleet.Process) {
+	m.T.Helper()
 	for _, program := range []string{"rollcall eds", "rollcall envoy run"} {
 		if !strings.HasPrefix(line, program) {
 			continue
 		}
 		if p := running[program]; p != nil {
-			must(m.t, 0, p.Stop(testContext(m.t, waitTimeout)))
+			must.NoError(m.T, p.Stop(harness.Context(m.T)))
 		}
-		ready := m.api(host).Ready
+		ready := m.API(host).Ready
 		if program == "rollcall envoy run" {
-			ready = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.network.Dialer(m.index[host])).Ready
+			ready = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer(host)).Ready
 		}
-		running[program] = m.startOn(host, line)
-		must(m.t, 0, running[program].Await(testContext(m.t, waitTimeout), ready))
+		running[program] = m.StartOn(host, line)
+		must.NoError(m.T, running[program].Await(harness.Context(m.T), ready))
 		return
 	}
 	switch program, args, _ := strings.Cut(line, " "); {
 	case strings.HasPrefix(line, "rollcall upstream"):
-		m.startOn(host, line)
+		m.StartOn(host, line)
 		return
 	case strings.HasPrefix(line, "rollcall agent"):
 		line += " --check"
@@ -90,14 +93,14 @@ func (m *readmeHosts) typeCommand(host, line string, running map[string]*localfl
 	case program == "dig":
 		line = `sh -c "` + line + ` | grep 'ANSWER SECTION'"`
 	}
-	err := localfleet.Eventually(testContext(m.t, waitTimeout), func(ctx context.Context) error { // what it is about may have started just before
-		p := m.startOn(host, line)
+	err := localfleet.Eventually(harness.Context(m.T), func(ctx context.Context) error { // what it is about may have started just before
+		p := m.StartOn(host, line)
 		if err := p.Wait(ctx); err != nil {
 			return fmt.Errorf("%w: %s", err, p.Log())
 		}
 		return nil
 	})
 	if err != nil {
-		m.t.Fatalf("%s: %v", line, err)
+		m.T.Fatalf("%s: %v", line, err)
 	}
 }

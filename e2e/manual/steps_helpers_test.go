@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -16,9 +19,9 @@ const asAlice = "env ROLLCALL_ACTOR=alice "
 
 // pageStep is a command that a page prints, for tests that follow a page from top to bottom.
 type pageStep struct {
-	section string         // The nearest heading above the command.
-	command string         // The command, spelled as commandsOf returns it.
-	output  *printedOutput // Nil if the page shows no output for the command.
+	section string       // The nearest heading above the command.
+	command string       // The command, spelled as Commands returns it.
+	output  *docs.Output // Nil if the page shows no output for the command.
 }
 
 // headingOrCommands matches a heading, or an sh block with the text block that may directly follow it.
@@ -30,20 +33,20 @@ func stepsOf(t *testing.T, page string) []pageStep {
 	t.Helper()
 	var steps []pageStep
 	var section string
-	for _, match := range headingOrCommands.FindAllStringSubmatch(string(mustFunc(os.ReadFile("../"+page))(t)), -1) {
+	for _, match := range headingOrCommands.FindAllStringSubmatch(string(harness.ReadFile(t, page)), -1) {
 		heading, commands, output := match[1], match[2], match[3]
 		if heading != "" {
 			section = heading
 		}
-		for _, command := range commandsIn(commands) {
+		for _, command := range docs.CommandsIn(commands) {
 			steps = append(steps, pageStep{section: section, command: command})
 		}
 		if output != "" {
 			last := &steps[len(steps)-1]
-			last.output = &printedOutput{page: page, command: last.command, text: output}
+			last.output = &docs.Output{Page: page, Command: last.command, Text: output}
 		}
 	}
-	if want := len(commandsOf(t, page)); len(steps) != want {
+	if want := len(docs.Commands(t, page)); len(steps) != want {
 		t.Fatalf("found %d of the %d commands in %s", len(steps), want, page)
 	}
 	return steps
@@ -52,17 +55,17 @@ func stepsOf(t *testing.T, page string) []pageStep {
 // showsFailure reports whether the page shows the command failing: with an error message, or with a problem in the
 // output of rollcall status.
 func (s pageStep) showsFailure() bool {
-	return s.output != nil && regexp.MustCompile(`(?m)^(rollcall|problem): `).MatchString(s.output.text)
+	return s.output != nil && regexp.MustCompile(`(?m)^(rollcall|problem): `).MatchString(s.output.Text)
 }
 
 // awaitStep runs a command on a host until its exit code and its output agree with the page. It has to retry, because
 // the fleet may not yet have noticed the event that the command is about.
-func (m *readmeHosts) awaitStep(host string, step pageStep) {
-	m.t.Helper()
-	ctx := testContext(m.t, waitTimeout)
+func awaitStep(m *lan.Machines, host string, step pageStep) {
+	m.T.Helper()
+	ctx := harness.Context(m.T)
 	var mismatch error
 	err := localfleet.Eventually(ctx, func(context.Context) error {
-		p := m.startOn(host, asAlice+step.command)
+		p := m.StartOn(host, asAlice+step.command)
 		defer os.Remove(p.LogFile) // A failure reports the last attempt only.
 		failure := p.Wait(ctx)
 		switch {
@@ -71,13 +74,13 @@ func (m *readmeHosts) awaitStep(host string, step pageStep) {
 		case (failure != nil) != step.showsFailure():
 			mismatch = fmt.Errorf("unexpected exit code %d:\n%s", p.ExitCode(), strings.TrimSpace(p.Log()))
 		case step.output != nil:
-			mismatch = step.output.compare(p.Log())
+			mismatch = step.output.Compare(p.Log())
 		default:
 			mismatch = nil
 		}
 		return mismatch
 	})
 	if err != nil {
-		m.t.Fatalf("%s: %v", step.command, err)
+		m.T.Fatalf("%s: %v", step.command, err)
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -12,22 +12,16 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
-)
-
-const (
-	startPage    = "docs/start.md"
-	programsPage = "docs/programs.md"
-	envoyPage    = "docs/envoy.md"
-	grpcPage     = "docs/grpc.md"
-
-	applicationsReference = "docs/reference/applications.md"
-	registrationReference = "docs/reference/registration.md"
 )
 
 // pageCommands maps each command in a page to the test that runs it.
 var pageCommands = map[string]map[string]string{
-	startPage: {
+	docs.StartPage: {
 		"rollcall upstream -p 8084 --service shop --route shop.example.org/api": "TestStartPageAddsAService",
 		"rollcall envoy run --dynamic":                                          "TestStartPageAddsAService",
 		"curl -H 'host: shop' localhost:10000/":                                 "TestStartPageAddsAService",
@@ -38,16 +32,16 @@ var pageCommands = map[string]map[string]string{
 
 		"rollcall route set shop.example.org/api shop --wait": "TestStartPageRestoresTheRouteOnASecuredServer",
 
-		"rollcall eds --ip 10.0.0.5":   "TestMachinesJoinByTheLinesOfTheManual",
-		"rollcall invite":              "TestMachinesJoinByTheLinesOfTheManual",
-		"rollcall join 10.0.0.5 TOKEN": "TestMachinesJoinByTheLinesOfTheManual",
-		"rollcall upstream -p 8081":    "TestMachinesJoinByTheLinesOfTheManual",
-		"rollcall leave":               "TestMachinesJoinByTheLinesOfTheManual",
+		"rollcall eds --ip 10.0.0.5":   "TestMachinesJoinWithTheManualsCommands",
+		"rollcall invite":              "TestMachinesJoinWithTheManualsCommands",
+		"rollcall join 10.0.0.5 TOKEN": "TestMachinesJoinWithTheManualsCommands",
+		"rollcall upstream -p 8081":    "TestMachinesJoinWithTheManualsCommands",
+		"rollcall leave":               "TestMachinesJoinWithTheManualsCommands",
 
 		"rm -rf ~/.local/state/rollcall ~/.cache/rollcall": "TestStartPageRemovesEverything",
 		"rm -f ~/go/bin/rollcall ~/go/bin/rollcall-eds":    "TestStartPageRemovesEverything",
 	},
-	programsPage: {
+	docs.ProgramsPage: {
 		"rollcall run --service shop --port 9000 --health /healthz -- " +
 			"gunicorn --workers 2 --bind 127.0.0.1:9000 app:app": "TestClientsInWebFrameworksStopWithoutAFailedRequest",
 		"rollcall run --service shop --port 9000 --health /healthz -- " +
@@ -69,11 +63,11 @@ var pageCommands = map[string]map[string]string{
 		"rollcall register --service cache --address 10.0.0.9:6379 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
 		"rollcall eds --allow-address 10.0.0.9":                                  "TestProgramOfAnotherMachineIsRegistered",
 	},
-	applicationsReference: {
+	docs.ApplicationsReference: {
 		"rollcall register --service db --address 10.0.0.9:3306 " +
 			`--health 'exec:mariadb --defaults-file=check.cnf -e "SELECT 1"'`: "TestLongMariaDBDoesNotBlockTheManualsHealthCheck",
 	},
-	registrationReference: {
+	docs.RegistrationReference: {
 		`curl -X PUT 127.0.0.1:8080/register/shop/127.0.0.1:9000 -d '{"health":"/healthz"}'`: "TestProgramsPageRegistersByRequests",
 		"curl -X DELETE '127.0.0.1:8080/register/shop/127.0.0.1:9000?wait=acked'":            "TestProgramsPageRegistersByRequests",
 		"curl -X PUT 127.0.0.1:8080/register/shop/127.0.0.1:9000":                            "TestProgramsPageRegistersByRequests",
@@ -82,10 +76,10 @@ var pageCommands = map[string]map[string]string{
 		"export ADDRESS=10.0.0.7:9000 EDS=https://10.0.0.5:8080 TOKEN=rollcall_...":                 "TestClientsOfTheDocumentationRegisterThemselves",
 		`curl --cacert ca.pem -H "Authorization: Bearer $TOKEN" -X PUT $EDS/register/shop/$ADDRESS`: "TestClientsOfTheDocumentationRegisterThemselves",
 	},
-	envoyPage: {
+	docs.EnvoyPage: {
 		"envoy -c envoy/own.yaml": "TestSampleFilesWorkWithTheDefaultPorts",
 	},
-	grpcPage: {
+	docs.GRPCPage: {
 		"rollcall upstream -p 8085 --service payments":            "TestGRPCProgramsNeedNoProxy",
 		`eval "$(rollcall grpc env)"`:                             "TestGRPCProgramsNeedNoProxy",
 		`eval "$(rollcall grpc env --eds eds.example.org:18000)"`: "TestGRPCProgramsFollowADeploymentAfterTheDeathOfAnEDSServer",
@@ -93,30 +87,31 @@ var pageCommands = map[string]map[string]string{
 }
 
 func TestPageCommandsAreCovered(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	for page, by := range pageCommands {
-		assertCommandsCovered(t, page, commandsOf(t, page), by)
+		docs.AssertCovered(t, page, docs.Commands(t, page), by)
 	}
 }
 
 func TestStartPageAddsAService(t *testing.T) {
-	a, home := acquireDefaultPorts(t), t.TempDir()
-	terminal(t, home, "rollcall eds")
-	terminal(t, home, "rollcall upstream -p 8081")
-	proxy := terminal(t, home, commandsStarting(t, startPage, "rollcall envoy run --dynamic")[0])
-	terminal(t, home, commandsStarting(t, startPage, "rollcall upstream -p 8084 --service shop")[0])
+	harness.Parallel(t)
+	a, home := harness.AcquireDefaultPorts(t), t.TempDir()
+	harness.Terminal(t, home, "rollcall eds")
+	harness.Terminal(t, home, "rollcall upstream -p 8081")
+	proxy := harness.Terminal(t, home, docs.CommandsStarting(t, docs.StartPage, "rollcall envoy run --dynamic")[0])
+	harness.Terminal(t, home, docs.CommandsStarting(t, docs.StartPage, "rollcall upstream -p 8084 --service shop")[0])
 	client := localfleet.NewClient(a.Listener, false).WithHost("shop")
-	if err := proxy.Await(testContext(t, waitTimeout), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
+	if err := proxy.Await(harness.Context(t), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
-	printed(t, startPage, "rollcall routes").await(t, home)
-	setRoute := commandsStarting(t, startPage, "rollcall route set")[0]
-	set := terminal(t, home, "env USER=alice "+setRoute)
-	if err := set.Wait(testContext(t, waitTimeout)); err != nil {
+	docs.Printed(t, docs.StartPage, "rollcall routes").Await(t, home)
+	setRoute := docs.CommandsStarting(t, docs.StartPage, "rollcall route set")[0]
+	set := harness.Terminal(t, home, "env USER=alice "+setRoute)
+	if err := set.Wait(harness.Context(t)); err != nil {
 		t.Errorf("%v:\n%s", err, set.Log())
 	}
-	printed(t, startPage, setRoute).check(t, set.Log())
-	for _, line := range commandsStarting(t, startPage, "curl") {
+	docs.Printed(t, docs.StartPage, setRoute).Check(t, set.Log())
+	for _, line := range docs.CommandsStarting(t, docs.StartPage, "curl") {
 		if status, body := curl(t, line); status != http.StatusOK || uuid.Validate(body) != nil {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)
 		}
@@ -124,54 +119,55 @@ func TestStartPageAddsAService(t *testing.T) {
 }
 
 func TestStartPageRestoresTheRouteOnASecuredServer(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const server = "10.0.0.5"
-	j := joinHosts{newReadmeHosts(t, server)}
-	j.startFirstServer(server, j.line("rollcall eds --ip"))
-	j.startOn(server, j.line("rollcall upstream -p 8084 --service shop"))
-	proxy := j.startOn(server, "ENVOY="+envoyPath+" "+j.line("rollcall envoy run --dynamic"))
+	j := lan.New(t, server)
+	j.StartFirstServer(server, j.ManualCommand("rollcall eds --ip"))
+	j.StartOn(server, j.ManualCommand("rollcall upstream -p 8084 --service shop"))
+	proxy := j.StartOn(server, "ENVOY="+harness.EnvoyPath+" "+j.ManualCommand("rollcall envoy run --dynamic"))
 	get := func(ctx context.Context, host string) localfleet.Answer {
-		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.network.Dialer(j.index[server]))
+		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(server))
 		defer client.Close()
 		return client.WithHost(host).WithPath("/api/").Get(ctx)
 	}
 	awaitSuccess := func(host string) {
 		t.Helper()
-		must(t, 0, proxy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		must.NoError(t, proxy.Await(harness.Context(t), func(ctx context.Context) error {
 			return get(ctx, host).Failure()
 		}))
 	}
 
 	awaitSuccess("shop")
-	if got := get(testContext(t, waitTimeout), "shop.example.org"); got.Status != http.StatusNotFound {
+	if got := get(harness.Context(t), "shop.example.org"); got.Status != http.StatusNotFound {
 		t.Errorf("with only --route, the response is %+v, want status 404", got)
 	}
-	j.output(server, j.line("rollcall route set shop.example.org/api"))
+	j.Script(server, j.ManualCommand("rollcall route set shop.example.org/api"))
 	awaitSuccess("shop.example.org")
 }
 
 func TestStartPageShowsWhatInviteAndJoinPrint(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const server, web = "10.0.0.5", "10.0.0.7"
-	j := joinHosts{newReadmeHosts(t, server, web)}
-	j.startFirstServer(server, j.line("rollcall eds --ip"))
-	invite := j.startOn(server, "rollcall invite")
-	must(t, 0, invite.Wait(testContext(t, waitTimeout)))
-	printed(t, startPage, "rollcall invite").check(t, invite.Log())
-	join := j.startOn(web, invite.Tail(1)+" --name web-1")
-	must(t, 0, join.Wait(testContext(t, waitTimeout)))
-	printed(t, startPage, "rollcall join 10.0.0.5 TOKEN").check(t, join.Log())
+	j := lan.New(t, server, web)
+	j.StartFirstServer(server, j.ManualCommand("rollcall eds --ip"))
+	invite := j.StartOn(server, "rollcall invite")
+	must.NoError(t, invite.Wait(harness.Context(t)))
+	docs.Printed(t, docs.StartPage, "rollcall invite").Check(t, invite.Log())
+	join := j.StartOn(web, invite.Tail(1)+" --name web-1")
+	must.NoError(t, join.Wait(harness.Context(t)))
+	docs.Printed(t, docs.StartPage, "rollcall join 10.0.0.5 TOKEN").Check(t, join.Log())
 }
 
 func TestStartPageRemovesEverything(t *testing.T) {
+	harness.Parallel(t)
 	home := t.TempDir()
-	acquireDefaultPorts(t)
-	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
-	must(t, 0, terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(testContext(t, waitTimeout)))
-	must(t, 0, eds.Stop(testContext(t, waitTimeout)))
+	harness.AcquireDefaultPorts(t)
+	eds := harness.Terminal(t, home, "rollcall eds")
+	must.NoError(t, eds.Await(harness.Context(t), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
+	must.NoError(t, harness.Terminal(t, home, "env XDG_CACHE_HOME= rollcall grpc env").Wait(harness.Context(t)))
+	must.NoError(t, eds.Stop(harness.Context(t)))
 	left := func() (files []string) {
-		must(t, 0, filepath.WalkDir(home, func(path string, d fs.DirEntry, err error) error {
+		must.NoError(t, filepath.WalkDir(home, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
 				files = append(files, path)
 			}
@@ -182,32 +178,33 @@ func TestStartPageRemovesEverything(t *testing.T) {
 	if before := left(); len(before) < 2 {
 		t.Errorf("the server and the command wrote only %s", before)
 	}
-	must(t, 0, os.WriteFile(filepath.Join(home, "lines"), []byte(strings.Join(commandsStarting(t, startPage, "rm "), "\n")), 0o600))
-	must(t, 0, terminal(t, home, "sh -e lines").Wait(testContext(t, waitTimeout)))
+	must.NoError(t, os.WriteFile(filepath.Join(home, "lines"), []byte(strings.Join(docs.CommandsStarting(t, docs.StartPage, "rm "), "\n")), 0o600))
+	must.NoError(t, harness.Terminal(t, home, "sh -e lines").Wait(harness.Context(t)))
 	if after := left(); len(after) != 1 {
 		t.Errorf("these files remain: %s", after)
 	}
 }
 
 func TestProgramsPageRegistersByRequests(t *testing.T) {
-	acquireDefaultPorts(t)
+	harness.Parallel(t)
+	harness.AcquireDefaultPorts(t)
 	home := t.TempDir()
-	must(t, 0, os.WriteFile(filepath.Join(home, "healthz"), nil, 0o600))
-	program := terminal(t, home, "python3 -m http.server --bind 127.0.0.1 9000")
-	must(t, 0, program.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+	must.NoError(t, os.WriteFile(filepath.Join(home, "healthz"), nil, 0o600))
+	program := harness.Terminal(t, home, "python3 -m http.server --bind 127.0.0.1 9000")
+	must.NoError(t, program.Await(harness.Context(t), func(ctx context.Context) error {
 		return localfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
 	}))
-	eds := terminal(t, home, "rollcall eds")
-	must(t, 0, eds.Await(testContext(t, waitTimeout), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
-	terminal(t, home, "rollcall envoy run --dynamic")
-	lines := commandsStarting(t, registrationReference, "curl -X")
+	eds := harness.Terminal(t, home, "rollcall eds")
+	must.NoError(t, eds.Await(harness.Context(t), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))
+	harness.Terminal(t, home, "rollcall envoy run --dynamic")
+	lines := docs.CommandsStarting(t, docs.RegistrationReference, "curl -X")
 	register, deregister := lines[0], lines[1]
-	awaitResponse(t, http.StatusOK, printed(t, registrationReference, register))
+	awaitResponse(t, http.StatusOK, docs.Printed(t, docs.RegistrationReference, register))
 	status, body := curl(t, deregister)
 	if status != http.StatusOK {
 		t.Errorf("%s\nstatus %d: %s", deregister, status, body)
 	}
-	printed(t, registrationReference, deregister).check(t, body)
+	docs.Printed(t, docs.RegistrationReference, deregister).Check(t, body)
 	for _, line := range lines[2:] {
 		if status, body := curl(t, line); status != http.StatusOK {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)
@@ -218,19 +215,19 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 // TestEnvoyPageHasTheSample compares the clusters in the page with the sample that
 // TestSampleFilesWorkWithTheDefaultPorts runs.
 func TestEnvoyPageHasTheSample(t *testing.T) {
-	t.Parallel()
-	_, sample, _ := strings.Cut(string(mustFunc(os.ReadFile("../envoy/own.yaml"))(t)), "\n  clusters:\n")
+	harness.Parallel(t)
+	_, sample, _ := strings.Cut(string(harness.ReadFile(t, "envoy/own.yaml")), "\n  clusters:\n")
 	want := strings.TrimSuffix(strings.ReplaceAll("\n  clusters:\n"+sample, "\n  ", "\n"), "\n")
-	if got := "\n" + codeBlockWith(t, envoyPage, "yaml", "load_assignment"); got != want {
-		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", envoyPage, got, want)
+	if got := "\n" + docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "load_assignment"); got != want {
+		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", docs.EnvoyPage, got, want)
 	}
 }
 
 func TestEnvoyAcceptsTheDynamicSettingsOfTheEnvoyPage(t *testing.T) {
-	t.Parallel()
-	validate := exec.CommandContext(testContext(t, waitTimeout), envoyPath, "--mode", "validate", "--log-level", "error",
-		"--config-path", "../envoy/own.yaml", "--config-yaml", codeBlockWith(t, envoyPage, "yaml", "dynamic_resources"))
+	harness.Parallel(t)
+	validate := exec.CommandContext(harness.Context(t), harness.EnvoyPath, "--mode", "validate", "--log-level", "error",
+		"--config-path", "envoy/own.yaml", "--config-yaml", docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "dynamic_resources"))
 	if out, err := validate.CombinedOutput(); err != nil {
-		t.Errorf("Envoy rejects envoy/own.yaml with the dynamic settings of %s: %v\n%s", envoyPage, err, out)
+		t.Errorf("Envoy rejects envoy/own.yaml with the dynamic settings of %s: %v\n%s", docs.EnvoyPage, err, out)
 	}
 }

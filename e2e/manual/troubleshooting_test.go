@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -7,6 +7,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -17,7 +20,7 @@ const exampleHost = "10.0.0.5"
 // exampleFleet is the fleet that the troubleshooting page describes: one EDS server, one Envoy, and three upstreams of
 // myservice.
 type exampleFleet struct {
-	*readmeHosts
+	*lan.Machines
 	eds, envoy *localfleet.Process
 	upstreams  map[int]*localfleet.Process // By port.
 }
@@ -25,15 +28,15 @@ type exampleFleet struct {
 // startExampleFleet returns once the Envoy has acknowledged all endpoints.
 func startExampleFleet(t *testing.T) *exampleFleet {
 	t.Helper()
-	f := &exampleFleet{readmeHosts: newReadmeHosts(t, exampleHost), upstreams: make(map[int]*localfleet.Process)}
-	f.eds = f.startOn(exampleHost, "rollcall eds")
+	f := &exampleFleet{Machines: lan.New(t, exampleHost), upstreams: make(map[int]*localfleet.Process)}
+	f.eds = f.StartOn(exampleHost, "rollcall eds")
 	for port := 8081; port <= 8083; port++ {
-		f.upstreams[port] = f.startOn(exampleHost, fmt.Sprintf("rollcall upstream -p %d", port))
+		f.upstreams[port] = f.StartOn(exampleHost, fmt.Sprintf("rollcall upstream -p %d", port))
 	}
-	must(t, 0, f.eds.Await(testContext(t, waitTimeout), f.api(exampleHost).Ready))
-	f.envoy = f.startOn(exampleHost, "rollcall envoy run --dynamic")
-	must(t, 0, f.envoy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
-		hosts := f.startOn(exampleHost, "rollcall hosts myservice")
+	must.NoError(t, f.eds.Await(harness.Context(t), f.API(exampleHost).Ready))
+	f.envoy = f.StartOn(exampleHost, "rollcall envoy run --dynamic")
+	must.NoError(t, f.envoy.Await(harness.Context(t), func(ctx context.Context) error {
+		hosts := f.StartOn(exampleHost, "rollcall hosts myservice")
 		if err := hosts.Wait(ctx); err != nil {
 			return err
 		}
@@ -55,25 +58,25 @@ func (f *exampleFleet) crashAllUpstreams() {
 
 // freezeTwoUpstreams makes most of the service time out, which activates the guard.
 func (f *exampleFleet) freezeTwoUpstreams() {
-	must(f.t, 0, f.upstreams[8082].Signal(syscall.SIGSTOP))
-	must(f.t, 0, f.upstreams[8083].Signal(syscall.SIGSTOP))
+	must.NoError(f.T, f.upstreams[8082].Signal(syscall.SIGSTOP))
+	must.NoError(f.T, f.upstreams[8083].Signal(syscall.SIGSTOP))
 }
 
 func (f *exampleFleet) freezeEnvoy() {
-	pid := childOf(f.t, f.envoy.PID())
-	must(f.t, 0, syscall.Kill(pid, syscall.SIGSTOP))
-	f.t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+	pid := harness.ChildOf(f.T, f.envoy.PID())
+	must.NoError(f.T, syscall.Kill(pid, syscall.SIGSTOP))
+	f.T.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
 }
 
 func (f *exampleFleet) drainOneUpstream() {
 	const drain = `rollcall drain myservice 127.0.0.1:8081 --for 1h --reason "disk errors"`
-	f.awaitStep(exampleHost, pageStep{command: drain})
+	awaitStep(f.Machines, exampleHost, pageStep{command: drain})
 }
 
 // TestTroubleshootingPageShowsRealOutput causes the fault that each section describes, in a fleet of its own, and then
 // runs the section's commands. Sections without a fault share a healthy fleet.
 func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
 	faults := map[string]func(*exampleFleet){
 		"Start here":                          (*exampleFleet).crashOneUpstream,
@@ -84,11 +87,11 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 		"Another operator was first":          (*exampleFleet).drainOneUpstream,
 		"No answer from the EDS server":       func(f *exampleFleet) { f.eds.Kill() },
 		"A new endpoint does not appear": func(f *exampleFleet) {
-			f.startOn(exampleHost, "rollcall upstream -p 8084 --protocol h2")
+			f.StartOn(exampleHost, "rollcall upstream -p 8084 --protocol h2")
 		},
 		"No endpoint would be served any more": func(f *exampleFleet) {
 			f.drainOneUpstream()
-			f.awaitStep(exampleHost, pageStep{command: "rollcall drain myservice 127.0.0.1:8082"})
+			awaitStep(f.Machines, exampleHost, pageStep{command: "rollcall drain myservice 127.0.0.1:8082"})
 		},
 		"It was broken earlier": func(f *exampleFleet) {
 			f.crashOneUpstream()
@@ -110,13 +113,13 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 	}
 	for name, steps := range scenarios {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t)
 			f := startExampleFleet(t)
 			if cause := faults[name]; cause != nil {
 				cause(f)
 			}
 			for _, step := range steps {
-				f.awaitStep(exampleHost, step)
+				awaitStep(f.Machines, exampleHost, step)
 			}
 		})
 	}

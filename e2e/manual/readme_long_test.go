@@ -1,23 +1,26 @@
 //go:build long
 
-package e2e
+package manual
 
 import (
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 func TestLongReadmePageInstallsWithGo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	bin := t.TempDir()
 	install := exec.CommandContext(t.Context(), "sh", "-c", readmeStarting(t, "go install")[0])
-	install.Dir, install.Env = "..", append(os.Environ(), "GOBIN="+bin)
+	install.Env = append(os.Environ(), "GOBIN="+bin)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if installed := mustFunc(os.ReadDir(bin))(t); len(installed) != 2 {
+	if installed := must.Get(os.ReadDir(bin))(t); len(installed) != 2 {
 		t.Errorf("the README promises two binaries, but the command installed %v", installed)
 	}
 	for _, command := range []string{"version", "eds"} { // The second command is in rollcall-eds.

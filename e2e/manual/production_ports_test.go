@@ -1,10 +1,9 @@
-package e2e
+package manual
 
 import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,6 +11,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
@@ -53,7 +56,7 @@ type firewallRule struct {
 // firewallRules turns the table on the production page into rules for each machine.
 func firewallRules(t *testing.T) map[string][]firewallRule {
 	t.Helper()
-	page := string(mustFunc(os.ReadFile("../" + productionPage))(t))
+	page := string(harness.ReadFile(t, docs.ProductionPage))
 	ephemeral := regexp.MustCompile(`\d{5}-\d{5}`).FindString(page)
 	// These are the ports that the test chooses where the table leaves the choice to the reader.
 	chosen := map[string]map[string]string{
@@ -83,7 +86,7 @@ func firewallRules(t *testing.T) map[string][]firewallRule {
 			for protocol := range strings.SplitSeq(strings.ToLower(cells[3]), " and ") {
 				rules[machine] = append(rules[machine], firewallRule{
 					row: name, protocol: protocol, sources: sources,
-					low: mustFunc(strconv.Atoi(low))(t), high: mustFunc(strconv.Atoi(high))(t),
+					low: must.Get(strconv.Atoi(low))(t), high: must.Get(strconv.Atoi(high))(t),
 				})
 			}
 		}
@@ -94,8 +97,8 @@ func firewallRules(t *testing.T) map[string][]firewallRule {
 // installFirewall drops every new TCP or UDP connection to the machine that no rule allows, and records it in the set
 // "dropped". For TCP it records only SYN packets, because a late packet of a closed connection can also look new to the
 // kernel.
-func (j joinHosts) installFirewall(machine string, rules []firewallRule) {
-	j.t.Helper()
+func installFirewall(m *lan.Machines, machine string, rules []firewallRule) {
+	m.T.Helper()
 	var allowed strings.Builder
 	for _, r := range rules {
 		ports := strconv.Itoa(r.low)
@@ -104,7 +107,7 @@ func (j joinHosts) installFirewall(machine string, rules []firewallRule) {
 		}
 		fmt.Fprintf(&allowed, "ip saddr { %s } %s dport %s accept\n", strings.Join(r.sources, ", "), r.protocol, ports)
 	}
-	j.script(machine, `nft -f - <<END
+	m.Script(machine, `nft -f - <<END
 table ip manual {
 	set dropped { type ipv4_addr . inet_proto . inet_service; flags dynamic; }
 	chain input {
@@ -121,23 +124,23 @@ END`)
 
 // forgetReachabilityTest clears the record of the one connection with which the EDS server tests whether it can reach a
 // machine that joins. The page says that a firewall may drop it.
-func (j joinHosts) forgetReachabilityTest(machine string) {
-	j.t.Helper()
-	j.script(machine, "nft flush set ip manual dropped")
+func forgetReachabilityTest(m *lan.Machines, machine string) {
+	m.T.Helper()
+	m.Script(machine, "nft flush set ip manual dropped")
 }
 
 // checkListeningSockets fails the test if the machine has a socket that other machines can reach and that no rule
 // covers, or a rule for which no socket exists.
-func (j joinHosts) checkListeningSockets(machine string, rules []firewallRule) {
-	j.t.Helper()
+func checkListeningSockets(m *lan.Machines, machine string, rules []firewallRule) {
+	m.T.Helper()
 	unused := make(map[string]bool)
 	for _, r := range rules {
 		unused[r.row+" ("+r.protocol+")"] = true
 	}
-	for line := range strings.Lines(j.script(machine, "ss --no-header --numeric --listening --tcp --udp")) {
+	for line := range strings.Lines(m.Script(machine, "ss --no-header --numeric --listening --tcp --udp")) {
 		fields := strings.Fields(line)
 		protocol := fields[0]
-		addr := mustFunc(netip.ParseAddrPort(strings.Replace(fields[4], "*:", "[::]:", 1)))(j.t)
+		addr := must.Get(netip.ParseAddrPort(strings.Replace(fields[4], "*:", "[::]:", 1)))(m.T)
 		if addr.Addr().IsLoopback() {
 			continue
 		}
@@ -146,91 +149,91 @@ func (j joinHosts) checkListeningSockets(machine string, rules []firewallRule) {
 			return r.protocol == protocol && r.low <= port && port <= r.high
 		})
 		if i < 0 {
-			j.t.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, productionPage)
+			m.T.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, docs.ProductionPage)
 			continue
 		}
 		delete(unused, rules[i].row+" ("+protocol+")")
 	}
 	if len(unused) > 0 {
-		j.t.Errorf("nothing on %s listens for these rows: %q", machine, slices.Sorted(maps.Keys(unused)))
+		m.T.Errorf("nothing on %s listens for these rows: %q", machine, slices.Sorted(maps.Keys(unused)))
 	}
 }
 
 // The test runs a fleet behind firewalls that allow only what the table lists. It checks that the fleet works, that no
 // connection was dropped, and that the table matches the sockets that the processes listen on.
 func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "dig", "bind9-dnsutils")
 	prereq.Program(t, "curl", "curl")
 	prereq.Program(t, "openssl", "openssl")
-	j, rules := joinHosts{newReadmeHosts(t, firewalledMachines...)}, firewallRules(t)
+	j, rules := lan.New(t, firewalledMachines...), firewallRules(t)
 	for _, machine := range firewalledMachines {
-		j.installFirewall(machine, rules[machine])
+		installFirewall(j, machine, rules[machine])
 	}
 
-	j.startFirstServer(firstServer,
+	j.StartFirstServer(firstServer,
 		"rollcall eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:8053 --dns-allow-cidr 10.0.0.11/32")
-	joined := j.script(secondServer, j.script(firstServer, machinesCommand(t, "rollcall invite")+" --yes"))
+	joined := j.Script(secondServer, j.Script(firstServer, machinesCommand(t, "rollcall invite")+" --yes"))
 	if strings.Contains(joined, "firewall") || strings.Contains(joined, "Random ports") {
 		t.Errorf("rollcall join warns although an EDS server's ports are fixed and open:\n%s", joined)
 	}
-	j.forgetReachabilityTest(secondServer)
-	j.startOn(secondServer, "rollcall eds")
+	forgetReachabilityTest(j, secondServer)
+	j.StartOn(secondServer, "rollcall eds")
 	// A machine that joins learns only of the EDS servers that the first server has already polled.
-	j.awaitOutput(firstServer, "rollcall status -o json", secondServer+":8080")
+	j.AwaitOutput(firstServer, "rollcall status -o json", secondServer+":8080")
 	for machine, role := range map[string]string{
 		shopMachine: "upstream", otherAppMachine: "upstream", plainEnvoy: "envoy", httpsEnvoy: "envoy",
 		workstation: "operator",
 	} {
 		// The test port is open on shopMachine, and closed on otherAppMachine.
 		gossip := map[string]string{shopMachine: " --gossip 10.0.0.7:7950", otherAppMachine: " --gossip 10.0.0.10:7950"}
-		joined := j.script(machine, j.script(firstServer, "rollcall invite --role "+role)+gossip[machine])
+		joined := j.Script(machine, j.Script(firstServer, "rollcall invite --role "+role)+gossip[machine])
 		if machine == otherAppMachine && !strings.Contains(joined, "cannot reach this machine") {
-			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", productionPage, joined)
+			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", docs.ProductionPage, joined)
 		}
 		// After a stall, the server's test can time out at any port, so only the firewall's record is reliable.
-		if dropped := j.script(machine, "nft list set ip manual dropped"); machine == shopMachine &&
+		if dropped := j.Script(machine, "nft list set ip manual dropped"); machine == shopMachine &&
 			strings.Contains(dropped, "elements") {
 			t.Errorf("the EDS server tested a port other than that of --gossip:\n%s", dropped)
 		}
-		j.forgetReachabilityTest(machine)
+		forgetReachabilityTest(j, machine)
 	}
-	shop := j.startOn(shopMachine, productionCommand(t, "rollcall run"))
-	upstream := j.startOn(otherAppMachine, "rollcall upstream -p 8081")
-	j.startOn(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
-	j.startOn(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
-	j.startOn(plainEnvoy, productionCommand(t, "rollcall envoy run"))
-	j.script(httpsEnvoy, "mkdir certs; cd certs; "+commandsStarting(t, ownCertificatesPage, "openssl")[0])
-	j.startOn(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
+	shop := j.StartOn(shopMachine, productionCommand(t, "rollcall run"))
+	upstream := j.StartOn(otherAppMachine, "rollcall upstream -p 8081")
+	j.StartOn(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
+	j.StartOn(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
+	j.StartOn(plainEnvoy, productionCommand(t, "rollcall envoy run"))
+	j.Script(httpsEnvoy, "mkdir certs; cd certs; "+docs.CommandsStarting(t, docs.OwnCertificatesPage, "openssl")[0])
+	j.StartOn(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
 
 	const curl = "curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "
 	for _, service := range []string{"shop", "myservice", "registered"} {
-		j.awaitOutput(workstation, curl+"-H 'host: "+service+"' 10.0.0.8:10000", "200")
+		j.AwaitOutput(workstation, curl+"-H 'host: "+service+"' 10.0.0.8:10000", "200")
 	}
-	j.script(workstation, "rollcall route set shop.example.org shop")
-	j.awaitOutput(workstation, curl+"--location --cacert certs/shop.crt --resolve shop.example.org:80:10.0.0.9 "+
+	j.Script(workstation, "rollcall route set shop.example.org shop")
+	j.AwaitOutput(workstation, curl+"--location --cacert certs/shop.crt --resolve shop.example.org:80:10.0.0.9 "+
 		"--resolve shop.example.org:443:10.0.0.9 http://shop.example.org/", "200")
 	for _, transport := range []string{"+notcp", "+tcp"} {
-		j.awaitOutput(workstation, "dig @10.0.0.5 -p 8053 +short "+transport+" shop.rollcall", shopMachine)
+		j.AwaitOutput(workstation, "dig @10.0.0.5 -p 8053 +short "+transport+" shop.rollcall", shopMachine)
 	}
-	j.awaitOutput(workstation,
-		codeBlockWith(t, machinesReference, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
-	j.awaitOutput(workstation, "rollcall members", "agent")
-	j.awaitOutput(workstation, "rollcall status --server 10.0.0.6", "all is well")
+	j.AwaitOutput(workstation,
+		docs.CodeBlockWith(t, docs.MachinesReference, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
+	j.AwaitOutput(workstation, "rollcall members", "agent")
+	j.AwaitOutput(workstation, "rollcall status --server 10.0.0.6", "all is well")
 	for _, machine := range firewalledMachines {
-		j.script(machine, "rollcall join")
-		j.checkListeningSockets(machine, rules[machine])
+		j.Script(machine, "rollcall join")
+		checkListeningSockets(j, machine, rules[machine])
 	}
 
 	// A drain and a crash make the EDS servers use paths that a healthy fleet does not need.
 	// The exit code of rollcall run is that of Python, which SIGTERM ends.
-	if err := shop.Stop(testContext(t, waitTimeout)); shop.ExitCode() != 128+int(syscall.SIGTERM) {
+	if err := shop.Stop(harness.Context(t)); shop.ExitCode() != 128+int(syscall.SIGTERM) {
 		t.Errorf("stop the application: exit code %d, error %v", shop.ExitCode(), err)
 	}
 	upstream.Kill()
-	j.awaitOutput(workstation, "rollcall hosts myservice", " down ")
+	j.AwaitOutput(workstation, "rollcall hosts myservice", " down ")
 	for _, machine := range firewalledMachines {
-		if dropped := j.script(machine, "nft list set ip manual dropped"); strings.Contains(dropped, "elements") {
+		if dropped := j.Script(machine, "nft list set ip manual dropped"); strings.Contains(dropped, "elements") {
 			t.Errorf("the firewall of %s dropped connections:\n%s", machine, dropped)
 		}
 	}

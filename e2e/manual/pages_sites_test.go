@@ -1,4 +1,4 @@
-package e2e
+package manual
 
 import (
 	"context"
@@ -8,18 +8,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-const (
-	sitesPage     = "docs/sites.md"
-	wireGuardPage = "docs/wireguard.md"
-)
-
 func TestSitesPageCommandsAreCovered(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const sites, wireGuard = "TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut", "TestFleetRunsOverWireGuard"
-	assertCommandsCovered(t, sitesPage, commandsOf(t, sitesPage, wireGuardPage), map[string]string{
+	docs.AssertCovered(t, docs.SitesPage, docs.Commands(t, docs.SitesPage, docs.WireGuardPage), map[string]string{
 		"rollcall eds --ip 10.0.0.5 --near region":              sites,
 		"rollcall eds --ip 10.0.0.5":                            sites,
 		"rollcall eds":                                          sites,
@@ -41,54 +40,47 @@ func TestSitesPageCommandsAreCovered(t *testing.T) {
 	})
 }
 
-// joinWithToken runs a join command of the manual on a host, with the token from the output of `rollcall invite`.
-func (j joinHosts) joinWithToken(host, command, invitation string) {
-	j.t.Helper()
-	words := strings.Fields(invitation)
-	j.script(host, strings.Replace(command, "TOKEN", words[len(words)-1], 1))
-}
-
 // allowOnlyWireGuard is a firewall that lets nothing but the tunnel's packets into a host.
 const allowOnlyWireGuard = `nft 'table inet tunnel { chain in { type filter hook input priority 0; ` +
 	`udp dport 51820 accept; iifname "eth0" drop; }; }'`
 
 func TestFleetRunsOverWireGuard(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	prereq.Program(t, "wg-quick", "wireguard-tools")
 	prereq.Program(t, "wireguard-go", "wireguard-go") // wg-quick uses it if the kernel has no WireGuard.
 	const first, second = "203.0.113.5", "203.0.113.7"
-	j := joinHosts{newReadmeHosts(t, first, second)}
-	line := func(prefix string) string { return commandsStarting(t, wireGuardPage, prefix)[0] }
+	j := lan.New(t, first, second)
+	line := func(prefix string) string { return docs.CommandsStarting(t, docs.WireGuardPage, prefix)[0] }
 
 	dirs, publicKeys := map[string]string{first: t.TempDir(), second: t.TempDir()}, make(map[string]string)
 	for host, dir := range dirs {
-		createKey := codeBlockWith(t, wireGuardPage, "sh", "wg genkey")
-		publicKeys[host] = j.script(host, strings.ReplaceAll(createKey, "/etc/wireguard", dir))
+		createKey := docs.CodeBlockWith(t, docs.WireGuardPage, "sh", "wg genkey")
+		publicKeys[host] = j.Script(host, strings.ReplaceAll(createKey, "/etc/wireguard", dir))
 	}
-	config := codeBlockWith(t, wireGuardPage, "ini", "[Interface]")
+	config := docs.CodeBlockWith(t, docs.WireGuardPage, "ini", "[Interface]")
 	swapped := strings.NewReplacer("10.99.0.5", "10.99.0.7", "10.99.0.7", "10.99.0.5", second, first).Replace(config)
 	for _, end := range []struct{ host, peer, config string }{{first, second, config}, {second, first, swapped}} {
 		// The file's name is that of the interface. It must be unique, because the hosts share /run/wireguard.
-		file := filepath.Join(dirs[end.host], fmt.Sprintf("wg%d-%d.conf", os.Getpid(), j.index[end.host]))
+		file := filepath.Join(dirs[end.host], fmt.Sprintf("wg%d-%d.conf", os.Getpid(), j.Index[end.host]))
 		text := strings.NewReplacer("/etc/wireguard", dirs[end.host], "PEER_PUBLIC_KEY", publicKeys[end.peer]).
-			Replace(j.renames.Replace(end.config))
-		must(t, 0, os.WriteFile(file, []byte(text+"\n"), 0o600))
-		j.script(end.host, allowOnlyWireGuard)
+			Replace(j.Renames.Replace(end.config))
+		must.NoError(t, os.WriteFile(file, []byte(text+"\n"), 0o600))
+		j.Script(end.host, allowOnlyWireGuard)
 		// The shell stays, because wireguard-go would be killed along with its process group.
 		up := strings.Replace(line("wg-quick up"), "wg0", file, 1)
-		awaitLog(t, j.startOn(end.host, "sh -c '"+up+" && echo tunnel started && sleep infinity'"), "tunnel started")
+		harness.AwaitLog(t, j.StartOn(end.host, "sh -c '"+up+" && echo tunnel started && sleep infinity'"), "tunnel started")
 		t.Cleanup(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // The test's own has ended.
+			ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout) // The test's own has ended.
 			defer cancel()
-			if err := j.startOn(end.host, "wg-quick down "+file).Wait(ctx); err != nil {
+			if err := j.StartOn(end.host, "wg-quick down "+file).Wait(ctx); err != nil {
 				t.Errorf("stop the tunnel: %v", err)
 			}
 		})
 	}
 
-	j.startFirstServer(first, line("rollcall eds --ip 10.99"))
-	j.joinWithToken(second, line("rollcall join 10.99"), j.script(first, "rollcall invite"))
-	j.startOn(second, "rollcall upstream -p 8081")
-	j.awaitEnvoyResponse(j.startOn(first, "rollcall envoy run --dynamic"), first)
-	j.awaitOutput(first, "rollcall hosts myservice", "10.99.0.7:8081")
+	j.StartFirstServer(first, line("rollcall eds --ip 10.99"))
+	j.JoinWithToken(second, line("rollcall join 10.99"), j.Script(first, "rollcall invite"))
+	j.StartOn(second, "rollcall upstream -p 8081")
+	j.AwaitEnvoyResponse(j.StartOn(first, "rollcall envoy run --dynamic"), first)
+	j.AwaitOutput(first, "rollcall hosts myservice", "10.99.0.7:8081")
 }

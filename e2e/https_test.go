@@ -1,6 +1,0 @@
-package e2e
-
-const (
-	httpsPage           = "docs/https.md"
-	ownCertificatesPage = "docs/own-certificates.md"
-)

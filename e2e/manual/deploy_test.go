@@ -1,0 +1,69 @@
+package manual
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+)
+
+// deployCommands maps each command on the pages about installation to the test that runs it.
+var deployCommands = map[string]string{
+	"dpkg -i dist/rollcall_*_amd64.deb":       "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall-eds":     "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"rollcall ping":                           "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall@example": "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall-agent":   "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"dpkg --purge rollcall":                   "TestLongReleaseIsReproducibleAndCanBeInstalled",
+
+	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestLongReleaseIsReproducibleAndCanBeInstalled",
+
+	"make envoy": "TestDownloadedEnvoyCanBeInstalled",
+	"install -m 755 ~/.cache/rollcall/envoy-1.40.0/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",
+
+	"useradd --system --user-group rollcall":                                                   "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"install -m 755 bin/rollcall bin/rollcall-eds /usr/bin/":                                   "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"install -D -m 644 -t /etc/rollcall packaging/config/eds.yaml packaging/config/agent.yaml": "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"install -d -m 2770 -g rollcall /etc/rollcall/machine /etc/rollcall/machine/private":       "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"install -m 644 -t /etc/systemd/system packaging/systemd/rollcall*":                        "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"systemctl daemon-reload": "TestLongInstallationWithoutPackagesWorksAsDocumented",
+
+	"systemctl start rollcall@web":                                                "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall rolling-restart 'rollcall@web*'":                                    "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall eds --config /etc/rollcall/eds.yaml --check":                        "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"runuser -u rollcall -- rollcall eds --config /etc/rollcall/eds.yaml --check": "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"systemctl restart rollcall-eds":                                              "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"systemctl reload rollcall-eds":                                               "TestLongInstallationWithoutPackagesWorksAsDocumented",
+}
+
+// notRun are the commands on the pages about installation that no test runs, and why.
+var notRun = map[string]string{
+	"rpm -i dist/rollcall_*_amd64.rpm": "the tests have no rpm-based distribution, as the page says",
+	"rollcall envoy run":               "the page only mentions the command by name",
+	"rollcall envoy bootstrap":         "the page only mentions the command by name",
+	"systemctl edit rollcall@web":      "it opens an editor",
+}
+
+// inline is a command with an argument in the text of a page.
+var inline = regexp.MustCompile("`((?:dpkg|rpm|docker|podman|systemctl|runuser|rollcall) [^`\\s]+ [^`\\n]+)`")
+
+func TestDeployCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	pages := []string{docs.DeployPage, docs.SystemdPage, docs.InstallationReference}
+	lines := docs.Commands(t, pages...)
+	for _, page := range pages {
+		for _, found := range inline.FindAllStringSubmatch(string(harness.ReadFile(t, page)), -1) {
+			if notRun[found[1]] == "" {
+				lines = append(lines, found[1])
+			}
+		}
+	}
+	docs.AssertCovered(t, strings.Join(pages, " or "), lines, deployCommands)
+	docs.AssertCoveredByPrefix(t, docs.MachinesReference, map[string]string{
+		"machine=": "TestCurlCallsTheAPIFromAJoinedMachine",
+		"api":      "TestCurlCallsTheAPIFromAJoinedMachine",
+	})
+}

@@ -1,0 +1,235 @@
+package manual
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/cookiejar"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// manualCommands maps the commands on pages to the tests that run them. TestOperatorPagesWorkAsDocumented runs all of other pages.
+var manualCommands = map[string]map[string]string{
+	docs.ConsolePage: {
+		"rollcall invite --role operator": "TestConsoleOpensFromAnotherMachine",
+		"rollcall console":                "TestConsoleOpensFromAnotherMachine",
+	},
+	docs.OwnKeysReference: {
+		"(umask 077; rollcall keygen gossip > gossip.key)":         "TestFleetWithUserManagedKeysWorksAsDocumented",
+		"rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6": "TestFleetWithUserManagedKeysWorksAsDocumented",
+		"rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file gossip.key --xds 10.0.0.5:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem":                 "TestFleetWithUserManagedKeysWorksAsDocumented",
+		"rollcall eds --gossip 10.0.0.6:7946 --join 10.0.0.5 --gossip-key-file gossip.key --xds 10.0.0.6:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem": "TestFleetWithUserManagedKeysWorksAsDocumented",
+		"rollcall upstream -p 8081 --address 10.0.0.7 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key":                                                                                      "TestFleetWithUserManagedKeysWorksAsDocumented",
+		"rollcall envoy run --eds 10.0.0.5:18000,10.0.0.6:18000 --tls-ca certs/ca.pem --tls-cert certs/envoy.pem --tls-key certs/envoy-key.pem":                                                   "TestFleetWithUserManagedKeysWorksAsDocumented",
+
+		"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
+
+		"rollcall keygen token --role operator --name alice > alice.token 2>> tokens":                       "TestTokensOpenTheConsoleAndServeAPipeline",
+		"rollcall eds --http 10.0.0.5:8080 --http-cert eds.pem --http-key eds-key.pem --http-tokens tokens": "TestTokensOpenTheConsoleAndServeAPipeline",
+	},
+	docs.NotifyPage: {
+		"install -m 600 /dev/null slack-url":                                 "TestNotifyPageWorksAsDocumented",
+		"echo 'https://hooks.slack.com/services/T000/B000/XXXX' > slack-url": "TestNotifyPageWorksAsDocumented",
+		"echo 'webhook_file: slack-url' > notify.yaml":                       "TestNotifyPageWorksAsDocumented",
+		"rollcall eds --notify notify.yaml --check":                          "TestNotifyPageWorksAsDocumented",
+		"rollcall eds --notify notify.yaml":                                  "TestNotifyPageWorksAsDocumented",
+	},
+}
+
+// typedOf returns the commands in a page's console blocks.
+func typedOf(t *testing.T, page string) (lines []string) {
+	t.Helper()
+	for _, block := range docs.CodeBlocks(t, page, "console") {
+		for line := range strings.Lines(block) {
+			if command, ok := strings.CutPrefix(line, "$ "); ok {
+				command, _, _ = strings.Cut(command, " # ")
+				lines = append(lines, strings.TrimSpace(command))
+			}
+		}
+	}
+	return lines
+}
+
+func TestManualCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	for page, by := range manualCommands {
+		docs.AssertCovered(t, page, append(docs.Commands(t, page), typedOf(t, page)...), by)
+	}
+}
+
+// The commands on the pages for operators do what the pages say, in order.
+func TestOperatorPagesWorkAsDocumented(t *testing.T) {
+	harness.Parallel(t)
+	harness.AcquireDefaultPorts(t)
+	home := t.TempDir()
+	hosts := map[string]int{"myservice": 2, "payments": 2, "shop": 1, "shop-next": 1}
+	for _, flags := range []string{
+		"-p 8081", "-p 8082", "-p 0 --service shop", "-p 0 --service shop-next",
+		"-p 0 --service payments --az eu-1b", "-p 0 --service payments --az eu-1a --tag machine=web-1",
+	} {
+		harness.Terminal(t, home, "rollcall upstream "+flags)
+	}
+	eds := harness.Terminal(t, home, "rollcall eds")
+	err := eds.Await(harness.Context(t), func(ctx context.Context) error {
+		for name, want := range hosts {
+			if s, err := localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Service(ctx, name); err != nil || len(s.Hosts) != want {
+				return fmt.Errorf("want %d hosts of %s, got %+v, %w", want, name, s.Hosts, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := harness.Terminal(t, home, "rollcall envoy run --dynamic")
+	// The status counts an Envoy as soon as it connects, but the pages also show it as a client of single services.
+	must.NoError(t, proxy.Await(harness.Context(t), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
+	docs.Printed(t, docs.MonitoringPage, "rollcall status").Await(t, home)
+	declareFile(t, home)
+	for _, page := range []string{docs.OperationsPage, "docs/releases.md", "docs/api.md", docs.DeclaredPage} {
+		steps := stepsOf(t, page)
+		if len(steps) < 5 {
+			t.Errorf("%s has %d commands", page, len(steps))
+		}
+		for _, step := range steps {
+			runStep(t, home, step)
+		}
+	}
+}
+
+// runStep runs a command of a page, and fails t unless its exit code or HTTP status and its output are as documented.
+func runStep(t *testing.T, home string, step pageStep) {
+	t.Helper()
+	var output string
+	switch line := step.command; {
+	case strings.HasPrefix(line, "rollcall upstream"): // It runs until the test ends.
+		harness.Terminal(t, home, line)
+		return
+	case strings.HasPrefix(line, "curl -N"): // It runs until it is interrupted.
+		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+strings.Fields(line)[2], nil))(t)
+		resp := must.Get(http.DefaultClient.Do(req))(t)
+		defer resp.Body.Close()
+		if kind := resp.Header.Get("Content-Type"); !strings.HasPrefix(kind, "text/event-stream") {
+			t.Errorf("%s\nstatus %d, type %q", line, resp.StatusCode, kind)
+		}
+	case strings.HasPrefix(line, "curl "):
+		want := http.StatusOK
+		if strings.HasPrefix(line, "curl -X DELETE") {
+			want = http.StatusNoContent
+		} else if step.section == "Errors" {
+			want = http.StatusBadRequest
+		}
+		var status int
+		if status, output = curl(t, line); status != want {
+			t.Errorf("%s\nstatus %d, want %d: %s", line, status, want, output)
+		}
+	default:
+		if strings.HasPrefix(line, "rollcall why") && step.output != nil { // The endpoint may still be registering.
+			step.output.Await(t, home)
+		}
+		want := 0
+		if strings.HasPrefix(line, "rollcall diff") {
+			want = 5
+		}
+		p := harness.Terminal(t, home, asAlice+line)
+		_ = p.Wait(harness.Context(t))
+		if output = p.Log(); p.ExitCode() != want {
+			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, output)
+		}
+	}
+	if step.output != nil {
+		step.output.Check(t, output)
+	}
+}
+
+// declareFile writes the first file of the page about overrides in a file.
+func declareFile(t *testing.T, home string) {
+	t.Helper()
+	text := docs.CodeBlocks(t, docs.DeclaredPage, "yaml")[0]
+	must.NoError(t, os.WriteFile(filepath.Join(home, "fleet.yaml"), []byte(text), 0o600))
+}
+
+func TestConsoleOpensFromAnotherMachine(t *testing.T) {
+	harness.Parallel(t)
+	const server, desk = "10.0.0.5", "10.0.0.9"
+	j := lan.New(t, server, desk)
+	eds, joined := j.StartOn(server, "rollcall eds --ip "+server), filepath.Join(j.JoinedDir(server), "machine.yaml")
+	if err := eds.Await(harness.Context(t), func(context.Context) error { _, err := os.Stat(joined); return err }); err != nil {
+		t.Fatal(err)
+	}
+	j.Join(desk, server, docs.CommandsStarting(t, docs.ConsolePage, "rollcall invite")[0])
+	console := j.StartOn(desk, docs.CommandsStarting(t, docs.ConsolePage, "rollcall console")[0]+" --no-browser")
+	browser := &http.Client{Jar: must.Get(cookiejar.New(nil))(t)}
+	err := console.Await(harness.Context(t), func(context.Context) error {
+		at := strings.TrimSpace(console.Log())
+		if !strings.HasPrefix(at, "http://127.0.0.1:") {
+			return fmt.Errorf("it has printed %q", at)
+		}
+		if status, body, err := j.Get(browser, desk, at, ""); err != nil || status != http.StatusOK || !strings.Contains(body, "<title>rollcall") {
+			return fmt.Errorf("the page is %d, %w: %s", status, err, body)
+		}
+		at, _, _ = strings.Cut(at, "?")
+		if _, body, err := j.Get(browser, desk, at+"verdict", ""); err != nil || !strings.Contains(body, `"role":"operator"`) {
+			return fmt.Errorf("the verdict is %w: %s", err, body)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
+	harness.Parallel(t)
+	const server, other = "10.0.0.5", "10.0.0.6" // the other one is down
+	m := lan.New(t, server, other)
+	lines := typedOf(t, docs.OwnKeysReference)
+	for _, line := range []string{
+		"rollcall certs init --dir . --host " + server, lines[0],
+		"rollcall keygen token --role operator --name ci > ci.token 2>> tokens", "rollcall keygen token --name viewer > viewer.token 2>> tokens",
+	} {
+		if err := m.StartOn(server, "sh -c '"+line+"'").Wait(harness.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eds := m.StartOn(server, lines[1])
+	if err := eds.Await(harness.Context(t), func(context.Context) error {
+		return m.StartOn(server, "rollcall ping --server "+server+" --ca ca.pem").Wait(harness.Context(t))
+	}); err != nil {
+		t.Fatal(err)
+	}
+	declareFile(t, m.Home)
+	pipeline := typedOf(t, docs.DeclaredPage)
+	p := m.StartOn(server, "sh -c '"+strings.Join(slices.Insert(pipeline, 2, "test $? = 5 || exit 1"), "\n")+"'")
+	if err := p.Wait(harness.Context(t)); err != nil || !strings.Contains(p.Log(), "3 created") {
+		t.Errorf("%v:\n%s", err, p.Log())
+	}
+}
+
+func TestNotifyPageWorksAsDocumented(t *testing.T) {
+	harness.Parallel(t)
+	harness.AcquireDefaultPorts(t)
+	home, hook := t.TempDir(), harness.NewWebhook(t)
+	lines := docs.Commands(t, docs.NotifyPage)
+	last := len(lines) - 1
+	for _, line := range lines[:last] {
+		line = strings.Replace(line, "https://hooks.slack.com/services/T000/B000/XXXX", hook.URL, 1)
+		if err := harness.Terminal(t, home, line).Wait(harness.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	docs.Printed(t, docs.NotifyPage, "rollcall eds --notify notify.yaml --check").Await(t, home)
+	if err := harness.Terminal(t, home, lines[last]).Await(harness.Context(t), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
+		t.Error(err)
+	}
+}

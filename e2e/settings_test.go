@@ -1,3 +1,0 @@
-package e2e
-
-const routingPage = "docs/routing.md"
