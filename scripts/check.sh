@@ -41,10 +41,11 @@ doc_tests=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go'
 lint() { scripts/as-built.sh go vet "$@" && scripts/as-built.sh "$(go tool -n staticcheck)" "$@"; }
 lint -tags grpcnotrace,long,clients $packages & # This runs alongside the tests, because neither uses all CPUs.
 linting=$! failed=0
-others=$(grep -v "^$module/e2e\$" <<<"$packages"$'\n'"$doc_tests" | sort -u || true)
+topics=$(scripts/topics.sh)
+others=$(grep -vxF "${topics//.\//$module/}" <<<"$packages"$'\n'"$doc_tests" | sort -u || true)
 [ -z "$others" ] || scripts/test.sh $others || failed=1
-tests=$(grep '^e2e/[^/]*_test\.go$' <<<"$files" | xargs -r grep -L '^//go:build' | xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | paste -sd '|' || true)
+tests=$(grep -x "$(sed 's|^\./||; s|$|/.*_test\\.go|' <<<"$topics")" <<<"$files" | xargs -r grep -L '^//go:build' | xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | paste -sd '|' || true)
 [ -z "$pages" ] || tests+="${tests:+|}Test.*CommandsAreCovered"
-[ -z "$tests" ] || ARGS="-run ^($tests)\$" scripts/test.sh ./e2e || failed=1
+[ -z "$tests" ] || ARGS="-run ^($tests)\$" scripts/test.sh $(scripts/topics.sh "^func ($tests)\(") || failed=1
 wait $linting || failed=1
 exit $failed

@@ -10,7 +10,7 @@ trap 'rm -f "$log"' EXIT
 
 failed=0
 scripts/test.sh 2>&1 | tee -a "$log" || failed=1
-scripts/test.sh ./e2e 2>&1 | tee -a "$log" || failed=1
+scripts/test.sh $(scripts/topics.sh) 2>&1 | tee -a "$log" || failed=1
 
 if [ $failed -eq 0 ]; then
 	echo "test-all: all tests passed"

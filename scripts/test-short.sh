@@ -6,7 +6,11 @@ cd "$(dirname "$0")/.."
 . scripts/test-env.sh
 unset ROLLCALL_TEST_ALL
 
+# The topics with smoke tests go first, because they mostly wait. The other topics would be linked only to run nothing.
+smoke=$(scripts/topics.sh 'harness\.Main\(m,')
+others=$(go list ./... | sed "s|^$(go list -m)|.|" | grep -vxF "$(scripts/topics.sh)")
+
 # Many tests wait for timers and sockets, so twice as many packages as there are CPUs keep the machine busy. Most of the
 # time goes into compiling and linking, which take a quarter less CPU time when they collect garbage less often.
 exec scripts/as-built.sh go test -short -p "$((2 * $(getconf _NPROCESSORS_ONLN)))" -vet=off -ldflags=-s \
-	-toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' ${ARGS:-} ./...
+	-toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' ${ARGS:-} $smoke $others

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs all tests of the given packages, by default of every package except e2e. A missing tool is a failure. ARGS holds
-# extra arguments for go test.
+# Runs all tests of the given packages, by default of every package except the topics of the end-to-end tests. A missing
+# tool is a failure. ARGS holds extra arguments for go test.
 #
 # Packages that use sync run with the race detector. It makes simulations in virtual time ten times slower, so those are
 # in files with the build tag "!race || long" and run without it, as do browser tests ("!race"). Everything that runs
@@ -22,14 +22,21 @@ needs_race_detector() { # dir imports
 }
 
 module=$(go list -m)
-[ $# -gt 0 ] || set -- $(go list ./... | grep -v '/e2e$')
+topics=$(scripts/topics.sh)
+[ $# -gt 0 ] || set -- $(go list ./... | sed "s|^$module|.|" | grep -vxF "$topics")
 # The packages with the most test code go first, because they take longest.
 packages=$(go list -f '.{{slice .ImportPath '${#module}'}} {{join .Imports " "}} ' "$@" | while read -r dir imports; do
 	echo "$(cat "$dir"/*_test.go 2>/dev/null | wc -c) $dir $imports "
 done | sort -rn | cut -d ' ' -f 2-)
-race_dirs= plain_dirs=
+race_dirs= plain_dirs= topic_dirs=
 while read -r dir imports; do
-	if needs_race_detector "$dir" "$imports"; then race_dirs+=" $dir"; else plain_dirs+=" $dir"; fi
+	if grep -qxF "$dir" <<<"$topics"; then
+		topic_dirs+=" $dir"
+	elif needs_race_detector "$dir" "$imports"; then
+		race_dirs+=" $dir"
+	else
+		plain_dirs+=" $dir"
+	fi
 done <<<"$packages"
 simulations=$(scripts/virtual.sh $race_dirs)
 
@@ -40,4 +47,8 @@ simulations=$(scripts/virtual.sh $race_dirs)
 [ -z "$race_dirs" ] || test_with_race $race_dirs &
 failed=0
 for job in $(jobs -p); do wait "$job" || failed=1; done
+
+# The topics run last, because many of their tests measure time. They all start at once, and the harness limits how many
+# tests run, so that no topic's last test leaves the machine idle.
+[ -z "$topic_dirs" ] || test_plain -p "$(wc -w <<<"$topics")" $topic_dirs || failed=1
 exit $failed

@@ -104,13 +104,13 @@ func TestPromisesNameTestsThatExist(t *testing.T) {
 			exists[found[1]] = true
 		}
 	}
-	names := regexp.MustCompile(`Test[A-Z]\w+`).FindAllString(sources["e2e/doc.go"], -1)
+	names := regexp.MustCompile(`Test[A-Z]\w+`).FindAllString(sources["e2e/security/doc.go"], -1)
 	if len(names) == 0 {
-		t.Error("e2e/doc.go names no test")
+		t.Error("e2e/security/doc.go names no test")
 	}
 	for _, name := range names {
 		if !exists[name] {
-			t.Errorf("e2e/doc.go names %s, which does not exist", name)
+			t.Errorf("e2e/security/doc.go names %s, which does not exist", name)
 		}
 	}
 }

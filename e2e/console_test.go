@@ -1,5 +1,0 @@
-package e2e
-
-import "github.com/rollcall-fleet/rollcall/e2e/browser"
-
-var chromium browser.Shared

@@ -1,0 +1,2 @@
+// Package upgrade tests fleets in which the current build works alongside earlier releases.
+package upgrade
