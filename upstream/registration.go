@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"net/netip"
@@ -89,8 +90,15 @@ func register(ctx context.Context, addr net.Addr, svc Service, opts options) (*R
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
 	opts.host = hostos.From(ctx)
+	isLibrary := !opterr.IsCommand(ctx)
+	if isLibrary && opts.log != nil {
+		opts.log = slog.New(optionNamesHandler{opts.log.Handler()})
+	}
 	r, err := startRegistration(addr, svc, opts)
 	if err != nil {
+		if isLibrary {
+			err = optionNamesError{err}
+		}
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
 	if len(opts.seeds) == 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/latejoin"
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
@@ -29,7 +30,7 @@ func Execute(root *cobra.Command) int {
 	root.SetErr(Stderr)
 	err := UnknownSubcommand(root, os.Args[1:])
 	if err == nil {
-		err = root.ExecuteContext(ctx)
+		err = root.ExecuteContext(opterr.ForCommand(ctx))
 	}
 	if errors.Is(err, latejoin.ErrRestart) {
 		err = startAgain(environment)
