@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,8 +36,17 @@ func (b *badRequestLogger) attach(srv *http.Server) {
 		if c := sender.Conn(r); c != nil {
 			b.markHandled(c)
 		}
+		if isGRPCAttempt(r) && b.warnings.Allow("grpc", time.Now()) {
+			b.logger.Warn("a client seems to speak gRPC to an HTTP port", "remote", r.RemoteAddr,
+				"hint", "point an Envoy that uses gRPC at the xDS port, which is 18000 by default")
+		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// isGRPCAttempt reports whether r is a gRPC call. Without TLS, only the HTTP/2 preface arrives, as the method PRI.
+func isGRPCAttempt(r *http.Request) bool {
+	return r.Method == "PRI" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 }
 
 // markHandled records that a handler received a request on c.

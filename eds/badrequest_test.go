@@ -77,3 +77,28 @@ func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
 		})
 	}
 }
+
+func TestGRPCOnTheHTTPPortIsLogged(t *testing.T) {
+	for request, want := range map[string]bool{
+		"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n":                          true,
+		"POST / HTTP/1.0\r\nContent-Type: application/grpc\r\n\r\n": true,
+		"POST / HTTP/1.0\r\nContent-Type: application/json\r\n\r\n": false,
+	} {
+		var log syncBuffer
+		server := httptest.NewUnstartedServer(http.NotFoundHandler())
+		(&badRequestLogger{logger: slog.New(slog.NewTextHandler(&log, nil))}).attach(server.Config)
+		server.Start()
+		t.Cleanup(server.Close)
+		conn, err := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+		fmt.Fprint(conn, request)
+		_, err = conn.Read(make([]byte, 1))
+		_ = conn.Close()
+		if err != nil || strings.Contains(log.String(), "xDS port") != want {
+			t.Errorf("%q: %v, and the log has %q", request, err, log.String())
+		}
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/declared"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // listDeclared handles GET /declared. It returns the active overrides of all operators as one declared state. See
@@ -111,6 +112,9 @@ func (a *apiHandler) diffDeclared(w http.ResponseWriter, r *http.Request) (err e
 	d := declaration{opts: writeOptions{dryRun: true}}
 	if d.Owner, err = ownerName(r); err != nil {
 		return err
+	}
+	if err := fleet.CheckText("owner", d.Owner); err != nil {
+		return problemf(http.StatusBadRequest, "%v", err)
 	}
 	if err := a.readDeclaredState(w, r, &d); err != nil {
 		return err

@@ -201,6 +201,7 @@ func TestDifferenceChangesNothing(t *testing.T) {
 	for _, query := range []string{"dry_run=false", "force=true", "import=true", "keep=0", "wait=acked"} {
 		r.as("vera", 400, "POST", "/diff/ci?"+query, everything)
 	}
+	r.as("vera", 400, "POST", "/diff/%C2%802", everything)
 	if _, now := r.store.Active(); now != revision {
 		t.Errorf("the overrides went from revision %d to %d", revision, now)
 	}
