@@ -21,8 +21,8 @@ import (
 // machineCondition is the selector condition for the tag that agents set.
 const machineCondition = "tag." + agentproto.TagMachine
 
-// joinedAddresses returns the sorted IP addresses of the joined machines, by name.
-func joinedAddresses(ctx context.Context, c *client.Client) (map[string][]string, error) {
+// joinedMachines returns the machines that have joined.
+func joinedMachines(ctx context.Context, c *client.Client) ([]client.Machine, error) {
 	resp, err := c.Machines(ctx)
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		return nil, nil // Machines cannot join a fleet that has no CA.
@@ -30,7 +30,7 @@ func joinedAddresses(ctx context.Context, c *client.Client) (map[string][]string
 	if err != nil {
 		return nil, fmt.Errorf("list the machines that have joined: %w", err)
 	}
-	return addressesByName(resp.Value), nil
+	return resp.Value, nil
 }
 
 // addressesByName returns the sorted IP addresses of the machines that are not revoked, by name. Addresses are reused,
@@ -52,8 +52,8 @@ func addressesByName(machines []client.Machine) map[string][]string {
 // machineNames returns the sorted names that --machine accepts. It ignores errors, because it only serves shell
 // completion.
 func machineNames(ctx context.Context, c *client.Client) []string {
-	joined, _ := joinedAddresses(ctx, c)
-	names := slices.Collect(maps.Keys(joined))
+	joined, _ := joinedMachines(ctx, c)
+	names := slices.Collect(maps.Keys(addressesByName(joined)))
 	resp, _ := c.Services(ctx)
 	for _, s := range resp.Value {
 		for _, h := range s.Hosts {
@@ -74,20 +74,19 @@ func atAddress(s client.Selector, ip string) client.Selector {
 	return s
 }
 
-// joinedAddressesOf returns the addresses of the joined machines that have the name in s. It returns none if s already
-// has an address.
-func joinedAddressesOf(ctx context.Context, c *client.Client, s client.Selector) ([]string, error) {
+// machinesToResolve returns the joined machines among which to look up the name in s. It returns none if s already has
+// an address.
+func machinesToResolve(ctx context.Context, c *client.Client, s client.Selector) ([]client.Machine, error) {
 	if s["ip"] != "" {
 		return nil, nil
 	}
-	joined, err := joinedAddresses(ctx, c)
-	return joined[s[machineCondition]], err
+	return joinedMachines(ctx, c)
 }
 
 // selectorsToDrain returns the selectors that together cover the machine in s.
 func selectorsToDrain(ctx context.Context, c *client.Client, s client.Selector) ([]client.Selector, error) {
-	ips, err := joinedAddressesOf(ctx, c, s)
-	if err != nil || len(ips) == 0 {
+	machines, err := machinesToResolve(ctx, c, s)
+	if err != nil || len(machines) == 0 {
 		return []client.Selector{s}, err
 	}
 	resp, err := c.Services(ctx)
@@ -97,6 +96,13 @@ func selectorsToDrain(ctx context.Context, c *client.Client, s client.Selector) 
 	var hosts []client.Host
 	for _, service := range resp.Value {
 		hosts = append(hosts, service.Hosts...)
+	}
+	if err := requireNotRebuilt(s[machineCondition], machines, hosts); err != nil {
+		return nil, cli.NotFound(err)
+	}
+	ips := addressesByName(machines)[s[machineCondition]]
+	if len(ips) == 0 {
+		return []client.Selector{s}, nil
 	}
 	return coverMachine(s, ips, hosts)
 }
@@ -137,7 +143,11 @@ func coverMachine(s client.Selector, ips []string, hosts []client.Host) ([]clien
 
 // selectorsToUndrain returns every selector with which the machine in s may have been drained.
 func selectorsToUndrain(ctx context.Context, c *client.Client, s client.Selector) ([]client.Selector, error) {
-	ips, err := joinedAddressesOf(ctx, c, s)
+	machines, err := machinesToResolve(ctx, c, s)
+	ips := addressesByName(machines)[s[machineCondition]]
+	if len(ips) == 0 {
+		ips = formerAddresses(s[machineCondition], machines)
+	}
 	if err != nil || len(ips) != 1 {
 		return []client.Selector{s}, err
 	}

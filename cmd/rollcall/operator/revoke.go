@@ -55,11 +55,15 @@ func (r *revokeCommand) run(ctx context.Context, c *client.Client, out io.Writer
 	if err := r.confirmIfSelf(ctx, c, args[0]); err != nil {
 		return err
 	}
+	survey := surveyBeforeRevocation(ctx, c)
 	resp, err := c.RevokeMachine(ctx, args[0])
 	if err != nil {
 		return err
 	}
 	r.warnAboutAftermath(resp.Value)
+	for _, text := range survey.warnings(resp.Value.Machine) {
+		r.warn(client.Printable(text))
+	}
 	if err := r.awaitNewKey(ctx, c, resp.Value); err != nil {
 		return err
 	}
