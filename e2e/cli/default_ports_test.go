@@ -77,7 +77,7 @@ func TestDemoStaysUpUntilInterrupted(t *testing.T) {
 	harness.Parallel(t)
 	a := harness.AcquireDefaultPorts(t)
 	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
-	h := &harness.Fleet{T: t, Local: localfleet.NewFleet(localfleet.Options{Binary: harness.Binary, Dir: t.TempDir(), Addresses: a})}
+	h := harness.NewAt(t, a)
 	h.AwaitLogLine(demo, "Ctrl-C stops everything")
 	fourth := h.AddUpstream()
 	defer fourth.Kill()
@@ -99,18 +99,16 @@ func TestNothingOutlivesAKilledDemo(t *testing.T) {
 	harness.Parallel(t)
 	a := harness.AcquireDefaultPorts(t)
 	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
-	h := &harness.Fleet{T: t}
-	h.AwaitLogLine(demo, "Ctrl-C stops everything")
+	harness.AwaitLog(t, demo, "Ctrl-C stops everything")
 	demo.Kill()
-	h.Eventually("every port is free again", func(context.Context) error { return a.CheckFree() })
+	harness.Eventually(t, func(context.Context) error { return a.CheckFree() })
 }
 
 func TestDemoNamesATakenPort(t *testing.T) {
 	harness.Parallel(t)
 	harness.AcquireDefaultPorts(t)
 	first := harness.Terminal(t, t.TempDir(), "rollcall upstream -p 8082")
-	h := &harness.Fleet{T: t}
-	h.Eventually("the port is taken", func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		conn, err := net.Dial("tcp", "127.0.0.1:8082") // listening for a look would take the port from it
 		if err == nil {
 			conn.Close()

@@ -55,7 +55,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 				t.Errorf("a container has the image %s, want version %s", said[0], version)
 			}
 			_, port, _ := strings.Cut(said[1], ":")
-			replicas = append(replicas, engines.Container{m, id, m.Addr(m.Host) + ":" + port})
+			replicas = append(replicas, engines.Container{Engine: m, ID: id, Address: m.Addr(m.Host) + ":" + port})
 		}
 		if len(replicas) != 2 {
 			t.Fatalf("%d containers of version %s, want two", len(replicas), version)

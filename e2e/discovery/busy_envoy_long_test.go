@@ -28,11 +28,10 @@ func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 	}
 	h.RequestService(http.StatusCreated, http.MethodPost, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
 	bootstrap := h.WriteYAML("edited.yaml", h.BootstrapWith("--api", string(envoy.Delta), "--service", h.Service, "--eds", h.Addresses.XDS))
-	p := must.Get(localfleet.Start(localfleet.Command{
+	p := harness.Start(t, localfleet.Command{
 		Name: "envoy", Path: must.Get(envoy.Find(""))(t), LogFile: h.WriteYAML("envoy.log", ""),
 		Args: []string{"--config-path", bootstrap, "--use-dynamic-base-id", "--concurrency", "1"},
-	}))(t)
-	t.Cleanup(p.Kill)
+	})
 	must.NoError(t, p.Await(harness.Context(t), h.Admin.Ready))
 	stop := func(d time.Duration, meanwhile func()) {
 		must.NoError(t, p.Signal(syscall.SIGSTOP))

@@ -26,7 +26,8 @@ func (h *Fleet) RequestService(want int, method, body string) string {
 // values.
 func (h *Fleet) RequestWithHeaders(want int, method, path, body string, headers ...string) (etag, answer string) {
 	h.T.Helper()
-	req := must.Get(http.NewRequestWithContext(Context(h.T), method, "http://"+h.Addresses.HTTP+path, strings.NewReader(body)))(h.T)
+	url := "http://" + h.Addresses.HTTP + path
+	req := must.Get(http.NewRequestWithContext(Context(h.T), method, url, strings.NewReader(body)))(h.T)
 	req.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])

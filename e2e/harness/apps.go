@@ -70,7 +70,7 @@ type Webhook struct {
 	t      *testing.T
 	URL    string
 	bodies chan string
-	Others []string // that the test did not wait for
+	Others []string // The notifications that Await has skipped.
 }
 
 // NewWebhook starts a Webhook on loopback.

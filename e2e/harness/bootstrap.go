@@ -28,9 +28,7 @@ func (h *Fleet) BootstrapWith(args ...string) Bootstrap {
 	args = append([]string{"envoy", "bootstrap", "--listen", h.Addresses.Listener, "--admin", h.Addresses.Admin}, args...)
 	out := must.Get(exec.CommandContext(h.T.Context(), Binary, args...).Output())(h.T)
 	var boot Bootstrap
-	if err := yaml.Unmarshal(out, &boot); err != nil {
-		h.T.Fatal(err)
-	}
+	must.NoError(h.T, yaml.Unmarshal(out, &boot))
 	return boot
 }
 

@@ -127,5 +127,5 @@ func (h virtualHost) lines() (list []string) {
 		}
 		list = append(list, strings.TrimSpace(line.String()))
 	}
-	return slices.Compact(list) // each has one route for safe methods, and one for the others
+	return slices.Compact(list) // Each route appears twice: for safe methods, and for the others.
 }

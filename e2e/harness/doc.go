@@ -1,7 +1,8 @@
 // Package harness runs real rollcall and Envoy processes for the end-to-end tests. e2e/README.md has an example test,
 // and lists the fixtures in the packages below this one.
 //
-// A topic's TestMain calls [Main]. Each test begins with [Parallel], or rarely with [Alone], and then creates a fixture:
+// A topic's TestMain calls [Main]. Each test begins with [Parallel], or rarely with [Alone], and then creates a
+// fixture:
 //
 //   - [New] returns a [Fleet] on loopback, which is all that most tests need.
 //   - [NewPair] returns a fleet with two EDS servers.

@@ -22,22 +22,16 @@ func (h *Fleet) AddEnvoy(api envoy.API, args ...string) *localfleet.Process {
 // AddDynamicEnvoy starts an Envoy that gets all services and routes from the EDS server, and waits until it serves.
 func (h *Fleet) AddDynamicEnvoy(api envoy.API, args ...string) *localfleet.Process {
 	h.T.Helper()
-	p, err := h.StartDynamicEnvoy(string(api), args...)
-	must.NoError(h.T, err)
-	if err := p.Await(Context(h.T), h.Admin.Ready); err != nil {
-		h.T.Fatal(err)
-	}
+	p := must.Get(h.StartDynamicEnvoy(string(api), args...))(h.T)
+	must.NoError(h.T, p.Await(Context(h.T), h.Admin.Ready))
 	return p
 }
 
 // AddEnvoyWithBootstrap starts Envoy with a bootstrap file and waits until it serves.
 func (h *Fleet) AddEnvoyWithBootstrap(bootstrap string) {
 	h.T.Helper()
-	p, err := h.StartEnvoyWithBootstrap(bootstrap)
-	must.NoError(h.T, err)
-	if err := p.Await(Context(h.T), h.Admin.Ready); err != nil {
-		h.T.Fatal(err)
-	}
+	p := must.Get(h.StartEnvoyWithBootstrap(bootstrap))(h.T)
+	must.NoError(h.T, p.Await(Context(h.T), h.Admin.Ready))
 }
 
 // ExtraEnvoy is an Envoy with ports of its own. The embedded Fleet sends requests through that Envoy.
@@ -92,10 +86,10 @@ func (h *Fleet) AwaitHealthyCount(cluster string, want int) {
 	})
 }
 
-// AwaitRemoval waits until Envoy has removed the host on u's port.
+// AwaitRemoval waits until Envoy has removed the endpoint on u's port.
 func (h *Fleet) AwaitRemoval(u *localfleet.Upstream) {
 	h.T.Helper()
-	h.Eventually("envoy lets go of a host", func(ctx context.Context) error {
+	h.Eventually("Envoy removes an endpoint", func(ctx context.Context) error {
 		ports, err := h.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && slices.Contains(ports, u.Port) {
 			err = fmt.Errorf("envoy still has port %d", u.Port)
@@ -104,7 +98,7 @@ func (h *Fleet) AwaitRemoval(u *localfleet.Upstream) {
 	})
 }
 
-// AwaitWeight waits until Envoy has the host on u's port with this weight.
+// AwaitWeight waits until Envoy has the endpoint on u's port with this weight.
 func (h *Fleet) AwaitWeight(u *localfleet.Upstream, weight int) {
 	h.T.Helper()
 	h.Eventually("the weight in envoy", func(ctx context.Context) error {

@@ -36,7 +36,7 @@ func (h *Fleet) SubscribeEvents(lastID string) *EventStream {
 	h.T.Cleanup(func() { _ = resp.Body.Close() })
 	s := &EventStream{resp.Body, bufio.NewScanner(resp.Body)}
 	s.lines.Buffer(nil, 1<<20)
-	if !s.lines.Scan() || s.lines.Text() != ": rollcall" { // from here on all events are received
+	if !s.lines.Scan() || s.lines.Text() != ": rollcall" { // No event is missed after this greeting.
 		h.T.Fatalf("the stream begins with %q, %v", s.lines.Text(), s.lines.Err())
 	}
 	return s

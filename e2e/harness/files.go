@@ -38,9 +38,7 @@ func SocketDir(t *testing.T) string {
 func (h *Fleet) WriteYAML(name string, v any) string {
 	h.T.Helper()
 	file := filepath.Join(h.Dir, name)
-	if err := os.WriteFile(file, must.Get(yaml.Marshal(v))(h.T), 0o600); err != nil {
-		h.T.Fatal(err)
-	}
+	must.NoError(h.T, os.WriteFile(file, must.Get(yaml.Marshal(v))(h.T), 0o600))
 	return file
 }
 

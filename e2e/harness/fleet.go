@@ -68,9 +68,7 @@ func (h *Fleet) AddSecondEDS() *localfleet.API {
 	at := FreeAddresses(h.T)
 	must.Get(h.StartEDSAt(at, "--join", h.Addresses.Gossip))(h.T)
 	api := localfleet.NewAPI(at.HTTP)
-	h.Eventually("the second EDS server serves the program", func(ctx context.Context) error {
-		return HasServed(api, "myservice", true)(ctx)
-	})
+	h.Eventually("the second EDS server serves the program", HasServed(api, "myservice", true))
 	return api
 }
 

@@ -21,9 +21,9 @@ type HTTPS struct {
 	*Fleet
 	Authority  *certs.CA
 	Trusted    *x509.CertPool
-	CertbotDir string // of certbot
+	CertbotDir string
 	renewals   int
-	Connected  atomic.Int32 // connections to Envoy
+	Connected  atomic.Int32 // The number of connections that Dial has opened.
 }
 
 // NewHTTPS creates a CA and an empty certificate directory for the fleet.
@@ -74,7 +74,8 @@ func (c *HTTPS) Caller(host string) *localfleet.Client {
 
 // Certificate returns the certificate that Envoy presents for a name.
 func (c *HTTPS) Certificate(ctx context.Context, name string) (*x509.Certificate, error) {
-	conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: c.Trusted, ServerName: name}}).DialContext(ctx, "tcp", c.Addresses.Listener)
+	dialer := tls.Dialer{Config: &tls.Config{RootCAs: c.Trusted, ServerName: name}}
+	conn, err := dialer.DialContext(ctx, "tcp", c.Addresses.Listener)
 	if err != nil {
 		return nil, err
 	}

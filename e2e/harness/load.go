@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// StartLoad starts sending requests through Envoy. Stop it with AssertNoFailures.
+// StartLoad starts sending requests through Envoy. Stop it with [Fleet.AssertNoFailures].
 func (h *Fleet) StartLoad() *localfleet.Load {
 	h.T.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)
@@ -70,7 +70,7 @@ func (h *Fleet) AssertNoFailures(l *localfleet.Load) localfleet.Answers {
 	return answers
 }
 
-// AssertAllOK is like AssertNoFailures, but for an application whose responses have no UUID.
+// AssertAllOK is like [Fleet.AssertNoFailures], but for an application whose responses have no UUID.
 func (h *Fleet) AssertAllOK(l *localfleet.Load) {
 	h.T.Helper()
 	answers := l.Stop()
@@ -81,9 +81,9 @@ func (h *Fleet) AssertAllOK(l *localfleet.Load) {
 	}
 }
 
-// AssertShare sends all requests, and checks that the upstreams get the given percentage of them, give or take off. It
+// AssertShare sends requests, and checks that the upstreams get the given percentage of them, within a tolerance. It
 // returns the percentage that failed.
-func (h *Fleet) AssertShare(all int64, percent, off float64, to ...*localfleet.Upstream) (failed float64) {
+func (h *Fleet) AssertShare(requests int64, percent, tolerance float64, to ...*localfleet.Upstream) (failed float64) {
 	h.T.Helper()
 	const atOnce = 16
 	client := localfleet.NewClient(h.Addresses.Listener, true)
@@ -92,7 +92,7 @@ func (h *Fleet) AssertShare(all int64, percent, off float64, to ...*localfleet.U
 	var asking sync.WaitGroup
 	for range atOnce {
 		asking.Go(func() {
-			for asked.Add(1) <= all {
+			for asked.Add(1) <= requests {
 				a := client.Get(h.T.Context())
 				if a.Status != http.StatusOK {
 					refused.Add(1)
@@ -106,8 +106,8 @@ func (h *Fleet) AssertShare(all int64, percent, off float64, to ...*localfleet.U
 		})
 	}
 	asking.Wait()
-	if got := 100 * float64(reached.Load()) / float64(all); got < percent-off || got > percent+off {
+	if got := 100 * float64(reached.Load()) / float64(requests); got < percent-tolerance || got > percent+tolerance {
 		h.T.Errorf("%.2f %% of the requests reached %d of %d upstreams, want %v %%", got, reached.Load(), len(to), percent)
 	}
-	return 100 * float64(refused.Load()) / float64(all)
+	return 100 * float64(refused.Load()) / float64(requests)
 }

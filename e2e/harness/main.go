@@ -31,7 +31,8 @@ var (
 // Main runs the tests of a topic, and must be called from its TestMain. It builds rollcall, finds Envoy, and makes the
 // repository's root the working directory, so that tests can use paths such as "docs/start.md".
 //
-// make test and a plain go test run only the given smoke tests. The others run in a full run, or when -run selects them.
+// make test and a plain go test run only the given smoke tests. The others run in a full run, or when -run selects
+// them.
 func Main(m *testing.M, smokeTests ...func(*testing.T)) {
 	exitIfHelperProcess()
 	flag.Parse()
@@ -173,8 +174,8 @@ func findTools() (string, error) {
 
 // buildBinaries returns the path of rollcall, with rollcall-eds in the same directory.
 //
-// A plain go test has just compiled every dependency with Go's default flags. The flags of make build would compile them
-// all again, which takes a large part of go test's default timeout, so the smoke tests then use a default build.
+// A plain go test has just compiled every dependency with Go's default flags. The flags of make build would compile
+// them all again, which takes a large part of go test's default timeout, so the smoke tests then use a default build.
 func buildBinaries(dir string, isSmokeRun bool) (string, error) {
 	_, source, _, _ := runtime.Caller(0)
 	hasDefaultFlags := filepath.IsAbs(source) // With -trimpath, the path begins with the module's name.

@@ -22,7 +22,7 @@ type Pair struct {
 	At      [2]localfleet.Addresses
 	APIs    [2]*localfleet.API
 	Servers [2]*localfleet.Process
-	Args    [2][]string
+	Args    [2][]string // The flags with which each server is started and restarted.
 }
 
 // NewPair starts two EDS servers with the same flags, and waits until they know each other.
@@ -56,7 +56,7 @@ func (p *Pair) Start(i int) {
 func (p *Pair) Restart(i int, signal syscall.Signal) {
 	p.T.Helper()
 	must.NoError(p.T, p.Servers[i].Signal(signal))
-	_ = p.Servers[i].Wait(Context(p.T)) // a killed one reports that
+	_ = p.Servers[i].Wait(Context(p.T)) // A killed server exits with an error.
 	p.Start(i)
 	p.AwaitReady(i)
 }
@@ -64,9 +64,7 @@ func (p *Pair) Restart(i int, signal syscall.Signal) {
 // AwaitReady waits until the i-th server is ready.
 func (p *Pair) AwaitReady(i int) {
 	p.T.Helper()
-	if err := p.Servers[i].Await(Context(p.T), p.APIs[i].Ready); err != nil {
-		p.T.Fatal(err)
-	}
+	must.NoError(p.T, p.Servers[i].Await(Context(p.T), p.APIs[i].Ready))
 }
 
 // AwaitEachOther waits until each server of the pair has polled the other.

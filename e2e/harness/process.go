@@ -71,7 +71,7 @@ func KillGroup(p *localfleet.Process) {
 func ChildOf(t *testing.T, parent int) int {
 	t.Helper()
 	for _, path := range must.Get(filepath.Glob("/proc/[0-9]*/stat"))(t) {
-		stat, _ := os.ReadFile(path) // it may have ended
+		stat, _ := os.ReadFile(path) // The process may have exited.
 		_, after, _ := strings.Cut(string(stat), ") ")
 		if fields := strings.Fields(after); len(fields) > 1 && fields[1] == strconv.Itoa(parent) {
 			return must.Get(strconv.Atoi(strings.Split(path, "/")[2]))(t)

@@ -33,8 +33,8 @@ func WrapBinary(t *testing.T, binary, line string) string {
 	return path
 }
 
-// BinaryWithClock returns a rollcall with a wall clock of its own, and a function that sets the clock's offset in seconds,
-// such as "+3600".
+// BinaryWithClock returns a rollcall with a wall clock of its own, and a function that sets the clock's offset in
+// seconds, such as "+3600".
 func BinaryWithClock(t *testing.T) (path string, set func(seconds string)) {
 	t.Helper()
 	built := must.Get(BuildOnce("clock", func(dir string) (string, error) {
@@ -59,7 +59,8 @@ func FetchCondaBinary(t *testing.T, name, version string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// InstallFrameworks installs the web frameworks that docs/reference/registration.md uses, and returns the environment that finds them.
+// InstallFrameworks installs the web frameworks that docs/reference/registration.md uses, and returns the environment
+// that finds them.
 func InstallFrameworks(t *testing.T) (env []string) {
 	t.Helper()
 	fetch := exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/frameworks/requirements.txt")

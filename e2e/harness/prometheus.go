@@ -10,11 +10,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// StartPrometheus starts a Prometheus with its own API on the given port. The returned function waits until Prometheus has
-// exactly the given targets.
+// StartPrometheus starts a Prometheus with its own API on the given port. The returned function waits until Prometheus
+// has exactly the given targets.
 func (h *Fleet) StartPrometheus(port int, path, config string) (shows func(want ...string)) {
 	h.T.Helper()
-	h.StartConfigured(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.LoopbackAddr(port))
+	h.StartConfigured(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data",
+		"--web.listen-address="+localfleet.LoopbackAddr(port))
 	return func(want ...string) {
 		h.T.Helper()
 		slices.Sort(want)

@@ -141,7 +141,8 @@ func (s *scheduler) awaitSlot(t *testing.T, holder, queue string) {
 	}
 }
 
-// slotOf returns the slot of the test or of its nearest ancestor that has one. It fails a test that was never scheduled.
+// slotOf returns the slot of the test or of its nearest ancestor that has one. It fails a test that was never
+// scheduled.
 func (s *scheduler) slotOf(t *testing.T) (holder string, slot *os.File) {
 	t.Helper()
 	s.mu.Lock()

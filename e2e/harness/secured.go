@@ -17,62 +17,60 @@ import (
 type Secured struct {
 	*Fleet
 	CA    *certs.CA
-	Files certs.Files // of the EDS server, for both ports
+	Files certs.Files // The EDS server's files, for both ports.
 	Dir   string
-	Token string
+	Token string // An operator's API token.
 }
 
 // NewSecured writes the certificates and tokens of a fleet that has no processes yet.
 func NewSecured(t *testing.T) *Secured {
 	t.Helper()
-	l := &Secured{Fleet: New(t), Dir: t.TempDir()}
+	s := &Secured{Fleet: New(t), Dir: t.TempDir()}
 	ca, err := certs.NewCA("test CA", 0)
-	l.CA = must.Get(ca, err)(t)
-	l.Files = certs.Files{Cert: l.Path("eds.pem"), Key: l.Path("eds-key.pem"), PeerCA: l.Path("ca.pem")}
-	l.Write(l.Files.PeerCA, ca.PEM)
-	l.Issue("eds", certs.Leaf{Name: "first", Hosts: []string{"127.0.0.1"}})
-	l.Issue("envoy", certs.Leaf{Name: "envoy", ID: certs.EnvoyID})
+	s.CA = must.Get(ca, err)(t)
+	s.Files = certs.Files{Cert: s.Path("eds.pem"), Key: s.Path("eds-key.pem"), PeerCA: s.Path("ca.pem")}
+	s.Write(s.Files.PeerCA, ca.PEM)
+	s.Issue("eds", certs.Leaf{Name: "first", Hosts: []string{"127.0.0.1"}})
+	s.Issue("envoy", certs.Leaf{Name: "envoy", ID: certs.EnvoyID})
 	token, line, err := auth.NewToken(auth.Identity{Name: "olaf", Role: auth.Operator})
-	l.Token = must.Get(token, err)(t)
-	l.Write(l.Path("tokens"), []byte(line))
+	s.Token = must.Get(token, err)(t)
+	s.Write(s.Path("tokens"), []byte(line))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.PEM)
-	l.API.UseTLS(&tls.Config{RootCAs: pool}, token)
-	return l
+	s.API.UseTLS(&tls.Config{RootCAs: pool}, token)
+	return s
 }
 
 // Start starts the EDS server with additional flags, and an Envoy without retries.
-func (l *Secured) Start(api envoy.API, args ...string) {
-	l.T.Helper()
-	f := l.Files
-	l.AddEDS(append([]string{"--http-cert", f.Cert, "--http-key", f.Key, "--http-client-ca", f.PeerCA, "--http-tokens", l.Path("tokens"),
+func (s *Secured) Start(api envoy.API, args ...string) {
+	s.T.Helper()
+	f := s.Files
+	s.AddEDS(append([]string{"--http-cert", f.Cert, "--http-key", f.Key, "--http-client-ca", f.PeerCA,
+		"--http-tokens", s.Path("tokens"),
 		"--xds-cert", f.Cert, "--xds-key", f.Key, "--xds-client-ca", f.PeerCA}, args...)...)
-	l.AddEnvoy(api, "--tls-ca", f.PeerCA, "--tls-cert", l.Path("envoy.pem"), "--tls-key", l.Path("envoy-key.pem"), "--no-retries")
+	s.AddEnvoy(api, "--tls-ca", f.PeerCA,
+		"--tls-cert", s.Path("envoy.pem"), "--tls-key", s.Path("envoy-key.pem"), "--no-retries")
 }
 
 // Path returns the path of a certificate, key or token file.
-func (l *Secured) Path(name string) string { return filepath.Join(l.Dir, name) }
+func (s *Secured) Path(name string) string { return filepath.Join(s.Dir, name) }
 
 // Write replaces a file atomically, so that a server never reloads half of it.
-func (l *Secured) Write(path string, content []byte) {
-	l.T.Helper()
-	if err := os.WriteFile(path+".new", content, 0o600); err != nil {
-		l.T.Fatal(err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		l.T.Fatal(err)
-	}
+func (s *Secured) Write(path string, content []byte) {
+	s.T.Helper()
+	must.NoError(s.T, os.WriteFile(path+".new", content, 0o600))
+	must.NoError(s.T, os.Rename(path+".new", path))
 }
 
 // Issue writes NAME.pem and NAME-key.pem.
-func (l *Secured) Issue(name string, leaf certs.Leaf) {
-	l.T.Helper()
-	cert, key, err := l.CA.Issue(leaf)
+func (s *Secured) Issue(name string, leaf certs.Leaf) {
+	s.T.Helper()
+	cert, key, err := s.CA.Issue(leaf)
 	if err != nil {
-		l.T.Fatal(err)
+		s.T.Fatal(err)
 	}
-	l.Write(l.Path(name+".pem"), cert)
-	l.Write(l.Path(name+"-key.pem"), key)
+	s.Write(s.Path(name+".pem"), cert)
+	s.Write(s.Path(name+"-key.pem"), key)
 }
 
 // UnrelatedTokens returns the contents of a token file that admits no client of the test.

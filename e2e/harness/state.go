@@ -107,7 +107,9 @@ func (h *Fleet) AwaitAcked(port int, want client.Acked) {
 // AwaitReportedLoad waits until [Fleet.CheckReportedLoad] succeeds.
 func (h *Fleet) AwaitReportedLoad(service string, fits func(s client.Service) bool) {
 	h.T.Helper()
-	h.Eventually("the requests that clients report", func(ctx context.Context) error { return h.CheckReportedLoad(ctx, service, fits) })
+	h.Eventually("the requests that clients report", func(ctx context.Context) error {
+		return h.CheckReportedLoad(ctx, service, fits)
+	})
 }
 
 // CheckReportedLoad returns an error unless clients have reported load for a service, and fits accepts the service.

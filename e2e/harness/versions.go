@@ -36,7 +36,9 @@ func Release(t *testing.T, version string) string {
 	if version != StrictMetadata {
 		commands = append(commands, "./cmd/rollcall-eds")
 	}
-	return must.Get(BuildOnce("release-"+version, func(string) (string, error) { return buildCommit(commit, commands...) }))(t)
+	return must.Get(BuildOnce("release-"+version, func(string) (string, error) {
+		return buildCommit(commit, commands...)
+	}))(t)
 }
 
 // buildCommit builds the commands of a commit into one directory, where rollcall looks for rollcall-eds first, and
@@ -76,7 +78,7 @@ func extract(commit, dir string) error {
 	defer os.RemoveAll(tmp)
 	script := `set -o pipefail; git archive "$1" | tar -x -C "$2"`
 	if out, err := exec.Command("bash", "-c", script, "extract", commit, tmp).CombinedOutput(); err != nil {
-		return fmt.Errorf("the tests of mixed versions build rollcall as of %s, which is not in this clone (get its history with git fetch --unshallow): %w\n%s", commit, err, out)
+		return fmt.Errorf("commit %s is not in this clone; run git fetch --unshallow: %w\n%s", commit, err, out)
 	}
 	if err := os.Rename(tmp, dir); err != nil && !errors.Is(err, os.ErrExist) && !errors.Is(err, syscall.ENOTEMPTY) {
 		return err

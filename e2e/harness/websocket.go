@@ -60,7 +60,7 @@ func (h *Fleet) StartEchoUpstream(shutdown time.Duration) *localfleet.Process {
 
 // echoUpstreamVariable turns the test binary into a program that uses the library and upgrades connections.
 // It has the address to serve, the seed, the pool and the shutdown timeout.
-const echoUpstreamVariable = "ROLLCALL_E2E_UPGRADER"
+const echoUpstreamVariable = "ROLLCALL_E2E_ECHO_UPSTREAM"
 
 // runIfEchoUpstream serves until SIGTERM if this process was started by [Fleet.StartEchoUpstream], and reports whether
 // it was.
@@ -72,7 +72,8 @@ func runIfEchoUpstream() bool {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	timeout, _ := time.ParseDuration(values[3])
-	err := upstream.ListenAndServe(ctx, &http.Server{Addr: values[0], Handler: http.HandlerFunc(Echo)}, upstream.Service{Name: "myservice"},
+	server := &http.Server{Addr: values[0], Handler: http.HandlerFunc(Echo)}
+	err := upstream.ListenAndServe(ctx, server, upstream.Service{Name: "myservice"},
 		upstream.WithSeeds(values[1]), upstream.WithFleet(values[2]), upstream.WithShutdownTimeout(timeout),
 		upstream.WithLogger(slog.New(slog.NewTextHandler(os.Stderr, nil))))
 	if err != nil {

@@ -17,7 +17,9 @@ import (
 )
 
 // OpenEDSStream opens a stream to the xDS port as an Envoy does. If config is nil, it uses no TLS.
-func OpenEDSStream(ctx context.Context, t *testing.T, addr string, config *tls.Config) (endpointservicev3.EndpointDiscoveryService_StreamEndpointsClient, error) {
+func OpenEDSStream(
+	ctx context.Context, t *testing.T, addr string, config *tls.Config,
+) (endpointservicev3.EndpointDiscoveryService_StreamEndpointsClient, error) {
 	t.Helper()
 	transport := insecure.NewCredentials()
 	if config != nil {

@@ -17,7 +17,7 @@ import (
 
 func TestLongSplitIsAccurateOverManyRequests(t *testing.T) {
 	harness.Parallel(t)
-	splits(t, 40_000, 0.5)
+	splitsOff(t, 5, 40_000, 0.5)
 }
 
 func TestLongRampWaitsForAServerThatDoesNotAnswer(t *testing.T) {

@@ -30,8 +30,7 @@ func startReaders(t *testing.T, h *harness.Fleet, port int) (r readers) {
 		t.Helper()
 		config = strings.ReplaceAll(strings.ReplaceAll(config, "127.0.0.1:8053", localfleet.LoopbackAddr(port)), "payments", h.Service)
 		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(config), 0o600))
-		p := must.Get(localfleet.Start(localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}}))(t)
-		t.Cleanup(p.Kill)
+		p := harness.Start(t, localfleet.Command{Name: name, Path: path, Dir: dir, LogFile: filepath.Join(dir, name+".log"), Args: args, Env: []string{"XDG_DATA_HOME=" + dir, "XDG_CONFIG_HOME=" + dir}})
 		return p
 	}
 	example := func(name string) string { return string(harness.ReadFile(t, "examples/proxies/"+name)) }

@@ -122,8 +122,7 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	server := must.Get(localfleet.Start(localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")}))(t)
-	t.Cleanup(server.Kill)
+	server := harness.Start(t, localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")})
 	harness.AwaitLog(t, server, "speaks only HTTP/2")
 	time.Sleep(3 * time.Second) // The server must log no warning during several health checks.
 	isAnswered(h, built, callers.Go)

@@ -134,8 +134,7 @@ class H(`, 1)
 	shared = strings.Replace(shared, "http.server.ThreadingHTTPServer((", "Shared((", 1)
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "app.py"), []byte(shared), 0o600))
 	program := func(name string) *localfleet.Process {
-		p := must.Get(localfleet.Start(localfleet.Command{Name: name, Path: must.Get(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)}))(t)
-		t.Cleanup(p.Kill)
+		p := harness.Start(t, localfleet.Command{Name: name, Path: must.Get(exec.LookPath("python3"))(t), Dir: dir, Args: []string{"app.py", port}, LogFile: filepath.Join(dir, name)})
 		return p
 	}
 	old := program("old")

@@ -135,7 +135,7 @@ func TestTheOnlyProgramOfAServiceStaysInServiceWhileItHangs(t *testing.T) {
 	app := singleApp(h, 0)
 	runUnderRollcall(h, app)
 	api := localfleet.NewAPI(h.Addresses.HTTP)
-	h.Eventually("the program is served", func(ctx context.Context) error { return harness.HasServed(api, "myservice", true)(ctx) })
+	h.Eventually("the program is served", harness.HasServed(api, "myservice", true))
 	pid := must.Get(app.PID())(t)
 	must.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
 	is := func(state string, served bool) {
@@ -167,7 +167,7 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 	h.StartRollcall(app.Dir, "register", "--service", "myservice", "--address", localfleet.LoopbackAddr(app.Port), "--health", "/health",
 		"--health-interval", "1s", "--health-timeout", "5s", "--join", h.Addresses.Gossip, "--fleet", h.Pool)
 	first := localfleet.NewAPI(h.Addresses.HTTP)
-	h.Eventually("the program is served", func(ctx context.Context) error { return harness.HasServed(first, "myservice", true)(ctx) })
+	h.Eventually("the program is served", harness.HasServed(first, "myservice", true))
 	second := h.AddSecondEDS()
 	before, began, unused := must.Get(app.HealthCheckCount())(t), time.Now(), 0
 	// The application must stay in service for 20 s, during which its connections are sampled.

@@ -136,7 +136,7 @@ func (f *frontProxy) begin(t *testing.T, head string) net.Conn {
 func (f *frontProxy) openWebSocket(t *testing.T) harness.WebSocket {
 	t.Helper()
 	conn := f.begin(t, "GET /echo HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nHost: "+appHost)
-	ws := harness.WebSocket{conn, bufio.NewReader(conn)}
+	ws := harness.WebSocket{Conn: conn, Reader: bufio.NewReader(conn)}
 	if resp := must.Get(http.ReadResponse(ws.Reader, nil))(t); resp.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("the upgrade is answered with %s", resp.Status)
 	}

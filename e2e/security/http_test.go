@@ -87,8 +87,7 @@ func TestConnectionLimitOfOneAddressDoesNotAffectOthers(t *testing.T) {
 	dir := t.TempDir()
 	http8080, xds := net.JoinHostPort(network.Addr(0), "8080"), net.JoinHostPort(network.Addr(0), "18000")
 	path, args := network.Command(0, harness.Binary, "eds", "--insecure", "--http", http8080, "--xds", xds, "--data-dir", dir, "--max-connections", fmt.Sprint(most))
-	eds := must.Get(localfleet.Start(localfleet.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")}))(t)
-	t.Cleanup(eds.Kill)
+	eds := harness.Start(t, localfleet.Command{Name: "eds", Path: path, Args: args, LogFile: filepath.Join(dir, "log")})
 	other := &http.Client{Transport: &http.Transport{DialContext: network.Dialer(2)}}
 	metrics := func(ctx context.Context) (string, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+http8080+"/metrics", nil)

@@ -64,8 +64,7 @@ func TestUnprotectedReachablePortRequiresTheInsecureFlag(t *testing.T) {
 			t.Helper()
 			dir := t.TempDir()
 			path, all := network.Command(0, harness.Binary, append([]string{"eds", flag, at, "--data-dir", dir}, args...)...)
-			p := must.Get(localfleet.Start(localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")}))(t)
-			t.Cleanup(p.Kill)
+			p := harness.Start(t, localfleet.Command{Name: "eds " + flag, Path: path, Args: all, LogFile: filepath.Join(dir, "log")})
 			return p
 		}
 		refused := start()

@@ -33,10 +33,9 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 	dir := t.TempDir()
 	program, args := m.Net.Command(edge, harness.Binary, "envoy", "run", "--envoy", harness.EnvoyPath, "--dynamic", "--node-id", "edge-one",
 		"--eds", m.Net.Addr(0)+":"+xdsPort)
-	p := must.Get(localfleet.Start(localfleet.Command{
+	p := harness.Start(t, localfleet.Command{
 		Name: "edge-one", Path: program, Args: args, Env: []string{"TMPDIR=" + dir}, LogFile: filepath.Join(dir, "envoy.log"),
-	}))(t)
-	t.Cleanup(p.Kill)
+	})
 	callerAt := func(host int) *localfleet.Client {
 		return localfleet.NewClientVia(defaults.Listener, true, m.Net.Dialer(host)).WithHost("myservice")
 	}

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,7 +44,7 @@ func TestWebhookIsToldOfAServiceWithoutEndpoints(t *testing.T) {
 	h.AddEDS("--notify", notifying(t, "webhook: "+hook.URL+"\nfor: 1s"))
 	subscribeClient(h, h.Addresses.XDS)
 	u := h.AddUpstream()
-	h.Eventually("it is served", func(ctx context.Context) error { return harness.HasServed(h.API, "myservice", true)(ctx) })
+	h.Eventually("it is served", harness.HasServed(h.API, "myservice", true))
 	u.Kill()
 	hook.Await(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service; the last endpoint, 127.0.0.1:%d, has been down for ", h.Service, u.Port))
 }

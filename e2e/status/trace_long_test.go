@@ -39,8 +39,7 @@ func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
 	harness.Parallel(t)
 	dir, addr := t.TempDir(), localfleet.LoopbackAddr(harness.FreePort(t))
 	harness.GoBuild(t, "e2e/testdata/collector", dir)
-	collector := must.Get(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
-	t.Cleanup(collector.Kill)
+	collector := harness.Start(t, localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")})
 	must.NoError(t, collector.Await(harness.Context(t), func(ctx context.Context) error {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {

@@ -23,27 +23,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-func newWatchedPair(t *testing.T) *harness.Pair {
-	t.Helper()
-	p := harness.NewPair(t)
-	awaitPeers(p)
-	return p
-}
-
-// awaitPeers waits until each server counts the other in its verdict.
-func awaitPeers(p *harness.Pair) {
-	p.T.Helper()
-	for _, api := range p.APIs {
-		p.Eventually("the servers know each other", func(ctx context.Context) error {
-			var s client.Status
-			if err := api.Get(ctx, "/status", &s); err != nil || (len(s.Servers) == 1 && s.Servers[0].Reached) {
-				return err
-			}
-			return fmt.Errorf("the other servers are %+v", s.Servers)
-		})
-	}
-}
-
 // awaitFirstLine waits for the exit code and the first line of `rollcall status` at both servers.
 func awaitFirstLine(p *harness.Pair, code int, parts ...string) {
 	p.T.Helper()
@@ -78,7 +57,7 @@ func startAgentAt(p *harness.Pair, ip, name string) *localfleet.Process {
 
 func TestStatusNamesTheMachineWhoseAgentHasDied(t *testing.T) {
 	harness.Parallel(t)
-	p := newWatchedPair(t)
+	p := harness.NewPair(t)
 	const problem = "problem: the agent on machine web-1 (127.0.0.2) has not responded"
 	startAgentAt(p, "127.0.0.2", "web-1").Kill()
 	awaitFirstLine(p, 5, problem, "restart rollcall agent there", "rollcall dismiss no_agent web-1")
@@ -93,7 +72,7 @@ func TestStatusNamesTheMachineWhoseAgentHasDied(t *testing.T) {
 	agent.Kill()
 	p.Restart(0, syscall.SIGTERM)
 	harness.AwaitFinding(t, p.APIs[0], "no_agent", "web-1", true)
-	awaitPeers(p)
+	p.AwaitEachOther()
 	p.Rollcall("dismiss", "no_agent", "web-1")
 	awaitAllIsWell(p)
 }
@@ -110,7 +89,7 @@ func runCrashingProgram(h *harness.Fleet) (endpoint string, run *localfleet.Proc
 
 func TestStatusGivesTheExitCodeAndRestartsOfACrashLoop(t *testing.T) {
 	harness.Parallel(t)
-	p := newWatchedPair(t)
+	p := harness.NewPair(t)
 	endpoint, _, repair := runCrashingProgram(p.Fleet)
 	crashes := []string{"its application exited with code 7, and rollcall run has restarted it ", "it has never passed its health check"}
 	awaitFirstLine(p, 5, append(crashes, "problem: "+p.Service+": "+endpoint+" is in a crash loop")...)
@@ -122,7 +101,7 @@ func TestStatusGivesTheExitCodeAndRestartsOfACrashLoop(t *testing.T) {
 
 func TestCrashWithoutARestartIsNotReportedAsAShutdown(t *testing.T) {
 	harness.Parallel(t)
-	p := newWatchedPair(t)
+	p := harness.NewPair(t)
 	dir, port := p.WritePythonApp()
 	start := func() {
 		p.StartRollcall(dir, "run", "--service", p.Service, "--port", port, "--health", "/health", "--fleet", p.Pool,
@@ -142,7 +121,7 @@ func TestCrashWithoutARestartIsNotReportedAsAShutdown(t *testing.T) {
 
 func TestServiceWhoseLastEndpointDeregistersIsANoteOrCanBeRetired(t *testing.T) {
 	harness.Parallel(t)
-	p := newWatchedPair(t)
+	p := harness.NewPair(t)
 	app := p.AddUnregisteredApp()
 	path := faults.RegistrationPath(p.Service, localfleet.LoopbackAddr(app.Port))
 	p.Request(http.StatusOK, http.MethodPut, path, "")
@@ -166,7 +145,6 @@ func TestServiceWhoseLastEndpointDeregistersIsANoteOrCanBeRetired(t *testing.T) 
 func TestServiceThatIsAskedForByNameIsReportedAfterItIsForgotten(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t, "--forget", "1s")
-	awaitPeers(p)
 	u := p.AddUpstream()
 	p.AddEnvoy(envoy.GRPC)
 	p.AwaitUpstreams(u)
@@ -192,7 +170,7 @@ func TestStatusSaysThatTheDiskIsFullUntilThereIsRoom(t *testing.T) {
 		"exec rollcall eds --data-dir %[1]s --http %s --xds %s --gossip %s --join %s --fleet %s'",
 		disk, p.At[1].HTTP, p.At[1].XDS, p.At[1].Gossip, p.At[0].Gossip, p.Pool))
 	u := p.AddUpstream()
-	awaitPeers(p)
+	p.AwaitEachOther()
 	p.AwaitServed(p.Service, 1)
 	awaitAllIsWell(p)
 
@@ -259,7 +237,7 @@ func TestStatusNamesTheServerThatCannotReachAMachine(t *testing.T) {
 // which must become the only problem: by then the servers have drawn their conclusions about everything before it.
 func TestOrdinaryDayRaisesNoProblem(t *testing.T) {
 	harness.Parallel(t)
-	p := newWatchedPair(t)
+	p := harness.NewPair(t)
 	stop := func(process *localfleet.Process) {
 		t.Helper()
 		must.NoError(t, process.Stop(harness.Context(t)))
@@ -289,7 +267,7 @@ func TestOrdinaryDayRaisesNoProblem(t *testing.T) {
 
 	stop(agent)
 	p.Restart(1, syscall.SIGTERM)
-	awaitPeers(p)
+	p.AwaitEachOther()
 	awaitAllIsWell(p)
 
 	canary.Kill()
@@ -308,7 +286,7 @@ func TestLostAgentsAndCrashLoopsAreReportedInAFleetOfTwoVersions(t *testing.T) {
 	release := harness.Release(t, "0.2.0")
 	f.StartServer(1, release)
 	p := f.Pair
-	awaitPeers(p)
+	p.AwaitEachOther()
 	releasedAgent := startAgentAt(p, "127.0.0.2", "old")
 	f.Binary = harness.Binary
 	currentAgent := startAgentAt(p, "127.0.0.3", "new")

@@ -18,7 +18,7 @@ func registerByHTTP(f *mixed.Fleet, api *localfleet.API) mixed.Endpoint {
 	app := f.AddUnregisteredApp()
 	path := faults.RegistrationPath(f.Service, localfleet.LoopbackAddr(app.Port))
 	f.RequestAt(api, http.MethodPut, path, "")
-	return mixed.Endpoint{app, func() {
+	return mixed.Endpoint{Upstream: app, Deregister: func() {
 		var result client.Deregistration
 		must.NoError(f.T, json.Unmarshal([]byte(f.RequestAt(api, http.MethodDelete, path+"?wait=acked", "")), &result))
 		if !result.Acked {
@@ -35,7 +35,7 @@ func registerByConsul(f *mixed.Fleet, api *localfleet.API) mixed.Endpoint {
 	definition := fmt.Sprintf(`{"Name":%q,"ID":%q,"Port":%d,"Check":{"TTL":"1h"}}`, f.Service, app.ID, app.Port)
 	f.RequestAt(api, http.MethodPut, "/v1/agent/service/register", definition)
 	f.RequestAt(api, http.MethodPut, "/v1/agent/check/pass/service:"+app.ID, "")
-	return mixed.Endpoint{app, func() {
+	return mixed.Endpoint{Upstream: app, Deregister: func() {
 		f.RequestAt(api, http.MethodPut, "/v1/agent/service/deregister/"+app.ID, "")
 		app.Kill()
 	}}

@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-// AssertCovered fails the test unless the map assigns an existing test to each command of a page, and lists no other command.
+// AssertCovered fails the test unless the map assigns an existing test to each command of a page, and lists no other
+// command.
 func AssertCovered(t *testing.T, page string, lines []string, by map[string]string) {
 	t.Helper()
 	tests := must.Get(testNames())(t)
@@ -31,8 +32,8 @@ func AssertCovered(t *testing.T, page string, lines []string, by map[string]stri
 	}
 }
 
-// AssertCoveredByPrefix fails the test unless every command of the page begins with one of the prefixes. Each prefix maps to
-// the test that runs such commands.
+// AssertCoveredByPrefix fails the test unless every command of the page begins with one of the prefixes. Each prefix
+// maps to the test that runs such commands.
 func AssertCoveredByPrefix(t *testing.T, page string, tests map[string]string) {
 	t.Helper()
 	by := make(map[string]string)

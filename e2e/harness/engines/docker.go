@@ -37,7 +37,7 @@ func StartDocker(m *lan.Machines, host string) *Engine {
 		m.Home, programs)
 	p := m.StartOn(host, with+"unshare --pid --mount --ipc --uts --fork --kill-child sh docker.sh "+group)
 	harness.AwaitLog(t, p, "namespaces are ready")
-	e := &Engine{m, host, fmt.Sprintf("nsenter --target %d --pid --mount --ipc --uts %s", harness.ChildOf(t, p.PID()), with)}
+	e := enter(m, host, p, with)
 	e.AwaitReady()
 	return e
 }
@@ -52,8 +52,8 @@ func FetchDocker(t *testing.T) string {
 	return strings.TrimSpace(string(dir))
 }
 
-// dockerFiles run Docker as the first process of new namespaces, so that it leaves nothing behind. The script's argument
-// is an empty cgroup. It starts dockerd again whenever that exits, unless the file /run/keep-down exists.
+// dockerFiles run Docker as the first process of new namespaces, so that it leaves nothing behind. The script's
+// argument is an empty cgroup. It starts dockerd again whenever that exits, unless the file /run/keep-down exists.
 var dockerFiles = map[string]string{
 	"daemon.json": `{"live-restore": true, "storage-driver": "overlay2"}`,
 	"containerd.toml": `version = 2

@@ -3,6 +3,7 @@
 package engines
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
@@ -14,7 +15,14 @@ import (
 type Engine struct {
 	*lan.Machines
 	Host   string
-	inside string // begins a command line that is run there
+	inside string // The prefix that runs a command in the engine's namespaces.
+}
+
+// enter returns the engine that the process unshare has started. The prefix env sets the environment of its commands.
+func enter(m *lan.Machines, host string, unshare *localfleet.Process, env string) *Engine {
+	m.T.Helper()
+	inside := fmt.Sprintf("nsenter --target %d --pid --mount --ipc --uts %s", harness.ChildOf(m.T, unshare.PID()), env)
+	return &Engine{Machines: m, Host: host, inside: inside}
 }
 
 // Start starts a command line on the engine's machine.
@@ -49,18 +57,18 @@ func (e *Engine) AwaitReady() {
 type Container struct {
 	*Engine
 	ID      string
-	Address string // at which others reach it
+	Address string // The published address, at which other machines reach the container.
 }
 
 // Run runs a command that starts a Podman container and publishes its port 8080.
 func (e *Engine) Run(line string) Container {
 	e.T.Helper()
 	said := strings.Fields(e.Sh(line + "; docker port --latest 8080"))
-	_, port, _ := strings.Cut(said[len(said)-1], ":") // of 0.0.0.0:34921
+	_, port, _ := strings.Cut(said[len(said)-1], ":") // The last word is an address such as 0.0.0.0:34921.
 	return Container{e, said[0], e.Addr(e.Host) + ":" + port}
 }
 
-// What a person types: the one on each machine, the other for each container.
+// The commands that start a machine's agent, and a container of the service shop.
 const (
 	AgentCommand = "rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key"
 	RunCommand   = "docker run -d -p 8080 --label rollcall.service=shop my/shop"

@@ -25,10 +25,11 @@ func StartBackend(h *harness.Fleet, options ...grpc.ServerOption) string {
 
 // NewServer returns a gRPC server that sends addr in a header of each response.
 func NewServer(addr string, more ...grpc.ServerOption) *grpc.Server {
-	server := grpc.NewServer(append(more, grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	addHeader := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		_ = grpc.SetHeader(ctx, metadata.Pairs("backend", addr))
 		return next(ctx, req)
-	}))...)
+	}
+	server := grpc.NewServer(append(more, grpc.UnaryInterceptor(addHeader))...)
 	healthv1.RegisterHealthServer(server, health.NewServer())
 	return server
 }

@@ -50,7 +50,8 @@ type Caller struct {
 // CallerOptions returns the options of a caller of the service payments.
 func CallerOptions(h *harness.Fleet, command []string, flags ...string) callers.Options {
 	return callers.Options{
-		Command: command, Target: "xds:///payments", Rollcall: h.Binary, Flags: append([]string{"--eds", h.Addresses.XDS}, flags...), Dir: h.T.TempDir(), Log: h.T.Output(),
+		Command: command, Target: "xds:///payments", Rollcall: h.Binary,
+		Flags: append([]string{"--eds", h.Addresses.XDS}, flags...), Dir: h.T.TempDir(), Log: h.T.Output(),
 	}
 }
 

@@ -22,9 +22,9 @@ import (
 type Machines struct {
 	T       *testing.T
 	Network *netns.Net
-	Home    string
-	Index   map[string]int // hosts by their address in the manual
-	Renames *strings.Replacer
+	Home    string            // The home and working directory of every machine.
+	Index   map[string]int    // Each machine's number in Network, by its address in the manual.
+	Renames *strings.Replacer // Replaces the manual's addresses with the real ones.
 }
 
 // New creates a machine for each address. They are removed when the test ends.
@@ -110,7 +110,5 @@ func (m *Machines) AwaitEnvoyResponse(p *localfleet.Process, host string) {
 	m.T.Helper()
 	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, m.Dialer(host)).WithHost("myservice")
 	m.T.Cleanup(client.Close)
-	if err := p.Await(harness.Context(m.T), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
-		m.T.Fatal(err)
-	}
+	must.NoError(m.T, p.Await(harness.Context(m.T), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
 }

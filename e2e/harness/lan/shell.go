@@ -21,7 +21,8 @@ func (m *Machines) StartOn(host, line string) *localfleet.Process {
 	m.T.Helper()
 	program, args := m.Network.Command(m.Index[host], "", "")
 	own := "env XDG_STATE_HOME=" + filepath.Join(m.Home, host) + " ROLLCALL_JOINED=" + m.JoinedDir(host)
-	return harness.Terminal(m.T, m.Home, strings.Join(slices.Concat([]string{program}, args, []string{own, m.Renames.Replace(line)}), " "))
+	words := slices.Concat([]string{program}, args, []string{own, m.Renames.Replace(line)})
+	return harness.Terminal(m.T, m.Home, strings.Join(words, " "))
 }
 
 // TryScript runs shell commands of the manual on a host and returns their standard output. It replaces the manual's

@@ -144,11 +144,13 @@ func (f *Fleet) startPebble() {
 	must.NoError(f.T, err)
 	f.WriteFile("acme-ca.pem", ca.PEM)
 	config := f.WriteFile("pebble.json", fmt.Appendf(nil, `{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000",
-		"httpPort": 80, "tlsPort": 443, "certificate": %q, "privateKey": %q}}`, f.WriteFile("pebble.pem", chain), f.WriteFile("pebble-key.pem", key)))
+		"httpPort": 80, "tlsPort": 443, "certificate": %q, "privateKey": %q}}`,
+		f.WriteFile("pebble.pem", chain), f.WriteFile("pebble-key.pem", key)))
 	f.CA = f.StartOn(CAHost, "PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 pebble -config "+config+" -dnsserver "+CAHost+":53")
 	harness.AwaitLog(f.T, f.CA, "ACME directory available")
 	f.Eventually(func(ctx context.Context) error {
-		root, err := f.TryScript(ctx, CAHost, "curl -sSf --noproxy '*' --cacert "+f.Dir+"/acme-ca.pem https://"+CAHost+":15000/roots/0")
+		root, err := f.TryScript(ctx, CAHost,
+			"curl -sSf --noproxy '*' --cacert "+f.Dir+"/acme-ca.pem https://"+CAHost+":15000/roots/0")
 		f.Roots.AppendCertsFromPEM([]byte(root))
 		return err
 	})

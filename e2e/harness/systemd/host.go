@@ -65,8 +65,8 @@ func (h *Host) AwaitInService(service string, endpoints int) {
 	h.Sh(fmt.Sprintf(`until [ "$(rollcall hosts %s 2>/dev/null | grep -c ' up .* yes ')" = %d ]; do sleep 0.05; done`, service, endpoints))
 }
 
-// NewPodmanHost boots a machine at 10.0.0.5 that has an EDS server, and a container engine with the image my/shop: an HTTP server
-// on port 8080. Podman takes the commands of Docker.
+// NewPodmanHost boots a machine at 10.0.0.5 that has an EDS server, and a container engine with the image my/shop: an
+// HTTP server on port 8080. Podman takes the commands of Docker.
 func NewPodmanHost(t *testing.T) *Host {
 	t.Helper()
 	prereq.Program(t, "podman", "podman")
@@ -74,13 +74,18 @@ func NewPodmanHost(t *testing.T) *Host {
 	harness.GoBuild(t, "internal/agent/containers/testdata/program", program)
 	h := NewHost(t, true)
 	h.WriteFile("/root/shop/program", 0o755, harness.ReadFile(t, program))
-	// Podman's own groups want a capability that this machine may lack.
+	// Podman's own cgroups need a capability that this machine may lack.
 	h.WriteFile("/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n"))
 	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo
-ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers; systemctl start podman.socket
-printf 'FROM scratch\nCOPY program /\nEXPOSE 8080\nENTRYPOINT ["/program"]\n' | docker build --quiet --tag my/shop --file - /root/shop
-mkdir -p /etc/rollcall; cd /etc/rollcall; umask 027; rollcall keygen gossip >gossip.key; chgrp rollcall gossip.key; ln -s $PWD/gossip.key /root
-systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file /root/gossip.key; until rollcall ping; do sleep 0.1; done`)
+ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers
+mount -t tmpfs tmpfs /var/lib/containers
+systemctl start podman.socket
+printf 'FROM scratch\nCOPY program /\nEXPOSE 8080\nENTRYPOINT ["/program"]\n' |
+	docker build --quiet --tag my/shop --file - /root/shop
+mkdir -p /etc/rollcall; cd /etc/rollcall; umask 027; rollcall keygen gossip >gossip.key
+chgrp rollcall gossip.key; ln -s $PWD/gossip.key /root
+systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file /root/gossip.key
+until rollcall ping; do sleep 0.1; done`)
 	return h
 }
 

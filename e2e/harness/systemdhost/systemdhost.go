@@ -75,8 +75,8 @@ func (m *Machine) Reboot(ctx context.Context) error {
 }
 
 // serveThread runs functions on a thread that lives as long as the machine. Its mount namespace holds the machine's
-// writes across a reboot. It must also outlive systemd, because the kernel sends the parent-death signal when the thread
-// that started a child exits.
+// writes across a reboot. It must also outlive systemd, because the kernel sends the parent-death signal when the
+// thread that started a child exits.
 func (m *Machine) serveThread() {
 	runtime.LockOSThread() // It is never unlocked, so that Go discards the thread with its namespaces.
 	for f := range m.thread {

@@ -66,13 +66,15 @@ func (c Tab) Fill(label, value string) {
 // AnswerConfirmations sets the answer to the page's confirmation dialogs, until another page is loaded.
 func (c Tab) AnswerConfirmations(yes bool) {
 	c.T.Helper()
-	must.Get(browser.Eval[bool](c.Page, fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)))(c.T)
+	script := fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)
+	must.Get(browser.Eval[bool](c.Page, script))(c.T)
 }
 
 // AwaitConfirmation waits for a question with this text, and forgets it.
 func (c Tab) AwaitConfirmation(text string) {
 	c.T.Helper()
-	must.NoError(c.T, c.Page.Until(harness.Context(c.T), fmt.Sprintf("window.asked.includes(%q) && ((window.asked = ''), true)", text)))
+	script := fmt.Sprintf("window.asked.includes(%q) && ((window.asked = ''), true)", text)
+	must.NoError(c.T, c.Page.Until(harness.Context(c.T), script))
 }
 
 // Submit submits a dialog, and closes it once the change has been sent. It first waits for the dialog, because the page
@@ -85,11 +87,11 @@ func (c Tab) Submit(name string) {
 	must.NoError(c.T, c.Page.Until(harness.Context(c.T), "press('dialog .buttons [autofocus]')"))
 }
 
-// AssertNoProblems checks that the browser has recorded no problem with the page.
-func (c Tab) AssertNoProblems(but ...string) {
+// AssertNoProblems checks that the browser has recorded no problem with the page, except for the given paths.
+func (c Tab) AssertNoProblems(except ...string) {
 	c.T.Helper()
 	for _, complaint := range c.Page.TakeProblems("http://" + c.Addresses.HTTP + "/") {
-		if !slices.ContainsFunc(but, func(path string) bool { return strings.HasSuffix(complaint, path) }) {
+		if !slices.ContainsFunc(except, func(path string) bool { return strings.HasSuffix(complaint, path) }) {
 			c.T.Errorf("the page complained: %s", complaint)
 		}
 	}
