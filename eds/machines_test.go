@@ -167,7 +167,7 @@ func TestRevokedMachineIsCutOffAtEachPortOfEachServer(t *testing.T) {
 	}
 }
 
-func TestEachRoleOfAMachineMayDoSoMuch(t *testing.T) {
+func TestEachMachineRoleHasOnlyItsPermissions(t *testing.T) {
 	s := lets(t, Options{}, nil)
 	program, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -2,64 +2,61 @@
 //
 // # Tests for the security guarantees
 //
-// This section lists the guarantees of docs/reference/security.md by actor, with the tests that check them. Anything without a
-// test is not guaranteed. A test is in this package unless a directory is given. Where a test's name does not make
-// its subject clear, a note follows in parentheses.
+// This section lists the guarantees of docs/reference/security.md by actor, with the tests that check them. Anything
+// without a test is not guaranteed. A test is in this package unless a directory is given.
 //
 // An unauthenticated client cannot open a stream, read anything or join the fleet, and cannot use more resources than
 // the limits allow:
 //   - TestOnlyValidClientCertificatesAreAccepted
-//   - TestSecuredServerRejectsUnknownClients (a server that requires authentication rejects unknown clients)
+//   - TestSecuredServerRejectsUnknownClients
 //   - TestUnauthenticatedGossipConnectionsCostLittleAndBlockNoMember
-//   - TestUnprotectedReachablePortRequiresTheInsecureFlag (an unprotected, reachable port requires --insecure)
+//   - TestUnprotectedReachablePortRequiresTheInsecureFlag
 //
 // A holder of the gossip key can register only its own address, cannot take another member's ID, and is locked out when
 // the key is rotated. A member is accepted as an EDS server only if it has the EDS servers' key, and is then fully
 // trusted:
-//   - TestProcessOutsideTheAllowedCIDRCannotJoinEvenWithTheKey (a process outside --allow-cidr cannot join, even with the key)
+//   - TestProcessOutsideTheAllowedCIDRCannotJoinEvenWithTheKey
 //   - TestFakeMembersAreRefusedAndReplaceNoMember
 //   - TestAHolderOfALeakedKeyIsLockedOutByARotation
 //   - TestOnlyAnEDSServerAsksForKeys in gossip
 //
-// A holder of an invitation (a token in the test names) can join in the invitation's role, before it expires, and only
-// at the server that issued it. An invitation works once, unless it was created for more uses. No secret is revealed to
-// someone who impersonates that server, eavesdrops or reads the log:
-//   - TestTokenCountsAsOftenAsItIsFor (the limit on uses) and TestTokenIsRefusedWithTheReason in
+// A holder of an invitation can join in the invitation's role, before it expires, and only at the server that issued
+// it. An invitation works once, unless it was created for more uses. No secret is revealed to someone who impersonates
+// that server, eavesdrops or reads the log:
+//   - TestInvitationIsLimitedToItsNumberOfUses and TestInvalidInvitationIsRefusedWithTheReason in
 //     eds/internal/joinserver
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
 //   - TestNoSecretIsReadableOnTheWayOrInTheLog in eds
 //
-// A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security.md). Once it is
-// revoked, it is cut off at every port of every server:
-//   - TestEachRoleOfAMachineMayDoSoMuch (each role's permissions) and
-//     TestRevokedMachineIsCutOffAtEachPortOfEachServer in eds
+// A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security.md).
+// Once it is revoked, it is cut off at every port of every server:
+//   - TestEachMachineRoleHasOnlyItsPermissions and TestRevokedMachineIsCutOffAtEachPortOfEachServer in eds
 //   - TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in
 //     eds/internal/joinserver
 //
 // A revoked machine loses its endpoints and the gossip key, and no other machine does. A server that was off, has lost
 // its database or is revoked itself does not undo that:
-//   - TestRevocationRemovesOnlyTheRevokedMachines and TestRevokedServerThatKeepsRunningIsLeftBehind
-//   - TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey
-//   - TestEveryCertificateIsListedWithTheExpiryThatItPresents
+//   - TestRevocationRemovesOnlyTheRevokedMachines and TestRevokedServerThatKeepsRunningIsLeftBehind in e2e/machines
+//   - TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey in e2e/machines
+//   - TestEveryCertificateIsListedWithTheExpiryThatItPresents in e2e/machines
 //
 // Only root and the server's user on an EDS server's machine can obtain the CA's key. Operators cannot, and neither can
 // the packaged Envoy and applications on that machine:
-//   - TestOnlyAnEDSServersOwnUserObtainsTheCAKey
-//   - TestPackagedUsersCannotObtainTheCAKey
+//   - TestOnlyAnEDSServersOwnUserObtainsTheCAKey in e2e/machines
+//   - TestPackagedUsersCannotObtainTheCAKey in e2e/machines
 //
 // A machine cannot impersonate another machine, and a certificate for a machine's ID from another CA is not accepted as
 // that machine:
-//   - TestMachineIsFoundByItsName and TestNoMachineHasANameThatStandsForSomethingElse (names that resemble a flag or a
-//     path are sanitized) in eds/internal/joinserver
+//   - TestMachineIsFoundByItsName and TestMachineNamesThatResembleFlagsOrPathsAreSanitized in eds/internal/joinserver
 //   - TestMachinesAreNotMixedWithCertificatesOfAnotherCA in eds
 //
 // A revoked machine receives no new gossip key, and cannot rejoin with an invitation that it has used or created:
-//   - TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine and TestRevokedMachineComesBackByNoTokenThatItHas in
-//     eds/internal/joinserver
+//   - TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine and
+//     TestRevokedMachineCannotRejoinWithInvitationsItUsedOrCreated in eds/internal/joinserver
 //
 // A user who can start containers on a machine can register endpoints only at that machine's address. The agent only
 // reads from the container engine:
-//   - TestAgentRegistersAtItsOwnAddressAlone and TestAgentBringsSoManyEndpoints (the limit on endpoints) in
+//   - TestAgentRegistersAtItsOwnAddressAlone and TestAgentCannotExceedTheEndpointLimit in
 //     eds/internal/registration/agentserver
 //   - TestPodman in internal/agent/containers, which runs the agent behind a request filter
 //
@@ -69,27 +66,24 @@
 // grant for the host name shop. That exception does not apply if another service claims the host shop and has a service
 // key or members:
 //   - TestServiceWithAKeyIsServedFromItsHoldersOnly in eds/internal/decide/admit
-//   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother
+//   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother in e2e/routing
 //   - TestIncumbentKeepsItsRouteWhileBothServersRestart in eds
-//   - TestClaimsNeedARight (a claim needs permission) and TestIncumbentKeepsWhatItHas in eds/internal/override/route
+//   - TestRouteClaimsNeedPermission and TestIncumbentKeepsWhatItHas in eds/internal/override/route
 //
 // An Envoy can read only what the policy allows, although it may keep what it has already received, and cannot use more
 // resources than the limits allow. The load reports of a single Envoy cannot remove an endpoint from other Envoys:
 //   - TestAnEnvoyReadsOnlyWhatThePolicySays
 //   - TestAHundredHostileClientsCostLittle, TestLargePollsCostLittle and TestPollsWithLongNamesCostLittle
-//   - TestClientOverTheLimitsIsRefusedWhileEnvoyKeepsGettingUpdates (other Envoys keep receiving updates)
-//   - TestSingleMachineIsBelievedOnlyWhereThereIsNoOther (one machine's failure reports count only if it is the only
-//     one in its zone) in eds/internal/decide/outlier
-//   - TestBelievedClientsLeaveTheServiceEndpoints (whatever clients report, at least half of the usable endpoints stay
-//     in service) in eds/internal/registry
+//   - TestClientOverTheLimitsIsRefusedWhileEnvoyKeepsGettingUpdates
+//   - TestFailureReportsOfOneMachineCountOnlyIfItIsAloneInItsZone in eds/internal/decide/outlier
+//   - TestOutlierEjectionKeepsHalfOfTheUsableEndpoints in eds/internal/registry
 //
 // A viewer, which is an API client with read-only access, cannot change anything, receives no more events once its API
 // token is revoked, and cannot make other readers wait:
 //   - TestRevokedTokenReceivesNoMoreEvents
-//   - TestAnOperatorMayWhatAViewerMay (an operator's permissions include a viewer's) in internal/auth
-//   - TestDifferenceChangesNothing (POST /diff is read-only) in eds/internal/api
-//   - TestReadersWithTagsTakeTurnsByAddress (one address's queries that filter by tag cannot hold up those of other
-//     addresses) in eds/internal/readers/consul
+//   - TestOperatorPermissionsIncludeViewerPermissions in internal/auth
+//   - TestDiffRequestIsReadOnly in eds/internal/api
+//   - TestTagQueriesOfOneAddressDoNotDelayOtherAddresses in eds/internal/readers/consul
 //
 // A registrar, which is an API client that may only register endpoints, cannot read anything, and can change only the
 // endpoints of its own services at its own address:
@@ -99,14 +93,14 @@
 //
 // Through the Consul API, a registrar also cannot read another machine's registrations or point a health check at
 // another address:
-//   - TestWhoRegistersAsAtConsulIsARegistrar (the Consul API requires the same role) in eds/internal/web/middleware
+//   - TestConsulRegistrationRequiresTheRegistrarRole in eds/internal/web/middleware
 //   - TestARegistrationBelongsToItsToken, TestErrorsHaveConsulsStatusAndText and
 //     TestServiceWithoutATTLComesBackAfterAnOutage in eds/internal/registration/consulapi
 //
 // An operator is identified in the audit log, and cannot change anything once their certificate has expired. An
 // operator may remove any registration:
 //   - TestExpiredCertificateCannotMakeChanges
-//   - TestGossipKeyRotationUnderLoadIsAuditedAndLosesNoMember (it also checks that the audit log names the operator)
+//   - TestGossipKeyRotationUnderLoadIsAuditedAndLosesNoMember
 //   - TestOperatorEndsARegistrationOfAnotherMachine in eds/internal/api
 //
 // Notifications are sent only over HTTPS or loopback, and only to the URL in the configuration file. A member's name

@@ -91,7 +91,7 @@ func TestBadTokenFilesAreRefusedWithoutTellingWhatIsInThem(t *testing.T) {
 	}
 }
 
-func TestAnOperatorMayWhatAViewerMay(t *testing.T) {
+func TestOperatorPermissionsIncludeViewerPermissions(t *testing.T) {
 	for _, tt := range []struct {
 		role, want Role
 		may        bool

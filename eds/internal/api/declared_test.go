@@ -189,7 +189,7 @@ func TestOnlyTheOwnerDeclaresAndOthersKeepWhatTheyChanged(t *testing.T) {
 }
 
 // Viewers may ask for a difference, so nothing that they send may change anything.
-func TestDifferenceChangesNothing(t *testing.T) {
+func TestDiffRequestIsReadOnly(t *testing.T) {
 	r := newRig(t)
 	r.as("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"off"}}}`)
 	_, revision := r.store.Active()

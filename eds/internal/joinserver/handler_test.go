@@ -251,7 +251,7 @@ func TestMachineIsWhatItsCertificateSays(t *testing.T) {
 	}
 }
 
-func TestNoMachineHasANameThatStandsForSomethingElse(t *testing.T) {
+func TestMachineNamesThatResembleFlagsOrPathsAreSanitized(t *testing.T) {
 	from := netip.MustParseAddr("fd00::5")
 	for wanted, want := range map[string]string{
 		"web-1": "web-1", "": "fd00::5", "..": "fd00::5", "--yes": "yes", "a/eds/b": "aedsb", "w\u202eeb\n": "web", "\u00fcber": "ber", strings.Repeat("x", 99): strings.Repeat("x", 63),
@@ -274,7 +274,7 @@ func TestServerThatNoMachineReachesInvitesNone(t *testing.T) {
 	}
 }
 
-func TestTokenCountsAsOftenAsItIsFor(t *testing.T) {
+func TestInvitationIsLimitedToItsNumberOfUses(t *testing.T) {
 	db := databasetest.New(t)
 	s := serve(t, db, 1, nil)
 	secret := s.invite(Invitation{Role: joinclient.Envoy, MaxUses: 2})
@@ -296,7 +296,7 @@ func TestTokenCountsAsOftenAsItIsFor(t *testing.T) {
 	}
 }
 
-func TestTokenIsRefusedWithTheReason(t *testing.T) {
+func TestInvalidInvitationIsRefusedWithTheReason(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	late := s.invite(Invitation{Role: joinclient.Envoy})

@@ -151,7 +151,7 @@ func TestMachineThatIsRevokedWhileItRenewsGetsNoKey(t *testing.T) {
 	}
 }
 
-func TestRevokedMachineComesBackByNoTokenThatItHas(t *testing.T) {
+func TestRevokedMachineCannotRejoinWithInvitationsItUsedOrCreated(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	used, other := s.invite(Invitation{Role: joinclient.Operator, MaxUses: 20}), s.invite(Invitation{Role: joinclient.Envoy})
 	_, key := s.joins(used)

@@ -167,7 +167,7 @@ func TestEndpointThatAZoneDoesNotReachIsItsLastOne(t *testing.T) {
 }
 
 // Whatever clients say, at least half of the endpoints that could serve do, and one at least.
-func TestBelievedClientsLeaveTheServiceEndpoints(t *testing.T) {
+func TestOutlierEjectionKeepsHalfOfTheUsableEndpoints(t *testing.T) {
 	verbs := slices.Concat(reportVerbs, reportVerbs, []string{"fail", "fail", "dead", "good", "good", "failing", "nothing", "silent", "join", "drain", "release", "force"})
 	rapid.Check(t, func(t *rapid.T) {
 		opts := defaults

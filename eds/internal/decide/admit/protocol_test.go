@@ -125,7 +125,7 @@ func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 	}
 }
 
-func TestRefusedForItsProtocolIsCountedAndNewsOnce(t *testing.T) {
+func TestMemberWithAConflictingProtocolIsCountedAndReportedOnce(t *testing.T) {
 	a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
+func TestFailureReportsOfOneMachineCountOnlyIfItIsAloneInItsZone(t *testing.T) {
 	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	a, b := loadstats.Observer{Zone: "a"}, loadstats.Observer{Zone: "b"}
 	alone := func(zone fleet.Locality, machine netip.Addr) bool { return zone.Zone == "b" && machine == two }

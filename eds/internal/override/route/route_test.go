@@ -177,7 +177,7 @@ func TestOperatorsRouteComesFirst(t *testing.T) {
 	expect(t, "without the operator, the incumbent", rules(Resolve(in)), "h -> a")
 }
 
-func TestClaimsNeedARight(t *testing.T) {
+func TestRouteClaimsNeedPermission(t *testing.T) {
 	policy, err := ParseHostPolicy([]byte(`{a: ["*.example.org"], "*": [free]}`))
 	if err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func TestAnswerIsMadeOnceForAllWhoWait(t *testing.T) {
 }
 
 // One that asks for tags all the time had all others wait for their answers.
-func TestReadersWithTagsTakeTurnsByAddress(t *testing.T) {
+func TestTagQueriesOfOneAddressDoNotDelayOtherAddresses(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		making, finish := make(chan string, 20), make(chan struct{})
 		ask := func(from string, q query) {

@@ -41,7 +41,7 @@ func TestAgentRegistersAtItsOwnAddressAlone(t *testing.T) {
 	}
 }
 
-func TestAgentBringsSoManyEndpoints(t *testing.T) {
+func TestAgentCannotExceedTheEndpointLimit(t *testing.T) {
 	var said bytes.Buffer
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // nothing is tried

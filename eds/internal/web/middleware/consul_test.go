@@ -35,7 +35,7 @@ func TestReadersOfConsulSendTheirTokenAsToConsul(t *testing.T) {
 	d.want(t, http.StatusUnauthorized, RefusedIdentity, http.MethodGet, "http://localhost/members", "X-Consul-Token", token)
 }
 
-func TestWhoRegistersAsAtConsulIsARegistrar(t *testing.T) {
+func TestConsulRegistrationRequiresTheRegistrarRole(t *testing.T) {
 	who, bearer := roles(t)
 	d := newDoor(Options{Auth: who})
 	for _, tt := range []struct {
