@@ -6,11 +6,20 @@ cd "$(dirname "$0")/.."
 . scripts/test-env.sh
 unset ROLLCALL_TEST_ALL
 
-# The topics with smoke tests go first, because they mostly wait. The other topics would be linked only to run nothing.
-smoke=$(scripts/topics.sh 'harness\.Main\(m,')
-others=$(go list ./... | sed "s|^$(go list -m)|.|" | grep -vxF "$(scripts/topics.sh)")
+# Most of the time goes into compiling and linking, which take a quarter less CPU time when they collect garbage less
+# often.
+test_short() {
+	scripts/as-built.sh go test -short -vet=off -ldflags=-s -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' "$@"
+}
 
-# Many tests wait for timers and sockets, so twice as many packages as there are CPUs keep the machine busy. Most of the
-# time goes into compiling and linking, which take a quarter less CPU time when they collect garbage less often.
-exec scripts/as-built.sh go test -short -p "$((2 * $(getconf _NPROCESSORS_ONLN)))" -vet=off -ldflags=-s \
-	-toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' ${ARGS:-} $smoke $others
+# Topics without smoke tests are left out, because they would be linked only to run nothing.
+smoke=$(scripts/topics.sh 'harness\.Main\(m,')
+units=$(go list ./... | sed "s|^$(go list -m)|.|" | grep -vxF "$(scripts/topics.sh)")
+
+# The smoke tests have a go command of their own, so that topics which wait for each other hold up no unit tests. Many
+# unit tests wait for timers and sockets, so twice as many packages as there are CPUs keep the machine busy.
+test_short -p 2 ${ARGS:-} $smoke &
+smoke_job=$! failed=0
+test_short -p "$((2 * $(getconf _NPROCESSORS_ONLN)))" ${ARGS:-} $units || failed=1
+wait $smoke_job || failed=1
+exit $failed
