@@ -1,5 +1,5 @@
 // Package sim simulates a whole fleet in virtual time, applies random faults to it, and checks the product's promises.
-// It consists only of tests. CONTRIBUTING.md explains how to run and extend it.
+// It consists only of tests. README.md explains how to run and extend it.
 //
 // The EDS servers, agents, upstreams and joins are the product's own code, with real bbolt files, gRPC, HTTP, TLS and
 // memberlist. They share one testing/synctest bubble, and reach the simulated network (internal/testutil/simnet) through
