@@ -291,12 +291,7 @@ func (c *Cache) Collect(w *Watcher, full bool) Push {
 		}
 		return view
 	}
-	p.setAssignments(func(r *resource) *assignment.Assignment {
-		if len(r.leaving) == 0 {
-			return r.Assignment
-		}
-		return r.forStream(w.client.AckedSeq(r.Name), w.NoPanic)
-	})
+	p.setAssignments(w.assignmentFor)
 	return p
 }
 

@@ -77,8 +77,9 @@ func (p *Publisher) checkDepartures() {
 // PendingRemovals returns the services that must be sent to a client again after it has acknowledged the given items.
 // In those services, the client has acknowledged that endpoints are leaving, but still has the endpoints.
 func (p *Publisher) PendingRemovals(w *Watcher, accepted []ledger.Item) (names []string) {
+	names = w.catchUp.takeAcked(accepted)
 	if !p.hasDepartures.Load() {
-		return nil
+		return names
 	}
 	for _, r := range p.Cache.withLeavingEndpoints(accepted) { // The results have the same order as accepted.
 		for accepted[0].Name != r.Name {

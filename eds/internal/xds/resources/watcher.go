@@ -65,6 +65,8 @@ type Watcher struct {
 
 	Names Names // Names is written only by the stream's goroutine, and only through SetNames after the first Watch.
 
+	catchUp catchUp
+
 	// The remaining fields are guarded by Cache.mu.
 	id          uint64              // Assigned by the first Watch, in ascending order.
 	all         bool                // True for a wildcard subscription.
@@ -203,6 +205,9 @@ func (c *Cache) subscribe(w *Watcher, change WatchRequest) {
 	becomesWildcard := change.All && !w.all
 	w.urgent = w.urgent || len(change.Add)+len(change.Resend) > 0 || becomesWildcard
 	w.startCooldown(change.Cooldown)
+	if change.Prior != "" || len(change.Initial) > 0 {
+		w.catchUp.hasReconnected = true
+	}
 	if change.Initial != nil {
 		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.InitialIsPrior
 	}
