@@ -50,7 +50,7 @@ func growClusters(b harness.Bootstrap, n int) {
 	b.Static()["clusters"] = clusters
 }
 
-// Envoy opens one stream per cluster, and at most 1,024 by default.
+// Without ADS, Envoy would open one stream per cluster, and at most 1,024 by default.
 func TestAnOwnEnvoyHasTheEndpointsOf1100Clusters(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)

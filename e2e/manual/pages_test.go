@@ -221,12 +221,13 @@ func TestEnvoyPageHasTheSample(t *testing.T) {
 	if got := "\n" + docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "load_assignment"); got != want {
 		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", docs.EnvoyPage, got, want)
 	}
+	harness.AssertContains(t, string(harness.ReadFile(t, "envoy/own.yaml")), docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "retry_policy"))
 }
 
 func TestEnvoyAcceptsTheDynamicSettingsOfTheEnvoyPage(t *testing.T) {
 	harness.Parallel(t)
 	validate := exec.CommandContext(harness.Context(t), harness.EnvoyPath, "--mode", "validate", "--log-level", "error",
-		"--config-path", "envoy/own.yaml", "--config-yaml", docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "dynamic_resources"))
+		"--config-path", "envoy/own.yaml", "--config-yaml", docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "cds_config"))
 	if out, err := validate.CombinedOutput(); err != nil {
 		t.Errorf("Envoy rejects envoy/own.yaml with the dynamic settings of %s: %v\n%s", docs.EnvoyPage, err, out)
 	}
