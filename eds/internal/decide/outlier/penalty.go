@@ -36,7 +36,7 @@ type RequestCounts interface {
 //
 // A penalty takes no endpoint out of service and must begin within seconds, so each EDS server decides from its own
 // clients' reports, without querying the others. The others treat it as a failure streak, because it may rest on the
-// reports of a single machine.
+// reports of a single machine. They apply it too once the failures have lasted and no client reports a success.
 type PenaltyOptions struct {
 	Counts        RequestCounts // If it is nil, no endpoint is penalized.
 	DefaultPolicy string        // The load balancing policy of services that have none of their own.
@@ -78,16 +78,13 @@ func (d *Detector) updatePenalties(now time.Time) {
 	states := make(map[string]map[probe.Key]penalty)
 	penalized := make(map[string][]registry.Penalty)
 	for _, s := range d.Snapshot().Services {
-		isTracked := len(d.penalties[s.Name]) > 0 || len(d.streaks[s.Name]) > 0
+		isTracked := len(d.penalties[s.Name]) > 0 || len(d.streaks[s.Name]) > 0 || len(d.peerStreaks[s.Name]) > 0
 		mayHavePenalties := isTracked || traffic[s.Name].Requests.Failed >= minRequests
 		if !mayHavePenalties || !s.MayPenalize(d.Penalty.DefaultPolicy) {
 			continue
 		}
 		states[s.Name] = d.nextPenalties(s, now)
-		if len(states[s.Name]) == 0 {
-			continue
-		}
-		if active := activePenalties(s, states[s.Name]); len(active) > 0 {
+		if active := d.activePenalties(s, states[s.Name]); len(active) > 0 {
 			penalized[s.Name] = active
 		}
 	}
@@ -170,15 +167,18 @@ func failsFarMore(endpoint, others loadstats.Requests) bool {
 	return halfFail && 2*successRatio(endpoint) < successRatio(others)
 }
 
-// activePenalties returns the endpoints of s whose penalty has begun, but at most half of those in service, so that
+// activePenalties returns the endpoints of s that deserve a penalty, but at most half of those in service, so that
 // wrong reports cannot overload the rest. The failing endpoints beyond that limit attract no extra requests, because a
 // single penalty makes Envoy switch from least request to weighted round robin.
-func activePenalties(s registry.Service, states map[probe.Key]penalty) (active []registry.Penalty) {
+func (d *Detector) activePenalties(s registry.Service, states map[probe.Key]penalty) (active []registry.Penalty) {
 	served := 0
 	for ep := range s.EachServed() {
 		served++
-		if p := states[ep.Key()]; p.hasBegun() {
+		switch p := states[ep.Key()]; {
+		case p.hasBegun():
 			active = append(active, registry.Penalty{Key: ep.Key(), RestsOnStreak: p.restsOnStreak})
+		case !d.Penalty.EjectOutliers && d.hasLongStreakElsewhere(s.Name, ep.Addr):
+			active = append(active, registry.Penalty{Key: ep.Key(), RestsOnStreak: true})
 		}
 	}
 	return active[:min(len(active), served/2)]

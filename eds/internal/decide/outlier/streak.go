@@ -118,6 +118,13 @@ func (d *Detector) setPeerStreaks(others []loadstats.ServerEvidence) {
 	}
 }
 
+// hasLongStreakElsewhere reports whether another server has found a streak that is enough evidence for a penalty here.
+// Servers do not exchange scores, so this relies on the failing paths, which take about as long to appear.
+func (d *Detector) hasLongStreakElsewhere(service string, addr netip.AddrPort) bool {
+	path, keepsFailing := d.FailingPaths()[service][addr]
+	return keepsFailing && !path.OthersSucceed && slices.Contains(d.peerStreaks[service], addr)
+}
+
 // nextStreaks returns the new state of the endpoints of s that have failed a request lately.
 func (d *Detector) nextStreaks(s registry.Service, now time.Time) map[probe.Key]streak {
 	completed := d.Penalty.Counts.Completed(s.Name, now)
