@@ -7,7 +7,8 @@
 //	write  creates the file in its second argument and exits, for use as a hook
 //
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
-// the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail".
+// the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
+// if the path is /broken.
 package main
 
 import (
@@ -42,7 +43,7 @@ func main() {
 			delay, _ := time.ParseDuration(r.URL.Path[1:])
 			time.Sleep(delay)
 			w.Header().Set("X-Release", os.Args[1])
-			if os.Args[1] == "fail" {
+			if os.Args[1] == "fail" || r.URL.Path == "/broken" {
 				w.WriteHeader(http.StatusInternalServerError)
 			}
 			_, _ = io.WriteString(w, id)
