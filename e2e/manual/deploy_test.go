@@ -33,6 +33,7 @@ var deployCommands = map[string]string{
 
 	"systemctl start rollcall@web":                                                "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"rollcall rolling-restart 'rollcall@web*'":                                    "TestLongInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall rolling-restart 'rollcall@*'":                                       "TestLongTenRestartsLoseNoRequest",
 	"rollcall eds --config /etc/rollcall/eds.yaml --check":                        "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"runuser -u rollcall -- rollcall eds --config /etc/rollcall/eds.yaml --check": "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"systemctl restart rollcall-eds":                                              "TestLongInstallationWithoutPackagesWorksAsDocumented",
