@@ -47,13 +47,18 @@ func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 	const name, one, two, moved = "eds.example.org", "10.0.0.5", "10.0.0.6", "10.0.0.15"
 	const own = "127.0.0.5" // The address that every name leads to.
 	renewal := func(dialed string, listed ...string) update {
-		return update{reply: replyFrom(dialed, Upstream, listed...)}
+		u := update{reply: replyFrom(dialed, Upstream, listed...)}
+		for _, ip := range []string{one, two, moved, "10.0.1.1", "10.0.1.2", "10.0.1.3", "10.0.1.4"} {
+			u.ServerMachines = append(u.ServerMachines, netip.MustParseAddr(ip))
+		}
+		return u
 	}
 	switchTo := func(dialed string, listed ...string) update {
 		return update{reply: replyFrom(dialed, Upstream, listed...), isNewServer: true}
 	}
 	withoutOne := renewal(two, two, moved)
-	withoutOne.RevokedServers = []netip.Addr{netip.MustParseAddr(one)}
+	withoutOne.ServerMachines = withoutOne.ServerMachines[1:]
+	fromEarlierRelease := update{reply: replyFrom(two, Upstream, two, moved)}
 	for title, tt := range map[string]struct {
 		updates []update
 		want    []string
@@ -68,7 +73,8 @@ func TestListOfServersFollowsRepliesAndKeepsTheGivenName(t *testing.T) {
 			[]update{switchTo(one, one, two, moved), renewal(two, two, moved), renewal(moved, moved, two)},
 			[]string{moved, two, one},
 		},
-		"one of three is revoked": {[]update{switchTo(one, one, two, moved), withoutOne}, []string{two, moved}},
+		"a server that lists no machines": {[]update{switchTo(one, one, two, moved), fromEarlierRelease}, []string{two, moved}},
+		"one of three has left":           {[]update{switchTo(one, one, two, moved), withoutOne}, []string{two, moved}},
 		"servers that are replaced again and again": {[]update{
 			switchTo(one, one, "10.0.1.1"), renewal(one, one, "10.0.1.2"), renewal(one, one, "10.0.1.3"),
 			renewal(one, one, "10.0.1.4"), renewal(one, one, two),

@@ -104,9 +104,9 @@ func (u update) apply(previous Settings, book addressBook, keysVersion int64) (S
 	if u.isNewServer || u.server == oldAlias.Server.HTTP {
 		book.Alias = aliasFor(u.reply)
 	}
-	// newSettings keeps the previous servers that the response does not list, so first remove:
+	// newSettings may keep previous servers that the response does not list, so first remove:
 	//   - The old alias, which is added again below if it still applies, and the server behind it if it does not.
-	//   - Servers whose machines are revoked or have left.
+	//   - Revoked servers.
 	//   - On an EDS server's machine, that server, if the user has specified a server or the address has changed.
 	//   - On any other machine, all servers, if the user has specified one.
 	previous.removeServers(func(api string) bool {

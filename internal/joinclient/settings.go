@@ -160,7 +160,7 @@ func newSettings(response Response, previous Settings, address string, keysVersi
 		s[edsSetting] = append(s[edsSetting], server.XDS)
 		s[joinSetting] = append(s[joinSetting], server.Gossip)
 	}
-	s.keepAbsentServers(previous)
+	s.keepAbsentServers(previous, response.ServerMachines)
 	if len(response.EDSPublic) == 0 {
 		delete(s, "eds-pub")
 	}
@@ -181,14 +181,18 @@ func newSettings(response Response, previous Settings, address string, keysVersi
 // revocation never returns, and each such address can delay an Envoy's failover by one connection attempt.
 const maxAbsentServers = 3
 
-// keepAbsentServers appends the EDS servers that only the previous settings have, because a response lists only those
-// that are reachable at the moment. Absent servers always go last, so the limit drops those that went away first.
-func (s Settings) keepAbsentServers(previous Settings) {
+// keepAbsentServers appends the previous EDS servers whose machines are still in the fleet, because a response lists
+// only the reachable ones. Absent servers always go last, so the limit drops those that went away first.
+func (s Settings) keepAbsentServers(previous Settings, serverMachines []netip.Addr) {
 	listed := len(s[serverSetting])
 	mayBeStarting := listed == 1 // Such a server does not know its peers yet, however many are running.
 	for i, api := range previous[serverSetting] {
-		isFull := !mayBeStarting && len(s[serverSetting]) >= listed+maxAbsentServers
-		if isFull || slices.Contains(s[serverSetting], api) {
+		mayReturn := slices.ContainsFunc(serverMachines, func(ip netip.Addr) bool {
+			return isAt(strings.TrimPrefix(api, "https://"), ip)
+		})
+		hasRoom := len(s[serverSetting]) < listed+maxAbsentServers
+		isKept := mayBeStarting || (mayReturn && hasRoom)
+		if !isKept || slices.Contains(s[serverSetting], api) {
 			continue
 		}
 		for _, name := range serverLists {

@@ -126,8 +126,10 @@ type Response struct {
 	Revoked []byte `json:"revoked,omitempty"`
 	// For another EDS server: this server has lost its database, so Revoked may be incomplete.
 	Recovering bool `json:"recovering,omitempty"`
-	// The IP addresses of the EDS servers whose machines are revoked or have left. A machine removes them from its list.
+	// The IP addresses of the EDS servers whose machines are revoked. A machine removes them from its list.
 	RevokedServers []netip.Addr `json:"revoked_servers,omitempty"`
+	// The IP addresses of the fleet's machines with the role eds. A server there that Servers lacks is only away.
+	ServerMachines []netip.Addr `json:"server_machines,omitempty"`
 	// The request's invitation has allowed the machine to receive the sites' private keys.
 	GrantsHTTPS bool `json:"grants_https,omitempty"`
 	// In a renewal: the request's invitation and name would change nothing. The invitation was left unused.

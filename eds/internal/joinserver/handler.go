@@ -338,7 +338,8 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		}
 	}
 	response.CA = string(h.Authority.PEM())
-	response.RevokedServers = h.Store.Roster().formerServers(time.Now())
+	response.RevokedServers = h.Store.revokedServers()
+	response.ServerMachines = h.Store.Roster().serverAddresses()
 	if m.Role.HasGossipKeys() {
 		if response.Keys, err = h.keysFor(req); err != nil {
 			return err

@@ -61,6 +61,26 @@ func (s *Store) IsRevokedServer(addr netip.Addr) bool {
 	return s.hasRevokedServers.Load() && s.Roster().IsRevokedServer(time.Now(), addr)
 }
 
+// revokedServers returns the addresses at which an EDS server would count as revoked.
+func (s *Store) revokedServers() (addresses []netip.Addr) {
+	if !s.hasRevokedServers.Load() {
+		return nil
+	}
+	now := time.Now()
+	roster := s.Roster()
+	for _, m := range roster.revoked {
+		if m.Role != EDS {
+			continue
+		}
+		for _, addr := range append([]netip.Addr{m.Address}, m.Addresses...) {
+			if roster.IsRevokedServer(now, addr) && !slices.Contains(addresses, addr) {
+				addresses = append(addresses, addr)
+			}
+		}
+	}
+	return addresses
+}
+
 // activeServers returns this server, followed by the other reachable servers that are not revoked.
 func (h *Handler) activeServers() []joinclient.Server {
 	servers := h.Servers()

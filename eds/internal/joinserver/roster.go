@@ -28,7 +28,7 @@ type Roster struct {
 	byName    map[string][]*Machine
 	revoked   []*Machine
 	servers   []*Machine // The machines with the role eds.
-	lag       *keyLag // Nil except in the Roster that a Lockout passes on.
+	lag       *keyLag    // Nil except in the Roster that a Lockout passes on.
 }
 
 func newRoster(machines []Machine) *Roster {

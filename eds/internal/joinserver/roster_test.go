@@ -237,10 +237,11 @@ func TestMachinesAreToldToForgetOnlyServersThatWillNotReturn(t *testing.T) {
 		"left":         {[]Machine{machineAt("eds", day, server, hasLeft)}, true},
 		"revoked":      {[]Machine{machineAt("eds", day, server, revokedNow)}, true},
 		"joined again": {[]Machine{machineAt("eds", day, server, hasLeft), machineAt("eds", time.Hour, server)}, false},
-		"no server":    {[]Machine{machineAt("web", day, hasLeft)}, false},
+		"no server":    {[]Machine{machineAt("web", day)}, true},
+		"moved":        {[]Machine{machineAt("eds", day, server, elsewhere)}, true},
 	} {
-		if got := newRoster(tt.machines).formerServers(rosterNow); slices.Contains(got, sharedAddr) != tt.isFormer {
-			t.Errorf("%s: the former servers are %v", name, got)
+		if got := newRoster(tt.machines).serverAddresses(); slices.Contains(got, sharedAddr) == tt.isFormer {
+			t.Errorf("%s: the servers may be at %v", name, got)
 		}
 	}
 }
