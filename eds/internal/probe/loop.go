@@ -32,6 +32,7 @@ type loop struct {
 
 	lastResponseAt time.Time // When any endpoint last responded.
 	outageAt       time.Time // When a machine was last found to have vanished, or returned from a long silence.
+	sampledAt      time.Time // When sampleOtherMachines last ran.
 
 	events chan event     // Unbuffered, so that every event that is sent is also handled.
 	wg     sync.WaitGroup // Tracks the background goroutines.
@@ -188,6 +189,24 @@ func (l *loop) crossCheck(now time.Time) {
 			w.nextTick = now
 			l.reschedule(w)
 		}
+	}
+}
+
+// sampleOtherMachines brings forward the probes of a few endpoints on other machines, after a probe of timedOut has
+// timed out. An endpoint that has not been probed since that silence began counts as answering in slowShare, even if this
+// server's own network has failed meanwhile. Unlike crossCheck, it adds a limited load in a fleet of any size.
+func (l *loop) sampleOtherMachines(timedOut *watcher, now time.Time) {
+	if now.Sub(l.sampledAt) < DefaultTimeout {
+		return
+	}
+	l.sampledAt = now
+	sample := slices.DeleteFunc(slices.Clone(l.schedule), func(w *watcher) bool {
+		isUpToDate := w.waiting || !w.sentAt.Before(timedOut.silence.since)
+		return isUpToDate || w.detector.down || w.machine == timedOut.machine
+	})
+	for _, w := range sample[:min(len(sample), smallFleetSize)] {
+		w.nextTick = now
+		l.reschedule(w)
 	}
 }
 

@@ -323,3 +323,40 @@ func TestSilenceOfMostIsJudgedLate(t *testing.T) {
 		}
 	})
 }
+
+// seldomChecked leaves only the first endpoint with the default interval, as if agents watched the others.
+func seldomChecked(s *testbed) {
+	makeThirdParty(s)
+	for i := 1; i < len(s.targets); i++ {
+		s.targets[i].Interval = 1000 * time.Hour
+	}
+}
+
+func TestEndpointsThatAreSeldomCheckedDoNotVouchForTheNetwork(t *testing.T) {
+	runOnQuietFleet(t, 2*smallFleetSize, func(s *testbed) {
+		for i := range s.targets {
+			s.do(i, "dark")
+		}
+		s.pass(10 * time.Second)
+		s.want(0, Good)
+	}, seldomChecked)
+}
+
+func TestOneSilentEndpointCausesFewChecksOfTheOthers(t *testing.T) {
+	runOnQuietFleet(t, 10*smallFleetSize, func(s *testbed) {
+		countChecks := func() (n int) {
+			for i := 1; i < len(s.targets); i++ {
+				n += len(s.port(i).get().dials)
+			}
+			return n
+		}
+		before := countChecks()
+		s.do(0, "dark")
+		s.pass(DefaultInterval + timeoutThreshold*DefaultTimeout)
+		s.want(0, Silent)
+		s.pass(time.Minute)
+		if extra, limit := countChecks()-before, timeoutThreshold*smallFleetSize; extra > limit {
+			t.Errorf("the others were checked %d times, want at most %d", extra, limit)
+		}
+	}, seldomChecked)
+}

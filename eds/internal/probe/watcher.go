@@ -194,6 +194,7 @@ func (w *watcher) onTimeout(now time.Time) {
 	}
 	if !w.detector.down {
 		w.probe(now)
+		w.loop.sampleOtherMachines(w, now)
 		return
 	}
 	// An application that serves one request at a time is still busy with the abandoned ones, so every server that
