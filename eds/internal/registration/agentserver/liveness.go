@@ -26,6 +26,9 @@ const (
 	extendedAgentTimeout = 5 * time.Second
 	machineProbeTimeout  = 400 * time.Millisecond // How long to wait for any other response from an agent's machine.
 	machineProbePorts    = 3                      // How many of the machine's ports are tried.
+	// If the check of this server's network takes longer, a member has answered late or not at all.
+	promptNetworkCheck = machineProbeTimeout / 4
+	lossySearches      = 4 // How many searches for a machine must fail in that case.
 	// reauthTimeout is the time for agents to reconnect after a gossip key was removed. It must exceed AgentTTL, because
 	// only overdue registrations are ended then.
 	reauthTimeout = 3 * regstore.AgentTTL
@@ -191,8 +194,6 @@ func (a *agent) lastReceived() time.Time {
 // machine responds. If the machine does, the agent may just be busy and gets more time, because checking all of its
 // endpoints is expensive for the servers.
 func (a *agent) handleTimeout(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, machineProbeTimeout)
-	defer cancel()
 	vanished := a.hasMachineVanished(ctx)
 	ago := time.Since(a.lastReceived())
 	hasResponded := ago <= agentTimeout
@@ -218,21 +219,34 @@ func (a *agent) handleTimeout(ctx context.Context) {
 	a.unreachable = true // Set even if the agent has responded meanwhile, so that handleRecovery runs afterwards.
 }
 
-// hasMachineVanished reports whether the agent's machine does not respond although this server's network works. Both
-// are checked at once, so that an outage that ends meanwhile affects both. If there is nobody else to contact, only the
-// length of the silence tells a lost machine from a hiccup.
+// hasMachineVanished reports whether the agent's machine does not respond although this server's network works. On a
+// network that loses or delays packets, one search can fail by chance, so it takes several.
 func (a *agent) hasMachineVanished(ctx context.Context) bool {
-	network := make(chan NetworkState, 1)
-	go func() { network <- a.CheckOwnNetwork(ctx, a.machineIP) }()
+	isMissing, isLossy := a.searchMachine(ctx)
+	for searches := 1; isMissing && isLossy && searches < lossySearches; searches++ {
+		isMissing, _ = a.searchMachine(ctx)
+	}
+	return isMissing
+}
+
+// searchMachine checks the agent's machine and this server's network at once, so that an outage that ends meanwhile
+// affects both. If there is nobody else to contact, only the length of the silence tells a lost machine from a hiccup.
+func (a *agent) searchMachine(ctx context.Context) (isMissing, isLossy bool) {
+	ctx, cancel := context.WithTimeout(ctx, machineProbeTimeout)
+	defer cancel()
+	began := time.Now()
 	id, _ := a.conn.Heard()
-	isReachable := a.MachineReachable(ctx, id, a.samplePorts())
-	switch state := <-network; {
-	case isReachable || state == NetworkFails:
-		return false
+	isReachable := make(chan bool, 1)
+	go func() { isReachable <- a.MachineReachable(ctx, id, a.samplePorts()) }()
+	state := a.CheckOwnNetwork(ctx, a.machineIP)
+	isLossy = time.Since(began) > promptNetworkCheck
+	switch {
+	case <-isReachable || state == NetworkFails:
+		return false, isLossy
 	case state == NetworkWorks:
-		return true
+		return true, isLossy
 	default:
-		return time.Since(a.lastReceived()) > extendedAgentTimeout
+		return time.Since(a.lastReceived()) > extendedAgentTimeout, isLossy
 	}
 }
 

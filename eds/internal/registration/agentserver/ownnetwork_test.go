@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,5 +50,28 @@ func TestOwnNetworkIsCheckedWithAThirdMachineIfThereIsOne(t *testing.T) {
 		if got := chooseWitnesses(append(tt.others, self, suspect), *self, machine); !slices.Equal(got, tt.want) {
 			t.Errorf("among %d others the witnesses are %v, want %v", len(tt.others), got, tt.want)
 		}
+	}
+}
+
+func TestOnALossyNetworkOnlyRepeatedSearchesDeclareAMachineVanished(t *testing.T) {
+	for failures, wantVanished := range map[int32]bool{3: false, 4: true} {
+		withFixture(t, func(r *fixture) {
+			var searches atomic.Int32
+			r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return searches.Add(1) > failures }
+			r.CheckOwnNetwork = func(context.Context, netip.Addr) NetworkState {
+				time.Sleep(250 * time.Millisecond) // One of the pings times out.
+				return NetworkWorks
+			}
+			line := new(fakeConn)
+			a, end := r.through(line, "docker")
+			defer end()
+			r.hear(a, r.entry(agentproto.Running, "a"))
+			r.hears(agentproto.Reply{Instance: "a", Served: true})
+			line.set(time.Now())
+			time.Sleep(3 * time.Second)
+			if got := r.registration().Registered.Vanished; got != wantVanished {
+				t.Errorf("after %d failed searches, Vanished is %t", failures, got)
+			}
+		})
 	}
 }
