@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"strings"
 	"sync"
@@ -112,6 +113,12 @@ func (g *envoyGeneration) prepare(opts *envoy.RunOptions, public netip.AddrPort)
 	if g.IsSuccessor() {
 		return nil
 	}
+	// Only the generations of one supervisor may share the address, so it must be free to begin with.
+	exclusive, err := net.Listen("tcp", public.String())
+	if err != nil {
+		return opterr.ListenError("--admin", public, err)
+	}
+	_ = exclusive.Close() // If it stayed open, the next step would fail.
 	return g.openAdmin(public)
 }
 
