@@ -186,10 +186,8 @@ func TestLongCertificatesSurviveOutagesAndARestore(t *testing.T) {
 
 	f.StopServer(server)
 	must.NoError(t, edge.Stop(harness.Context(t)))
-	startEnvoy(f, pebble.FirstEdge, "")
-	if !awaitCertificate(f, pebble.ShopHost, nil, pebble.FirstEdge).Equal(newer) {
-		t.Error("without an EDS server, the restarted Envoy presents another certificate")
-	}
+	// From here on, the newer certificate exists only in the copy that Envoy's machine has saved.
+	harness.AwaitLog(t, startEnvoy(f, pebble.FirstEdge, ""), "accepts no connections until an EDS server has configured it")
 
 	f.Script(pebble.FirstServer, "rollcall restore "+archive)
 	f.StartOn(pebble.FirstServer, serverLine(f, httpsPageCommand(f, "rollcall eds")))
