@@ -31,6 +31,7 @@ var deployCommands = map[string]string{
 	"install -m 644 -t /etc/systemd/system packaging/systemd/rollcall*":                        "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"systemctl daemon-reload": "TestLongInstallationWithoutPackagesWorksAsDocumented",
 
+	"systemctl reload rollcall-envoy":                                             "TestLongUnitReloadsWithoutLosingRequests",
 	"systemctl start rollcall@web":                                                "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"rollcall rolling-restart 'rollcall@web*'":                                    "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"rollcall rolling-restart 'rollcall@*'":                                       "TestLongTenRestartsLoseNoRequest",
