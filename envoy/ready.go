@@ -21,24 +21,39 @@ const (
 	maxAdminResponse = 1 << 20
 )
 
-// awaitReady calls ready with the admin interface's address once Envoy accepts requests, unless ctx is done first.
-func awaitReady(ctx context.Context, adminAddrFile string, ready func(admin string)) {
+// watchStartup calls AdminOpened and Ready when Envoy gets that far, unless ctx is done first.
+func (o RunOptions) watchStartup(ctx context.Context, adminAddrFile string) {
+	var admin string
+	isOpen := func() (ok bool) {
+		admin, ok = readAdminAddress(adminAddrFile)
+		return ok
+	}
+	if !pollUntil(ctx, isOpen) {
+		return
+	}
+	if o.AdminOpened != nil {
+		o.AdminOpened(admin)
+	}
+	if o.Ready != nil && pollUntil(ctx, func() bool { return isReady(ctx, admin) }) {
+		o.Ready(admin)
+	}
+}
+
+// pollUntil reports whether condition has become true before ctx is done.
+func pollUntil(ctx context.Context, condition func() bool) bool {
 	tick := time.NewTicker(readyPollInterval)
 	defer tick.Stop()
 	slowStart := time.After(slowStartAfter)
-	for {
-		if admin, ok := readAdminAddress(adminAddrFile); ok && isReady(ctx, admin) {
-			ready(admin)
-			return
-		}
+	for !condition() {
 		select {
 		case <-ctx.Done():
-			return
+			return false
 		case <-slowStart:
 			tick.Reset(slowStartPollInterval)
 		case <-tick.C:
 		}
 	}
+	return true
 }
 
 // readAdminAddress returns the address of the admin interface from file, which Envoy writes once it is listening. Until

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,8 +37,8 @@ type RunOptions struct {
 	// Set exactly one of these: the YAML itself, or the path of a file that contains it.
 	Bootstrap     []byte
 	BootstrapFile string
-	// Admin replaces the address of the bootstrap's admin interface. The zero value keeps it.
-	Admin netip.AddrPort
+
+	Args []string // Further arguments for Envoy. They must not repeat those that Run passes.
 
 	LogLevel    string        // One of LogLevels. The default is DefaultLogLevel.
 	Stdout      io.Writer     // Receives the access log. Nil discards it.
@@ -54,6 +53,8 @@ type RunOptions struct {
 
 	// Started is called with Envoy's process ID once the process exists. It must not block, and it may be nil.
 	Started func(pid int)
+	// AdminOpened is called once, before Ready, with the admin interface's address as soon as that is open. It may be nil.
+	AdminOpened func(admin string)
 	// Ready is called once, with the admin interface's address, when Envoy starts accepting requests. It may be nil.
 	Ready func(admin string)
 }
@@ -100,12 +101,12 @@ func (o RunOptions) check() error {
 
 // run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to adminAddrFile.
 func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
-	if o.Ready != nil {
+	if o.AdminOpened != nil || o.Ready != nil {
 		waiting, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
-		wg.Go(func() { awaitReady(waiting, adminAddrFile, o.Ready) })
+		wg.Go(func() { o.watchStartup(waiting, adminAddrFile) })
 	}
 	// The kernel sends Pdeathsig when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
@@ -114,10 +115,7 @@ func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 	// Hot restart is disabled because it would link all Envoys that have the same base ID.
 	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file,
 		"--admin-address-path", adminAddrFile, "--log-level", o.LogLevel, "--disable-hot-restart")
-	if o.Admin.IsValid() { // Envoy merges this into the file.
-		cmd.Args = append(cmd.Args, "--config-yaml",
-			fmt.Sprintf("admin: {address: {socket_address: {address: %q, port_value: %d}}}", o.Admin.Addr(), o.Admin.Port()))
-	}
+	cmd.Args = append(cmd.Args, o.Args...)
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Cancel = func() error {

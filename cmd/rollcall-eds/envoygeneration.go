@@ -43,10 +43,7 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 		return err
 	}
 	defer link.Close()
-	admin, err := envoyadmin.NewProxy()
-	if err != nil {
-		return err
-	}
+	admin := envoyadmin.NewProxy()
 	defer admin.Close()
 	r.generation = &envoyGeneration{Generation: link, admin: admin}
 	r.opts.SkipDrain = link.Quit()
@@ -109,7 +106,14 @@ func (g *envoyGeneration) checkBeforeStart(ctx context.Context, o envoy.Options,
 // prepare moves Envoy's admin interface behind the proxy, whose address is public. The first generation opens that address at
 // once, as Envoy itself would. A successor leaves it to the old generation for now.
 func (g *envoyGeneration) prepare(opts *envoy.RunOptions, public netip.AddrPort) error {
-	opts.Admin = g.admin.Target()
+	// Once its listeners are closed, Envoy 1.40 closes WebSockets at random in the last third of its drain time. That third
+	// must not begin while an old generation may keep its connections.
+	drainTime := reloadLimits.Linger * 3 / 2
+	opts.Args = []string{
+		"--config-yaml", envoyadmin.PrivatePort, // Envoy merges this into the bootstrap.
+		"--drain-time-s", fmt.Sprint(int(drainTime.Seconds())),
+	}
+	opts.AdminOpened = g.admin.SetTarget
 	if g.IsSuccessor() {
 		return nil
 	}

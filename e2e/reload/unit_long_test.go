@@ -70,7 +70,8 @@ func (m *machine) upgradeBothBinaries() {
 		m.copy(harness.EnvoyPath, envoyBinary)
 		harness.AssertContains(m.t, m.install(".", filepath.Dir(harness.Binary)), "systemctl reload rollcall-envoy")
 		m.reload()
-		harness.AssertContains(m.t, m.sh("curl -sS 127.0.0.1:9901/server_info"), "/"+envoy.Version+"/")
+		harness.AssertContains(m.t, m.sh("curl -sS 127.0.0.1:9901/server_info"), "/"+envoy.Version+"/",
+			`"drain_time": "900s"`) // With less, Envoy would close WebSockets before their ten minutes are over.
 		m.sh("readlink /proc/[0-9]*/exe | grep -x /usr/bin/rollcall-eds") // The older processes' files are deleted.
 	}, m.reload)
 }

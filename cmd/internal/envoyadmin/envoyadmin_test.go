@@ -4,7 +4,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"testing"
@@ -51,7 +50,7 @@ func TestFailedPollDoesNotMeanThatTheConnectionsHaveClosed(t *testing.T) {
 		_, _ = io.WriteString(w, answer)
 	}))
 	defer admin.Close()
-	envoyadmin.AwaitNoConnections(t.Context(), netip.MustParseAddrPort(admin.Listener.Addr().String()))
+	envoyadmin.AwaitNoConnections(t.Context(), admin.Listener.Addr().String())
 	if len(answers) > 0 {
 		t.Errorf("the wait ended %d polls early", len(answers))
 	}

@@ -5,22 +5,22 @@
 package envoyadmin
 
 import (
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// privateHost is not 127.0.0.1, where the port might have belonged to an endpoint that still gets requests.
-const privateHost = "127.0.0.99"
+// PrivatePort is a part of a bootstrap that makes Envoy pick a free port for its admin interface. The address is not
+// 127.0.0.1, where that port might have belonged to an endpoint that still gets requests.
+const PrivatePort = "admin: {address: {socket_address: {address: 127.0.0.99, port_value: 0}}}"
 
 // Proxy forwards requests to an Envoy's private admin port. Its methods are safe for concurrent use.
 type Proxy struct {
-	target  netip.AddrPort
+	target  atomic.Value // A string.
 	server  *http.Server
 	serving sync.WaitGroup
 
@@ -29,35 +29,37 @@ type Proxy struct {
 	isRetired bool
 }
 
-// NewProxy chooses a private port. The caller must call Close.
-func NewProxy() (*Proxy, error) {
-	free, err := net.Listen("tcp", privateHost+":0")
-	if err != nil {
-		return nil, fmt.Errorf("find a port for Envoy's admin interface: %w", err)
-	}
-	defer free.Close()
-	target := free.Addr().(*net.TCPAddr).AddrPort()
+// NewProxy returns a Proxy that has neither a target nor a listener yet. The caller must call Close.
+func NewProxy() *Proxy {
 	var protocols http.Protocols // Envoy accepts both.
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
-	return &Proxy{target: target, server: &http.Server{
+	p := new(Proxy)
+	p.server = &http.Server{
 		Protocols:         &protocols,
 		ReadHeaderTimeout: requestTimeout,
 		IdleTimeout:       time.Hour,
 		Handler: &httputil.ReverseProxy{
 			Rewrite: func(r *httputil.ProxyRequest) {
-				r.Out.URL.Scheme, r.Out.URL.Host = "http", target.String()
+				r.Out.URL.Scheme, r.Out.URL.Host = "http", p.Target()
 				r.Out.URL.RawQuery = r.In.URL.RawQuery // Envoy accepts filters that Go would drop as malformed.
 			},
 			Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
 			// Requests fail with status 502 while Envoy starts, which is not worth a line in the log.
 			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		},
-	}}, nil
+	}
+	return p
 }
 
-// Target returns the address on which Envoy must open its admin interface.
-func (p *Proxy) Target() netip.AddrPort { return p.target }
+// SetTarget sets the address at which Envoy has opened its admin interface.
+func (p *Proxy) SetTarget(admin string) { p.target.Store(admin) }
+
+// Target returns the address from SetTarget, or "" if there is none yet.
+func (p *Proxy) Target() string {
+	admin, _ := p.target.Load().(string)
+	return admin
+}
 
 // Serve starts forwarding the requests that arrive at listener, which it takes over. Call it at most once.
 func (p *Proxy) Serve(listener net.Listener) {

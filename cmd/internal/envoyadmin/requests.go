@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ const (
 )
 
 // CloseListeners makes Envoy stop accepting connections, and ask each HTTP caller to reconnect after its next response.
-func CloseListeners(ctx context.Context, admin netip.AddrPort) error {
+func CloseListeners(ctx context.Context, admin string) error {
 	// In this order, a caller that reconnects cannot reach the same Envoy again.
 	for _, path := range []string{"/drain_listeners", "/healthcheck/fail"} {
 		if _, err := call(ctx, http.MethodPost, admin, path); err != nil {
@@ -38,7 +37,7 @@ func CloseListeners(ctx context.Context, admin netip.AddrPort) error {
 
 // AwaitNoConnections returns when Envoy has no connections from callers, or when ctx is done. It also waits for idle
 // connections, because a request may be on its way on any of them.
-func AwaitNoConnections(ctx context.Context, admin netip.AddrPort) {
+func AwaitNoConnections(ctx context.Context, admin string) {
 	isFromCallers := func(name string) bool { return !strings.HasPrefix(name, "listener.admin.") }
 	for backoff.Sleep(ctx, pollInterval) == nil {
 		if open, err := nonZeroStats(ctx, admin, connectionGauges); err == nil && !slices.ContainsFunc(open, isFromCallers) {
@@ -48,7 +47,7 @@ func AwaitNoConnections(ctx context.Context, admin netip.AddrPort) {
 }
 
 // CheckStartup returns an error if Envoy has become ready without a part of its configuration.
-func CheckStartup(ctx context.Context, admin netip.AddrPort) error {
+func CheckStartup(ctx context.Context, admin string) error {
 	failures, err := nonZeroStats(ctx, admin, startupFailures)
 	if len(failures) > 0 {
 		return fmt.Errorf("envoy lacks a part of its configuration (%s): see its log above", failures[0])
@@ -57,7 +56,7 @@ func CheckStartup(ctx context.Context, admin netip.AddrPort) error {
 }
 
 // nonZeroStats returns the names of the statistics that match filter and are above zero.
-func nonZeroStats(ctx context.Context, admin netip.AddrPort, filter string) (names []string, err error) {
+func nonZeroStats(ctx context.Context, admin, filter string) (names []string, err error) {
 	stats, err := call(ctx, http.MethodGet, admin, "/stats?usedonly&filter="+url.QueryEscape(filter))
 	if err != nil {
 		return nil, err
@@ -70,10 +69,10 @@ func nonZeroStats(ctx context.Context, admin netip.AddrPort, filter string) (nam
 	return names, nil
 }
 
-func call(ctx context.Context, method string, admin netip.AddrPort, path string) (string, error) {
+func call(ctx context.Context, method, admin, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+admin.String()+path, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+admin+path, http.NoBody)
 	if err != nil {
 		return "", err
 	}
