@@ -59,10 +59,12 @@ type scheduler struct {
 	slots map[string]*os.File // By the name of each test that has started. The file is closed once the slot is given up.
 }
 
-// Tests that are under way may have processes or a resource, so they do not queue behind all those that have not begun.
+// Subtests have a queue of their own, because their parents' processes are already running. Holders of a resource go
+// before both other queues, because they run one after another, and so can determine how long a whole run takes.
 const (
 	newTestsQueue = "queue-new"
-	underWayQueue = "queue-under-way"
+	subtestsQueue = "queue-subtests"
+	resourceQueue = "queue-resource"
 )
 
 func newScheduler(dir string, limit int) *scheduler {
@@ -75,7 +77,7 @@ func (s *scheduler) parallel(t *testing.T) {
 		t.Parallel()
 		_, parentSlot := s.slotOf(t)
 		parentSlot.Close() // t.Parallel returns only after the parent's function has.
-		s.takeSlot(t, underWayQueue)
+		s.takeSlot(t, subtestsQueue)
 		return
 	}
 	s.lock(t, "machine", syscall.LOCK_SH)
@@ -98,7 +100,7 @@ func (s *scheduler) acquire(t *testing.T, resource string) {
 	holder, slot := s.slotOf(t)
 	slot.Close()
 	s.lock(t, "resource-"+resource, syscall.LOCK_EX)
-	s.awaitSlot(t, holder, underWayQueue)
+	s.awaitSlot(t, holder, resourceQueue)
 }
 
 // lock waits for a lock, which is released when the file is closed or the test ends.
@@ -127,6 +129,10 @@ func (s *scheduler) awaitSlot(t *testing.T, holder, queue string) {
 	t.Helper()
 	defer s.lock(t, queue, syscall.LOCK_EX).Close()
 	for ; ; time.Sleep(20 * time.Millisecond) {
+		if queue != resourceQueue {
+			// This blocks for as long as the holder of a resource waits for a slot.
+			must.Get(lockFile(filepath.Join(s.dir, resourceQueue), syscall.LOCK_SH))(t).Close()
+		}
 		for i := range s.limit {
 			slot, err := lockFile(filepath.Join(s.dir, fmt.Sprint("slot-", i)), syscall.LOCK_EX|syscall.LOCK_NB)
 			if errors.Is(err, syscall.EWOULDBLOCK) {
