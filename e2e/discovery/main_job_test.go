@@ -2,20 +2,20 @@ package discovery
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
-	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -191,9 +191,9 @@ func (f *jobFleet) awaitClustersUsing(u *localfleet.Upstream, want int) {
 }
 
 func (f *jobFleet) startServiceLoad() *localfleet.Load {
-	client := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service)
-	f.T.Cleanup(client.Close)
-	return localfleet.StartLoad(harness.ContextFor(f.T, 5*harness.Timeout), client, 100)
+	caller := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service)
+	f.T.Cleanup(caller.Close)
+	return localfleet.StartLoad(harness.ContextFor(f.T, 5*harness.Timeout), caller, 100)
 }
 
 // startUpstream starts an upstream and waits until it gets requests.
@@ -242,33 +242,43 @@ func (f *jobFleet) assertNoRetries() {
 }
 
 // loseServerAndDrainFirst freezes an EDS server that Envoy uses, which like a power cut closes no connection. At the
-// other server, it then drains f.first from all services at once, and checks Envoy as soon as each wait succeeds.
+// other server, it then drains f.first from all services. It waits for a service that Envoy has not updated yet, because
+// only such a wait can succeed too early.
+//
+// It uses little CPU time, because Envoy would drop the other server too if that stalled for a second.
 func (f *jobFleet) loseServerAndDrainFirst() {
 	f.T.Helper()
 	lost := f.ConnectedServer()
 	f.AwaitCommandAt(1-lost, 0, "clients", "1 client is connected to other EDS servers")
 	must.NoError(f.T, f.Servers[lost].Signal(syscall.SIGSTOP))
 	ctx := harness.ContextFor(f.T, 5*harness.Timeout) // With Envoy's default backoff, each attempt may take 30 s.
-	var drains sync.WaitGroup
-	for _, service := range slices.Concat(f.others, []string{f.Service}) {
-		drains.Go(func() {
-			if err := f.drainFirst(ctx, f.At[1-lost].HTTP, service); err != nil {
-				f.T.Errorf("drain of %s: %v", service, err)
-			}
-		})
+	drain := func(service, query string) (isAcked bool) {
+		path := "/edsservice/" + service + "/hosts/" + localfleet.LoopbackAddr(f.first.Port) + query
+		status, body, err := f.APIs[1-lost].Do(ctx, http.MethodPatch, path, `{"state":"drain"}`)
+		var waited client.Waited
+		if err != nil || status >= http.StatusBadRequest || json.Unmarshal([]byte(body), &waited) != nil {
+			f.T.Fatalf("PATCH %s: status %d, error %v: %s", path, status, err, body)
+		}
+		return waited.Acked
 	}
-	drains.Wait()
-}
-
-func (f *jobFleet) drainFirst(ctx context.Context, server, service string) error {
-	out, err := exec.CommandContext(ctx, f.Binary, "drain", service, localfleet.LoopbackAddr(f.first.Port),
-		"--yes", "--wait-timeout", "4m", "--server", server, "--joined", "none").CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	staleServices := func() []string {
+		names := must.Get(f.clustersUsing(ctx, f.first))(f.T)
+		if i := slices.Index(names, localfleet.Backend); i >= 0 {
+			names[i] = f.Service
+		}
+		return names
 	}
-	stale, err := f.clustersUsing(ctx, f.first)
-	if slices.Contains(stale, service) || (service == f.Service && slices.Contains(stale, localfleet.Backend)) {
-		return fmt.Errorf("the cluster still uses the endpoint after this output: %s", out)
+	for _, service := range slices.Concat([]string{f.Service}, f.others) {
+		drain(service, "")
 	}
-	return err
+	const wait = "?wait=acked&timeout=1s"
+	for stale := staleServices(); len(stale) > 0; {
+		service := stale[0]
+		isAcked := drain(service, wait)
+		stale = staleServices()
+		if isAcked && slices.Contains(stale, service) {
+			f.T.Fatalf("the wait for %s succeeded, but Envoy still uses the endpoint for %v", service, stale)
+		}
+	}
+	f.AwaitCommandAt(1-lost, 0, f.DrainCommand(f.first)+" --yes", "acknowledged by every Envoy")
 }
