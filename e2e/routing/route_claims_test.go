@@ -104,7 +104,7 @@ func TestEnvoyAcceptsTheHardestClaimsThatMembersMayMake(t *testing.T) {
 			return fmt.Errorf("clients are %+v, %w", got.Value, err)
 		}
 		for _, r := range got.Value[0].Resources {
-			if got.Value[0].NACK != nil || len(r.Refused) > 0 || r.Acked != r.Sent {
+			if got.Value[0].NACK != nil || len(r.Refused) > 0 || r.Acked == "" || r.Acked != r.Sent {
 				return fmt.Errorf("of %s it has refused %q: %s, %+v", r.Type, r.Refused, r.Reason, got.Value[0].NACK)
 			}
 		}
