@@ -307,6 +307,7 @@ func (w *watcher) publish(now time.Time) {
 	e := Evidence{
 		Verdict:     w.detector.verdict,
 		Probed:      w.probed,
+		Responded:   w.reported.Responded || w.detector.verdict == Good || w.detector.verdict == Failing,
 		Verified:    w.verified,
 		SendsID:     w.detector.sendsID,
 		NoStream:    w.streamBackoff > 0,

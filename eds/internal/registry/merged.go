@@ -41,7 +41,7 @@ const (
 //	may have gone                          refuses connections       withdrawn
 //	only fails its health check            any other                 served
 //	has gone                               accepts connections       taken over
-//	has stopped or died since the merge    is not checked yet        withdrawn
+//	has stopped or died since the merge    has accepted none since   withdrawn
 //	has gone                               times out, or unchecked   served
 func mergeStateOf(manual, member *candidate) mergeState {
 	port := manual.evidence
@@ -58,7 +58,7 @@ func mergeStateOf(manual, member *candidate) mergeState {
 		return mergeServed
 	case port.Verdict == probe.Good:
 		return mergeTakenOver
-	case !port.Probed && hasExited && !wasMergedLater:
+	case !port.Responded && hasExited && !wasMergedLater:
 		return mergeWithdrawn
 	default:
 		return mergeServed

@@ -25,6 +25,14 @@ func TestMergedAddressFollowsItsMember(t *testing.T) {
 			want served a b
 			6s port a dead
 			want served b`,
+		"a stop, and a power-off before the first check": `
+			1s a left
+			2s port a late
+			want served b
+			4s port a silent
+			want served b
+			1m port a good
+			want served a b`,
 		"an open port does not end a drain": `
 			1s a draining and port a good
 			want served b

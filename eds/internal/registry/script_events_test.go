@@ -208,6 +208,7 @@ func (s *script) probes(names []string, keyOf func(string) probe.Key, change fun
 		was := e.Verdict
 		change(&e)
 		e.Probed = true
+		e.Responded = e.Responded || e.Verdict == probe.Good || e.Verdict == probe.Failing
 		if e.Verdict != was {
 			e.Since = s.in.Now
 		}

@@ -1,0 +1,29 @@
+package probe
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestTimeoutsDoNotEraseWhatAPortDidBefore(t *testing.T) {
+	for script, want := range map[string]Evidence{
+		"dark":       {Verdict: Silent},
+		"die dark":   {Verdict: Dead},
+		"start dark": {Verdict: Silent, Responded: true},
+	} {
+		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+			s.targets[0] = Target{Key: Key{Addr: s.targets[0].Addr}, Kind: fleet.ProbeTCP, ThirdParty: true}
+			for word := range strings.FieldsSeq(script) {
+				s.do(0, word)
+				s.watch(s.targets...)
+				s.pass(time.Minute)
+			}
+			if got := s.evidence(0); !got.TimedOut || got.Verdict != want.Verdict || got.Responded != want.Responded {
+				t.Errorf("after %q, the evidence is %+v, want a timeout and %+v", script, got, want)
+			}
+		})
+	}
+}
