@@ -10,7 +10,8 @@ import (
 )
 
 // A machine that is rebuilt joins with a new key. Its predecessor keeps the name, so the EDS server appends the start of
-// that key to the new machine's name. This file keeps --machine from confusing the two.
+// that key to the new machine's name. This file keeps --machine from confusing the two, and markReplaced in the
+// console's lib/machines.js does the same for the Drain button.
 
 // hostNameOf returns the name that m asked for when it joined.
 func hostNameOf(m client.Machine) string {
@@ -34,28 +35,31 @@ func requireNotRebuilt(name string, machines []client.Machine, hosts []client.Ho
 	newer, hasNewer := lastToJoin(machines, func(m client.Machine) bool {
 		isInFleet := m.Revoked == nil && m.Left.IsZero()
 		isNamesake := m.Name != name && hostNameOf(m) == hostNameOf(named)
-		return isInFleet && isNamesake && !m.Joined.Before(named.Joined)
+		return isInFleet && isNamesake && !m.Joined.Before(named.Joined) && drainMisses(name, m, machines, hosts)
 	})
 	if !hasJoined || !hasNewer {
 		return nil
 	}
-	var reachesNewer, missesNewer bool // The newer machine's agent may use the old name.
 	for _, h := range hosts {
-		isTagged := h.Tags.Further[agentproto.TagMachine] == name
-		switch ip := h.IPAddress.String(); {
-		case !isRunningEndpoint(h):
-		case ip == newer.Address:
-			reachesNewer = reachesNewer || isTagged
-			missesNewer = missesNewer || !isTagged
-		case isTagged, ip == named.Address && ownsItsAddress(named, machines):
+		// The newer machine's agent may use the old name.
+		if isRunningEndpoint(h) && h.IPAddress.String() != newer.Address && isOnMachine(h, named, machines) {
 			return nil
 		}
 	}
-	if reachesNewer && !missesNewer {
-		return nil
-	}
 	return fmt.Errorf("%s at %s has no running endpoint, and a newer machine with the same host name, %s, is at %s: "+
 		"use --machine %[3]s, or drain the old machine by its IP address", name, named.Address, newer.Name, newer.Address)
+}
+
+// drainMisses reports whether m has a running endpoint that a drain of another machine's name leaves in service.
+func drainMisses(name string, m client.Machine, machines []client.Machine, hosts []client.Host) bool {
+	return slices.ContainsFunc(hosts, func(h client.Host) bool {
+		return isRunningEndpoint(h) && h.Tags.Further[agentproto.TagMachine] != name && isOnMachine(h, m, machines)
+	})
+}
+
+func isOnMachine(h client.Host, m client.Machine, machines []client.Machine) bool {
+	isAtAddress := h.IPAddress.String() == m.Address && ownsItsAddress(m, machines)
+	return isAtAddress || h.Tags.Further[agentproto.TagMachine] == m.Name
 }
 
 // isRunningEndpoint reports whether an endpoint shows that its machine is running.

@@ -33,7 +33,10 @@ func TestDrainOfADeadMachineNamesItsReplacement(t *testing.T) {
 		"forgotten endpoints":         {rebuilt, []client.Host{running}, true},
 		"the same address":            {joinedOn(2, newName, oldIP), []client.Host{host(oldIP, "healthy", "")}, true},
 		"both are running":            {rebuilt, []client.Host{host(oldIP, "unhealthy", ""), running}, false},
-		"the newer one has left":      {left, nil, false},
+		"both are dead":               {rebuilt, []client.Host{host(oldIP, "silent", ""), host(newIP, "dead", "")}, false},
+		"neither has endpoints":       {rebuilt, nil, false},
+		"a container's own address":   {rebuilt, []client.Host{host("10.9.0.2", "healthy", newName)}, true},
+		"the newer one has left":      {left, []client.Host{running}, false},
 		"a similar name":              {joinedOn(2, "web-1-canary", newIP), []client.Host{running}, false},
 		"an agent with the old name":  {rebuilt, []client.Host{host(newIP, "healthy", "web-1")}, false},
 		"that agent, and an upstream": {rebuilt, []client.Host{host(newIP, "healthy", "web-1"), running}, true},
@@ -46,6 +49,17 @@ func TestDrainOfADeadMachineNamesItsReplacement(t *testing.T) {
 		if err := requireNotRebuilt(tt.other.Name, machines, tt.hosts); err != nil {
 			t.Errorf("%s: the newer machine: %v", name, err)
 		}
+	}
+}
+
+func TestDrainNamesTheRunningReplacementAlthoughALaterOneIsDead(t *testing.T) {
+	running, dead := joinedOn(2, "web-1-0123abcd", "10.0.0.8"), joinedOn(3, "web-1-4567cdef", "10.0.0.9")
+	dead.Key = "4567cdef99"
+	machines := []client.Machine{joinedOn(1, "web-1", "10.0.0.7"), running, dead}
+	hosts := []client.Host{{IPAddress: netip.MustParseAddr(running.Address), State: "healthy"}}
+	err := requireNotRebuilt("web-1", machines, hosts)
+	if err == nil || !strings.Contains(err.Error(), "--machine "+running.Name) {
+		t.Errorf("got %v, want advice to drain %s", err, running.Name)
 	}
 }
 

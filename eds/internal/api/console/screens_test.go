@@ -117,6 +117,18 @@ func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
 	c.wrote("PATCH /hosts?ip=10.0.0.8")
 }
 
+func TestMachinesScreenOffersNoDrainOfAReplacedMachine(t *testing.T) {
+	t.Parallel()
+	machines := object{"machines": []object{
+		{"name": "web-1", "ip_address": "10.0.0.7", "key": "4567cdef99", "joined": ago(time.Hour)},
+		{"name": "web-1-0123abcd", "ip_address": "10.0.0.8", "key": "0123abcd99", "joined": ago(0)},
+	}}
+	dead := withField(withField(shopHost("10.0.0.7", "1"), "served", false), "state", "dead")
+	c := openShop(t, "#/places", object{"machines": machines}, dead, shopHost("10.0.0.8", "1"))
+	c.shows("machine web-1 10.0.0.7 ✕ 0 of 1 replaced by web-1-0123abcd shop")
+	c.shows("machine web-1-0123abcd 10.0.0.8 ● 1 of 1 Drain")
+}
+
 func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	t.Parallel()
 	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"

@@ -29,6 +29,19 @@ const tests = {
   'machines that share a name are listed by address': (is) => {
     is(keys(group([host('10.0.0.7'), host('10.0.0.8')], [...web1, machine('web-1', '10.0.0.8')])), 'address 10.0.0.7,address 10.0.0.8')
   },
+  'a machine is replaced only while it is dead and a newer namesake runs': (is) => {
+    const machines = [
+      machine('web-1', '10.0.0.7', 1, { key: '4567cdef99', joined: '2025-01-01' }),
+      machine('web-1-0123abcd', '10.0.0.8', 2, { key: '0123abcd99', joined: '2025-01-02' }),
+    ]
+    const replacements = (...hosts) => group(hosts, machines).map((p) => p.replacedBy ?? '-').join()
+    is(replacements(host('10.0.0.7', dead), host('10.0.0.8')), 'web-1-0123abcd,-')
+    is(replacements(host('10.0.0.7'), host('10.0.0.8')), '-,-')
+    is(replacements(host('10.0.0.7'), host('10.0.0.8', dead)), '-,-')
+    is(replacements(host('10.0.0.7', dead), host('10.0.0.8', dead)), '-,-')
+    is(replacements(container('10.0.0.8')), '-,-')
+    is(replacements(container('10.0.0.8'), host('10.0.0.8')), 'web-1-0123abcd,-')
+  },
   'a drain covers every endpoint of a machine': (is) => {
     const queries = (...hosts) => JSON.stringify(drainQueries(group(hosts)[0]))
     is(queries(container('10.0.0.7'), container('10.9.0.2')), '[{"tag":"machine=web-1"}]')

@@ -3,8 +3,8 @@
 
 import { addressOf, byName, conditionOf } from './words.js'
 
-/** @typedef {{ name: string, ip_address: string, role: string, until: string, revoked?: string, left?: string }} Machine */
-/** @typedef {{ ip_address: string, port: number, served: boolean, tags: Record<string, string> }} Host */
+/** @typedef {{ name: string, key?: string, joined: string, ip_address: string, role: string, until: string, revoked?: string, left?: string }} Machine */
+/** @typedef {{ ip_address: string, port: number, state: string, served: boolean, tags: Record<string, string> }} Host */
 /** @typedef {{ id: string, selector?: Record<string, string> }} Override */
 /**
  * A place is something that can be drained as a whole: a zone, a machine, or an IP address with no known machine.
@@ -14,6 +14,7 @@ import { addressOf, byName, conditionOf } from './words.js'
  * @property {string} name
  * @property {string} [address] - the address of a joined machine
  * @property {Machine} [joined] - the record of a joined machine
+ * @property {string} [replacedBy] - the name of the running machine that has replaced this dead one
  * @property {Map<string, Host>} hosts - by service and address
  * @property {Set<string>} services
  * @property {Override[]} overrides - the active drains
@@ -73,7 +74,39 @@ export function placesOf(services, overrides, machines) {
       }
     }
   }
+  markReplaced(places, machines)
   return [...places.values()].sort((a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind) || byName(a.name, b.name))
+}
+
+/** @param {Machine} machine */
+function hostNameOf({ name, key = '' }) {
+  const suffix = '-' + key.slice(0, 8)
+  return name.endsWith(suffix) ? name.slice(0, -suffix.length) : name
+}
+
+const notRunning = ['dead', 'left', 'silent', 'refusing', 'unprobed']
+
+/**
+ * markReplaced sets replacedBy where a drain would miss a rebuilt machine, as in cmd/rollcall/operator/namesakes.go.
+ * @param {Map<string, Place>} places
+ * @param {Machine[]} machines
+ */
+function markReplaced(places, machines) {
+  /** @param {Machine} m */
+  const runningOn = (m) => [...(places.get(`machine ${m.name}`)?.hosts.values() ?? [])].filter((host) => !notRunning.includes(host.state))
+  /** @type {Map<string, Machine>} */
+  const newestRunning = new Map()
+  const newestFirst = [...machines].sort((a, b) => Date.parse(b.joined) - Date.parse(a.joined))
+  for (const m of newestFirst) {
+    const place = places.get(`machine ${m.name}`)
+    const newer = newestRunning.get(hostNameOf(m))
+    if (place && newer && newer.name !== m.name) {
+      // The newer machine's agent may use the old name.
+      const isDead = runningOn(m).every((host) => host.ip_address === newer.ip_address)
+      if (isDead && runningOn(newer).some((host) => host.tags.machine !== m.name)) place.replacedBy = newer.name
+    }
+    if (!newer && place?.joined === m && runningOn(m).length > 0) newestRunning.set(hostNameOf(m), m)
+  }
 }
 
 /**

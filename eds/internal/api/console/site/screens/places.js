@@ -36,12 +36,18 @@ export function places(app) {
       ...(grouped.list.some((p) => p.address) ? [['Address', (p) => p.address, 'wide']] : []),
       ['In service', ({ health }) => health.of === 0 ? h('span', { class: 'quiet' }, 'no endpoints') : h('span', { class: 'count ' + health.kind }, `${marks[health.kind]} ${health.served} of ${health.of}`)],
       ...(grouped.list.some((p) => p.joined) ? [['Role', (p) => p.joined?.role, 'wide'], ['Certificate', (p) => p.joined?.until && expiry(app.now, p.joined.until), 'wide']] : []),
-      ['', (p) => may(app) && (p.overrides.length > 0 ? h('button', { onclick: () => undrain(app, p) }, 'Undrain') : p.hosts.size > 0 && h('button', { onclick: () => drain(app, p) }, 'Drain'))],
+      ['', (p) => may(app) && actionFor(app, p)],
       ['Drained', ({ overrides: [o] }) => o && `by ${o.actor || 'an operator'}${o.reason ? ` (${o.reason})` : ''}${o.until ? `, expires in ${age(app.now, o.until)}` : ''}`, 'wide text'],
       ['Services', (p) => [[...p.services].slice(0, 8).map((name, i) => [i > 0 && ', ', h('a', { href: link(['services', name]) }, name)]), p.services.size > 8 && ` and ${p.services.size - 8} more`], 'wide text'],
     ], list, { key: (p) => p.key, label: 'Zones and machines', rowClass: (p) => (p.hosts.size + p.overrides.length > 0 ? p.health.kind : '') }),
     containers.length > 0 && [h('h2', {}, 'Containers that are not served'), containers],
   ]
+}
+
+function actionFor(app, p) {
+  if (p.overrides.length > 0) return h('button', { onclick: () => undrain(app, p) }, 'Undrain')
+  if (p.replacedBy) return h('span', { class: 'quiet' }, `replaced by ${p.replacedBy}`)
+  return p.hosts.size > 0 && h('button', { onclick: () => drain(app, p) }, 'Drain')
 }
 
 /** @type {(now: number, until: string) => string} */
