@@ -46,8 +46,12 @@ func requireNotRebuilt(name string, machines []client.Machine, hosts []client.Ho
 			return nil
 		}
 	}
-	return fmt.Errorf("%s at %s has no running endpoint, and a newer machine with the same host name, %s, is at %s: "+
-		"use --machine %[3]s, or drain the old machine by its IP address", name, named.Address, newer.Name, newer.Address)
+	advice := "use --machine " + newer.Name
+	if named.Address != newer.Address {
+		advice += ", or drain the old machine by its IP address"
+	}
+	return fmt.Errorf("%s at %s has no running endpoint, and a newer machine with the same host name, %s, is at %s: %s",
+		name, named.Address, newer.Name, newer.Address, advice)
 }
 
 // drainMisses reports whether m has a running endpoint that a drain of another machine's name leaves in service.

@@ -46,6 +46,9 @@ func TestDrainOfADeadMachineNamesItsReplacement(t *testing.T) {
 		if (err != nil) != tt.fails || (tt.fails && !strings.Contains(err.Error(), "--machine "+newName)) {
 			t.Errorf("%s: %v", name, err)
 		}
+		if err != nil && strings.Contains(err.Error(), "by its IP address") == (tt.other.Address == oldIP) {
+			t.Errorf("%s: wrong advice about the old address: %v", name, err)
+		}
 		if err := requireNotRebuilt(tt.other.Name, machines, tt.hosts); err != nil {
 			t.Errorf("%s: the newer machine: %v", name, err)
 		}

@@ -186,6 +186,9 @@ func TestListIsAnsweredWithWarnings(t *testing.T) {
 	if !strings.HasPrefix(got, "127.0.0.1:8081 is also registered") || !strings.Contains(got, "--probe") || strings.Contains(got, "8090") {
 		t.Errorf("a list with a registered address is answered with %s", got)
 	}
+	if !strings.Contains(got, "rollcall unpin") {
+		t.Errorf("the warning does not say to remove the list first: %s", got)
+	}
 	if got, want := warned("PUT", list(8081, 9, 8090)), "127.0.0.1:9 refuses connections\n127.0.0.1:8090 is not an endpoint that registered itself for service \"myservice\""; got != want {
 		t.Errorf("the warnings are\n%s\nwant\n%s", got, want)
 	}

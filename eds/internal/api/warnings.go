@@ -39,8 +39,8 @@ func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override
 		}
 		if i >= 0 && o.Mode == override.Merge && !listed.Probe && len(warnings) < maxCheckedAddresses {
 			warnings = append(warnings, fmt.Sprintf("%s is also registered; once the EDS servers have forgotten that "+
-				`registration, it gets requests even if it is down: leave it out, or use --probe ("probe": true)`,
-				listed.Addr))
+				`registration, it gets requests even if it is down: remove the list with "rollcall unpin" (DELETE), `+
+				`then add it again without this address or with --probe ("probe": true)`, listed.Addr))
 		}
 	}
 	sample := unregistered[:min(len(unregistered), maxCheckedAddresses)]
