@@ -92,7 +92,7 @@ func (f *containerFleet) operate(command string) string {
 	return p.Log()
 }
 
-// AwaitOutput repeats an operator's command until its output contains all the texts, and returns that output.
+// awaitOutput repeats an operator's command until its output contains all the texts, and returns that output.
 func (f *containerFleet) awaitOutput(command string, texts ...string) (output string) {
 	f.T.Helper()
 	must.NoError(f.T, localfleet.Eventually(harness.ContextFor(f.T, 2*harness.Timeout), func(context.Context) error {

@@ -67,7 +67,7 @@ func handshake(ctx context.Context, f *pebble.Fleet, edge, host string) (*tls.Co
 	return conn, nil
 }
 
-// AwaitCertificate waits until the Envoys present the same trusted certificate for host. It must differ from previous,
+// awaitCertificate waits until the Envoys present the same trusted certificate for host. It must differ from previous,
 // which may be nil.
 func awaitCertificate(f *pebble.Fleet, host string, previous *x509.Certificate, edges ...string) (current *x509.Certificate) {
 	f.T.Helper()

@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// AwaitServed waits until the EDS server on a host serves exactly the given addresses of a service.
+// awaitServed waits until the EDS server on a host serves exactly the given addresses of a service.
 func awaitServed(m *lan.Machines, server, service string, addresses ...string) {
 	m.T.Helper()
 	want := strings.Fields(m.Renames.Replace(strings.Join(addresses, " ")))

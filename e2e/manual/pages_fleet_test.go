@@ -64,7 +64,7 @@ func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
 	}
 }
 
-// Start runs a command of a page. A new EDS server or Envoy replaces the running one, because they use the same ports.
+// typeCommand runs a command of a page. A new EDS server or Envoy replaces the running one, which has the same ports.
 func typeCommand(m *lan.Machines, host, line string, running map[string]*localfleet.Process) {
 	m.T.Helper()
 	for _, program := range []string{"rollcall eds", "rollcall envoy run"} {

@@ -89,7 +89,7 @@ func (p *sampleFleet) stop(program *localfleet.Process, signal syscall.Signal) {
 	p.awaitExit(program, drainConfirmed)
 }
 
-// AwaitExit waits until an application has exited, and checks that its log contains the confirmation of a drain.
+// awaitExit waits until an application has exited, and checks that its log contains the confirmation of a drain.
 func (p *sampleFleet) awaitExit(program *localfleet.Process, confirmation string) {
 	p.T.Helper()
 	select {
