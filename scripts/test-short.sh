@@ -12,8 +12,9 @@ test_short() {
 	scripts/as-built.sh go test -short -vet=off -ldflags=-s -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' "$@"
 }
 
-# Topics without smoke tests are left out, because they would be linked only to run nothing.
+# Topics without smoke tests are left out, because they would be linked only to run nothing, unless -run selects tests.
 smoke=$(scripts/topics.sh 'harness\.Main\(m,')
+[[ ${ARGS:-} != *run[\ =]* ]] || smoke=$(scripts/topics.sh)
 units=$(go list ./... | sed "s|^$(go list -m)|.|" | grep -vxF "$(scripts/topics.sh)")
 
 # The smoke tests have a go command of their own, so that topics which wait for each other hold up no unit tests. Many
