@@ -288,6 +288,7 @@ func (t *Tracker) adopt(v ledger.Vanished, now time.Time) {
 	}
 	if known != nil {
 		known.Vanished, t.unsaved = known.Merge(v), true
+		known.returnedAt = time.Time{}
 		return
 	}
 	if len(t.cutOff) >= ledger.MaxVanished {

@@ -131,3 +131,20 @@ func TestCutOffEnvoyGetsTimeToReconnectItsOtherStreams(t *testing.T) {
 		expectGaps(t, "", false, a, b)
 	})
 }
+
+func TestEnvoyThatIsCutOffAgainGetsTheTimeAgain(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, _ *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		expectGaps(t, edgeIsCutOff, true, a)
+		c := a.connect("edge", "10.0.1.1")
+		time.Sleep(time.Second)
+		a.ledger.RecordTimeout(c, time.Now(), time.Now())
+		a.ledger.Close(c, true, time.Now())
+		expectGaps(t, edgeIsCutOff, true, a)
+		a.openStreams(1)
+		time.Sleep(draintime.MaxReconnectBackoff)
+		if len(a.Gaps("web").Blocking) == 0 {
+			t.Error("the second return ended the cut-off at once")
+		}
+	})
+}
