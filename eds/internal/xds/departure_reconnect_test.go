@@ -38,9 +38,10 @@ func TestStreamThatReconnectsReceivesTheDeparturesThatItMissed(t *testing.T) {
 func TestMissedDeparturesDoNotMakeEnvoyPanic(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB, hostC)))
+		s.Update(settled(service("web", hostB, hostC)))
 		s.Update(settled(service("web", hostC)))
 		moved := open()
 		resubscribe(moved, "web")
-		next(t, moved, "1", "web: "+hostC)
+		next(t, moved, "1", "web: "+hostB+" leaves, "+hostC)
 	})
 }

@@ -46,16 +46,17 @@ func (c *catchUp) takeAcked(accepted []ledger.Item) (names []string) {
 	return names
 }
 
-// forReconnected returns the assignment with all recent departures as unhealthy. It reports false if there is nothing to
-// add, if clients get only parts of the service, or if Envoy would panic and so use endpoints that may have exited.
+// forReconnected returns the assignment with the recent departures as unhealthy. If all of them would make Envoy panic, it
+// takes the newest that fit. It reports false if there is nothing to add, or if clients get only parts of the service.
 func (r *resource) forReconnected(now time.Time, noPanic bool) (*assignment.Assignment, bool) {
 	gone := slices.DeleteFunc(slices.Clone(r.gone), func(d departure) bool { return d.isExpired(now) })
-	total := len(gone) + len(r.leaving)
-	wouldPanic := len(r.Endpoints) < total && !noPanic
-	if len(gone) == 0 || r.HasParts() || wouldPanic {
+	if room := max(0, len(r.Endpoints)-len(r.leaving)); len(gone) > room && !noPanic {
+		gone = gone[len(gone)-room:]
+	}
+	if len(gone) == 0 || r.HasParts() {
 		return nil, false
 	}
 	// The key differs from those of forStream, which never exceed len(r.leaving).
-	a := r.derive(departureKey{total, noPanic}, func() []departure { return append(gone, r.leaving...) })
-	return a, a != r.Assignment
+	key := departureKey{len(gone) + len(r.leaving), noPanic}
+	return r.derive(key, func() []departure { return append(gone, r.leaving...) }), true
 }
