@@ -2,11 +2,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -22,7 +27,7 @@ const (
 	ipAddresses = "IP addresses" // Stands for the addresses in a certificate, among its host names.
 )
 
-// servedNames lists the names for which Envoy has a certificate. It is the note that a generation leaves for the next.
+// servedNames lists the names for which Envoy has a certificate.
 type servedNames struct {
 	Own       []string `json:"own,omitempty"` // From --tls-dir.
 	Automatic []string `json:"automatic,omitempty"`
@@ -60,36 +65,60 @@ func (w *certWatcher) publishNames() error {
 	if w.generation == nil {
 		return nil
 	}
-	return w.generation.LeaveNote(names)
+	return w.generation.LeaveNote(generationNote{Names: names})
 }
 
-// requireNames returns an error if a name that the previous generation serves would lose its certificate by accident. The
-// watcher must have been started. If a name has no certificate now, the result depends on where it had one:
-//
-//	--tls-dir, and some file there cannot be loaded   An error.
-//	--tls-dir, and all files can be loaded            The operator has removed it.
-//	--https, which is still set                       An error, unless an EDS server sends it in time.
-//	--https, which is no longer set                   The operator has removed it.
-func (w *certWatcher) requireNames(ctx context.Context, previous servedNames) error {
+// awaitsFirstCertificate reports whether certbot or lego may need this Envoy's port 80 in order to fill tlsDir.
+func awaitsFirstCertificate(o envoy.Options, tlsDir string) bool {
+	if o.HTTPS == nil || !o.HTTPS.Redirect.IsValid() {
+		return false
+	}
+	if _, err := os.ReadDir(tlsDir); err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	certificates, _ := certdir.Files(tlsDir)
+	return len(certificates) == 0
+}
+
+// requireNames calls checkNames, and gives the EDS servers time to send automatic certificates. The watcher must have been
+// started.
+func (w *certWatcher) requireNames(ctx context.Context, previous servedNames, mayBeEmpty bool) error {
 	if w == nil {
-		return nil
-	}
-	if lost := w.served.Load().lacking(previous.Own); lost != "" && w.startupLoadErr != nil {
-		return fmt.Errorf("a reload would leave %s without a certificate, so correct --tls-dir first: %w", lost, w.startupLoadErr)
-	}
-	if w.auto == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, refetchTimeout)
 	defer cancel()
 	for {
-		lost := w.served.Load().lacking(previous.Automatic)
-		if lost == "" {
-			return nil
-		}
-		if backoff.Sleep(ctx, refetchInterval) != nil {
-			return fmt.Errorf("a reload would leave %s without a certificate, because none is saved in %s and no EDS server "+
-				"has sent one: check rollcall status", lost, siteKeysDir())
+		err := w.checkNames(previous, mayBeEmpty)
+		if err == nil || w.auto == nil || backoff.Sleep(ctx, refetchInterval) != nil {
+			return err
 		}
 	}
+}
+
+// checkNames returns an error if a successor lacks a certificate by accident, which is in these cases:
+//
+//   - A name loses its certificate, and something in --tls-dir cannot be loaded.
+//   - A name loses its automatic certificate, although --https is still set.
+//   - Every name loses its certificate, and there is no new one.
+//   - There is no certificate, and neither --https nor mayBeEmpty says that one is on its way.
+//
+// Any other name that loses its certificate has been removed by the operator.
+func (w *certWatcher) checkNames(previous servedNames, mayBeEmpty bool) error {
+	const wouldLose = "a reload would leave %s without a certificate"
+	now := w.served.Load()
+	lost, lostAutomatic := now.lacking(slices.Concat(previous.Own, previous.Automatic)), now.lacking(previous.Automatic)
+	isEmpty := len(now.all()) == 0
+	switch {
+	case lost != "" && w.startupLoadErr != nil:
+		return fmt.Errorf(wouldLose+", so correct --tls-dir first: %w", lost, w.startupLoadErr)
+	case lostAutomatic != "" && w.auto != nil:
+		return fmt.Errorf(wouldLose+", because none is saved in %s and no EDS server has sent one: check rollcall status",
+			lostAutomatic, siteKeysDir())
+	case lost != "" && isEmpty:
+		return fmt.Errorf(wouldLose+" until the CA has issued one: if you accept that, restart Envoy", lost)
+	case isEmpty && w.auto == nil && !mayBeEmpty:
+		return fmt.Errorf("the new Envoy would have no certificate, so correct --tls-dir first: %w", w.startupLoadErr)
+	}
+	return nil
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -20,7 +22,7 @@ type certProblemReporter struct {
 }
 
 // run sends each list of problems that it receives, and repeats it periodically while the problems persist. When ctx is
-// done, it clears the report and returns.
+// done, it clears the report, unless another generation has taken over, and returns.
 func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.CertificateProblem) {
 	repeat := time.NewTicker(client.CertificatesEvery)
 	defer repeat.Stop()
@@ -33,7 +35,7 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 				continue
 			}
 		case <-ctx.Done():
-			if len(problems) > 0 && !r.failing {
+			if len(problems) > 0 && !r.failing && !errors.Is(context.Cause(ctx), errRetired) {
 				// If this fails, the server expires the report on its own.
 				_ = r.send(context.WithoutCancel(ctx), nil)
 			}
@@ -55,7 +57,7 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 func (r *certProblemReporter) send(ctx context.Context, problems []client.CertificateProblem) error {
 	servers := r.servers()
 	if len(servers) == 0 {
-		return fmt.Errorf("cannot derive an API address from --eds %s", r.envoy.EDS[0])
+		return fmt.Errorf("cannot derive an API address from --eds %s", strings.Join(r.envoy.EDS, ","))
 	}
 	api, err := newReportClient(r.envoy.TLS, servers)
 	if err != nil {

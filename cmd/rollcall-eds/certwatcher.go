@@ -156,8 +156,23 @@ func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []
 		wg.Go(func() { w.auto.run(ctx, o.HTTPS.Challenges, w.logger) })
 	}
 	problems := latest.New[[]client.CertificateProblem]()
-	wg.Go(func() { w.watch(ctx, o, problems.Put) })
-	wg.Go(func() { (&certProblemReporter{servers: apis, envoy: o, logger: w.logger}).run(ctx, problems) })
+	var reported []client.CertificateProblem
+	isSuccessor := g.isCandidate()
+	if isSuccessor { // Even an empty list must be sent, to replace that of the previous generation.
+		reported = sortedProblems(w.certificates.LoggedProblems())
+		problems.Put(reported)
+	}
+	wg.Go(func() { w.watch(ctx, o, reported, problems.Put) })
+	wg.Go(func() {
+		if isSuccessor { // The EDS servers keep one report for all generations, so only the current one may send it.
+			select {
+			case <-g.tookOver:
+			case <-ctx.Done():
+				return
+			}
+		}
+		(&certProblemReporter{servers: apis, envoy: o, logger: w.logger}).run(ctx, problems)
+	})
 	w.stop = func() {
 		cancel()
 		stopServing()
@@ -229,8 +244,11 @@ func httpGet(ctx context.Context, url string) (body string, err error) {
 	return string(b), err
 }
 
-// watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems changes.
-func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]client.CertificateProblem)) {
+// watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems differs from
+// the last one reported.
+func (w *certWatcher) watch(
+	ctx context.Context, o envoy.Options, reported []client.CertificateProblem, report func([]client.CertificateProblem),
+) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
 	var (
@@ -238,7 +256,6 @@ func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		dirty           bool // Whether there are changes that have not been written yet.
 		pollsUntilCheck int  // Polls left until Envoy's state is checked again.
 		envoyProblems   map[string]string
-		reported        []client.CertificateProblem
 		fetched         <-chan struct{} // Nil without --https.
 		autoProblem     string
 	)

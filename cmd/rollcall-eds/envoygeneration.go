@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,11 +31,21 @@ const ownBootstrapTimeout = 12 * time.Second
 // starts, and a successor that fails later retires like an old generation instead of exiting.
 type envoyGeneration struct {
 	*handover.Generation
-	admin *envoyadmin.Proxy
+	admin    *envoyadmin.Proxy
+	previous generationNote
 
-	isListening  atomic.Bool // Whether Envoy has become ready, and so may have connections.
-	hasTakenOver atomic.Bool
+	isListening atomic.Bool   // Whether Envoy has become ready, and so may have connections.
+	tookOver    chan struct{} // Closed when a successor has taken over.
 }
+
+// generationNote is what a generation leaves for the next.
+type generationNote struct {
+	Names        servedNames `json:"names"`
+	CannotRetire bool        `json:"cannot_retire,omitempty"` // Its Envoy has no admin interface that could close the listeners.
+}
+
+// errRetired is why a generation stops watching its certificates after another has taken over.
+var errRetired = errors.New("another generation has taken over")
 
 // runAsGeneration calls r.run, and carries out the supervisor's orders in the meantime.
 func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
@@ -43,17 +54,24 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 		return err
 	}
 	defer link.Close()
+	var previous generationNote
+	if err := link.ReadNote(&previous); err != nil {
+		return err
+	}
+	if previous.CannotRetire {
+		return errors.New("the running Envoy's --bootstrap has no admin interface on a plain TCP port: restart it instead")
+	}
 	admin := envoyadmin.NewProxy()
 	defer admin.Close()
-	r.generation = &envoyGeneration{Generation: link, admin: admin}
+	r.generation = &envoyGeneration{Generation: link, admin: admin, previous: previous, tookOver: make(chan struct{})}
 	r.opts.SkipDrain = link.Quit()
 
 	var following sync.WaitGroup
 	defer following.Wait()
 	ctx, stop := context.WithCancel(c.Context())
 	defer stop()
-	untilRetired, onRetired := context.WithCancel(ctx)
-	defer onRetired()
+	untilRetired, stopWatching := context.WithCancelCause(ctx)
+	defer stopWatching(nil)
 	following.Go(func() {
 		defer stop()
 		select {
@@ -66,7 +84,7 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 		select {
 		case <-ctx.Done():
 		case <-link.Retire():
-			r.generation.retire(ctx, onRetired)
+			r.generation.retire(ctx, func() { stopWatching(errRetired) })
 		}
 	})
 	c.SetContext(ctx)
@@ -91,16 +109,20 @@ func (g *envoyGeneration) retire(ctx context.Context, onRetired func()) {
 
 // isCandidate reports whether the process was started by a reload, and has not taken over. g may be nil.
 func (g *envoyGeneration) isCandidate() bool {
-	return g != nil && g.IsSuccessor() && !g.hasTakenOver.Load()
+	if g == nil {
+		return false
+	}
+	select {
+	case <-g.tookOver:
+		return false
+	default:
+		return g.IsSuccessor()
+	}
 }
 
 // checkBeforeStart returns an error if a successor lacks a port or a certificate.
-func (g *envoyGeneration) checkBeforeStart(ctx context.Context, o envoy.Options, watcher *certWatcher) error {
-	var previous servedNames
-	if err := g.ReadNote(&previous); err != nil {
-		return err
-	}
-	return errors.Join(checkAddressesFree(o), watcher.requireNames(ctx, previous))
+func (g *envoyGeneration) checkBeforeStart(ctx context.Context, o envoy.Options, tlsDir string, watcher *certWatcher) error {
+	return errors.Join(checkAddressesFree(o), watcher.requireNames(ctx, g.previous.Names, awaitsFirstCertificate(o, tlsDir)))
 }
 
 // prepare moves Envoy's admin interface behind the proxy, whose address is public. The first generation opens that address at
@@ -136,13 +158,13 @@ func (g *envoyGeneration) openAdmin(public netip.AddrPort) error {
 }
 
 // takeOver must be called when Envoy is ready. It reports whether this generation now serves. A successor does so only if
-// verify returns nil.
-func (g *envoyGeneration) takeOver(public netip.AddrPort, verify func() error) bool {
+// listenerErr is nil and Envoy has all of its configuration, which being ready does not imply.
+func (g *envoyGeneration) takeOver(ctx context.Context, public netip.AddrPort, listenerErr error) bool {
 	g.isListening.Store(true)
 	if !g.IsSuccessor() {
 		return true
 	}
-	err := verify()
+	err := cmp.Or(listenerErr, envoyadmin.CheckStartup(ctx, g.admin.Target()))
 	if err == nil {
 		err = g.openAdmin(public)
 	}
@@ -150,7 +172,7 @@ func (g *envoyGeneration) takeOver(public netip.AddrPort, verify func() error) b
 		g.ReportFailure(err)
 		return false
 	}
-	g.hasTakenOver.Store(true)
+	close(g.tookOver)
 	g.ReportReady()
 	return true
 }
@@ -162,6 +184,9 @@ func (g *envoyGeneration) runOwnBootstrap(ctx context.Context, opts envoy.RunOpt
 	case err != nil && g.IsSuccessor():
 		return fmt.Errorf("cannot reload with this --bootstrap, so correct it or restart Envoy: %w", err)
 	case err != nil: // Envoy may accept the file all the same.
+		if err := g.LeaveNote(generationNote{CannotRetire: true}); err != nil {
+			return err
+		}
 		return runEnvoy(ctx, opts)
 	}
 	if err := g.prepare(&opts, public); err != nil {
@@ -174,19 +199,13 @@ func (g *envoyGeneration) runOwnBootstrap(ctx context.Context, opts envoy.RunOpt
 		})
 		defer giveUp.Stop()
 	}
-	opts.Ready = func(string) {
-		g.takeOver(public, func() error { return envoyadmin.CheckStartup(ctx, g.admin.Target()) })
-	}
+	opts.Ready = func(string) { g.takeOver(ctx, public, nil) }
 	return runEnvoy(ctx, opts)
 }
 
-// verifyListeners returns an error if an Envoy that is ready cannot serve what o describes. Envoy calls itself ready even if
-// it has rejected a certificate, or the listener that the EDS servers have sent.
-func verifyListeners(ctx context.Context, admin string, o envoy.Options, watcher *certWatcher) error {
-	if watcher != nil { // It has checked the listeners.
-		if rejected := watcher.secrets.Rejected(); len(rejected) > 0 {
-			return errors.New("envoy has rejected " + strings.Join(rejected, ", ") + ": see its log above")
-		}
+// checkPlainListener returns an error if an Envoy without HTTPS has only its TCP listeners, as when the EDS servers send none.
+func checkPlainListener(ctx context.Context, admin string, o envoy.Options) error {
+	if o.HTTPS != nil {
 		return nil
 	}
 	list, err := httpGet(ctx, "http://"+admin+"/listeners")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"syscall"
 	"time"
@@ -48,8 +49,8 @@ old Envoy carries on.`,
 			}
 			err := handover.Reload(c.Context(), socket)
 			if errors.Is(err, handover.ErrNoSupervisor) {
-				return fmt.Errorf("%w: if Envoy was started without --reload-socket, or by rollcall 0.4.0 or earlier, "+
-					"restart it instead", err)
+				return fmt.Errorf("%w: check the path and that Envoy is running; if it was started without "+
+					"--reload-socket, or by rollcall 0.4.0 or earlier, restart it instead", err)
 			}
 			return err
 		},
@@ -81,11 +82,16 @@ func (r *envoyRunCommand) supervise(c *cobra.Command, _ []string) error {
 	}
 	skipDrain, stopWatching := watchSecondSignal(nil, func() {})
 	defer stopWatching()
+	// People send SIGHUP to reload a proxy, and by default it would kill this process and every Envoy.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	err = handover.Supervise(c.Context(), handover.Options{
 		Socket:    r.reloadSocket,
 		Path:      path,
 		Args:      os.Args[1:],
 		Limits:    reloadLimits,
+		Signals:   hangups,
 		SkipDrain: skipDrain,
 		Logger:    new(cli.LogFlags).Logger(),
 	})

@@ -175,6 +175,41 @@ func TestTwoSupervisorsDoNotShareAnAdminPort(t *testing.T) {
 	harness.AssertContains(t, harness.AwaitExit(t, r.supervisor, 1), "--admin "+r.Addresses.Admin+" is in use")
 }
 
+func TestCertificateProblemsOutlastReloadsUntilTheyAreFixed(t *testing.T) {
+	harness.Parallel(t)
+	r := newReloadable(t)
+	sites := r.NewHTTPS()
+	sites.Issue("shop.example.org")
+	r.startEchoing("")
+	settings := r.addresses() + "dynamic: true\ntls-dir: " + sites.LiveDir()
+	r.configure(settings + "-mistyped")
+	r.reload(1)
+	harness.AssertContains(t, r.supervisor.Log(), "would have no certificate", "reload failed")
+
+	broken := filepath.Join(sites.LiveDir(), "broken.crt")
+	must.NoError(t, os.WriteFile(broken, nil, 0o600))
+	r.configure(settings)
+	must.NoError(t, r.supervisor.Signal(syscall.SIGHUP))
+	r.AwaitOutput(5, []string{"broken.crt"}, "status")
+	r.reload(0)
+	_, status := harness.Rollcall(t, "status", "--server", r.Addresses.HTTP)
+	harness.AssertContains(t, status, "broken.crt")
+
+	must.NoError(t, os.Remove(broken))
+	r.reload(0)
+	r.AwaitOutput(0, nil, "status")
+}
+
+func TestEnvoyWithoutAnAdminInterfaceIsNotReplaced(t *testing.T) {
+	harness.Parallel(t)
+	r := newReloadable(t)
+	r.start("log-level: info\nbootstrap: " + r.WriteYAML("bare.yaml", map[string]any{"node": map[string]any{"id": "bare"}}))
+	harness.AwaitLog(t, r.supervisor, "starting main dispatch loop")
+	r.configure(r.addresses())
+	r.reload(1)
+	harness.AwaitLog(t, r.supervisor, "restart it instead")
+}
+
 func TestReloadCorrectsAnEnvoyThatWaitsForTheWrongServer(t *testing.T) {
 	harness.Parallel(t)
 	r := newReloadable(t)

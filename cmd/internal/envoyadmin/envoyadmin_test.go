@@ -36,6 +36,26 @@ func TestOnlyAPlainAdminAddressIsRead(t *testing.T) {
 	}
 }
 
+func TestStartupFailsOnlyForWhatEnvoyStillLacks(t *testing.T) {
+	const late = "cluster.shop.init_fetch_timeout: 1\n"
+	for stats, wantError := range map[string]bool{
+		late + "cluster.shop.update_success: 1":        false,
+		late + "cluster.shop.membership_total: 2":      false,
+		late + "cluster.cart.membership_total: 2":      true,
+		"http.http.rds.rollcall.init_fetch_timeout: 1": true,
+		"cluster_manager.cds.update_rejected: 1":       true,
+		"cluster_manager.cds.update_rejected: 0":       false,
+	} {
+		admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, stats)
+		}))
+		if err := envoyadmin.CheckStartup(t.Context(), admin.Listener.Addr().String()); (err != nil) != wantError {
+			t.Errorf("%q: got %v, want an error: %t", stats, err, wantError)
+		}
+		admin.Close()
+	}
+}
+
 func TestFailedPollDoesNotMeanThatTheConnectionsHaveClosed(t *testing.T) {
 	const ownConnection = "listener.admin.downstream_cx_active: 1\n"
 	answers := make(chan string, 3)

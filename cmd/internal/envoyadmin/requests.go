@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -20,8 +21,8 @@ const (
 
 	// connectionGauges include the connections that are still in a listener filter, such as the one that waits for TLS.
 	connectionGauges = `^listener\..*\.downstream_(pre_)?cx_active$`
-	// startupFailures are the counters of what Envoy has given up on in order to become ready.
-	startupFailures = `\.(init_fetch_timeout|update_rejected|listener_create_failure)$`
+	// startupStats show what Envoy has given up on in order to become ready, and which clusters have their endpoints.
+	startupStats = `\.(init_fetch_timeout|update_rejected|listener_create_failure|update_success|membership_total)$`
 )
 
 // CloseListeners makes Envoy stop accepting connections, and ask each HTTP caller to reconnect after its next response.
@@ -48,11 +49,29 @@ func AwaitNoConnections(ctx context.Context, admin string) {
 
 // CheckStartup returns an error if Envoy has become ready without a part of its configuration.
 func CheckStartup(ctx context.Context, admin string) error {
-	failures, err := nonZeroStats(ctx, admin, startupFailures)
-	if len(failures) > 0 {
-		return fmt.Errorf("envoy lacks a part of its configuration (%s): see its log above", failures[0])
+	names, err := nonZeroStats(ctx, admin, startupStats)
+	if err != nil {
+		return err
 	}
-	return err
+	slices.Sort(names)
+	has := func(name string) bool {
+		_, found := slices.BinarySearch(names, name)
+		return found
+	}
+	for _, name := range names {
+		stat := path.Ext(name)
+		resource := strings.TrimSuffix(name, stat)
+		switch stat {
+		case ".update_success", ".membership_total":
+			continue
+		case ".init_fetch_timeout": // The resource may have arrived later, or have come from Envoy's cache.
+			if has(resource+".update_success") || has(resource+".membership_total") {
+				continue
+			}
+		}
+		return fmt.Errorf("envoy lacks a part of its configuration (%s): see its log above", name)
+	}
+	return nil
 }
 
 // nonZeroStats returns the names of the statistics that match filter and are above zero.

@@ -39,6 +39,8 @@ func Reload(ctx context.Context, socket string) error {
 	supervisor.send(message{Kind: kindReload})
 	answer, err := supervisor.receiveWithin(answerTimeout)
 	switch {
+	case err != nil && ctx.Err() != nil:
+		return errors.New("interrupted, but the reload goes on: check the log for its result")
 	case err != nil:
 		return fmt.Errorf("the result of the reload is unknown, so check the log: %w", err)
 	case answer.Kind != kindReady:

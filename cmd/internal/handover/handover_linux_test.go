@@ -268,6 +268,14 @@ func TestOnlyTheOldestGenerationQuitsAtTheLimit(t *testing.T) {
 	first := f.supervise()
 	second := f.replace(first)
 	third := f.replace(second)
+	failed, result := f.beginReload()
+	failed.do("fail")
+	failed.expect("retire")
+	failed.do("retired")
+	failed.expect("quit") // It does not displace the oldest.
+	failed.do("exit")
+	requireError(t, result(), "no listener")
+
 	fourth, result := f.beginReload()
 	fourth.do("ready")
 	third.expect("retire")

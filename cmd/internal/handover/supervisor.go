@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -25,6 +26,8 @@ type Options struct {
 	Path   string   // The binary of a generation, which must call Join.
 	Args   []string // Its arguments, without its name.
 	Limits
+	// Signals causes a reload for each signal, whose result is only logged. It may be nil.
+	Signals <-chan os.Signal
 	// SkipDrain makes the generations quit at once if it is closed while they are stopping. It may be nil.
 	SkipDrain <-chan struct{}
 	Logger    *slog.Logger
@@ -45,7 +48,7 @@ type supervisor struct {
 func Supervise(ctx context.Context, o Options) error {
 	listener, err := listenForReloads(o.Socket)
 	if err != nil {
-		return fmt.Errorf("open the socket for reloads: %w", err)
+		return fmt.Errorf("open the socket for reloads, which needs a path of its own in a writable directory: %w", err)
 	}
 	s := &supervisor{Options: o}
 	defer s.running.Wait()
@@ -60,6 +63,8 @@ func Supervise(ctx context.Context, o Options) error {
 		select {
 		case requester := <-requests:
 			answerReload(requester, s.reload(ctx))
+		case <-o.Signals:
+			_ = s.reload(ctx) // It has logged the error.
 		case <-ctx.Done():
 			s.drainAll()
 			return s.quitAll()
@@ -85,8 +90,15 @@ func (s *supervisor) start(greeting message) (*child, error) {
 //	It exits                     Nothing changes.
 //	It takes too long            It quits.
 //	The supervisor has to exit   It quits.
-func (s *supervisor) reload(ctx context.Context) error {
+func (s *supervisor) reload(ctx context.Context) (err error) {
+	s.Logger.Info("reloading")
+	defer func() {
+		if err != nil {
+			s.Logger.Error("reload failed", "err", err)
+		}
+	}()
 	const unchanged = "the old process keeps running, because the new one"
+	const tooMany = "there are too many old processes"
 	next, err := s.start(s.current.successorGreeting())
 	if err != nil {
 		return fmt.Errorf("%s cannot be started: %w", unchanged, err)
@@ -95,11 +107,17 @@ func (s *supervisor) reload(ctx context.Context) error {
 	case verdict := <-next.verdict:
 		if verdict.Kind == kindFailed {
 			s.retire(next)
+			if len(s.old) > s.MaxOld { // A failed reload must not cost an older generation its connections.
+				s.dismiss(next, tooMany)
+			}
 			return fmt.Errorf("%s cannot serve: %s", unchanged, verdict.Reason)
 		}
 		previous := s.current
 		s.current = next
 		s.retire(previous)
+		if len(s.old) > s.MaxOld {
+			s.dismiss(s.old[0], tooMany)
+		}
 		s.Logger.Info("new process has taken over", "pid", next.pid(), "previous", previous.pid())
 		return nil
 	case <-next.exited:
@@ -116,7 +134,7 @@ func (s *supervisor) reload(ctx context.Context) error {
 	return err
 }
 
-// retire returns once c no longer listens, and the number of old generations is within its limit.
+// retire adds c to the old generations, and returns once it no longer listens.
 func (s *supervisor) retire(c *child) {
 	c.link.send(message{Kind: kindRetire})
 	select {
@@ -133,9 +151,6 @@ func (s *supervisor) retire(c *child) {
 		}
 	})
 	s.old = slices.DeleteFunc(append(s.old, c), (*child).hasExited)
-	if len(s.old) > s.MaxOld {
-		s.dismiss(s.old[0], "there are too many old processes")
-	}
 }
 
 // dismiss makes an old generation quit, and waits for it.
