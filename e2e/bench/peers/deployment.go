@@ -53,6 +53,9 @@ type deployment struct {
 	processes []*localfleet.Process
 	client    *localfleet.Client // Sends requests through the proxy.
 	trusted   *x509.CertPool     // Verifies the certificate in tlsDir. Nil if the proxy serves plain HTTP.
+
+	isReloadable bool                // The proxy is started with whatever it needs to reload.
+	proxy        *localfleet.Process // Set by startWithConfig.
 }
 
 // newDeployment creates the machines. The caller must call close.

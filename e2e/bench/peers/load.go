@@ -27,13 +27,16 @@ type load struct {
 	answers []localfleet.Answer
 }
 
-// startLoad starts the load. The caller must call stop.
-func startLoad(ctx context.Context, d *deployment) *load {
+// startLoad starts the load, which the given clients send in turn. The caller must call stop.
+func startLoad(ctx context.Context, clients []*localfleet.Client) *load {
 	sending, cancel := context.WithCancel(ctx)
-	l, client := &load{cancel: cancel}, d.client.WithPath("/work").WithPost()
+	l := &load{cancel: cancel}
 	l.running.Go(func() {
 		const interval = time.Second / requestsPerSecond
+		sent := 0
 		for due := time.Now(); backoff.Sleep(sending, time.Until(due)) == nil; due = due.Add(interval) {
+			client := clients[sent%len(clients)].WithPath("/work").WithPost()
+			sent++
 			l.running.Go(func() { l.send(ctx, client) })
 		}
 	})

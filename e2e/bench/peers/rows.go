@@ -31,6 +31,7 @@ type row struct {
 	noisy        bool   // Single trials vary by more than the differences of interest, so many are needed.
 	slowEndpoint bool   // The first endpoint is 60 times slower than the others.
 	https        bool   // The proxy terminates TLS. Only the stacks in httpsStacks are measured.
+	reloads      bool   // The proxy is started with whatever it needs to reload.
 	trial        func(ctx context.Context, d *deployment, results samples) error
 }
 
@@ -53,6 +54,7 @@ func allRows() []row {
 		{name: "hang", trial: hangEndpoint},
 		{name: "slow", once: true, slowEndpoint: true, trial: measureSlowShare},
 		{name: "machine", trial: loseMachine},
+		{name: "reload", reloads: true, trial: reloadRepeatedly},
 		{name: "upload", once: true, https: true, trial: measureUpload},
 		{name: "download", once: true, https: true, trial: measureDownload},
 		{name: "throughput", noisy: true, trial: measureThroughput},
@@ -62,7 +64,11 @@ func allRows() []row {
 // underLoad runs a scenario while the load is sent, and returns the answers. The scenario begins at a random moment, so
 // that a fault does not always hit the same phase of a stack's health checks.
 func underLoad(ctx context.Context, d *deployment, scenario func(*load) error) ([]localfleet.Answer, error) {
-	l := startLoad(ctx, d)
+	clients := []*localfleet.Client{d.client}
+	if d.isReloadable { // A reload can close an open connection or refuse a new one, so the load needs both.
+		clients = append(clients, clientWithoutKeepAlive(d))
+	}
+	l := startLoad(ctx, clients)
 	defer l.stop()
 	delay := 200*time.Millisecond + rand.N(time.Second) // #nosec G404 -- This is only jitter.
 	if err := backoff.Sleep(ctx, delay); err != nil {

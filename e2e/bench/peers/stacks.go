@@ -39,6 +39,8 @@ type driver interface {
 	startEndpoint(ctx context.Context, d *deployment, e *endpoint) error
 	// stopEndpoint stops an endpoint in an orderly way, or cleans up after one that has crashed.
 	stopEndpoint(ctx context.Context, d *deployment, e *endpoint) error
+	// reload gives the proxy a changed configuration, and returns once that has taken effect.
+	reload(ctx context.Context, d *deployment, revision string) error
 }
 
 // allStacks returns the stacks in the order in which they take turns. The bare Envoy directly follows rollcall, because
@@ -83,6 +85,10 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 	args = []string{"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"]}
 	if d.trusted != nil {
 		args = append(args, "--tls-dir", tlsDir)
+	}
+	if d.isReloadable {
+		args = append(args, "--reload-socket", reloadSocket, "--config", rollcallFile)
+		return startWithConfig(d, rollcallFile, rollcallConfig(firstRevision), "rollcall", args...)
 	}
 	_, err = d.spawn(proxyMachine, "rollcall", args...)
 	return err
@@ -144,6 +150,10 @@ func (consulTraefik) start(ctx context.Context, d *deployment) error {
 		args = append(args, "--entrypoints.web.http.tls=true", "--providers.file.filename=tls.yaml")
 		return startWithConfig(d, "tls.yaml", traefikCertificate, "traefik", args...)
 	}
+	if d.isReloadable {
+		args = append(args, "--entrypoints.web.http.middlewares=revision@file", "--providers.file.filename="+traefikFile)
+		return startWithConfig(d, traefikFile, traefikConfig(firstRevision), "traefik", args...)
+	}
 	_, err = d.spawn(proxyMachine, "traefik", args...)
 	return err
 }
@@ -182,12 +192,13 @@ type caddy struct {
 	policy string
 }
 
-const caddyfile = `{
-	admin off
+const caddyConfig = `{
+	admin %s
 	auto_https off
 }
 http://shop:10000 {
 	bind 127.0.0.1
+	%s
 	reverse_proxy {
 %s
 		lb_policy %s
@@ -203,8 +214,15 @@ http://shop:10000 {
 `
 
 func (c caddy) start(_ context.Context, d *deployment) error {
-	config := fmt.Sprintf(caddyfile, linesPerEndpoint(d, "\t\tto %s:%d"), c.policy)
-	return startWithConfig(d, "Caddyfile", config, "caddy", "run", "--config", "Caddyfile")
+	return startWithConfig(d, caddyFile, c.config(d, firstRevision), "caddy", "run", "--config", caddyFile)
+}
+
+func (c caddy) config(d *deployment, revision string) string {
+	admin, header := "off", ""
+	if d.isReloadable {
+		admin, header = "127.0.0.1:2019", "header "+revisionHeader+" "+revision
+	}
+	return fmt.Sprintf(caddyConfig, admin, header, linesPerEndpoint(d, "\t\tto %s:%d"), c.policy)
 }
 
 type haproxy struct {
@@ -229,8 +247,21 @@ listen shop
 `
 
 func (h haproxy) start(_ context.Context, d *deployment) error {
+	args := []string{"-f", haproxyFile}
+	if d.isReloadable {
+		args = append(args, "-W") // In master-worker mode, a new worker inherits the listening sockets.
+	}
+	return startWithConfig(d, haproxyFile, h.config(d, firstRevision), "haproxy", args...)
+}
+
+func (h haproxy) config(d *deployment, revision string) string {
 	config := fmt.Sprintf(haproxyConfig, h.balance, linesPerEndpoint(d, "\tserver app%[2]d %[1]s:%[2]d"))
-	return startWithConfig(d, "haproxy.cfg", config, "haproxy", "-f", "haproxy.cfg")
+	if d.isReloadable {
+		// HAProxy's manual recommends this option for callers that do not retry when an idle connection is closed.
+		config += "\toption idle-close-on-response\n"
+		config += "\thttp-response set-header " + revisionHeader + " " + revision + "\n"
+	}
+	return config
 }
 
 // bareEnvoy is an Envoy with the least configuration that forwards requests. It shows what rollcall's settings cost.
@@ -276,10 +307,19 @@ func linesPerEndpoint(d *deployment, format string) string {
 }
 
 // startWithConfig writes a configuration file into the proxy's working directory, and starts the proxy.
-func startWithConfig(d *deployment, file, config, program string, args ...string) error {
-	if err := os.WriteFile(filepath.Join(d.dir, file), []byte(config), 0o600); err != nil {
+func startWithConfig(d *deployment, file, config, program string, args ...string) (err error) {
+	if err := writeConfig(d, file, config); err != nil {
 		return err
 	}
-	_, err := d.spawn(proxyMachine, program, args...)
+	d.proxy, err = d.spawn(proxyMachine, program, args...)
 	return err
+}
+
+// writeConfig replaces a file atomically, so that a proxy that watches the file never sees it empty.
+func writeConfig(d *deployment, file, config string) error {
+	path := filepath.Join(d.dir, file)
+	if err := os.WriteFile(path+".new", []byte(config), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
 }

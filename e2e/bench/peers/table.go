@@ -18,6 +18,7 @@ const (
 	columnHang
 	columnSlow
 	columnMachine
+	columnReload
 	columnThroughput
 	columnUpload
 	columnDownload
@@ -39,6 +40,8 @@ func (c column) describe() (heading, format string) {
 		return "Share of a slow endpoint", "%.1f%%"
 	case columnMachine:
 		return "Lost with a machine", "%.0f"
+	case columnReload:
+		return "Lost in ten reloads", "%.0f"
 	case columnThroughput:
 		return "Requests/s", "%.0f"
 	case columnUpload:
