@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
 // newQuietModel returns a service with two endpoints and one request per second, whose first endpoint has just broken.
@@ -63,6 +64,19 @@ func TestStreakLeavesTimeForStrongerEvidence(t *testing.T) {
 		if got := m.Penalties()["web"]; len(got) > 0 && got[0].RestsOnStreak {
 			t.Errorf("at %d requests per second, a streak has already led to a penalty", rate)
 		}
+	}
+}
+
+func TestPenaltyForAStreakDoesNotDisplaceAProvenOne(t *testing.T) {
+	m := newTrafficModel(3, 1)
+	onStreak, proven := m.service.Endpoints[0].Key(), m.service.Endpoints[1].Key()
+	until := m.now.Add(penaltyTime)
+	got := m.activePenalties(*m.service, map[probe.Key]penalty{
+		onStreak: {until: until, restsOnStreak: true},
+		proven:   {until: until},
+	})
+	if len(got) != 1 || got[0].Key != proven {
+		t.Errorf("the penalties are %v, want only %v", got, proven)
 	}
 }
 

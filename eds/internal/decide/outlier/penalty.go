@@ -170,16 +170,20 @@ func failsFarMore(endpoint, others loadstats.Requests) bool {
 // activePenalties returns the endpoints of s that deserve a penalty, but at most half of those in service, so that
 // wrong reports cannot overload the rest. The failing endpoints beyond that limit attract no extra requests, because a
 // single penalty makes Envoy switch from least request to weighted round robin.
-func (d *Detector) activePenalties(s registry.Service, states map[probe.Key]penalty) (active []registry.Penalty) {
+//
+// Proven penalties come first, because `rollcall replace` relies on them.
+func (d *Detector) activePenalties(s registry.Service, states map[probe.Key]penalty) []registry.Penalty {
+	var proven, forStreaks []registry.Penalty
 	served := 0
 	for ep := range s.EachServed() {
 		served++
 		switch p := states[ep.Key()]; {
-		case p.hasBegun():
-			active = append(active, registry.Penalty{Key: ep.Key(), RestsOnStreak: p.restsOnStreak})
-		case !d.Penalty.EjectOutliers && d.hasLongStreakElsewhere(s.Name, ep.Addr):
-			active = append(active, registry.Penalty{Key: ep.Key(), RestsOnStreak: true})
+		case p.hasBegun() && !p.restsOnStreak:
+			proven = append(proven, registry.Penalty{Key: ep.Key()})
+		case p.hasBegun(), !d.Penalty.EjectOutliers && d.hasLongStreakElsewhere(s.Name, ep.Addr):
+			forStreaks = append(forStreaks, registry.Penalty{Key: ep.Key(), RestsOnStreak: true})
 		}
 	}
+	active := slices.Concat(proven, forStreaks)
 	return active[:min(len(active), served/2)]
 }
