@@ -436,7 +436,7 @@ func (w *world) outageHasLasted(f *fault) {
 	if !slices.ContainsFunc(w.servers, canRemember) {
 		return
 	}
-	if e := f.victims[0].envoy; e != nil && !w.mustBeReportedMissing(e) {
+	if e := f.victims[0].envoy; e != nil && (!w.mustBeReportedMissing(e) || w.mayHaveClosedBefore(e, f)) {
 		return
 	}
 	// A server that has shut down cleanly is no problem (docs/failure.md), and it cannot start again on a full disk.
@@ -468,6 +468,16 @@ func (w *world) mustBeReportedMissing(e *envoy) bool {
 	}
 	s := e.source.machine.server
 	return s.process == e.source || (w.isAccountedFor(e) && time.Since(s.startedAt) > afterServerStart)
+}
+
+// mayHaveClosedBefore reports whether another network fault may have made an Envoy close its connection, which its
+// server takes for an exit, and the outage then kept it from reconnecting (docs/failure.md, "What the status cannot see").
+func (w *world) mayHaveClosedBefore(e *envoy, outage *fault) bool {
+	return slices.ContainsFunc(w.faultsBefore(e.disconnectedAt), func(f *fault) bool {
+		server := e.source.machine
+		isLossy := f.kind == "bad-network" && (f.affects(server) || f.affects(e.machine))
+		return f != outage && (isLossy || f.separates(server, e.machine))
+	})
 }
 
 // findFalseAlarm is called when the fleet has converged.
