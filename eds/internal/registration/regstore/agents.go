@@ -170,3 +170,9 @@ func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 		Lease:    e.Lease,
 	}, err == nil
 }
+
+// isHeldByLatestSession is like isHeld, but ignores the request of an agent's earlier session. That request stays open
+// here if the agent has moved because it cannot reach this server. The caller holds mu.
+func (s *Store) isHeldByLatestSession(e *entry) bool {
+	return s.isHeld(e) && s.heldSessions[probe.Key{ID: e.ID, Addr: e.Addr}] >= e.Session
+}

@@ -192,3 +192,25 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 		}
 	})
 }
+
+// A server that is cut off from an agent does not see the request of its old session end.
+func TestAnEarlierSessionOfAnAgentDoesNotRenewItsRegistrations(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		request := agentRequest()
+		request.Session = 1
+		endpoint := probe.Key{ID: put(t, a, request), Addr: addr}
+		release := a.Hold(endpoint)
+		send()
+		request.Session = 2
+		put(t, b, request)
+		send()
+		b.Observe(endpoint, AnyRevision, AgentAbsent)
+		send()
+		release()
+		a.Observe(endpoint, AnyRevision, MachineVanished)
+		send()
+		if m := onlyMember(t, b); m.Liveness != fleet.Dead || m.Registered.Vanished {
+			t.Errorf("the endpoint is %+v, want it overdue on a machine that has not vanished", m)
+		}
+	})
+}

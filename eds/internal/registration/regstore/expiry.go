@@ -38,6 +38,7 @@ func New(opts Options) (*Store, error) {
 		byName:          make(map[string]*entry),
 		unsaved:         newPendingWrite(),
 		openRequests:    make(map[probe.Key]int),
+		heldSessions:    make(map[probe.Key]int64),
 		openInstances:   make(map[instanceKey][]*openRequest),
 		suspects:        make(map[*entry]bool),
 		draining:        make(map[*entry]bool),

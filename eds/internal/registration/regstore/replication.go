@@ -174,7 +174,7 @@ func (s *Store) defersToReceiver(now time.Time, e *entry) bool {
 
 // receivesRenewals reports whether the application of e renews in time at this server. The caller holds mu.
 func (s *Store) receivesRenewals(e *entry) bool {
-	return e.State == Renewed && (s.writerOf(e) == thisServer || s.isHeld(e))
+	return e.State == Renewed && (s.writerOf(e) == thisServer || s.isHeldByLatestSession(e))
 }
 
 // serves reports whether this server gives traffic to the endpoint of e. The caller holds mu.

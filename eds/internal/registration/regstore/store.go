@@ -81,10 +81,12 @@ type Store struct {
 	saving          pendingWrite      // The disk write in progress, if any.
 	isSaveFailing   bool              // The last disk write failed.
 	openRequests    map[probe.Key]int // Number of long-lived requests to this server, by endpoint. See Hold.
-	suspects        map[*entry]bool   // The entries that are suspected. See doubts.
-	draining        map[*entry]bool   // The entries in the state Leaving.
-	refused         []probe.Key       // Endpoints that DrainRefusals has not returned yet.
-	lastSweep       time.Time
+	// For an agent's endpoint in openRequests, the session in which the latest request was opened.
+	heldSessions map[probe.Key]int64
+	suspects     map[*entry]bool // The entries that are suspected. See doubts.
+	draining     map[*entry]bool // The entries in the state Leaving.
+	refused      []probe.Key     // Endpoints that DrainRefusals has not returned yet.
+	lastSweep    time.Time
 	// The long-lived requests to this server, by instance. See HoldInstance.
 	openInstances map[instanceKey][]*openRequest
 	// The other EDS servers that are alive according to gossip. The map is replaced, never modified.
@@ -218,12 +220,16 @@ func (s *Store) Hold(endpoint probe.Key) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.openRequests[endpoint]++
+	if e := s.entryOf(endpoint); e != nil && e.ViaAgent {
+		s.heldSessions[endpoint] = e.Session
+	}
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.openRequests[endpoint]--
 		if s.openRequests[endpoint] == 0 {
 			delete(s.openRequests, endpoint)
+			delete(s.heldSessions, endpoint)
 		}
 		if e := s.entryOf(endpoint); e != nil {
 			e.leaseStart = time.Now()
