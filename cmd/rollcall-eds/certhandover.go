@@ -65,7 +65,7 @@ func (w *certWatcher) publishNames() error {
 	if w.generation == nil {
 		return nil
 	}
-	return w.generation.LeaveNote(generationNote{Names: names})
+	return w.generation.updateNote(func(note *generationNote) { note.Names = names })
 }
 
 // awaitsFirstCertificate reports whether certbot or lego may need this Envoy's port 80 in order to fill tlsDir.

@@ -36,12 +36,27 @@ type envoyGeneration struct {
 
 	isListening atomic.Bool   // Whether Envoy has become ready, and so may have connections.
 	tookOver    chan struct{} // Closed when a successor has taken over.
+
+	noteMu sync.Mutex
+	note   generationNote
 }
 
 // generationNote is what a generation leaves for the next.
 type generationNote struct {
 	Names        servedNames `json:"names"`
-	CannotRetire bool        `json:"cannot_retire,omitempty"` // Its Envoy has no admin interface that could close the listeners.
+	CannotRetire bool        `json:"cannot_retire,omitempty"` // Its Envoy has no private admin port to close the listeners.
+}
+
+// updateNote changes a part of the note, and keeps the rest.
+func (g *envoyGeneration) updateNote(change func(*generationNote)) error {
+	g.noteMu.Lock()
+	defer g.noteMu.Unlock()
+	change(&g.note)
+	return g.LeaveNote(g.note)
+}
+
+func (g *envoyGeneration) refuseReloads() error {
+	return g.updateNote(func(note *generationNote) { note.CannotRetire = true })
 }
 
 // errRetired is why a generation stops watching its certificates after another has taken over.
@@ -59,7 +74,8 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 		return err
 	}
 	if previous.CannotRetire {
-		return errors.New("the running Envoy's --bootstrap has no admin interface on a plain TCP port: restart it instead")
+		return errors.New("the running Envoy's --bootstrap has no admin interface on a plain TCP port, or its wrapper script " +
+			"passes --config-yaml or --drain-time-s: restart it instead")
 	}
 	admin := envoyadmin.NewProxy()
 	defer admin.Close()
@@ -127,14 +143,13 @@ func (g *envoyGeneration) checkBeforeStart(ctx context.Context, o envoy.Options,
 
 // prepare moves Envoy's admin interface behind the proxy, whose address is public. The first generation opens that address at
 // once, as Envoy itself would. A successor leaves it to the old generation for now.
-func (g *envoyGeneration) prepare(opts *envoy.RunOptions, public netip.AddrPort) error {
-	// Once its listeners are closed, Envoy 1.40 closes WebSockets at random in the last third of its drain time. That third
-	// must not begin while an old generation may keep its connections.
-	drainTime := reloadLimits.Linger * 3 / 2
-	opts.Args = []string{
-		"--config-yaml", envoyadmin.PrivatePort, // Envoy merges this into the bootstrap.
-		"--drain-time-s", fmt.Sprint(int(drainTime.Seconds())),
+func (g *envoyGeneration) prepare(ctx context.Context, opts *envoy.RunOptions, public netip.AddrPort) error {
+	if !g.IsSuccessor() && repeatsReloadArgs(ctx, opts.Path) {
+		fmt.Fprintf(cli.Stderr, "rollcall: this Envoy cannot be reloaded: remove --config-yaml and --drain-time-s from %s, "+
+			"and restart it\n", opts.Path)
+		return g.refuseReloads()
 	}
+	opts.Args = reloadArgs()
 	opts.AdminOpened = g.admin.SetTarget
 	if g.IsSuccessor() {
 		return nil
@@ -184,12 +199,12 @@ func (g *envoyGeneration) runOwnBootstrap(ctx context.Context, opts envoy.RunOpt
 	case err != nil && g.IsSuccessor():
 		return fmt.Errorf("cannot reload with this --bootstrap, so correct it or restart Envoy: %w", err)
 	case err != nil: // Envoy may accept the file all the same.
-		if err := g.LeaveNote(generationNote{CannotRetire: true}); err != nil {
+		if err := g.refuseReloads(); err != nil {
 			return err
 		}
 		return runEnvoy(ctx, opts)
 	}
-	if err := g.prepare(&opts, public); err != nil {
+	if err := g.prepare(ctx, &opts, public); err != nil {
 		return err
 	}
 	if g.IsSuccessor() {

@@ -261,3 +261,18 @@ func TestOwnBootstrapIsReloadedOnlyIfItWorks(t *testing.T) {
 	must.NoError(t, r.Admin.Ready(harness.Context(t)))
 	r.OpenWebSocket(r.Service)
 }
+
+func TestWrapperScriptWithItsOwnDrainTimeServesButCannotReload(t *testing.T) {
+	harness.Parallel(t)
+	r := newReloadable(t)
+	wrapper := filepath.Join(t.TempDir(), "envoy")
+	must.NoError(t, os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\nexec '%s' \"$@\" --drain-time-s 30\n", harness.EnvoyPath), 0o700))
+	r.startEchoing("envoy: " + wrapper)
+	harness.AwaitLog(t, r.supervisor, "this Envoy cannot be reloaded")
+	ws := r.OpenWebSocket(r.Service)
+
+	r.configure(r.addresses() + "dynamic: true\n")
+	r.reload(1)
+	harness.AwaitLog(t, r.supervisor, "restart it instead")
+	must.NoError(t, ws.Ping())
+}

@@ -73,10 +73,13 @@ func (p *Proxy) Serve(listener net.Listener) {
 	p.serving.Go(func() { _ = p.server.Serve(listener) }) // It returns when the listener is closed.
 }
 
-// Addr returns the address of the listener that was passed to Serve.
+// Addr returns the address of the listener that was passed to Serve, or "" if there is none.
 func (p *Proxy) Addr() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.listener == nil {
+		return ""
+	}
 	return p.listener.Addr().String()
 }
 
