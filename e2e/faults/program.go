@@ -40,7 +40,8 @@ func serveProgram(addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	id := uuid.NewString()
-	srv := &http.Server{Addr: addr, ReadHeaderTimeout: time.Second,
+	// The timeout must outlast a connection that Envoy has opened but not used, or closing it could cross a request.
+	srv := &http.Server{Addr: addr, ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
 		})}
