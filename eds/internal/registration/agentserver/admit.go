@@ -136,7 +136,7 @@ func (a *agent) onPortRefused(endpoint probe.Key) {
 // reregister queues an endpoint as a candidate if its registration ended because it was presumed dead. The caller holds
 // mu.
 func (a *agent) reregister(ep *endpoint) {
-	if req, refused := a.Store.RefusedRequest(ep.key); refused {
+	if req, refused := a.Store.RefusedRequest(ep.key); refused && !a.isSuperseded() {
 		a.enqueueCandidate(ep, req)
 	}
 }

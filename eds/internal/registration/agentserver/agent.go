@@ -115,6 +115,10 @@ func (a *agent) handleEntry(e agentproto.Entry) error {
 	return nil
 }
 
+// isSuperseded reports whether the agent has started a later session, here or at another server. This session then no
+// longer learns of exits, so the server must not register or renew anything on its behalf.
+func (a *agent) isSuperseded() bool { return a.Store.LatestSession(a.registrar, a.engine) > a.session }
+
 // onRunning registers an endpoint or updates its registration. A new endpoint has to pass a health check first, because
 // requests to an unreachable endpoint would fail.
 func (a *agent) onRunning(e agentproto.Entry) {

@@ -267,6 +267,9 @@ func (a *agent) samplePorts() (addrs []netip.AddrPort) {
 // kept watching its endpoints.
 func (a *agent) handleRecovery() {
 	a.work.Go(func() {
+		if a.isSuperseded() {
+			return
+		}
 		a.Logger.Info("agent is responding again", "address", a.machineIP)
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -162,3 +162,34 @@ func TestWhatAnAgentSaidInAnEarlierSessionChangesNothing(t *testing.T) {
 		}
 	})
 }
+
+// A server that is cut off from an agent still has its earlier session, and learns of exits from the agent's new server.
+func TestEarlierSessionOfAnAgentRevivesNoRegistration(t *testing.T) {
+	for name, observation := range map[string]regstore.Observation{"exited": regstore.ProcessExited, "overdue": regstore.AgentAbsent} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, func(r *fixture) {
+				earlier, end := r.agent()
+				defer end()
+				r.hear(earlier, r.entry(agentproto.Running, "a"))
+				r.hears(agentproto.Reply{Instance: "a", Served: true})
+				endpoint := earlier.releaseAll()[0]
+				moved, err := earlier.toRequest(r.entry(agentproto.Running, "a"))
+				if err != nil {
+					r.Fatal(err)
+				}
+				moved.Session++
+				if _, _, err := r.store.Put(moved); err != nil {
+					r.Fatal(err)
+				}
+				r.store.Observe(endpoint, regstore.AnyRevision, observation)
+
+				earlier.onPortRefused(endpoint)
+				earlier.handleRecovery()
+				time.Sleep(time.Second)
+				if m := r.registration(); m.Liveness == fleet.Alive {
+					r.Errorf("the registration is alive again: %+v", m)
+				}
+			})
+		})
+	}
+}
