@@ -39,6 +39,7 @@ const (
 	resultAnswered   // The port accepts connections, or a ping or challenge was answered.
 	resultNoAnswer   // No answer arrived, or not the expected one.
 	resultServing    // A ping was answered, and the endpoint's own port accepts connections.
+	resultReachable  // This server reaches the endpoint's machine, which says nothing about the application.
 )
 
 const (
@@ -256,8 +257,8 @@ func (d *detector) onPingResult(result witnessResult) {
 	d.pingResult = result
 	switch {
 	case d.verdict != Contradicted:
-		// The network may have healed between the last probe and an answered ping, so only a later timeout shows a hang.
-		if result != resultAnswered {
+		// The network may have healed between the last probe and the witness's answer, so only a later timeout shows a fault.
+		if result != resultAnswered && result != resultReachable {
 			d.concludeIfReady()
 		}
 	case result != resultNetworkFault && repeated:

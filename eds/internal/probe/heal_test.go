@@ -1,9 +1,13 @@
 package probe
 
 import (
+	"context"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // A firewall stops dropping connections at any moment between two probes. What was asked
@@ -72,4 +76,38 @@ func TestNewEndpointThatFailsIsFoundInTwoIntervals(t *testing.T) {
 			s.want(i, Failing)
 		}
 	})
+}
+
+// When a partition ends, fewer endpoints are slow, so the timeouts that an endpoint has collected suddenly suffice for a
+// verdict. A connection that succeeds at that moment must not complete the evidence against it.
+func TestRegisteredEndpointsStayInServiceWhenAPartitionEnds(t *testing.T) {
+	for length := 9 * time.Second; length < 12*time.Second; length += 15 * time.Millisecond {
+		inVirtualTime(t, 6, func(t *testing.T, s *testbed) {
+			synctest.Wait()
+			s.p.opts.ReachedByPeer = func(context.Context, Target) bool { return true }
+			for i := range s.targets {
+				s.do(i, "slow/50ms")
+				target := &s.targets[i]
+				target.Kind, target.Gossip, target.ThirdParty, target.Registered = fleet.ProbeHTTP, netip.AddrPort{}, true, true
+			}
+			s.watch(s.targets...)
+			s.pass(5 * time.Second)
+			for i := range 4 {
+				s.port(i).set(func(h *host) { h.dark = true })
+				s.pass(300 * time.Millisecond) // Their probes then time out at different moments.
+			}
+			s.pass(length)
+			for i := range 4 {
+				s.port(i).set(func(h *host) { h.dark = false })
+			}
+			for range 100 {
+				s.pass(20 * time.Millisecond)
+				for i := range 4 {
+					if v := s.evidence(i).Verdict; v != Contradicted && v != Good {
+						t.Fatalf("after a partition of %v, endpoint %d is %q", length, i, v)
+					}
+				}
+			}
+		})
+	}
 }

@@ -102,7 +102,7 @@ func (w *watcher) cancelInquiry() {
 //	answered     The stream timed out, but the endpoint's port works   resultServing
 //	answered     The gossip port refuses or times out                  resultNetworkFault
 //	answered     The gossip port has just closed, or cannot be dialed  resultUnknown
-//	answered     The gossip port works, and belongs to a registrar     resultNoWitness
+//	answered     The gossip port works, and belongs to a registrar     resultReachable
 //	answered     The gossip port works                                 resultAnswered
 //	unanswered   The member answers other members                      resultNetworkFault
 //	unanswered   None                                                  resultNoAnswer
@@ -131,7 +131,7 @@ func (w *watcher) investigateTimeout() {
 			case result == resultJustClosed:
 				return resultUnknown // The process has exited since it answered the ping.
 			case result == resultAnswered && w.target.ThirdParty:
-				return resultNoWitness // A live registrar says nothing about the application.
+				return resultReachable // A live registrar says nothing about the application.
 			default:
 				return result // With resultUnknown, it remains open whether the network works.
 			}
@@ -157,7 +157,9 @@ func (w *watcher) compareWithPeers(ctx context.Context) witnessResult {
 	conn, err := w.loop.opts.Dial(ctx, "tcp", target.Addr.String())
 	if err == nil {
 		_ = conn.Close()
-	} else if classifyDialError(err) == eventUnreachable && <-reached {
+		return resultReachable
+	}
+	if classifyDialError(err) == eventUnreachable && <-reached {
 		return resultNetworkFault
 	}
 	return resultNoWitness
