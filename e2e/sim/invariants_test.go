@@ -415,16 +415,23 @@ func (w *world) isAboutAFault(p client.Seen) bool {
 	case "part", "replaced": // These report an event for ten minutes.
 		return time.Since(p.Since) > 10*time.Minute
 	case "version", "split": // The applications may have come back with only one version.
-		versions := make(map[string]bool)
-		for _, s := range w.slots {
-			if s.service == p.Service && s.app.isAvailable() && !s.machine.isRevoked && !w.mayBeDrained(s.app.target()) {
-				versions[versionAt(s.app.addr)] = true
-			}
-		}
-		return len(versions) > 1
+		return w.countServableVersions(p.Service) > 1
+	case "empty": // The operator may have drained or revoked every endpoint.
+		return w.countServableVersions(p.Service) > 0
 	default:
 		return true
 	}
+}
+
+// countServableVersions returns how many versions of a service have an endpoint that must get requests.
+func (w *world) countServableVersions(service string) int {
+	versions := make(map[string]bool)
+	for _, s := range w.slots {
+		if s.service == service && s.app.isAvailable() && !s.machine.isRevoked && !w.mayBeDrained(s.app.target()) {
+			versions[versionAt(s.app.addr)] = true
+		}
+	}
+	return len(versions)
 }
 
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
