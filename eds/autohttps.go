@@ -73,7 +73,7 @@ func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *stopper) erro
 			return Mistake{err}
 		}
 	}
-	ca, err := acmeca.New(config.Directory, roots, joinHandler.Authority.SigningKey().Seed())
+	ca, err := acmeca.New(config.Directory, roots, joinHandler.Authority.SigningKey().Seed(), base.opts.Logger)
 	if err != nil {
 		return err
 	}

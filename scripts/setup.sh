@@ -21,6 +21,7 @@ need systemd-analyze systemd
 need curl curl
 need redis-server redis-server
 need podman podman
+need pebble pebble
 need wg-quick wireguard-tools
 need wireguard-go wireguard-go
 if [ "${1:-}" = long ]; then
@@ -30,7 +31,6 @@ if [ "${1:-}" = long ]; then
 	need node nodejs
 	need certbot certbot
 	need lego lego
-	need pebble pebble
 	need iptables iptables
 	# Unlike mariadb-server, these packages start no database on this machine.
 	need mariadbd mariadb-server-core

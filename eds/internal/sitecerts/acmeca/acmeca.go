@@ -14,9 +14,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
@@ -32,12 +33,14 @@ type CA struct {
 	directory  string
 	accountKey *ecdsa.PrivateKey
 	transport  *http.Transport
+	logger     *slog.Logger
+	accountURL atomic.Value // The string that was last logged.
 }
 
 // New returns a client for the CA with the given directory URL, without contacting it. If roots is nil, the system's
 // roots verify the CA's server. The account's key is derived from secret, so all servers that share the secret have one
 // account and need not store it.
-func New(directory string, roots *x509.CertPool, secret []byte) (*CA, error) {
+func New(directory string, roots *x509.CertPool, secret []byte, logger *slog.Logger) (*CA, error) {
 	scalar, err := hkdf.Key(sha256.New, secret, nil, "rollcall acme account", 32)
 	if err != nil {
 		return nil, fmt.Errorf("derive the key of the ACME account: %w", err)
@@ -46,7 +49,7 @@ func New(directory string, roots *x509.CertPool, secret []byte) (*CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("derive the key of the ACME account: %w", err)
 	}
-	return &CA{directory: directory, accountKey: key, transport: &http.Transport{
+	return &CA{directory: directory, accountKey: key, logger: logger, transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return hostos.From(ctx).Dial(ctx, network, address)
 		},
@@ -77,91 +80,37 @@ func (ca *CA) newClient() (*acme.Client, *politeTransport) {
 
 // Order implements sitecerts.CA.
 func (ca *CA) Order(ctx context.Context, host string, key crypto.Signer, replaces *x509.Certificate) ([]byte, error) {
-	client, transport := ca.newClient()
-	// Registering a known key returns its account, and creates the account again if the CA has forgotten it.
-	account, err := client.NewAccount(ctx, acme.Account{PrivateKey: ca.accountKey, TermsOfServiceAgreed: true})
-	var order acme.Order
-	if err == nil {
-		order, err = newOrder(ctx, client, account, host, replaces)
-	}
-	if err != nil {
-		return nil, &sitecerts.CAError{Err: explain(err), IsUnavailable: !isRefusal(err), RetryAfter: transport.retryAfter}
-	}
-	chain, err := complete(ctx, client, account, order, host, key)
-	if err != nil {
-		return nil, &sitecerts.CAError{Err: explain(err), RetryAfter: transport.retryAfter}
-	}
-	return chain, nil
-}
-
-func newOrder(
-	ctx context.Context, client *acme.Client, account acme.Account, host string, replaces *x509.Certificate,
-) (acme.Order, error) {
-	order := acme.Order{Identifiers: []acme.Identifier{{Type: "dns", Value: host}}}
-	directory, err := client.GetDirectory(ctx)
-	if err != nil {
-		return order, err
-	}
-	if replaces != nil && directory.RenewalInfo != "" {
-		renewal := order
-		renewal.Replaces, _ = acme.ARIUniqueIdentifier(replaces) // Without an identifier, this is an ordinary order.
-		created, err := client.NewOrder(ctx, account, renewal)
-		// CAs have various reasons to reject the reference to the old certificate, and would do so until it has expired.
-		if _, isProblem := errors.AsType[acme.Problem](err); !isProblem {
-			return created, err
-		}
-	}
-	return client.NewOrder(ctx, account, order)
-}
-
-// complete has the CA validate the host, and returns the chain that it then issues.
-func complete(
-	ctx context.Context, client *acme.Client, account acme.Account, order acme.Order, host string, key crypto.Signer,
-) ([]byte, error) {
-	for _, url := range order.Authorizations {
-		if err := authorize(ctx, client, account, url); err != nil {
-			return nil, err
-		}
-	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{host}}, key)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("create the certificate request: %w", err)
 	}
-	order, err = client.FinalizeOrder(ctx, account, order, csr)
+	client, transport := ca.newClient()
+	o := &order{
+		client: client, transport: transport, host: host, csr: csr, replaces: replaces,
+		account: acme.Account{PrivateKey: ca.accountKey, TermsOfServiceAgreed: true},
+	}
+	err = o.retry(ctx, o.register)
+	if err == nil {
+		ca.logAccount(o.account.Location)
+		err = o.retry(ctx, o.create)
+	}
 	if err != nil {
-		return nil, err
+		isUnavailable := isTransient(err) || !isProblem(err)
+		return nil, &sitecerts.CAError{Err: explain(err), IsUnavailable: isUnavailable, RetryAfter: transport.retryAfter}
 	}
-	chains, err := client.GetCertificateChain(ctx, account, order.Certificate)
-	if err != nil {
-		return nil, err
+	if err := o.complete(ctx); err != nil {
+		// A certificate that could not be fetched needs the backoff, because quick orders would use up the week's five.
+		isUnavailable := isTransient(err) && !o.isIssuing
+		return nil, &sitecerts.CAError{Err: explain(err), IsUnavailable: isUnavailable, RetryAfter: transport.retryAfter}
 	}
-	return chains[0].ChainPEM, nil
+	return o.chain, nil
 }
 
-func authorize(ctx context.Context, client *acme.Client, account acme.Account, url string) error {
-	authorization, err := client.GetAuthorization(ctx, account, url)
-	if err != nil {
-		return err
+// logAccount logs the account's URL if it is new. Operators need it for a CAA record with accounturi.
+func (ca *CA) logAccount(url string) {
+	if ca.accountURL.Swap(url) != url {
+		ca.logger.Info("using an ACME account", "url", url)
 	}
-	if authorization.Status == acme.StatusPending {
-		i := slices.IndexFunc(authorization.Challenges, func(c acme.Challenge) bool {
-			return c.Type == acme.ChallengeTypeHTTP01
-		})
-		if i < 0 {
-			return errors.New("it offers no HTTP challenge")
-		}
-		if _, err := client.InitiateChallenge(ctx, account, authorization.Challenges[i]); err != nil {
-			return err
-		}
-	}
-	_, err = client.PollAuthorization(ctx, account, authorization)
-	return err
-}
-
-// isRefusal reports whether the CA has rejected the request itself, so that repeating it soon would not help.
-func isRefusal(err error) bool {
-	problem, ok := errors.AsType[acme.Problem](err)
-	return ok && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusTooManyRequests
 }
 
 // explain reduces an error to what an operator needs.

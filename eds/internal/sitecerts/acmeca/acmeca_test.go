@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -55,7 +56,7 @@ func startCA(t *testing.T, onOrder func(w http.ResponseWriter, r *http.Request, 
 	t.Cleanup(server.Close)
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	ca, err := acmeca.New(server.URL+"/directory", roots, []byte("secret"))
+	ca, err := acmeca.New(server.URL+"/directory", roots, []byte("secret"), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,14 @@ import (
 
 const maxResponseSize = 1 << 20 // In bytes.
 
+// noResponse is the status of a request that has failed in the network.
+const noResponse = 0
+
 // politeTransport obeys the CA's Retry-After, which package acme neither does for errors nor reports. Once the CA has
 // asked for a pause, the transport repeats that response instead of sending requests. It is not safe for concurrent use.
 type politeTransport struct {
 	next       http.RoundTripper
+	lastStatus int // The HTTP status of the latest request.
 	retryAfter time.Time
 	refusal    http.Response // The response that has set retryAfter.
 	body       []byte        // Its body.
@@ -26,6 +30,7 @@ func (t *politeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		repeated.Body = io.NopCloser(bytes.NewReader(t.body))
 		return &repeated, nil
 	}
+	t.lastStatus = noResponse
 	resp, err := t.next.RoundTrip(r)
 	if err != nil {
 		return nil, err
@@ -35,6 +40,7 @@ func (t *politeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.lastStatus = resp.StatusCode
 	buffered := *resp
 	buffered.Body = io.NopCloser(bytes.NewReader(body))
 	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode == http.StatusServiceUnavailable {
