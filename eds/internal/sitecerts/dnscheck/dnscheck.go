@@ -5,6 +5,7 @@ package dnscheck
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -56,13 +57,21 @@ func (c Checker) Check(ctx context.Context, host string) sitecerts.CheckResult {
 		if err == nil || (lacksIPv6 && addresses[0].Is4()) {
 			continue
 		}
-		result.Problem = fmt.Sprintf("DNS lists %s, where port 80 does not answer", addresses[i])
-		if errors.Is(err, errWrongAnswer) {
-			result.Problem = fmt.Sprintf("DNS lists %s, where port 80 is not an Envoy of this fleet with --https", addresses[i])
-		}
+		result.Problem = fmt.Sprintf("DNS lists %s, where port 80 %s", addresses[i], describe(err))
 		break
 	}
 	return result
+}
+
+// describe says what port 80 does, given the error of requestChallenge.
+func describe(err error) string {
+	switch {
+	case errors.Is(err, errWrongAnswer):
+		return "is not an Envoy of this fleet with --https"
+	case errors.Is(err, errRedirected):
+		return "redirects to HTTPS (if that is your CDN, exempt " + sitekeys.ChallengePath + " from the redirect)"
+	}
+	return "does not answer"
 }
 
 // lookup returns the sorted addresses of host, which puts IPv4 first.
@@ -78,30 +87,53 @@ func (c Checker) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	return addresses[:min(len(addresses), maxAddresses)], err
 }
 
-var errWrongAnswer = errors.New("wrong answer")
+var (
+	errWrongAnswer = errors.New("wrong answer")
+	errRedirected  = errors.New("no answer after a redirect to HTTPS")
+)
 
+// requestChallenge follows one redirect, if that leads to the same challenge over HTTPS. A CDN sends such a redirect, and
+// the CA follows it.
 func (c Checker) requestChallenge(ctx context.Context, host string, addr netip.Addr) error {
+	token := rand.Text()
+	path, want := sitekeys.ChallengePath+token, token+"."+c.Thumbprint
+	answer, location, err := c.get(ctx, "http://"+host+path, netip.AddrPortFrom(addr, 80))
+	if err != nil || answer == want {
+		return err
+	}
+	secureURL := "https://" + host + path
+	if location != secureURL && location != "https://"+host+":443"+path {
+		return errWrongAnswer
+	}
+	answer, _, err = c.get(ctx, secureURL, netip.AddrPortFrom(addr, 443))
+	if err != nil || answer != want {
+		return errRedirected
+	}
+	return nil
+}
+
+// get requests url at addr, and returns the response's body and Location header.
+func (c Checker) get(ctx context.Context, url string, addr netip.AddrPort) (body, location string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	token := rand.Text()
-	url := "http://" + netip.AddrPortFrom(addr, 80).String() + sitekeys.ChallengePath + token
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return err
+		return "", "", err
 	}
-	req.Host = host
-	// The transport lets a dial outlive its request, so the dial gets the request's context.
-	dial := func(_ context.Context, network, address string) (net.Conn, error) {
-		return c.Dial(ctx, network, address)
+	transport := &http.Transport{
+		// The transport lets a dial outlive its request, so the dial gets the request's context.
+		DialContext: func(_ context.Context, network, _ string) (net.Conn, error) {
+			return c.Dial(ctx, network, addr.String())
+		},
+		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true}, // #nosec G402 -- the CA accepts any certificate too
+		TLSHandshakeTimeout: requestTimeout,
+		DisableKeepAlives:   true,
 	}
-	resp, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return err
+		return "", "", err
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerSize))
-	if err == nil && string(answer) != token+"."+c.Thumbprint {
-		return errWrongAnswer
-	}
-	return err
+	return string(answer), resp.Header.Get("Location"), err
 }
