@@ -2,7 +2,9 @@ package sitecerts
 
 import (
 	"crypto/x509"
+	"errors"
 	"math/big"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -72,6 +74,28 @@ func TestAttemptFromAWrongClockDoesNotBlockTheHost(t *testing.T) {
 		in.Attempt = &Attempt{Phase: phase, At: future, Failures: 4, Recent: slices.Repeat([]time.Time{future}, 4)}
 		if !in.isReady() {
 			t.Errorf("in the phase %s, the host waits until %s", phase, in.allowedAt())
+		}
+	}
+}
+
+func TestChangingDNSAnswersDoNotDefeatTheBackoff(t *testing.T) {
+	const days = 20
+	start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	// The check passes behind a CDN, where a CAA record can still make every order fail.
+	for _, problem := range []string{"port 80 does not answer", ""} {
+		for _, period := range []time.Duration{time.Minute, 30 * time.Minute, 3 * time.Hour, 30 * time.Hour} {
+			var in hostInput
+			for elapsed := time.Duration(0); elapsed < days*day; elapsed += 5 * time.Minute {
+				n := elapsed / period
+				in.now = start.Add(elapsed)
+				in.check = &CheckResult{Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)})}, Problem: problem}
+				if in.isReady() {
+					in.Attempt = in.failure(in.claim("a"), errors.New("refused"), in.now)
+				}
+			}
+			if got := in.Attempt.Failures; got < days || got > 5*days {
+				t.Errorf("with a new address every %s and the problem %q, %d orders fail in %d days", period, problem, got, days)
+			}
 		}
 	}
 }

@@ -53,6 +53,7 @@ type world struct {
 	routes         *route.Table
 	address        string // What DNS lists for every host. The Envoys are at rightAddress.
 	isBehindNAT    bool   // The servers cannot reach the Envoys.
+	isHidden       bool   // The servers' resolver lacks the names, unlike the CA's.
 	isPartitioned  bool
 	hasEnvoy       bool
 	ownNames       []string
@@ -258,7 +259,7 @@ func (s *server) answer(_ context.Context, _ string, after sitekeys.Cursor) (res
 
 func (f *testFleet) check(context.Context, string) sitecerts.CheckResult {
 	w := f.current()
-	if w.address == "" {
+	if w.address == "" || w.isHidden {
 		return sitecerts.CheckResult{IsNotInDNS: true, Problem: "the name is not in DNS"}
 	}
 	result := sitecerts.CheckResult{Addresses: []netip.Addr{netip.MustParseAddr(w.address)}}

@@ -1,6 +1,7 @@
 package sitecerts
 
 import (
+	"cmp"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -27,14 +28,8 @@ func isPrivateName(host string) bool {
 // certify with an HTTP challenge. A service's own name is left out, because it is meant for internal callers, and a
 // certificate would publish it and make it reachable from outside.
 func certifiableHosts(table *route.Table, directory string) (hosts []string) {
-	if table == nil {
-		return nil
-	}
-	if table.Public != nil {
-		table = table.Public
-	}
 	isPublic := isPublicCA(directory)
-	for _, rule := range table.Rules {
+	for _, rule := range publicRules(table) {
 		_, notIP := netip.ParseAddr(rule.Host)
 		isDomain := notIP != nil && strings.Contains(rule.Host, ".") && !strings.ContainsAny(rule.Host, "*_")
 		isRefused := isPublic && isPrivateName(rule.Host)
@@ -44,4 +39,22 @@ func certifiableHosts(table *route.Table, directory string) (hosts []string) {
 	}
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
+}
+
+// hostsInUse returns the hosts that an operator has routed, or that a running service claims.
+func hostsInUse(table *route.Table) map[string]bool {
+	hosts := make(map[string]bool)
+	for _, rule := range publicRules(table) {
+		if !rule.IsAbandoned {
+			hosts[rule.Host] = true
+		}
+	}
+	return hosts
+}
+
+func publicRules(table *route.Table) []route.Rule {
+	if table == nil {
+		return nil
+	}
+	return cmp.Or(table.Public, table).Rules
 }

@@ -76,6 +76,7 @@ type Manager struct {
 	table     *route.Table
 	isSettled bool
 	routed    []string              // The result of certifiableHosts for table.
+	inUse     map[string]bool       // The result of hostsInUse for table.
 	wanted    map[string]*hostState // The routed hosts for which some Envoy has no certificate of its own.
 	envoys    map[envoyID]envoyState
 	peers     map[string]peerState
@@ -187,12 +188,16 @@ func (m *Manager) updateHosts(now time.Time) {
 	if table != m.table {
 		m.table = table
 		m.routed = certifiableHosts(table, m.opts.Directory)
+		m.inUse = hostsInUse(table)
 	}
 	maps.DeleteFunc(m.envoys, func(_ envoyID, e envoyState) bool { return now.Sub(e.seenAt) > envoyTTL })
 	maps.DeleteFunc(m.directorySeenAt, func(_ string, at time.Time) bool { return now.Sub(at) > directoryMemory })
 	wanted := make(map[string]*hostState, len(m.wanted))
 	for _, host := range m.routed {
-		if m.countEnvoys(m.store.get(host)).Of == 0 {
+		stored := m.store.get(host)
+		// Such a host was probably mistyped, and no command removes the route that a stopped service leaves behind.
+		isLeftover := stored.Certificate == nil && !m.inUse[host]
+		if isLeftover || m.countEnvoys(stored).Of == 0 {
 			continue
 		}
 		wanted[host] = m.wanted[host]

@@ -15,7 +15,9 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
@@ -196,6 +198,64 @@ func TestNameThatIsNotInDNSIsNotOrdered(t *testing.T) {
 		}
 		f.change(func(w *world) { w.address = rightAddress })
 		f.expectNewCertificate(shop, 20*time.Second)
+	})
+}
+
+func TestNameThatOnlyTheLocalResolverLacksIsRenewed(t *testing.T) {
+	simulate(t, func(_ *testing.T, f *testFleet) {
+		f.change(func(w *world) { w.lifetime = time.Hour })
+		f.setRoutes(shop)
+		f.expectNewCertificate(shop, 15*time.Second)
+		f.change(func(w *world) { w.isHidden = true })
+		f.expectNewCertificate(shop, 32*time.Minute)
+	})
+}
+
+func TestLinkThatLiftsAPauseIsShownInFull(t *testing.T) {
+	simulate(t, func(t *testing.T, f *testFleet) {
+		link := "https://ca.test/unpause?jwt=" + strings.Repeat("x", 800)
+		f.change(func(w *world) {
+			w.onOrder = func(context.Context, *server, string) error { return errors.New("the name is paused: " + link) }
+		})
+		f.setRoutes(shop)
+		time.Sleep(30 * time.Second)
+		for _, s := range f.servers {
+			if got := s.list()[0].LastError; !strings.HasSuffix(got, link) {
+				t.Errorf("%s shows %q", s.name, got)
+			}
+		}
+	})
+}
+
+func TestMistypedHostIsForgottenWhenItsServiceStops(t *testing.T) {
+	simulate(t, func(t *testing.T, f *testFleet) {
+		const typo = "shpo.example.org"
+		claim := func(isAlive bool, hosts ...string) {
+			service := route.Service{Name: "shop", Alive: isAlive}
+			for _, host := range hosts {
+				service.Routes = append(service.Routes, fleet.Route{Host: host, Prefix: "/"})
+			}
+			f.change(func(w *world) { w.routes = route.Resolve(route.Input{Services: []route.Service{service}}) })
+		}
+		claim(true, shop)
+		f.expectNewCertificate(shop, 15*time.Second)
+		f.change(func(w *world) { w.address = "" })
+		claim(true, shop, typo)
+		time.Sleep(3 * time.Minute)
+		if got := f.findings(); len(got) != 1 || !got[0].IsProblem {
+			t.Errorf("while the service runs, the findings are %+v", got)
+		}
+		claim(false, shop, typo)
+		time.Sleep(2 * time.Second)
+		if got := f.findings(); len(got) > 0 {
+			t.Errorf("after it has stopped, the findings are %+v", got)
+		}
+		if list := f.servers[0].list(); len(list) != 1 || list[0].NextOrder.IsZero() {
+			t.Errorf("the list is %+v, want only the host that is still to be renewed", list)
+		}
+		f.change(func(w *world) { w.address = rightAddress })
+		claim(true, shop, typo)
+		f.expectNewCertificate(typo, 15*time.Second)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxErrorLen  = 400      // In bytes.
+	maxErrorLen  = 1500     // In bytes. The error for a paused name ends with a long link, which lifts the pause.
 	maxChainSize = 64 << 10 // In bytes.
 	// maxClockSkew is how far a new certificate's start may be ahead of this server's clock.
 	maxClockSkew = 5 * time.Minute
@@ -39,7 +39,7 @@ type CA interface {
 // CAError is a failed order, with what the CA has said about the next one.
 type CAError struct {
 	Err           error
-	IsUnavailable bool      // The CA has not taken the order, for a reason that does not lie with the host.
+	IsUnavailable bool      // The fault does not lie with the host, and the CA has issued nothing.
 	RetryAfter    time.Time // Zero if the CA has given no time.
 }
 

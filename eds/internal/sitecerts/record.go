@@ -52,7 +52,7 @@ const (
 	phaseOrdering Phase = "ordering"
 	// The order has failed.
 	phaseFailed Phase = "failed"
-	// The CA did not take the order, so the attempt has used up none of the CA's limits.
+	// The CA had an error of its own and issued nothing, so the attempt does not count against the host.
 	phaseUnavailable Phase = "unavailable"
 )
 
@@ -70,7 +70,7 @@ type Attempt struct {
 	Step int `json:"step,omitempty"`
 	// When the last failures that count against the CA's limit happened, oldest first.
 	Recent []time.Time `json:"recent,omitempty"`
-	// The situations in which orders have failed, oldest first. See hostInput.situation.
+	// The situation of each of the last failed orders, oldest first. See hostInput.situation.
 	Tried []string `json:"tried,omitempty"`
 	// The time before which the CA at Directory has asked not to be contacted about this host.
 	RetryAfter time.Time `json:"retry_after,omitzero"`

@@ -141,7 +141,8 @@ func (in hostInput) finding(dueSince time.Time) Finding {
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 at 15:04 MST") }
 
 // ErrNotWanted means that no Envoy needs an automatic certificate for a host.
-var ErrNotWanted = errors.New("it has no route on the HTTPS listeners, or no Envoy with --https needs a certificate for it")
+var ErrNotWanted = errors.New("it has no route on the HTTPS listeners, the service that claimed it has stopped, " +
+	"or no Envoy with --https needs a certificate for it")
 
 // Renew makes the servers order a host's certificate without waiting for its renewal or for the backoff. It does nothing
 // if an order is already running, and fails while the CA has asked not to be contacted.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -32,6 +33,10 @@ const (
 	maxSituations      = 16
 	maxRetryAfter      = week + day // The longest limits of Let's Encrypt last a week.
 	maxUnavailableWait = 10 * time.Minute
+
+	// steadyOrders is how many of the last orders must share a situation before new addresses restart the backoff. That
+	// many take over a day, which matters because Let's Encrypt pauses a name that keeps failing many times a day.
+	steadyOrders = 5
 
 	// revocationDelay lets several revocations share one replacement. It also lets every server learn of the revocation
 	// before there is a new key to hand out.
@@ -122,15 +127,37 @@ func replacementTime(c *Certificate, revokedAt time.Time) time.Time {
 	return at
 }
 
-// situation identifies the circumstances that decide whether an order can succeed. It requires a check.
-func (in hostInput) situation() string {
-	sum := sha256.Sum256(fmt.Append(nil, in.directory, in.check.Addresses, in.check.Problem == ""))
+// situation identifies the circumstances that decide whether an order can succeed. It is the outlook, followed by the
+// addresses in DNS. It requires a check.
+func (in hostInput) situation() string { return in.outlook() + shortHash(in.check.Addresses) }
+
+// outlook identifies the CA, and whether the check passes.
+func (in hostInput) outlook() string { return shortHash(in.directory, in.check.Problem == "") }
+
+func shortHash(values ...any) string {
+	sum := sha256.Sum256(fmt.Append(nil, values...))
 	return hex.EncodeToString(sum[:6])
 }
 
-// isNewSituation reports whether something has changed that could make an order succeed where the others have failed.
+// isNewSituation reports whether something has changed that could make an order succeed where the others have failed:
+//
+//	no order has failed with this outlook       yes
+//	one has failed with these addresses too     no
+//	only the addresses are new                  if they were steady before, because those of a CDN change all the time
 func (in hostInput) isNewSituation() bool {
-	return in.check != nil && (in.Attempt == nil || !slices.Contains(in.Attempt.Tried, in.situation()))
+	if in.check == nil {
+		return false
+	}
+	hasSameOutlook := func(situation string) bool { return strings.HasPrefix(situation, in.outlook()) }
+	if in.Attempt == nil || !slices.ContainsFunc(in.Attempt.Tried, hasSameOutlook) {
+		return true
+	}
+	tried := in.Attempt.Tried
+	if slices.Contains(tried, in.situation()) {
+		return false
+	}
+	recent := tried[max(0, len(tried)-steadyOrders):]
+	return !slices.ContainsFunc(recent, func(situation string) bool { return situation != recent[0] })
 }
 
 // allowedAt returns when the earlier attempts allow another one:
@@ -181,12 +208,17 @@ func (in hostInput) retryAfter() time.Time {
 	return in.Attempt.RetryAfter
 }
 
-// after returns the end of a wait that began with the last attempt. A short-lived certificate shortens the wait.
+// after returns the end of a wait that began with the last attempt.
 func (in hostInput) after(wait time.Duration) time.Time {
-	if in.Certificate != nil {
-		wait = min(wait, in.Certificate.lifetime()/10)
+	return in.past(in.Attempt.At).Add(in.shortened(wait))
+}
+
+// shortened limits a wait to what a short-lived certificate can afford.
+func (in hostInput) shortened(wait time.Duration) time.Duration {
+	if in.Certificate == nil {
+		return wait
 	}
-	return in.past(in.Attempt.At).Add(wait)
+	return min(wait, in.Certificate.lifetime()/10)
 }
 
 // past returns the time of an event. If that is far in the future, a server's clock was wrong, and the result is the zero
@@ -200,12 +232,13 @@ func (in hostInput) past(t time.Time) time.Time {
 
 func (in hostInput) isDue() bool { return !in.now.Before(in.dueAt()) }
 
-// isReady reports whether some server should order now. A name that is not in DNS would certainly fail at the CA.
+// isReady reports whether some server should order now. A new name that is not in DNS waits for its record. A name that
+// has a certificate does not, because the CA has found it before, and a private zone may hide it from this server.
 func (in hostInput) isReady() bool {
 	if !in.isDue() || in.check == nil || in.now.Before(in.allowedAt()) {
 		return false
 	}
-	return !in.check.IsNotInDNS || in.isRequested()
+	return !in.check.IsNotInDNS || in.Certificate != nil || in.isRequested()
 }
 
 // delay returns how long the host must have been ready before the server self orders. servers lists all that take turns.
@@ -222,7 +255,7 @@ func (in hostInput) delay(self string, servers []string) time.Duration {
 	}
 	delay := time.Duration(rank) * turnLength
 	if in.check.Problem != "" && !in.isRequested() {
-		delay += uncheckedDelay
+		delay += in.shortened(uncheckedDelay)
 	}
 	return delay
 }
@@ -232,8 +265,8 @@ func (in hostInput) claim(self string) *Attempt {
 	a := in.nextAttempt(phaseOrdering, self, in.now)
 	if in.isNewSituation() {
 		a.Step = 0
-		a.Tried = appendLimited(a.Tried, in.situation(), maxSituations)
 	}
+	a.Tried = appendLimited(a.Tried, in.situation(), maxSituations)
 	a.Step++
 	a.Failures++
 	a.Recent = appendLimited(a.Recent, a.At, maxFailuresPerHour)

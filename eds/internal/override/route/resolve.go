@@ -105,6 +105,7 @@ func (in *Input) resolve(claims []*claim) *Table {
 				Since:  in.heldSince(c),
 
 				PublicRejection: c.publicRejection,
+				IsAbandoned:     !c.Alive && c.source != ServiceName,
 			})
 		}
 	}

@@ -52,6 +52,8 @@ type Rule struct {
 	Override *override.Override // Nil unless Source is Operator.
 	// PublicRejection says why outside callers cannot use the route. It is empty if they can.
 	PublicRejection string
+	// IsAbandoned means that members claimed the route, and that their service is no longer alive.
+	IsAbandoned bool
 
 	// Settings holds the HTTP settings that apply to all requests of the route. The route is internal or sticky only if
 	// all of its services are.
