@@ -48,6 +48,7 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 			if err := prepareInvitations(&opts, cli.MachineDir(c)); err != nil {
 				return err
 			}
+			warnAboutMissingEDSAddresses(opts)
 			if check {
 				if err := opts.CheckFiles(); err != nil {
 					return explainEDSError(opterr.Rename(err, edsFlagByOption))

@@ -315,5 +315,8 @@ func foundByMistake(m *rentedMachine, found string) {
 	output := m.mentions(found, "Created a new fleet at 10.0.0.6", "Restarted rollcall-eds", "-p 10.0.0.6::8080")
 	_, undo, _ := strings.Cut(output, "undo this first:\n")
 	undo, _, _ = strings.Cut(undo, "\nPorts:")
-	m.sh(undo)
+	m.leavesUnchanged(undo) // Pasting the lines by mistake does no harm.
+	m.mentions("sysctl net.ipv4.ip_nonlocal_bind", "= 1")
+	m.sh(strings.ReplaceAll(undo, "# to undo: ", ""))
+	m.mentions("sysctl net.ipv4.ip_nonlocal_bind", "= 0")
 }

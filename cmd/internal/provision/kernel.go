@@ -7,7 +7,7 @@ import (
 )
 
 // kernelNotes returns the kernel settings to recommend for a machine that runs Envoy. init does not apply them, because
-// they affect every other process too.
+// they change how the connections of every other process behave.
 func kernelNotes(kernel retransmit.Kernel) []string {
 	if !kernel.NeedsFewerRetries() {
 		return nil

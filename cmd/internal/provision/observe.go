@@ -36,6 +36,7 @@ type machine struct {
 	reloadable  map[string]bool // The units whose running process accepts `rollcall envoy reload`.
 	listeners   []listener
 	kernel      retransmit.Kernel
+	bind        bindState
 	hasEnvoy    bool
 	hasDatabase bool
 	engine      string // The container engine's socket, or "" if there is none.
@@ -98,6 +99,7 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 		return m, fmt.Errorf("list the open ports: %w", err)
 	}
 	m.kernel = retransmit.Probe()
+	m.bind = readBindState("/")
 	m.hasEnvoy = hasEnvoy(m.envoy.settings.get("envoy"))
 	if m.engine = cmp.Or(m.agent.settings.get("containers"), containers.FindSocket()); m.engine == "none" {
 		m.engine = ""

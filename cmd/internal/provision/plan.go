@@ -18,7 +18,8 @@ import (
 type plan struct {
 	address netip.Addr
 	setup   client.Setup
-	steps   []step // One for each unit that should run, in the order in which they start.
+	steps   []step      // One for each unit that should run, in the order in which they start.
+	bind    bindSetting // The kernel setting to turn on, if any.
 
 	isFounding   bool
 	isMoving     bool // The fleet leaves loopback.
@@ -87,6 +88,7 @@ func decide(request Request, m machine) (p plan, err error) {
 	switch {
 	case mayRunAgent && m.engine != "":
 		errs = append(errs, p.addAgent(m))
+		p.bind = m.bind.neededFor(p.address)
 	case mayRunAgent:
 		p.notes = append(p.notes, "There is no container engine, so the agent is not enabled. If you need it, install "+
 			"Docker or enable podman.socket, and run rollcall init again.")

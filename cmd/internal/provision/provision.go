@@ -1,5 +1,5 @@
 // Package provision implements rollcall init. It sets up a machine that has the OS packages, by writing the units'
-// configuration files and enabling the units.
+// configuration files and enabling the units. For rollcall leave, it lists what remains of that.
 //
 // A run has three steps. observe reads the machine and the fleet. decide is a pure function that turns those facts into
 // a plan, or into the reasons why nothing may be changed. apply carries out the plan, and waits until each unit works.
@@ -55,6 +55,7 @@ func Run(ctx context.Context, request Request, dir joinclient.Dir, out io.Writer
 	if err := apply(ctx, p, dir, out); err != nil {
 		return err
 	}
+	p.applyBindSetting("/", out)
 	printResult(out, p, m)
 	return nil
 }

@@ -73,6 +73,9 @@ func printDryRun(out io.Writer, p plan) {
 			fmt.Fprintln(out, "Would", s.verb, s.unit)
 		}
 	}
+	if p.bind != "" {
+		fmt.Fprintf(out, "Would set %s=1 for the whole machine, and write %s\n", p.bind, bindPath)
+	}
 	printPorts(out, p)
 	printNotes(out, p)
 }
@@ -81,7 +84,7 @@ func printNotes(out io.Writer, p plan) {
 	for _, note := range p.notes {
 		fmt.Fprintln(out, note)
 	}
-	if !slices.ContainsFunc(p.steps, step.changesAnything) {
+	if p.bind == "" && !slices.ContainsFunc(p.steps, step.changesAnything) {
 		fmt.Fprintln(out, nothingChanged)
 	}
 }
@@ -104,22 +107,34 @@ func printPorts(out io.Writer, p plan) {
 	}
 }
 
+// printUndo prints commands as shell comments, so that they neither look like the command to run next, nor do anything
+// if the user pastes them.
+func printUndo(out io.Writer, commands ...string) {
+	for _, command := range commands {
+		fmt.Fprintln(out, "# to undo:", command)
+	}
+}
+
 func printResult(out io.Writer, p plan, m machine) {
+	isResuming := p.isFounding && m.hasDatabase && m.eds.isOurs // For example, the user has restored a backup.
+	undoBind := p.bind.undoCommands(m.bind.isOn[p.bind])
+	if !p.isFounding || isResuming { // A new fleet has one list of all its undo steps.
+		printUndo(out, undoBind...)
+	}
 	fmt.Fprintln(out)
 	switch {
-	case p.isFounding && m.hasDatabase && m.eds.isOurs: // For example, the user has restored a backup.
+	case isResuming:
 		fmt.Fprintf(out, "Started the fleet whose database is in %s.\n", m.dataDir())
 	case p.isFounding:
 		var units []string
 		for _, s := range slices.Backward(p.steps) {
 			units = append(units, s.unit)
 		}
-		fmt.Fprintf(out, "Created a new fleet at %s. If you meant to join an existing one, undo this first:%s\n", p.address,
-			indent([]string{
-				"systemctl disable --now " + strings.Join(units, " "),
-				"rollcall leave",
-				"rm -rf " + m.dataDir() + " /var/lib/rollcall-envoy",
-			}))
+		fmt.Fprintf(out, "Created a new fleet at %s. If you meant to join an existing one, undo this first:\n", p.address)
+		printUndo(out, "systemctl disable --now "+strings.Join(units, " "), "rollcall leave",
+			"rm -rf "+m.dataDir()+" "+envoyStateDir)
+		printUndo(out, undoBind...)
+		fmt.Fprintln(out)
 	case p.isMoving:
 		fmt.Fprintf(out, "Moved the fleet to %s. To add a machine, run: rollcall invite\n", p.address)
 		if m.hasApplications {

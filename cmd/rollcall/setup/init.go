@@ -41,6 +41,9 @@ On a machine that has joined, it enables what suits the role:
   HTTPS Envoy  the fleet has a domain, and the role is eds or the invitation had --https
   plain Envoy  the role is envoy, and the line above does not apply
 
+With the agent on an address other than loopback, it sets the sysctl ip_nonlocal_bind, so
+that containers start at boot even if the address comes late.
+
 It is safe to run again. It checks everything before it changes anything, and never
 overwrites a file that you have edited.`,
 		Example: `  rollcall init --domain example.org

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/provision"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
@@ -22,6 +23,7 @@ func newLeave() *cobra.Command {
 		Long: `Removes the files that rollcall join wrote. If an EDS server can be reached, it records
 that the machine has left. Running processes keep working until they are restarted. Any
 copy of the certificate remains valid until you revoke it with rollcall machines revoke.
+The command lists the systemd units and keys that remain, and how to remove them.
 
 If an EDS server is running on this machine, the command asks for confirmation on a
 terminal. In a script, it prints a warning and continues.`,
@@ -36,7 +38,8 @@ terminal. In a script, it prints a warning and continues.`,
 func leave(c *cobra.Command, yes bool) error {
 	dir := cli.MachineDir(c)
 	message := "this machine had not joined"
-	if dir.Joined() {
+	hadJoined := dir.Joined()
+	if hadJoined {
 		if !yes {
 			if err := confirmLeavingServer(c); err != nil {
 				return err
@@ -54,6 +57,9 @@ func leave(c *cobra.Command, yes bool) error {
 		return err
 	}
 	_, err := fmt.Fprintln(c.OutOrStdout(), message)
+	if dir.IsSystem() && hadJoined {
+		provision.PrintLeftovers(c.Context(), c.ErrOrStderr())
+	}
 	return err
 }
 
