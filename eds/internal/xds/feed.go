@@ -52,8 +52,12 @@ type configFeed struct {
 
 	withheldLogged [len(configTypes)]atomic.Bool // Whether logWithheld has logged each type.
 
-	mu      sync.Mutex // Guards streams. It must be locked after a configSubscriber's mutex.
-	streams map[*configSubscriber]struct{}
+	siteMark        atomic.Pointer[string] // See Server.SetSiteMark.
+	siteMarkChanged latest.Signal
+
+	mu            sync.Mutex // Guards the streams. It must be locked after a configSubscriber's mutex.
+	streams       map[*configSubscriber]struct{}
+	publicStreams map[*configSubscriber]struct{} // The streams that subscribe to the routes for outside callers.
 }
 
 func newConfigFeed(opts Options, onProgress func()) *configFeed {
@@ -71,6 +75,9 @@ func newConfigFeed(opts Options, onProgress func()) *configFeed {
 		wasPaused:      opts.WasPaused,
 		policy:         opts.Policy,
 		streams:        make(map[*configSubscriber]struct{}),
+		publicStreams:  make(map[*configSubscriber]struct{}),
+
+		siteMarkChanged: latest.NewSignal(),
 	}
 }
 
@@ -129,6 +136,13 @@ func (f *configFeed) run(ctx context.Context) {
 				continue
 			}
 			unanswered.Reset(ackTimeout)
+		case <-f.siteMarkChanged:
+			// A newer snapshot is either waiting or not fit to be served. The next table gets the mark in both cases.
+			snap := f.tableSource.Load()
+			if snap == nil || snap != f.newest.Load() || !f.applySnapshot(snap) {
+				continue
+			}
+			unanswered.Reset(ackTimeout)
 		case <-priors.C:
 			if time.Now().Before(f.priorsEnd()) {
 				priors.Reset(priorsPollInterval)
@@ -160,7 +174,7 @@ func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
 		return false
 	}
 	before := f.latestTable()
-	next, err := before.Next(snap)
+	next, err := before.WithSiteMark(f.currentSiteMark()).Next(snap)
 	if err != nil {
 		f.logger.Error("omitted a cluster or route that Envoy would reject", "err", err)
 	}
@@ -277,6 +291,7 @@ func (f *configFeed) removeSubscriber(s *configSubscriber) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.streams, s)
+	delete(f.publicStreams, s)
 	f.noteProgress()
 }
 

@@ -40,7 +40,10 @@ func fillResourceSets(t *Table) *Table {
 		}
 	}
 	for _, h := range t.hosts {
-		if h.resource != nil {
+		switch {
+		case t.isPublic && h.hasPublicVariant():
+			hosts = append(hosts, h.publicResource)
+		case h.resource != nil:
 			hosts = append(hosts, h.resource)
 		}
 	}

@@ -22,6 +22,8 @@ type virtualHost struct {
 	rules    []route.Rule // In the same order as in route.Table.
 	http2    []string     // The targets of the rules that speak HTTP/2.
 	resource *Resource    // Nil if Envoy would reject every rule.
+
+	publicResource *Resource // The variant for outside callers. Nil if they get the same resource.
 }
 
 // buildHosts builds the virtual hosts for rules, which are sorted by host name. It takes unchanged virtual hosts from
@@ -88,6 +90,7 @@ func (bld *builder) buildHost(name string, rules []route.Rule, http2 []string) *
 	if len(virtual.GetRoutes()) > 0 {
 		built.resource = newHostResource(name, len(rules), bld.encode(virtual))
 		built.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
+		built.publicResource = bld.buildPublicHost(built)
 	}
 	return built
 }

@@ -33,7 +33,8 @@ type Options struct {
 
 	Reserved reserved.Names // Reserved lists the service names that get no cluster and no route.
 
-	proxyless bool // The clusters are for proxyless gRPC clients, so they omit the settings that only Envoy knows.
+	proxyless bool   // The clusters are for proxyless gRPC clients, so they omit the settings that only Envoy knows.
+	siteMark  string // See Table.WithSiteMark.
 }
 
 // Table holds the clusters and routes of all services. It is immutable. Next derives the table for a new registry
@@ -50,6 +51,7 @@ type Table struct {
 	services     []*service     // Sorted by name.
 	hosts        []*virtualHost // Sorted by name.
 	public       *Table         // The table for outside callers. Nil if they get the same routes.
+	isPublic     bool           // This is the table for outside callers.
 }
 
 // New returns a table without services.
@@ -89,7 +91,9 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	next.hosts = bld.buildHosts(t.hosts, rules, next.services)
 	fillResourceSets(next)
 	if snap.Routes != nil && snap.Routes.Public != nil {
-		next.public = next.withRules(snap.Routes.Public.Rules)
+		next.public = next.publicTable(snap.Routes.Public.Rules)
+	} else if slices.ContainsFunc(next.hosts, (*virtualHost).hasPublicVariant) {
+		next.public = next.publicTable(rules)
 	}
 	return next, bld.err()
 }
@@ -98,9 +102,10 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 // routes.
 func (t *Table) Public() *Table { return cmp.Or(t.public, t) }
 
-// withRules returns a table with the clusters of t and the given routes. It shares the virtual hosts that are the same.
-func (t *Table) withRules(rules []route.Rule) *Table {
-	other := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services}
+// publicTable returns a table for outside callers, with the clusters of t and the given routes. It shares the virtual
+// hosts that are the same.
+func (t *Table) publicTable(rules []route.Rule) *Table {
+	other := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services, isPublic: true}
 	// Any errors were already reported when t was built.
 	other.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules, t.services)
 	return fillResourceSets(other)
@@ -124,7 +129,7 @@ func withRouteTargets(listed []settings, rules []route.Rule) []settings {
 // Filter returns the part of t that a client is allowed to read. A route to several services is included only if the
 // client may read all of them.
 func (t *Table) Filter(mayRead func(service string) bool) *Table {
-	filtered := &Table{options: t.options, fetchTimeout: t.fetchTimeout}
+	filtered := &Table{options: t.options, fetchTimeout: t.fetchTimeout, isPublic: t.isPublic}
 	for _, s := range t.services {
 		if mayRead(s.name) {
 			filtered.services = append(filtered.services, s)

@@ -1,0 +1,48 @@
+package routing
+
+import (
+	"slices"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+)
+
+const statusOK = 200
+
+// WithSiteMark returns the table on which to call Next, so that Envoys with outside callers answer site checks with
+// the given mark. That is t itself if the mark is unchanged.
+func (t *Table) WithSiteMark(mark string) *Table {
+	if mark == t.options.siteMark {
+		return t
+	}
+	marked := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services}
+	marked.options.siteMark = mark
+	return marked
+}
+
+// buildPublicHost returns the variant of a virtual host for outside callers, or nil if they get the same one.
+func (bld *builder) buildPublicHost(h *virtualHost) *Resource {
+	if bld.options.siteMark == "" || !route.IsDomain(h.name) {
+		return nil
+	}
+	first := []*routev3.Route{siteCheckRoute(bld.options.siteMark)}
+	// Concatenating two encoded messages concatenates their repeated fields, so the host is not encoded twice.
+	encoded := slices.Concat(bld.encode(&routev3.VirtualHost{Routes: first}), h.resource.host)
+	public := newHostResource(h.name, len(h.rules), encoded)
+	public.Clusters = h.resource.Clusters
+	return public
+}
+
+func (h *virtualHost) hasPublicVariant() bool { return h.publicResource != nil }
+
+func siteCheckRoute(mark string) *routev3.Route {
+	return &routev3.Route{
+		Match: &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: route.SiteCheckPath}},
+		Action: &routev3.Route_DirectResponse{DirectResponse: &routev3.DirectResponseAction{
+			Status: statusOK,
+			Body:   &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: mark}},
+		}},
+	}
+}

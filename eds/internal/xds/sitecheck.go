@@ -1,0 +1,28 @@
+package xds
+
+// SetSiteMark sets the text with which Envoys that have outside callers answer site checks. It never blocks.
+func (s *Server) SetSiteMark(mark string) {
+	if previous := s.feed.siteMark.Swap(&mark); previous == nil || *previous != mark {
+		s.feed.siteMarkChanged.Set()
+	}
+}
+
+// HasPublicEnvoy reports whether an Envoy with outside callers gets its routes from this server.
+func (s *Server) HasPublicEnvoy() bool {
+	s.feed.mu.Lock()
+	defer s.feed.mu.Unlock()
+	return len(s.feed.publicStreams) > 0
+}
+
+func (f *configFeed) addPublicSubscriber(s *configSubscriber) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.publicStreams[s] = struct{}{}
+}
+
+func (f *configFeed) currentSiteMark() string {
+	if mark := f.siteMark.Load(); mark != nil {
+		return *mark
+	}
+	return ""
+}
