@@ -50,16 +50,45 @@ type Fleet struct {
 // that names which start with "wrong." lead to SpareHost.
 func New(t *testing.T, listed ...string) *Fleet {
 	t.Helper()
+	f := newNetwork(t)
+	f.start(func(name string) (addrs []string) {
+		if strings.HasPrefix(name, "wrong.") {
+			return []string{f.Addr(SpareHost)}
+		}
+		for _, host := range listed {
+			addrs = append(addrs, f.Addr(host))
+		}
+		return addrs
+	})
+	return f
+}
+
+// Lookup returns the IPv4 addresses of a name such as shop.example.org, or none if the name does not exist. It must be
+// safe for concurrent use.
+type Lookup func(name string) []string
+
+// NewWithDNS is like [New], but DNS answers each query with what lookup returns at that time.
+func NewWithDNS(t *testing.T, lookup Lookup) *Fleet {
+	t.Helper()
+	f := newNetwork(t)
+	f.start(lookup)
+	return f
+}
+
+func newNetwork(t *testing.T) *Fleet {
+	t.Helper()
 	prereq.Program(t, "pebble", "pebble")
-	f := &Fleet{
+	return &Fleet{
 		Machines: lan.New(t, CAHost, FirstServer, SecondServer, FirstEdge, SecondEdge, SpareHost),
 		Dir:      t.TempDir(),
 		Roots:    x509.NewCertPool(),
 	}
-	f.serveDNS(listed)
+}
+
+func (f *Fleet) start(lookup Lookup) {
+	f.serveDNS(lookup)
 	f.serveApplication()
 	f.startPebble()
-	return f
 }
 
 // DirectoryURL returns the URL of Pebble's ACME directory.
@@ -88,19 +117,19 @@ func (f *Fleet) listen(port string) (lis net.Listener) {
 	return lis
 }
 
-func (f *Fleet) serveDNS(listed []string) {
+func (f *Fleet) serveDNS(lookup Lookup) {
 	answer := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		reply, question := new(dns.Msg).SetReply(query), query.Question[0]
 		reply.Authoritative = true
-		hosts := slices.Clone(listed)
-		if strings.HasPrefix(question.Name, "wrong.") {
-			hosts = []string{SpareHost}
+		addrs := slices.Clone(lookup(strings.TrimSuffix(question.Name, ".")))
+		if len(addrs) == 0 {
+			reply.Rcode = dns.RcodeNameError
 		}
-		rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-		for _, host := range hosts {
+		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+		for _, addr := range addrs {
 			if question.Qtype == dns.TypeA {
 				header := dns.RR_Header{Name: question.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
-				reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: net.ParseIP(f.Addr(host))})
+				reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: net.ParseIP(addr)})
 			}
 		}
 		_ = w.WriteMsg(reply)
