@@ -138,6 +138,7 @@ func (tracker *Connections) WaitReasons(clients []Clients) []string {
 // Socket states in /proc/net/tcp, from the kernel's net/tcp_states.h.
 const (
 	tcpEstablished = "01"
+	tcpSynReceived = "03"
 	tcpListen      = "0A"
 )
 
@@ -168,7 +169,9 @@ func remotesOf(all []socket, endpoint netip.AddrPort) (list []netip.AddrPort) {
 		return s.state == tcpListen && s.local == endpoint.Addr().Unmap()
 	})
 	for _, s := range all {
-		if s.state == tcpEstablished && (!boundToAddr || s.local == endpoint.Addr().Unmap()) {
+		// A client sends the request for which it began a handshake, even if it removes the endpoint meanwhile.
+		isOpen := s.state == tcpEstablished || s.state == tcpSynReceived
+		if isOpen && (!boundToAddr || s.local == endpoint.Addr().Unmap()) {
 			list = append(list, s.remote)
 		}
 	}

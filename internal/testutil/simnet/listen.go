@@ -118,7 +118,8 @@ func (p *Process) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if network == "udp" {
 		return p.dialUDP(to), nil
 	}
-	wait := p.roundTripTime(to.Addr())
+	from, wait := p.sendSYN(to)
+	defer p.forgetSYN(from, to)
 	for range maxSYNs {
 		select {
 		case <-time.After(wait):
@@ -128,7 +129,7 @@ func (p *Process) Dial(ctx context.Context, network, address string) (net.Conn, 
 			}
 			return nil, opError("dial", ctx.Err())
 		}
-		c, err := p.handshake(to, address)
+		c, err := p.handshake(from, to, address)
 		switch {
 		case err != nil:
 			return nil, opError("dial", err)
@@ -157,8 +158,34 @@ func (p *Process) roundTripTime(addr netip.Addr) time.Duration {
 	return n.latency(p.machine, remote) + n.latency(p.machine, remote)
 }
 
+// sendSYN begins a handshake. As on Linux, the remote machine lists the connection from the arrival of the SYN.
+func (p *Process) sendSYN(to netip.AddrPort) (from netip.AddrPort, roundTrip time.Duration) {
+	n := p.machine.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	source := p.machine.addr
+	if to.Addr().IsLoopback() {
+		source = loopback
+	}
+	from = netip.AddrPortFrom(source, p.machine.nextPort())
+	remote := p.machine.route(to.Addr())
+	oneWay := n.latency(p.machine, remote)
+	if n.delivers(p.machine, remote) {
+		remote.halfOpen[from] = syn{to: to, arrivesAt: time.Now().Add(oneWay)}
+	}
+	return from, oneWay + n.latency(p.machine, remote)
+}
+
+func (p *Process) forgetSYN(from, to netip.AddrPort) {
+	p.machine.net.mu.Lock()
+	defer p.machine.net.mu.Unlock()
+	if remote := p.machine.route(to.Addr()); remote != nil {
+		delete(remote.halfOpen, from)
+	}
+}
+
 // handshake makes one attempt to connect. It returns nil and no error if a packet was lost.
-func (p *Process) handshake(to netip.AddrPort, address string) (*Conn, error) {
+func (p *Process) handshake(from, to netip.AddrPort, address string) (*Conn, error) {
 	n := p.machine.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -176,11 +203,6 @@ func (p *Process) handshake(to netip.AddrPort, address string) (*Conn, error) {
 	case len(l.backlog) == backlogSize:
 		return nil, nil
 	}
-	source := p.machine.addr
-	if to.Addr().IsLoopback() {
-		source = loopback
-	}
-	from := netip.AddrPortFrom(source, p.machine.nextPort())
 	client := newConn(p, from, to)
 	server := newConn(l.process, to, from)
 	client.peer = server

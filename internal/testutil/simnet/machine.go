@@ -22,6 +22,13 @@ type Machine struct {
 	processes map[*Process]bool
 	listeners map[string]*listener // By ip:port, or by the path of a Unix socket.
 	udpPorts  map[netip.AddrPort]*gossipTransport
+	halfOpen  map[netip.AddrPort]syn // The handshakes with this machine that are in progress, by source address.
+}
+
+// syn is the first packet of a TCP handshake.
+type syn struct {
+	to        netip.AddrPort
+	arrivesAt time.Time
 }
 
 // AddMachine connects a running machine to the network.
@@ -34,6 +41,7 @@ func (n *Net) AddMachine(addr netip.Addr) *Machine {
 		processes: make(map[*Process]bool),
 		listeners: make(map[string]*listener),
 		udpPorts:  make(map[netip.AddrPort]*gossipTransport),
+		halfOpen:  make(map[netip.AddrPort]syn),
 	}
 	n.machines[addr] = m
 	return m
@@ -153,6 +161,11 @@ func (p *Process) RemoteAddrs(endpoint netip.AddrPort) (remotes []netip.AddrPort
 			if c.local == endpoint && isEstablished {
 				remotes = append(remotes, c.remote)
 			}
+		}
+	}
+	for from, packet := range p.machine.halfOpen {
+		if packet.to == endpoint && !time.Now().Before(packet.arrivesAt) {
+			remotes = append(remotes, from)
 		}
 	}
 	return remotes, nil
