@@ -278,18 +278,28 @@ func (a *agent) onDraining(e agentproto.Entry) {
 	delete(a.undecided, e.Addr)
 	ctx := ep.startTask(a.ctx)
 	id, known := a.Store.DeregisterInstance(req)
-	if !known { // This instance was never registered, so there is nothing to drain.
-		reply := agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true}
-		if a.Store.IsActive(req.Member.Service, e.Addr) {
-			reply.Warning = fmt.Sprintf("another registration keeps %s in service, so clients may still send requests to it",
-				e.Addr)
-		}
-		a.reply(reply)
+	if !known {
+		warning := a.warnOfUnknownInstance(req.Member.Service, e.Addr)
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true, Warning: warning})
 		return
 	}
 	key := probe.Key{ID: id, Addr: e.Addr}
 	a.hold(ep, key)
 	a.work.Go(func() { a.reportDrain(ctx, key, e) })
+}
+
+// warnOfUnknownInstance says why clients may use the address of an instance that has no registration to drain. It returns
+// "" if the instance was simply never served.
+func (a *agent) warnOfUnknownInstance(service string, addr netip.AddrPort) string {
+	snap := a.current.Load()
+	switch {
+	case a.Store.IsActive(service, addr):
+		return fmt.Sprintf("another registration keeps %s in service, so clients may still send requests to it", addr)
+	case snap == nil || !snap.Knowledge.MayDenyExistence():
+		return fmt.Sprintf("the EDS server has just started and does not know %s, so clients may still send requests to it", addr)
+	default:
+		return ""
+	}
 }
 
 // reportDrain sends the agent every change in the progress of a drain, until the load reports show that no client has a

@@ -187,6 +187,19 @@ func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
 	})
 }
 
+// A server that has lost its data cannot tell such a container from one that the Envoys still use.
+func TestDrainOfAnUnknownContainerWarnsWhileTheServerIsStarting(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, end := r.agent()
+		defer end()
+		synctest.Wait()
+		r.Update(&registry.Snapshot{})
+		r.hear(a, r.entry(agentproto.Draining, "a"))
+		warning := "the EDS server has just started and does not know 10.0.0.7:32768, so clients may still send requests to it"
+		r.hears(agentproto.Reply{Instance: "a", Drained: true, Warning: warning})
+	})
+}
+
 func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		first, end := r.agent()
