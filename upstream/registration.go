@@ -44,7 +44,7 @@ type Registration struct {
 
 	// announceMu is held while a change is made and announced, so that changes are announced in order. It guards the
 	// three fields below.
-	announceMu sync.Mutex
+	announceMu channelMutex
 	ownHealth  fleet.Health // The health to announce when not draining: Healthy, Unhealthy or Hanging.
 	draining   bool
 	closed     bool
@@ -67,6 +67,13 @@ type Registration struct {
 	failed    chan error // Written by eventLoop. It has capacity one.
 	closeErr  error      // The result of Close. Read it only after closeOnce.
 }
+
+// channelMutex is a mutex that may be held while waiting for the network. Unlike a wait for a sync.Mutex, a wait for it
+// lets the virtual time of testing/synctest advance. Its capacity must be one.
+type channelMutex chan struct{}
+
+func (m channelMutex) Lock()   { m <- struct{}{} }
+func (m channelMutex) Unlock() { <-m }
 
 // Register joins the gossip pool and announces that ln serves svc. It returns without waiting for the seeds to respond.
 //
@@ -127,6 +134,7 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 	}
 	r := &Registration{
 		opts:         opts,
+		announceMu:   make(channelMutex, 1),
 		ownHealth:    opts.initialHealth(),
 		ledger:       newReceiptLedger(),
 		registeredAt: began,
