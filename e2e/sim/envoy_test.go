@@ -64,6 +64,7 @@ type envoyRun struct {
 	nextServer int // The position of the round robin, which discovery and load reports share.
 	// source is the run of a server that it last received a response from. May be nil.
 	source      *process
+	movedFrom   *process  // The source before its latest reconnect. May be nil.
 	connectedAt time.Time // When its stream to source got the first response.
 	// disconnectedAt is when its stream to source ended, or zero while that stream is open.
 	disconnectedAt time.Time
@@ -230,6 +231,7 @@ func receive[Response any](w *world, e *envoy, conn xdsConn, recv func() (Respon
 	if e.source == nil || !e.disconnectedAt.IsZero() {
 		w.tracef("%s follows %s", e, conn.server.name)
 		e.connectedAt = time.Now()
+		e.movedFrom = e.source
 	}
 	e.source = conn.server
 	e.disconnectedAt = time.Time{}

@@ -111,7 +111,7 @@ func (w *world) isAccountedFor(e *envoy) bool {
 	if isSlowToReconnect && e.source.isRunning() && (w.round.has("bad-network") || areBothPartitioned) {
 		return false
 	}
-	if w.hasMovedBehindPartition(e) || w.isForgottenBehindPartition(e) {
+	if w.hasMovedBehindPartition(e) || w.isForgottenBehindPartition(e) || w.isMistakenForMoved(e) {
 		return false
 	}
 	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
@@ -144,6 +144,25 @@ func (w *world) isForgottenBehindPartition(e *envoy) bool {
 		isRecent := f.isActive() || time.Since(f.endedAt) < f.recovery
 		return isRecent && slices.ContainsFunc(w.servers, hasStartedWhileCut)
 	})
+}
+
+// isMistakenForMoved reports whether one fault has hit an Envoy's server, and a second one has since made an Envoy of
+// another server reconnect. The servers count the streams that arrive, but do not identify them (docs/limits.md).
+func (w *world) isMistakenForMoved(e *envoy) bool {
+	for _, loss := range filter(w.faultsOf(e.source.machine), (*fault).isActive) {
+		isSecondFault := func(f *fault) bool { return f != loss }
+		for _, other := range w.envoys {
+			hasReconnected := other != e && other.movedFrom != nil && other.connectedAt.After(loss.beganAt)
+			if !hasReconnected || other.movedFrom == e.source {
+				continue
+			}
+			causes := slices.Concat(w.faultsOf(other.machine), w.faultsOf(other.movedFrom.machine))
+			if slices.ContainsFunc(causes, isSecondFault) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // faultsBefore returns the faults of this round that began before t.
