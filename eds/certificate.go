@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 )
 
@@ -17,7 +18,7 @@ const (
 // It runs until ctx is done.
 func warnAboutCertificates(ctx context.Context, certificates func() []status.Certificate, logger *slog.Logger) {
 	type certState struct {
-		kind  status.Kind
+		kind  finding.Kind
 		until time.Time
 	}
 	last, loggedAt := make(map[string]certState), make(map[string]time.Time) // Both maps are keyed by flag name.
@@ -34,10 +35,10 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 			last[c.Flag], loggedAt[c.Flag] = current, now
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.NotAfter.UTC().Format(time.RFC3339))
 			switch current.kind {
-			case status.KindCertExpired:
+			case finding.KindCertExpired:
 				logger.Warn(
 					"certificate of this server has expired, and clients cannot connect: replace the certificate file")
-			case status.KindCertExpiring:
+			case finding.KindCertExpiring:
 				logger.Warn("certificate of this server expires soon: replace the certificate file")
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
@@ -42,13 +43,13 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 	if err := options.CheckFiles(); err == nil || !strings.Contains(err.Error(), "--xds-cert "+files.Cert+" expired on ") {
 		t.Errorf("with a certificate that has ended the check says %v", err)
 	}
-	found := func() (kinds []status.Kind) {
+	found := func() (kinds []finding.Kind) {
 		for _, p := range problems(t, s) {
-			kinds = append(kinds, status.Kind(p.Kind))
+			kinds = append(kinds, finding.Kind(p.Kind))
 		}
 		return kinds
 	}
-	if kinds := found(); len(kinds) != 1 || kinds[0] != status.KindCertExpired {
+	if kinds := found(); len(kinds) != 1 || kinds[0] != finding.KindCertExpired {
 		t.Errorf("with a certificate that has ended it finds %v", kinds)
 	}
 	issue(time.Hour)

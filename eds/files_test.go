@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // problems returns what a server reports in its status, but that it has just started.
@@ -27,7 +27,7 @@ func problems(t *testing.T, s *server) []client.Finding {
 	if err := json.NewDecoder(resp.Body).Decode(&is); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(is.Problems, func(p client.Finding) bool { return p.Kind == string(status.KindUnsettled) })
+	return slices.DeleteFunc(is.Problems, func(p client.Finding) bool { return p.Kind == string(finding.KindUnsettled) })
 }
 
 func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
@@ -64,7 +64,7 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 	found := await(len(files))
 	for path := range files {
 		if !slices.ContainsFunc(found, func(p client.Finding) bool {
-			return p.Kind == string(status.KindFile) && strings.Contains(p.Text, path)
+			return p.Kind == string(finding.KindFile) && strings.Contains(p.Text, path)
 		}) {
 			t.Errorf("%s is not named in %v", path, found)
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/backup"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -182,7 +182,7 @@ func openJoinHandler(
 		RememberedServers: opts.Machines.Known,
 		Logger:            opts.Logger,
 		IsLossConfirmed: func(since time.Time) bool {
-			return base.dismissals.Current().Covers(string(status.KindRevocationsLost), "", "", since)
+			return base.dismissals.Current().Covers(string(finding.KindRevocationsLost), "", "", since)
 		},
 		Servers: func() []joinclient.Server {
 			return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...)

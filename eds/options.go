@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
@@ -275,7 +276,7 @@ func (o Options) CheckFiles() error {
 	o = o.withDefaults()
 	access, err := o.Access.load(&reload.Watcher{Strict: true}, nil)
 	for _, c := range access.certificates() {
-		if c.Kind(time.Now()) == status.KindCertExpired {
+		if c.Kind(time.Now()) == finding.KindCertExpired {
 			err = errors.Join(err,
 				fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate",
 					c.Flag, c.File, c.NotAfter.UTC().Format(time.RFC3339)))

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -36,7 +37,7 @@ func (b *baseParts) extendTrustAfterRestore(deadline func() time.Time, isRestore
 func (b *baseParts) monitorRestore(ctx context.Context) {
 	if monitor := b.restoreMonitor(); monitor != nil {
 		monitor.Run(ctx, func(since time.Time) bool {
-			return b.dismissals.Current().Covers(string(status.KindRestored), "", "", since)
+			return b.dismissals.Current().Covers(string(finding.KindRestored), "", "", since)
 		})
 	}
 }

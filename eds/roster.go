@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
@@ -21,7 +21,7 @@ func openRoster(base *baseParts, pool *gossip.Pool) (*roster.Roster, component, 
 		Self:    base.self.ID,
 		Members: pool.Members,
 		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
-			return base.dismissals.Current().Covers(string(status.KindServerUnreachable), "", address.String(), lastContact)
+			return base.dismissals.Current().Covers(string(finding.KindServerUnreachable), "", address.String(), lastContact)
 		},
 		Save:  store.Update,
 		Saved: saved,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
@@ -30,8 +31,8 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	}
 	in := a.StatusInput(time.Now())
 	in.ListAll, d.Through = true, in.Now
-	d, found := status.Dismiss(append([]status.Report{status.ReportOf(in)}, others...), d)
-	retiresService := d.Kind == string(status.KindEmpty) && d.Service != "" && d.Name == ""
+	covering, found := status.Dismiss(append([]status.Report{status.ReportOf(in)}, others...), d)
+	retiresService := d.Kind == string(finding.KindEmpty) && d.Service != "" && d.Name == ""
 	if len(found) == 0 && retiresService {
 		return problemf(http.StatusNotFound, "there is nothing to retire: `rollcall status` reports no service %.200q "+
 			"without endpoints; check the name with `rollcall services`", d.Service)
@@ -41,8 +42,10 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 			"`rollcall status` shows the exact command for each finding that you can dismiss",
 			strings.Join(strings.Fields(d.Kind+" "+d.Service+" "+d.Name), " "))
 	}
-	if err := a.Dismiss(d); err != nil {
-		return err
+	for _, each := range covering {
+		if err := a.Dismiss(each); err != nil {
+			return err
+		}
 	}
 	a.Logger.Info("finding dismissed by an operator",
 		"kind", d.Kind, "service", d.Service, "name", d.Name, "actor", d.Actor, "remote", r.RemoteAddr)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
@@ -118,7 +118,7 @@ func (g Gaps) holdingUp(policy GapPolicy, now time.Time) (waitedFor Gaps) {
 func (g Gaps) Phrases(withCommand bool) (phrases []string) {
 	for _, gap := range g.Blocking[:min(len(g.Blocking), maxListed)] {
 		if withCommand && gap.Dismiss.Kind != "" {
-			gap.Text += " (to stop waiting for it: " + status.DismissCommand(gap.Dismiss) + ")"
+			gap.Text += " (to stop waiting for it: " + finding.DismissCommand(gap.Dismiss) + ")"
 		}
 		phrases = append(phrases, gap.Text)
 	}

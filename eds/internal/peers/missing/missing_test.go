@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -78,7 +79,7 @@ func (f *testFleet) start(host byte, restored map[string]*ledger.Vanished) *test
 		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			return f.dismissed.Covers(string(status.KindServerUnreachable), "", address.String(), lastContact)
+			return f.dismissed.Covers(string(finding.KindServerUnreachable), "", address.String(), lastContact)
 		},
 	})
 	s.Tracker = missing.New(missing.Options{

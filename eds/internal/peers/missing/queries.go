@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -31,10 +32,10 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 			isAffected = c.Uses(service)
 		}
 		if isAffected {
-			isDismissed := dismissed.Covers(string(status.KindClientCutOff), "", c.Name(), c.Since)
+			isDismissed := dismissed.Covers(string(finding.KindClientCutOff), "", c.Name(), c.Since)
 			add(barrier.Gap{
 				Text:    c.Describe() + " is cut off",
-				Dismiss: client.Subject{Kind: string(status.KindClientCutOff), Name: c.Name()},
+				Dismiss: client.Subject{Kind: string(finding.KindClientCutOff), Name: c.Name()},
 			}, status.IsCutOffProblem(c.Vanished, now) && !isDismissed)
 		}
 	}
@@ -47,7 +48,7 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 		}
 		add(barrier.Gap{
 			Text:    fmt.Sprintf("EDS server %s is unreachable, and %s", s.address, s.describeMissing()),
-			Dismiss: client.Subject{Kind: string(status.KindServerUnreachable), Name: s.address.String()},
+			Dismiss: client.Subject{Kind: string(finding.KindServerUnreachable), Name: s.address.String()},
 			Server:  listed.ID,
 		}, listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod)
 	}

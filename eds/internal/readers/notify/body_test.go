@@ -3,18 +3,13 @@ package notify
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"reflect"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
@@ -75,48 +70,9 @@ func TestBodiesThatWouldNotWorkAreRefused(t *testing.T) {
 	}
 }
 
-// One who gets a message looks for its name in docs/alerts.md, and may have Prometheus' alert, too.
-func TestAlertsAreCalledAsInTheirDocumentation(t *testing.T) {
-	var rules struct {
-		Groups []struct {
-			Rules []struct {
-				Alert, For string
-				Labels     map[string]string
-			}
-		}
-	}
-	b, err := os.ReadFile("../../../../packaging/prometheus/rules.yaml")
-	if err == nil {
-		err = yaml.Unmarshal(b, &rules)
-	}
-	doc, e := os.ReadFile("../../../../docs/alerts.md")
-	source, e2 := os.ReadFile("../status/status.go")
-	if err != nil || e != nil || e2 != nil {
-		t.Fatal(err, e, e2)
-	}
-	// The kinds of problems are declared first. "lost" is the first kind of note, and notes have no alerts.
-	problems, _, _ := strings.Cut(string(source), `Kind = "lost"`)
-	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(problems, -1)
-	kinds = slices.DeleteFunc(kinds, func(kind []string) bool { return kind[1] == string(status.KindNotifyFailed) })
-	if len(kinds) != len(alertRules) {
-		t.Errorf("%d kinds of problems, %d alerts", len(kinds), len(alertRules))
-	}
-	for _, kind := range kinds {
-		a := alertRules[status.Kind(kind[1])]
-		if a.name == "" || !strings.Contains(string(doc), "\n## "+a.name+"\n") {
-			t.Errorf("docs/alerts.md does not explain %q, of %s", a.name, kind[1])
-		}
-		for _, r := range rules.Groups[0].Rules {
-			if lasts, _ := time.ParseDuration(r.For); r.Alert == a.name && (lasts != a.pendingFor || r.Labels["severity"] != a.severity) {
-				t.Errorf("%s is %s after %s, and %s after %s for Prometheus", a.name, a.severity, a.pendingFor, r.Labels["severity"], r.For)
-			}
-		}
-	}
-}
-
 // What two servers see of one thing is one state, what each sees of itself is not.
 func TestStatesOfTwoServers(t *testing.T) {
-	about := func(kind status.Kind, subject string) [2]string {
+	about := func(kind finding.Kind, subject string) [2]string {
 		var ids [2]string
 		for i, server := range []string{"10.0.0.5:7946", "10.0.0.6:7946"} {
 			s := client.Status{Settled: true, Problems: []client.Finding{{Kind: string(kind), Service: "web", Name: subject, Text: "seen by " + server}}}
@@ -124,16 +80,16 @@ func TestStatesOfTwoServers(t *testing.T) {
 		}
 		return ids
 	}
-	for kind, one := range map[status.Kind]bool{status.KindEmpty: true, status.KindServerUnreachable: true, status.KindServerDisagrees: true, status.KindIsolated: false, status.KindDisk: false, status.KindCertExpired: false} {
+	for kind, one := range map[finding.Kind]bool{finding.KindEmpty: true, finding.KindServerUnreachable: true, finding.KindServerDisagrees: true, finding.KindIsolated: false, finding.KindDisk: false, finding.KindCertExpired: false} {
 		if ids := about(kind, "10.0.0.7:7946"); (ids[0] == ids[1]) != one {
 			t.Errorf("%s is one state: %v", kind, !one)
 		}
 	}
-	if a, b := about(status.KindServerUnreachable, "10.0.0.7:7946"), about(status.KindServerUnreachable, "10.0.0.8:7946"); a[0] == b[0] {
+	if a, b := about(finding.KindServerUnreachable, "10.0.0.7:7946"), about(finding.KindServerUnreachable, "10.0.0.8:7946"); a[0] == b[0] {
 		t.Error("two silent servers are one state")
 	}
 	var s client.Status
-	for _, kind := range []status.Kind{status.KindUnsettled, status.KindEmpty, status.KindNotifyFailed} {
+	for _, kind := range []finding.Kind{finding.KindUnsettled, finding.KindEmpty, finding.KindNotifyFailed} {
 		s.Problems = append(s.Problems, client.Finding{Kind: string(kind), Service: "web"})
 	}
 	if states := conditionsOf(s, ""); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {

@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
@@ -118,7 +118,7 @@ func reopened(t *testing.T, path string, db *bbolt.DB) *notifier {
 func (n *notifier) sees(services ...string) {
 	n.status.Problems = nil
 	for _, s := range services {
-		n.status.Problems = append(n.status.Problems, client.Finding{Kind: string(status.KindEmpty), Service: s, Text: s + " is empty"})
+		n.status.Problems = append(n.status.Problems, client.Finding{Kind: string(finding.KindEmpty), Service: s, Text: s + " is empty"})
 	}
 }
 

@@ -3,10 +3,11 @@ package notify
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -36,72 +37,11 @@ func (c Condition) size() int {
 		len(c.Subject) + len(c.Text) + len(c.Command) + len(c.Cause)
 }
 
-// alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.
-type alertRule struct {
-	name, severity string
-	pendingFor     time.Duration
-}
-
-// alertRules has a rule for each kind of problem, except for the failure of notifications themselves. Alerts that also
-// appear in packaging/prometheus/rules.yaml must match their definition there.
-var alertRules = map[status.Kind]alertRule{
-	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
-	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
-	status.KindRestored:          {"RollcallServerRestored", "warning", time.Minute},
-	status.KindOtherFleet:        {"RollcallSecondFleet", "critical", time.Minute},
-	status.KindDisk:              {"RollcallDiskFails", "warning", time.Minute},
-	status.KindFile:              {"RollcallFileNotFollowed", "warning", time.Minute},
-	status.KindCertExpired:       {"RollcallCertificateExpired", "critical", time.Minute},
-	status.KindEmpty:             {"RollcallServiceHasNoEndpoint", "critical", time.Minute},
-	status.KindGuarded:           {"RollcallGuardActive", "warning", 2 * time.Minute},
-	status.KindFailsRequests:     {"RollcallEndpointFailsRequests", "critical", time.Minute},
-	status.KindStalled:           {"RollcallEndpointStalled", "critical", time.Minute},
-	status.KindPartition:         {"RollcallZoneCutOff", "warning", time.Minute},
-	status.KindSplit:             {"RollcallShareNotMet", "warning", time.Minute},
-	status.KindRefused:           {"RollcallMembersRefused", "warning", 2 * time.Minute},
-	status.KindRouteConflict:     {"RollcallRouteConflict", "warning", 2 * time.Minute},
-	status.KindClientBehind:      {"RollcallEnvoyBehind", "warning", time.Minute},
-	status.KindClientCutOff:      {"RollcallEnvoyCutOff", "warning", time.Minute},
-	status.KindEnvoyFailing:      {"RollcallEnvoyFailing", "critical", 2 * time.Minute},
-	status.KindClientNACK:        {"RollcallEnvoyRefuses", "critical", time.Minute},
-	status.KindClientDenied:      {"RollcallEnvoyDenied", "warning", 2 * time.Minute},
-	status.KindClonedMachine:     {"RollcallMachineCloned", "warning", time.Minute},
-	status.KindExposed:           {"RollcallInternalServiceExposed", "critical", time.Minute},
-	status.KindEdgeCert:          {"RollcallEnvoyCertificate", "warning", time.Minute},
-	status.KindSiteCert:          {"RollcallSiteCertificate", "warning", 5 * time.Minute},
-	status.KindServerUnreachable: {"RollcallServerSilent", "warning", time.Minute},
-	status.KindServerDisagrees:   {"RollcallServersDisagree", "warning", 30 * time.Second},
-	status.KindFlagsDiffer:       {"RollcallServerFlagsDiffer", "warning", time.Minute},
-	status.KindClockSkew:         {"RollcallClockOffset", "warning", 5 * time.Minute},
-	status.KindCertExpiring:      {"RollcallCertificateExpiring", "warning", time.Minute},
-	status.KindMachineExpiring:   {"RollcallMachineCertificateExpiring", "warning", 5 * time.Minute},
-	status.KindRotationHeld:      {"RollcallKeyRotationHeld", "warning", time.Minute},
-	status.KindRevocationsLost:   {"RollcallRevocationsLost", "warning", time.Minute},
-	status.KindDNSNameTaken:      {"RollcallNameTaken", "warning", 2 * time.Minute},
-	status.KindZoneDown:          {"RollcallZoneDown", "critical", time.Minute},
-	status.KindMachineDown:       {"RollcallMachineDown", "warning", time.Minute},
-	status.KindUnconfirmed:       {"RollcallMachineUnconfirmed", "warning", 2 * time.Minute},
-	status.KindDrainMissed:       {"RollcallDrainedMachineRenamed", "warning", time.Minute},
-	status.KindAgentLost:         {"RollcallAgentDown", "warning", time.Minute},
-	status.KindChecksSkipped:     {"RollcallChecksSkipped", "warning", time.Minute},
-	status.KindCrashLoop:         {"RollcallCrashLoop", "warning", time.Minute},
-	status.KindEngineLost:        {"RollcallAgentLostEngine", "warning", time.Minute},
-	status.KindVersionDown:       {"RollcallVersionDown", "critical", time.Minute},
-	status.KindPinned:            {"RollcallPinnedEndpointsDown", "critical", time.Minute},
-	status.KindDrained:           {"RollcallDrainLeavesNone", "critical", time.Minute},
-	status.KindRampStopped:       {"RollcallRampTakenBack", "warning", time.Minute},
-	status.KindPartialLoss:       {"RollcallServiceLostEndpoints", "warning", time.Minute},
-	status.KindFailing:           {"RollcallRequestsFail", "critical", time.Minute},
-
-	status.KindRegistrationRejected: {"RollcallRegistrationRejected", "warning", 2 * time.Minute},
-	status.KindServiceReplaced:      {"RollcallServiceReplaced", "warning", 2 * time.Minute},
-}
-
 // defaultPendingFor returns how long a condition must last before the named alert fires.
 func defaultPendingFor(name string) time.Duration {
-	for _, a := range alertRules {
-		if a.name == name {
-			return a.pendingFor
+	for row := range finding.All() {
+		if row.Alert.Name == name {
+			return row.Alert.PendingFor
 		}
 	}
 	return time.Minute // The alert comes from a newer release.
@@ -112,28 +52,24 @@ func defaultPendingFor(name string) time.Duration {
 // involved report the same condition.
 func conditionsOf(s client.Status, server string) (conditions []Condition) {
 	for _, p := range s.Problems {
-		kind := status.Kind(p.Kind)
-		if !s.Settled && kind != status.KindUnsettled {
+		kind := finding.Kind(p.Kind)
+		if !s.Settled && kind != finding.KindUnsettled {
 			continue
 		}
-		a, hasRule := alertRules[kind]
-		if !hasRule {
+		row := finding.Lookup(p.Kind)
+		if row.Alert.Name == "" {
 			continue
 		}
 		subject := p.Name
-		switch kind {
-		// These concern the reporting server itself, so each server gets its own alert.
-		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindOtherFleet, status.KindDisk,
-			status.KindChecksSkipped:
-			subject = server
-		case status.KindServerDisagrees, status.KindClockSkew:
+		switch row.Scope {
+		case finding.OneServer:
+			subject = strings.TrimSpace(server + " " + p.Name)
+		case finding.TwoServers:
 			subject = ""
-		case status.KindFile, status.KindCertExpired, status.KindCertExpiring:
-			subject = server + " " + p.Name
 		}
 		conditions = append(conditions, Condition{
-			Alert:    a.name,
-			Severity: a.severity,
+			Alert:    row.Alert.Name,
+			Severity: row.Alert.Severity,
 			Service:  p.Service,
 			Subject:  subject,
 			Text:     sanitize.Clip(p.Text, maxTextLen),

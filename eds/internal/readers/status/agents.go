@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -34,7 +35,7 @@ type AgentReport struct {
 func (s *statusBuilder) checkAgents(in Input) {
 	for _, a := range in.Agents {
 		if a.EngineError != "" {
-			s.addProblem(KindEngineLost, client.Finding{
+			s.addProblem(finding.KindEngineLost, client.Finding{
 				Name:  a.Name,
 				Since: a.EngineLostAt,
 				Text: fmt.Sprintf("the agent on machine %s has lost its container engine, so new containers are not "+
@@ -46,12 +47,12 @@ func (s *statusBuilder) checkAgents(in Input) {
 	s.checkUnconfirmedMachines(in.Snapshot)
 	s.checkMachineNames(in.Snapshot, in.Agents)
 	for _, r := range in.RenamedMachines {
-		s.addProblem(KindDrainMissed, client.Finding{
+		s.addProblem(finding.KindDrainMissed, client.Finding{
 			Name: r.Name,
 			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
 				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
 			Command: "rollcall overrides",
-			Then:    "rollcall drain --machine " + quoteWord(r.NewName),
+			Then:    "rollcall drain --machine " + finding.QuoteWord(r.NewName),
 		})
 	}
 }
@@ -75,12 +76,12 @@ func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []AgentRep
 			if c.Service != "" {
 				text = c.Service + ": " + text
 			}
-			s.addNote(alwaysListed, KindContainer,
+			s.addNote(alwaysListed, finding.KindContainer,
 				client.Finding{Service: c.Service, Name: a.Name + "/" + c.Container, Since: c.Since, Text: text})
 		}
 	}
 	if omitted > 0 && listed > 0 {
-		s.addNote(alwaysListed, KindContainer, client.Finding{
+		s.addNote(alwaysListed, finding.KindContainer, client.Finding{
 			Name:    "more",
 			Text:    plural.Phrase(omitted, "more container is", "more containers are") + " not served; run this on each machine",
 			Command: "rollcall agent --check",
@@ -102,7 +103,7 @@ func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(byMachine)) {
 		members := byMachine[name]
-		s.addProblem(KindUnconfirmed, client.Finding{
+		s.addProblem(finding.KindUnconfirmed, client.Finding{
 			Name:  name,
 			Since: members[0].Since,
 			Text: fmt.Sprintf("the agent of machine %s has not returned after an outage or a restore; %s out of service "+
@@ -130,7 +131,7 @@ func (s *statusBuilder) checkMachineNames(snap *registry.Snapshot, agents []Agen
 	}
 	maps.DeleteFunc(ipsByName, func(_ string, ips []string) bool { return len(ips) < 2 })
 	for i, name := range slices.Sorted(maps.Keys(ipsByName)) {
-		s.addNote(1+i, KindSameName, client.Finding{
+		s.addNote(1+i, finding.KindSameName, client.Finding{
 			Name: sanitize.Clean(name),
 			Text: fmt.Sprintf("the machines at %s have the same name, %s, so rollcall drain --machine would drain all of "+
 				"them; give each agent its own --name",

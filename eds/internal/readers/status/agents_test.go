@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -18,7 +19,7 @@ func containerNotes(now time.Time, unserved ...agentproto.UnservedContainer) []c
 	agent := status.AgentReport{IP: netip.MustParseAddr("10.0.0.7")}
 	agent.Name, agent.Unserved = "web-1", unserved
 	notes := status.Evaluate(status.Input{Now: now, Snapshot: new(registry.Snapshot), Agents: []status.AgentReport{agent}}).Notes
-	return slices.DeleteFunc(notes, func(f client.Finding) bool { return f.Kind != string(status.KindContainer) })
+	return slices.DeleteFunc(notes, func(f client.Finding) bool { return f.Kind != string(finding.KindContainer) })
 }
 
 func TestContainerThatIsMerelyStartingGetsNoNote(t *testing.T) {

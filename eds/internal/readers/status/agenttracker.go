@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -272,7 +273,7 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 			}
 		}
 		t.records[id] = r
-		isDismissed := r.Lost && !alive && in.Dismissed.Covers(string(KindAgentLost), "", r.name(), r.MissingSince)
+		isDismissed := r.Lost && !alive && in.Dismissed.Covers(string(finding.KindAgentLost), "", r.name(), r.MissingSince)
 		if isExplained || isDismissed || r.isMachineLongGone(in.Now) {
 			delete(t.records, id)
 		}

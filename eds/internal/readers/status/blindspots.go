@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -18,7 +19,7 @@ const skippedChecksPeriod = 30 * time.Second
 // checkSkippedChecks reports that this server does not check some endpoints, so that their failures may go unnoticed.
 func (s *statusBuilder) checkSkippedChecks(in Input) {
 	if !in.CheckSkippedAt.IsZero() && in.Now.Sub(in.CheckSkippedAt) < skippedChecksPeriod {
-		s.addProblem(KindChecksSkipped, client.Finding{
+		s.addProblem(finding.KindChecksSkipped, client.Finding{
 			Text: "this server has too few file descriptors and skips some health checks, so dead endpoints may keep " +
 				"getting traffic; raise its limit of open files (LimitNOFILE)",
 		})
@@ -36,7 +37,7 @@ func (s *statusBuilder) checkUnreadableMembers(in Input) {
 			continue
 		}
 		notes++
-		s.addNote(notes, KindRefused, client.Finding{
+		s.addNote(notes, finding.KindRefused, client.Finding{
 			Name:    m.Gossip.String(),
 			Since:   m.Since,
 			Text:    fmt.Sprintf("the member at %s is ignored: %s", m.Gossip, sanitize.Clean(m.Quarantine)),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -19,7 +20,7 @@ import (
 
 // causeKey identifies something that down endpoints can have in common: a zone, a machine, or one version of a service.
 type causeKey struct {
-	kind          Kind
+	kind          finding.Kind
 	service, name string
 }
 
@@ -64,13 +65,13 @@ func findCauses(snap *registry.Snapshot) causeIndex {
 	}
 	c.addRegionCauses(snap, upCounts)
 	addCauses(&c, snap, upCounts, zoneOf, func(zone fleet.Locality) causeKey {
-		return causeKey{kind: KindZoneDown, name: zoneaware.NameOf(zone)}
+		return causeKey{kind: finding.KindZoneDown, name: zoneaware.NameOf(zone)}
 	})
 	addCauses(&c, snap, upCounts, machineOf, func(machine machineID) causeKey {
-		return causeKey{kind: KindMachineDown, name: machine.String()}
+		return causeKey{kind: finding.KindMachineDown, name: machine.String()}
 	})
 	addCauses(&c, snap, upCounts, versionOf, func(v serviceVersion) causeKey {
-		return causeKey{kind: KindVersionDown, service: v.service, name: v.version}
+		return causeKey{kind: finding.KindVersionDown, service: v.service, name: v.version}
 	})
 	return c
 }
@@ -178,14 +179,14 @@ func (c *cause) passesChecks() bool {
 // it is not down, so the endpoints have failed for different reasons.
 func (c *cause) isPartlyReachable() bool {
 	somePass := slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State == registry.StateLying })
-	return c.kind != KindVersionDown && somePass && !c.passesChecks()
+	return c.kind != finding.KindVersionDown && somePass && !c.passesChecks()
 }
 
 // findingID returns the kind, service and name of the finding about c. A zone or machine whose endpoints pass their
 // health checks is not down, so it gets the same kind as those endpoints.
 func (c *cause) findingID() causeKey {
-	if c.kind != KindVersionDown && c.passesChecks() {
-		return causeKey{kind: KindFailsRequests, name: string(c.kind) + " " + c.name}
+	if c.kind != finding.KindVersionDown && c.passesChecks() {
+		return causeKey{kind: finding.KindFailsRequests, name: string(c.kind) + " " + c.name}
 	}
 	return c.causeKey
 }
@@ -231,7 +232,7 @@ func (c *causeIndex) keyForMachineAt(address string) string {
 		return ""
 	}
 	for _, candidate := range c.found {
-		if candidate.kind == KindVersionDown || candidate.passesChecks() {
+		if candidate.kind == finding.KindVersionDown || candidate.passesChecks() {
 			continue
 		}
 		if slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool { return d.Addr.Addr() == at.Addr() }) {
@@ -256,12 +257,12 @@ func (c *cause) subject() string {
 	if c.region != "" {
 		subject = "region " + sanitize.Clean(c.region)
 	}
-	if c.kind == KindVersionDown {
+	if c.kind == finding.KindVersionDown {
 		subject = c.service + ": " + subject
 	}
 	machine := machineOf("", c.endpoints[0].Endpoint)
 	isElsewhere := func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }
-	if c.kind == KindZoneDown && !slices.ContainsFunc(c.endpoints, isElsewhere) {
+	if c.kind == finding.KindZoneDown && !slices.ContainsFunc(c.endpoints, isElsewhere) {
 		subject += ", on machine " + sanitize.Clean(machine.String())
 	}
 	return subject
@@ -273,7 +274,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 	causesProblem := make(map[string]bool)
 	for _, p := range s.Problems {
 		// A high error rate does not make its cause a problem, because the requests may fail for an unrelated reason.
-		causesProblem[p.Because] = causesProblem[p.Because] || p.Kind != string(KindFailing)
+		causesProblem[p.Because] = causesProblem[p.Because] || p.Kind != string(finding.KindFailing)
 	}
 	for _, c := range s.causes.found {
 		since := latestDownTime(c.endpoints)
@@ -285,7 +286,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Since:   since,
 			Command: "rollcall hosts",
 		}
-		if c.kind == KindVersionDown {
+		if c.kind == finding.KindVersionDown {
 			f.Command += " " + shellQuote(c.service)
 		}
 		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
@@ -299,7 +300,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		if c.region != "" && c.isUnreachable() {
 			f.Text += "; the region may be cut off from this server"
 		}
-		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && o.Alive && c.kind != KindVersionDown {
+		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && o.Alive && c.kind != finding.KindVersionDown {
 			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -16,26 +17,26 @@ const maxExpiryWarning = 14 * 24 * time.Hour
 
 // Kind returns KindCertExpiring once the certificate is due for renewal, KindCertExpired once it has expired, and ""
 // otherwise.
-func (c Certificate) Kind(now time.Time) Kind {
+func (c Certificate) Kind(now time.Time) finding.Kind {
 	switch left := c.NotAfter.Sub(now); {
 	case left <= 0:
-		return KindCertExpired
+		return finding.KindCertExpired
 	case left < min(c.NotAfter.Sub(c.NotBefore)/10, maxExpiryWarning):
-		return KindCertExpiring
+		return finding.KindCertExpiring
 	default:
 		return ""
 	}
 }
 
 // checkCertificates reports this server's certificates that are in the given state, either expired or expiring.
-func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
+func (s *statusBuilder) checkCertificates(in Input, kind finding.Kind) {
 	for _, c := range in.Certificates {
 		if c.Kind(in.Now) != kind {
 			continue
 		}
 		left := c.NotAfter.Sub(in.Now)
 		format := "the %s certificate expired %s ago, so clients cannot connect; replace %s"
-		if kind == KindCertExpiring {
+		if kind == finding.KindCertExpiring {
 			format = "the %s certificate expires in %s, after which clients cannot connect; replace %s"
 		}
 		s.addProblem(kind,
@@ -47,14 +48,14 @@ func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
 func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 	for _, p := range problems {
 		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
-		s.addProblem(KindEdgeCert, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
+		s.addProblem(finding.KindEdgeCert, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
 	}
 }
 
 // checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
 func (s *statusBuilder) checkCAExpiry(ca CARotation) {
 	if !ca.Expires.IsZero() {
-		s.addNote(alwaysListed, KindCAExpiring,
+		s.addNote(alwaysListed, finding.KindCAExpiring,
 			client.Finding{Text: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s; "+
 				"joined machines get it automatically, but replace any manual copies of ca.pem before then",
 				ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -42,7 +43,7 @@ func (s *statusBuilder) checkClients(in Input) {
 		switch since := e.BehindSince(); {
 		case e.Refusing:
 			s.Clients.Refusing++
-			s.addProblem(KindClientNACK, client.Finding{
+			s.addProblem(finding.KindClientNACK, client.Finding{
 				Name: clientName(e),
 				Text: fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s",
 					clientName(e), sanitize.Clean(e.NACK.Detail)),
@@ -57,7 +58,7 @@ func (s *statusBuilder) checkClients(in Input) {
 	s.Clients.Behind = len(behind)
 	slices.SortFunc(behind, func(a, b laggingClient) int { return a.since.Compare(b.since) })
 	for _, l := range behind {
-		s.addProblem(KindClientBehind, client.Finding{
+		s.addProblem(finding.KindClientBehind, client.Finding{
 			Name:    l.name,
 			Because: l.because,
 			Text:    fmt.Sprintf("%s has not acknowledged an update for %s", l.name, roundDuration(in.Now.Sub(l.since))),
@@ -93,7 +94,7 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 				sanitize.Clean(strings.Join(sanitize.ShortList(names[why]), ", ")), why))
 		}
 		if len(parts) > 0 {
-			s.addProblem(KindClientDenied, client.Finding{
+			s.addProblem(finding.KindClientDenied, client.Finding{
 				Name:    clientName(e),
 				Text:    clientName(e) + " receives " + strings.Join(parts, "; "),
 				Command: "rollcall clients",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 const clockAdvice = ", so overrides will expire at different times; check NTP"
@@ -38,7 +39,7 @@ func (s *statusBuilder) checkClocks(in Input) {
 	isMinority := len(wrong) > 0 && 2*len(wrong) < len(clocks)
 	if isMinority {
 		for _, c := range wrong {
-			s.addProblem(KindClockSkew, client.Finding{
+			s.addProblem(finding.KindClockSkew, client.Finding{
 				Name: c.address,
 				Text: fmt.Sprintf("the clock of EDS server %s is off by %s from the majority%s",
 					c.address, roundDuration(c.distanceTo(median)), clockAdvice),
@@ -47,7 +48,7 @@ func (s *statusBuilder) checkClocks(in Input) {
 		return
 	}
 	for _, c := range clocksApartFrom(own, clocks) {
-		s.addProblem(KindClockSkew, client.Finding{
+		s.addProblem(finding.KindClockSkew, client.Finding{
 			Name: c.address,
 			Text: fmt.Sprintf("the clocks of EDS servers %s and %s differ by %s%s",
 				min(own.address, c.address), max(own.address, c.address), roundDuration(c.distanceTo(own)), clockAdvice),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // Clone describes a machine whose key is in use on several machines at once.
@@ -23,7 +24,7 @@ func (s *statusBuilder) checkClones(clones []Clone) {
 		for i, addr := range c.Addresses {
 			addresses[i] = addr.String()
 		}
-		s.addProblem(KindClonedMachine, dismissible(KindClonedMachine, client.Finding{
+		s.addProblem(finding.KindClonedMachine, dismissible(finding.KindClonedMachine, client.Finding{
 			Name:  c.Name,
 			Since: c.Since,
 			Text: fmt.Sprintf("the machines at %s share the key of %s, as cloned machines do; on each copy, run "+

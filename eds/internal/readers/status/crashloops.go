@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
@@ -28,7 +29,7 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 				continue
 			}
 			served, known := svc.Count()
-			s.addProblem(KindCrashLoop, client.Finding{
+			s.addProblem(finding.KindCrashLoop, client.Finding{
 				Service: svc.Name,
 				Name:    e.Addr.String(),
 				Since:   e.Crashes.Since,
@@ -37,7 +38,7 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
 			})
 			if causeByService[svc.Name] == "" {
-				causeByService[svc.Name] = findingKey(string(KindCrashLoop), svc.Name, e.Addr.String())
+				causeByService[svc.Name] = findingKey(string(finding.KindCrashLoop), svc.Name, e.Addr.String())
 			}
 		}
 	}
@@ -52,7 +53,7 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 
 // isAboutLostEndpoints reports whether f is a consequence of endpoints of its service being down.
 func isAboutLostEndpoints(f *client.Finding) bool {
-	return slices.Contains([]Kind{KindEmpty, KindUnused, KindPartialLoss, KindEndpointLost, KindVersionDown}, Kind(f.Kind))
+	return slices.Contains([]finding.Kind{finding.KindEmpty, finding.KindUnused, finding.KindPartialLoss, finding.KindEndpointLost, finding.KindVersionDown}, finding.Kind(f.Kind))
 }
 
 // attribute makes the finding with the given key the cause of the problems and notes that match.

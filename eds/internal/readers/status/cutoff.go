@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -28,13 +29,13 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 	notes := 0
 	for _, v := range in.CutOff {
 		hasFaded := in.Now.Sub(v.Since) >= MissingProblemPeriod+MissingNotePeriod
-		if hasFaded || in.Dismissed.Covers(string(KindClientCutOff), "", v.Name(), v.Since) {
+		if hasFaded || in.Dismissed.Covers(string(finding.KindClientCutOff), "", v.Name(), v.Since) {
 			continue
 		}
 		// An Envoy on the far side of a cut link may have moved to an EDS server there, which this one cannot learn.
 		because := cmp.Or(
 			s.causes.keyForMachineAt(netip.AddrPortFrom(v.Addr, 0).String()), s.causes.keyForRegionLostAt(v.Heard))
-		f := dismissible(KindClientCutOff, client.Finding{
+		f := dismissible(finding.KindClientCutOff, client.Finding{
 			Name:    v.Name(),
 			Since:   v.Since,
 			Because: because,
@@ -44,10 +45,10 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 				v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
 		})
 		if IsCutOffProblem(v, in.Now) {
-			s.addProblem(KindClientCutOff, f)
+			s.addProblem(finding.KindClientCutOff, f)
 			continue
 		}
 		notes++
-		s.addNote(notes, KindClientCutOff, f)
+		s.addNote(notes, finding.KindClientCutOff, f)
 	}
 }

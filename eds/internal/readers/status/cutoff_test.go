@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -16,7 +17,7 @@ import (
 var outageBegan = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // severityOf returns "problem", "note" or "", and the first finding of a kind.
-func severityOf(in Input, kind Kind) (string, client.Finding) {
+func severityOf(in Input, kind finding.Kind) (string, client.Finding) {
 	in.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
 	s := Evaluate(in)
 	isKind := func(f client.Finding) bool { return f.Kind == string(kind) }
@@ -50,7 +51,7 @@ func TestCutOffClientIsAProblemAndThenANote(t *testing.T) {
 			Now:       outageBegan.Add(c.age),
 			CutOff:    []ledger.Vanished{{ClientKey: key, Host: "web-3", Heard: outageBegan, Since: outageBegan}},
 			Dismissed: c.dismissed,
-		}, KindClientCutOff)
+		}, finding.KindClientCutOff)
 		if got != c.want {
 			t.Errorf("%s after %v with dismissals %v: got %q, want %q", c.kind, c.age, c.dismissed, got, c.want)
 		}
@@ -71,12 +72,12 @@ func TestDifferentFlagsAreANoteAndAfterFiveMinutesAProblem(t *testing.T) {
 		{"10.0.0.3:7946", outageBegan.Add(-time.Hour), map[string]string{"--near": "off", "--guard": "0.5"}},
 	}
 	for age, want := range map[time.Duration]string{time.Minute: "note", 5*time.Minute - time.Second: "note", 5 * time.Minute: "problem"} {
-		got, f := severityOf(Input{Now: outageBegan.Add(age), Flags: flags}, KindFlagsDiffer)
+		got, f := severityOf(Input{Now: outageBegan.Add(age), Flags: flags}, finding.KindFlagsDiffer)
 		if got != want || !strings.HasPrefix(f.Text, "--near differs between EDS servers (off on 10.0.0.3:7946; zone on 10.0.0.1:7946, 10.0.0.2:7946)") {
 			t.Errorf("after %v: got the %s %q, want a %s", age, got, f.Text, want)
 		}
 	}
-	if got, f := severityOf(Input{Now: outageBegan, Flags: flags[:2]}, KindFlagsDiffer); got != "" {
+	if got, f := severityOf(Input{Now: outageBegan, Flags: flags[:2]}, finding.KindFlagsDiffer); got != "" {
 		t.Errorf("servers with the same flags cause the %s %q", got, f.Text)
 	}
 }
@@ -98,14 +99,14 @@ func TestDismissedServerDisappearsFromTheVerdictWhoeverReportsIt(t *testing.T) {
 	}
 	// The clock of the server that takes the request is behind.
 	d, found := Dismiss([]Report{ReportOf(in), earlierRelease}, dismissal.Dismissal{Kind: "silent", Through: outageBegan.Add(-time.Minute)})
-	in.Dismissed = dismissal.Set{d}
+	in.Dismissed = d
 	if v := verdict(); len(found) != 1 || len(v.Problems) != 0 {
 		t.Errorf("after dismissing %+v the problems are %+v", found, v.Problems)
 	}
 }
 
 func TestDismissCommandQuotesUntrustedNames(t *testing.T) {
-	got := DismissCommand(client.Subject{Kind: "cut_off", Service: "a b", Name: "-x'; reboot"})
+	got := finding.DismissCommand(client.Subject{Kind: "cut_off", Service: "a b", Name: "-x'; reboot"})
 	if want := `rollcall dismiss cut_off --service 'a b' -- '-x'\''; reboot'`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -117,7 +118,7 @@ func TestRESTClientMayAcknowledgeInItsNextPoll(t *testing.T) {
 			Transport: ledger.TransportREST, PollInterval: 30 * time.Second,
 			Services: []ledger.Progress{{Name: "web", BehindSince: outageBegan}},
 		}}
-		if got, _ := severityOf(Input{Now: outageBegan.Add(age), Envoys: []ledger.Envoy{envoy}}, KindClientBehind); got != want {
+		if got, _ := severityOf(Input{Now: outageBegan.Add(age), Envoys: []ledger.Envoy{envoy}}, finding.KindClientBehind); got != want {
 			t.Errorf("after %v: got %q, want %q", age, got, want)
 		}
 	}

@@ -2,35 +2,21 @@ package status
 
 import (
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // dismissible marks f as a finding that an operator can dismiss, and suggests the command unless f already has one.
 // f.Since identifies the occurrence, so it must be set, and must not change while the condition lasts.
-func dismissible(kind Kind, f client.Finding) client.Finding {
+func dismissible(kind finding.Kind, f client.Finding) client.Finding {
 	f.Dismiss = client.Subject{Kind: string(kind), Service: f.Service, Name: f.Name}
 	if f.Then == "" {
-		f.Then = DismissCommand(f.Dismiss)
+		f.Then = finding.DismissCommand(f.Dismiss)
 	}
 	return f
-}
-
-// DismissCommand returns the shell command that dismisses the findings of a subject.
-func DismissCommand(s client.Subject) string {
-	words := []string{"rollcall dismiss", s.Kind}
-	if s.Service != "" {
-		words = append(words, "--service", quoteWord(s.Service))
-	}
-	if strings.HasPrefix(s.Name, "-") {
-		words = append(words, "--")
-	}
-	if s.Name != "" {
-		words = append(words, quoteWord(s.Name))
-	}
-	return strings.Join(words, " ")
 }
 
 // withoutDismissed returns a copy of findings without those that an operator has dismissed.
@@ -40,9 +26,10 @@ func withoutDismissed(findings []client.Finding, set dismissal.Set) []client.Fin
 	})
 }
 
-// Dismiss returns the findings in the reports that d would dismiss, each listed once. It also returns d with Through
-// extended to cover them all, because the reporting server's clock may be ahead. reports[0] must be the local report.
-func Dismiss(reports []Report, d dismissal.Dismissal) (covering dismissal.Dismissal, found []client.Finding) {
+// Dismiss returns the findings in the reports that d would dismiss, each listed once. It also returns the
+// dismissals to store. Normally that is d with Through extended to cover them all, because the reporting server's clock
+// may be ahead. reports[0] must be the local report.
+func Dismiss(reports []Report, d dismissal.Dismissal) (covering []dismissal.Dismissal, found []client.Finding) {
 	for _, r := range reports {
 		for _, f := range withoutDismissed(slices.Concat(r.Problems, r.Notes), reports[0].dismissed) {
 			if !d.Matches(f.Dismiss.Kind, f.Dismiss.Service, f.Dismiss.Name) {
@@ -56,5 +43,14 @@ func Dismiss(reports []Report, d dismissal.Dismissal) (covering dismissal.Dismis
 			}
 		}
 	}
-	return d, found
+	if !finding.Lookup(d.Kind).DismissedForGood {
+		return []dismissal.Dismissal{d}, found
+	}
+	// Each subject gets its own dismissal, because one without a service or name would hide the whole kind for ever.
+	d.Through = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
+	for _, f := range found {
+		d.Service, d.Name = f.Dismiss.Service, f.Dismiss.Name
+		covering = append(covering, d)
+	}
+	return covering, found
 }

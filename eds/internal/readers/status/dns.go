@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 )
 
 // checkDNSCollisions reports services that are missing from DNS because another service's name differs only in case.
 func (s *statusBuilder) checkDNSCollisions(taken []dns.Conflict) {
 	for _, t := range taken {
-		s.addProblem(KindDNSNameTaken, client.Finding{
+		s.addProblem(finding.KindDNSNameTaken, client.Finding{
 			Service: t.Service,
 			Text: fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them",
 				t.Service, t.Owner),
@@ -23,13 +24,13 @@ func (s *statusBuilder) checkDNSCollisions(taken []dns.Conflict) {
 // endpoints.
 func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 	for i, name := range gaps.Unnamed {
-		s.addNote(i+1, KindNoDNSName, client.Finding{
+		s.addNote(i+1, finding.KindNoDNSName, client.Finding{
 			Service: name,
 			Text:    name + ": not in DNS because a name must be at most 62 letters, digits, hyphens and underscores",
 		})
 	}
 	for i, c := range gaps.Truncations {
-		s.addNote(i+1, KindDNSTruncated, client.Finding{
+		s.addNote(i+1, finding.KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
 			Text: fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset",

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // This file is the only place that interprets the English text of a finding. It exists for the reports of earlier
@@ -15,10 +16,10 @@ var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 
 // fleetTextOfEarlierRelease stands in for Report.FleetTexts, which releases up to 0.3.0 do not send.
 func fleetTextOfEarlierRelease(f client.Finding) string {
-	switch Kind(f.Kind) {
-	case KindEmpty:
+	switch finding.Kind(f.Kind) {
+	case finding.KindEmpty:
 		return subscriberSuffix.ReplaceAllString(f.Text, "; Envoys ask for it")
-	case KindUnused:
+	case finding.KindUnused:
 		return strings.Replace(f.Text, " of this server", "", 1)
 	default:
 		return f.Text

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -15,12 +16,12 @@ func (s *statusBuilder) checkReportedEnvoys(envoys []client.ReportedEnvoy) {
 		if e.Problem == "" {
 			continue
 		}
-		s.addProblem(KindEnvoyFailing, dismissible(KindEnvoyFailing, client.Finding{
+		s.addProblem(finding.KindEnvoyFailing, dismissible(finding.KindEnvoyFailing, client.Finding{
 			Name:  envoyreports.Name(e),
 			Since: e.ProblemSince,
 			Text: fmt.Sprintf("Envoy %s (%s, listener %s) %s",
 				ledger.Label(e.Node, e.Machine), e.Address, e.Listener, e.Problem),
-			Command: "rollcall clients --node " + quoteWord(e.Node),
+			Command: "rollcall clients --node " + finding.QuoteWord(e.Node),
 		}))
 	}
 }

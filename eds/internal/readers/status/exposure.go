@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -22,7 +23,7 @@ func (s *statusBuilder) checkExposure(in Input) {
 		return
 	}
 	report := func(name string, services []string, reason string) {
-		s.addProblem(KindExposed, client.Finding{
+		s.addProblem(finding.KindExposed, client.Finding{
 			Name: name,
 			Text: fmt.Sprintf("%s may expose internal services (%s): %s",
 				name, sanitize.Clean(strings.Join(sanitize.ShortList(services), ", ")), reason),

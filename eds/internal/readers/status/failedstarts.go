@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -20,7 +21,7 @@ func (s *statusBuilder) checkFailedStarts(in Input) {
 			continue
 		}
 		age := in.Now.Sub(m.Since)
-		f := dismissible(KindCrashLoop, client.Finding{
+		f := dismissible(finding.KindCrashLoop, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Since:   m.Since,
@@ -30,15 +31,15 @@ func (s *statusBuilder) checkFailedStarts(in Input) {
 		})
 		if age >= lossProblemPeriod {
 			notes++
-			s.addNote(notes, KindCrashLoop, f)
+			s.addNote(notes, finding.KindCrashLoop, f)
 			continue
 		}
-		s.addProblem(KindCrashLoop, f)
+		s.addProblem(finding.KindCrashLoop, f)
 		hasAnotherCause := slices.ContainsFunc(s.causes.downByService[m.Service], func(d downEndpoint) bool {
 			return !d.Crashes.IsFailedStart()
 		})
 		if !hasAnotherCause {
-			s.attribute(findingKey(string(KindCrashLoop), f.Service, f.Name), func(effect *client.Finding) bool {
+			s.attribute(findingKey(string(finding.KindCrashLoop), f.Service, f.Name), func(effect *client.Finding) bool {
 				return effect.Service == m.Service && isAboutLostEndpoints(effect)
 			})
 		}

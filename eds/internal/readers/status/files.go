@@ -2,6 +2,7 @@ package status
 
 import (
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -9,7 +10,7 @@ import (
 // checkFiles reports changed files that this server could not reload.
 func (s *statusBuilder) checkFiles(changed []reload.Problem) {
 	for _, f := range changed {
-		s.addProblem(KindFile, client.Finding{
+		s.addProblem(finding.KindFile, client.Finding{
 			Name: f.Files,
 			Text: "cannot reload a changed file, so its previous contents are still in use: " + sanitize.Clean(f.Text),
 		})
@@ -19,7 +20,7 @@ func (s *statusBuilder) checkFiles(changed []reload.Problem) {
 // checkDisk reports why this server cannot write to its data directory.
 func (s *statusBuilder) checkDisk(err error) {
 	if err != nil {
-		s.addProblem(KindDisk, client.Finding{
+		s.addProblem(finding.KindDisk, client.Finding{
 			Text: "cannot write to the disk that holds --data-dir, so changes may be rejected or lost on restart: " +
 				sanitize.Clean(err.Error()),
 		})

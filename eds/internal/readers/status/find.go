@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -69,7 +70,7 @@ func findAll(in Input) statusBuilder {
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkClocks(in)
 	s.checkFlags(in)
-	s.checkCertificates(in, KindCertExpiring)
+	s.checkCertificates(in, finding.KindCertExpiring)
 	s.checkCAExpiry(in.CA)
 	s.checkOtherFleet(in.OtherFleet)
 	s.checkRestore(in.Restore)
@@ -104,27 +105,27 @@ func findAll(in Input) statusBuilder {
 // fleet after startup, and isolated if it cannot reach any endpoint.
 func (s *statusBuilder) checkSelf(in Input) {
 	if !s.Settled {
-		s.addProblem(KindUnsettled, client.Finding{
+		s.addProblem(finding.KindUnsettled, client.Finding{
 			Since: in.Started,
 			Text:  "this server has just started and is still discovering the fleet; Envoys keep their current endpoints",
 		})
 	}
 	if s.Isolated {
-		s.addProblem(KindIsolated,
+		s.addProblem(finding.KindIsolated,
 			client.Finding{Text: "this server cannot reach any endpoint and may be cut off from the network; " +
 				"it is keeping all endpoints in service"})
 	}
 	s.checkDisk(in.DiskError)
 	s.checkSkippedChecks(in)
 	s.checkFiles(in.Files)
-	s.checkCertificates(in, KindCertExpired)
+	s.checkCertificates(in, finding.KindCertExpired)
 	if in.NotifyError != "" {
-		s.addProblem(KindNotifyFailed,
+		s.addProblem(finding.KindNotifyFailed,
 			client.Finding{Text: "notifications cannot be sent: " + sanitize.Clean(in.NotifyError)})
 	}
 }
 
-func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
+func (s *statusBuilder) addProblem(kind finding.Kind, f client.Finding) {
 	f.Kind = string(kind)
 	s.Problems = append(s.Problems, f)
 }
@@ -134,7 +135,7 @@ const alwaysListed = 1
 
 // addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
 // beyond maxListedPerKind are dropped, because the totals in the status cover them.
-func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
+func (s *statusBuilder) addNote(ordinal int, kind finding.Kind, f client.Finding) {
 	f.Kind = string(kind)
 	if ordinal <= maxListedPerKind {
 		s.Notes = append(s.Notes, f)
@@ -146,10 +147,10 @@ func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
 //
 //	The empty service                                              Finding
 //	was retired by an operator                                     none
-//	has no subscribers                                             KindUnused, a note
-//	waits for the first pass of its Consul checks                  KindUnready, a note
-//	has shut down, and no client or route refers to it by name     KindUnused, a note
-//	is in none of these states, so that a client depends on it     KindEmpty, a problem
+//	has no subscribers                                             finding.KindUnused, a note
+//	waits for the first pass of its Consul checks                  finding.KindUnready, a note
+//	has shut down, and no client or route refers to it by name     finding.KindUnused, a note
+//	is in none of these states, so that a client depends on it     finding.KindEmpty, a problem
 func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subscriberCount) {
 	unused, starting := 0, 0
 	for _, svc := range in.Snapshot.Services {
@@ -176,7 +177,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		case isStarting(in, &svc, n.byName > 0 || isRouteTarget(in.Overrides, svc.Name)):
 			starting++
 			f.Text = svc.Name + ": it has just registered, and gets no traffic until its Consul checks pass"
-			s.addNote(starting, KindUnready, f)
+			s.addNote(starting, finding.KindUnready, f)
 			continue
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
@@ -186,15 +187,15 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		default:
 			f.Text = s.withSubscribers(f.Text, n.total)
 			f.Because = s.causes.keyForService(svc.Name)
-			s.addProblem(KindEmpty, f)
+			s.addProblem(finding.KindEmpty, f)
 			continue
 		}
 		if in.ListAll { // An operator can retire only a service that is listed.
-			s.addNote(alwaysListed, KindUnused, f)
+			s.addNote(alwaysListed, finding.KindUnused, f)
 			continue
 		}
 		unused++
-		s.addNote(unused, KindUnused, f)
+		s.addNote(unused, finding.KindUnused, f)
 	}
 }
 
@@ -207,7 +208,7 @@ func (s *statusBuilder) checkGuards(in Input) {
 		}
 		s.Services.Guarded++
 		_, known := svc.Count()
-		s.addProblem(KindGuarded, client.Finding{
+		s.addProblem(finding.KindGuarded, client.Finding{
 			Service: svc.Name,
 			Since:   svc.Guard.Since,
 			Because: s.causes.keyForService(svc.Name),
@@ -255,7 +256,7 @@ func describeEmptyService(now time.Time, svc registry.Service, known int) string
 func (s *statusBuilder) checkSplits(snap *registry.Snapshot) {
 	for _, svc := range snap.Services {
 		if text := svc.Split.Problem(); text != "" {
-			s.addProblem(KindSplit,
+			s.addProblem(finding.KindSplit,
 				client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"})
 		}
 	}
@@ -269,7 +270,7 @@ func (s *statusBuilder) checkRejectedMembers(now time.Time, refusals map[string]
 		if now.Sub(r.Since) < admissionGracePeriod {
 			continue
 		}
-		s.addProblem(KindRefused, client.Finding{
+		s.addProblem(finding.KindRefused, client.Finding{
 			Service: name,
 			Text: fmt.Sprintf("%s: %s rejected: %s",
 				name, plural.Count(r.Members, "member"), sanitize.Clean(r.Reason)),
@@ -284,7 +285,7 @@ func (s *statusBuilder) checkRouteConflicts(snap *registry.Snapshot) {
 		return
 	}
 	for _, c := range snap.Routes.Conflicts {
-		s.addProblem(KindRouteConflict, client.Finding{
+		s.addProblem(finding.KindRouteConflict, client.Finding{
 			Service: c.Service,
 			Name:    c.Route.String(),
 			Text:    fmt.Sprintf("%s was not granted the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason)),

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -60,9 +61,9 @@ func (s *statusBuilder) checkFlags(in Input) {
 				"restart them with the same value", flag, strings.Join(parts, "; ")),
 		}
 		if in.Now.Sub(since) >= flagsGracePeriod {
-			s.addProblem(KindFlagsDiffer, f)
+			s.addProblem(finding.KindFlagsDiffer, f)
 		} else {
-			s.addNote(alwaysListed, KindFlagsDiffer, f) // There are few flags, so each is listed.
+			s.addNote(alwaysListed, finding.KindFlagsDiffer, f) // There are few flags, so each is listed.
 		}
 	}
 }

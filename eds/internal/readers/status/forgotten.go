@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -79,7 +80,7 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		e := in.EmptyServices[name]
 		clients := subscribers[name].byName
 		isNeeded := clients > 0 || (len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name))
-		if !isNeeded || in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
+		if !isNeeded || in.Dismissed.Covers(string(finding.KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}
 		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
@@ -88,13 +89,13 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		} else {
 			text += "; a route leads to it"
 		}
-		s.addProblem(KindEmpty, client.Finding{
+		s.addProblem(finding.KindEmpty, client.Finding{
 			Service: name,
 			Since:   e.Since,
 			Text:    text,
 			Command: "rollcall history " + shellQuote(name),
 			Then:    "rollcall retire " + shellQuote(name),
-			Dismiss: client.Subject{Kind: string(KindEmpty), Service: name},
+			Dismiss: client.Subject{Kind: string(finding.KindEmpty), Service: name},
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -50,10 +51,10 @@ type ExpiringMachine struct {
 func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachines) {
 	s.checkKeyRotation(now, machines.Rotation)
 	for _, m := range machines.Expiring {
-		s.addProblem(KindMachineExpiring, describeExpiringMachine(now, m))
+		s.addProblem(finding.KindMachineExpiring, describeExpiringMachine(now, m))
 	}
 	if since := machines.RevocationsLostSince; !since.IsZero() {
-		s.addProblem(KindRevocationsLost, dismissible(KindRevocationsLost, client.Finding{
+		s.addProblem(finding.KindRevocationsLost, dismissible(finding.KindRevocationsLost, client.Finding{
 			Since: since,
 			Text: "this server started with an empty database and cannot reach another EDS server, so revocations may " +
 				"have been lost; it does not renew machines that it does not know, or accept changes from operators' " +
@@ -83,7 +84,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 		f.Text += "; waiting for " + joinFirst(maxListedPerKind, members)
 	}
 	if now.Sub(r.Since) < rotationOverdueAfter {
-		s.addNote(alwaysListed, KindRevoking, f)
+		s.addNote(alwaysListed, finding.KindRevoking, f)
 		return
 	}
 	if len(r.Holdups) > 0 && r.Holdups[0].Member != uuid.Nil {
@@ -93,7 +94,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 			f.Then += "," + h.Member.String()
 		}
 	}
-	s.addProblem(KindRotationHeld, f)
+	s.addProblem(finding.KindRotationHeld, f)
 }
 
 // String describes the member and why the rotation waits for it.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -31,7 +32,7 @@ func (s *statusBuilder) checkLostEndpoints(in Input) {
 		if !in.Losses.isStillMissing(lost.service, lost.since) {
 			text += "; the service is back to its previous size"
 		}
-		s.addNote(i+1, KindEndpointLost, client.Finding{
+		s.addNote(i+1, finding.KindEndpointLost, client.Finding{
 			Service: lost.service,
 			Name:    lost.addr.String(),
 			Text:    text,

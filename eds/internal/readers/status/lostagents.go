@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -18,7 +19,7 @@ const agentEffectLead = 30 * time.Second
 // effects. Otherwise the agent is the cause of what has happened to the machine's registrations since.
 func (s *statusBuilder) checkLostAgents(in Input) {
 	for _, a := range in.LostAgents {
-		f := dismissible(KindAgentLost, client.Finding{
+		f := dismissible(finding.KindAgentLost, client.Finding{
 			Name:    a.Machine,
 			Since:   a.Since,
 			Text:    a.describe(in.Now),
@@ -29,12 +30,12 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 		} else {
 			// If the machine also has a KindUnconfirmed finding, that is the cause, because it explains the
 			// consequences in more detail.
-			f.Because = findingKey(string(KindUnconfirmed), "", a.Machine)
-			if !in.Dismissed.Covers(string(KindAgentLost), "", a.Machine, a.Since) {
+			f.Because = findingKey(string(finding.KindUnconfirmed), "", a.Machine)
+			if !in.Dismissed.Covers(string(finding.KindAgentLost), "", a.Machine, a.Since) {
 				s.attributeToAgent(in.Snapshot, a)
 			}
 		}
-		s.addProblem(KindAgentLost, f)
+		s.addProblem(finding.KindAgentLost, f)
 	}
 }
 
@@ -73,15 +74,15 @@ func (s *statusBuilder) attributeToAgent(snap *registry.Snapshot, a LostAgent) {
 	for _, c := range s.causes.found {
 		outages[c.key()] = areEffects(c.endpoints)
 	}
-	s.attribute(findingKey(string(KindAgentLost), "", a.Machine), func(f *client.Finding) bool {
+	s.attribute(findingKey(string(finding.KindAgentLost), "", a.Machine), func(f *client.Finding) bool {
 		down := s.causes.downByService[f.Service]
-		switch Kind(f.Kind) {
-		case KindRenewalOverdue:
+		switch finding.Kind(f.Kind) {
+		case finding.KindRenewalOverdue:
 			addr, _ := netip.ParseAddrPort(f.Name) // The name is an endpoint's address or a machine's name.
 			return f.Name == a.Machine || addr.Addr() == a.IP
-		case KindEndpointLost:
+		case finding.KindEndpointLost:
 			return slices.ContainsFunc(down, func(d downEndpoint) bool { return isEffect(d) && d.Addr.String() == f.Name })
-		case KindZoneDown, KindMachineDown, KindVersionDown:
+		case finding.KindZoneDown, finding.KindMachineDown, finding.KindVersionDown:
 			return outages[keyOf(f)]
 		default:
 			return isAboutLostEndpoints(f) && areEffects(down)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -21,7 +22,7 @@ func (s *statusBuilder) checkMaintenance(snap *registry.Snapshot) {
 				text += " (" + reason + ")"
 			}
 			notes++
-			s.addNote(notes, KindOverridePermanent, client.Finding{
+			s.addNote(notes, finding.KindOverridePermanent, client.Finding{
 				Service: svc.Name,
 				Name:    e.Addr.String(),
 				Text:    text,

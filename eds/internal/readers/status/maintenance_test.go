@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -34,15 +35,15 @@ func TestMaintenanceOfEveryEndpointIsAProblemThatGivesTheReason(t *testing.T) {
 	for i := range p.members {
 		p.updateMember(i, enterMaintenance)
 	}
-	p.expectProblem(time.Second, string(KindEmpty), "has been out of service for", "in maintenance: new disk")
+	p.expectProblem(time.Second, string(finding.KindEmpty), "has been out of service for", "in maintenance: new disk")
 }
 
 func TestMaintenanceEndsALossOnlyOnceTheProcessRunsAgain(t *testing.T) {
 	p := poolOf(t, "web")
 	p.setVerdict("web", probe.Dead, 1)
-	p.expectProblem(time.Second, string(KindPartialLoss))
+	p.expectProblem(time.Second, string(finding.KindPartialLoss))
 	p.updateMember(0, enterMaintenance)
-	p.expectProblem(time.Second, string(KindPartialLoss))
+	p.expectProblem(time.Second, string(finding.KindPartialLoss))
 	p.setVerdict("web", probe.Good, 1)
 	p.expectProblem(time.Second, "")
 }

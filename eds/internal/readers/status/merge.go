@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -133,19 +134,19 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	nameBlockedServers(problems.list, reports, local.now, local.Server.ID)
 	nameBlockedServers(notes.list, reports, local.now, local.Server.ID)
 	// These cover one server's clients only, so the fleet-wide results replace them.
-	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool { return s.Kind == string(KindFailing) })
+	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool { return s.Kind == string(finding.KindFailing) })
 	problems.list = append(problems.list, failing...)
 	for _, s := range unreachable {
 		problems.addUnreachable(s, local.Server.ID)
 	}
 	// Neither the findings just added nor those of earlier releases have a start time to compare with a dismissal.
 	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool {
-		return s.Kind == string(KindServerUnreachable) && slices.Contains(local.dismissedServers, s.Name)
+		return s.Kind == string(finding.KindServerUnreachable) && slices.Contains(local.dismissedServers, s.Name)
 	})
 	for _, name := range findUnrequestedServices(local.served, reports) {
 		notes.list = append(notes.list, client.Seen{
 			Finding: client.Finding{
-				Kind:    string(KindUnrequested),
+				Kind:    string(finding.KindUnrequested),
 				Service: name,
 				Command: "rollcall clients",
 				Text: name +
@@ -174,7 +175,7 @@ func supersedesNote(problem, note *client.Finding) bool {
 	if problem.Service != note.Service {
 		return false
 	}
-	if note.Kind == string(KindUnused) {
+	if note.Kind == string(finding.KindUnused) {
 		return true // The note says that nothing depends on the service, so any problem of the service overrules it.
 	}
 	return note.Kind == problem.Kind && note.Name == problem.Name
@@ -214,8 +215,8 @@ func mergeClientStats(v *client.Verdict, reports []Report, local Report) (failin
 //
 //	The reporting server                                  What is used
 //	has settled, or no server has                         all of its problems and notes
-//	has not settled, within startupGracePeriod of start   only its KindUnsettled problem, as a note
-//	has not settled, after that                           only its KindUnsettled problem
+//	has not settled, within startupGracePeriod of start   only its finding.KindUnsettled problem, as a note
+//	has not settled, after that                           only its finding.KindUnsettled problem
 func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet) {
 	gossipAddrs := make(map[string]string, len(reports))
 	anySettled := false
@@ -233,7 +234,7 @@ func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet)
 		}
 		for _, f := range r.Problems {
 			switch {
-			case f.Kind != string(KindUnsettled):
+			case f.Kind != string(finding.KindUnsettled):
 			case now.Sub(f.Since) < startupGracePeriod:
 				notes.add(r, []client.Finding{f}) // Clients can use another server in the meantime.
 			default:
@@ -247,12 +248,12 @@ func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet)
 // targetCommands adds --at to a problem's suggested commands where necessary. Clients and guards are local to each
 // server, so the commands must go to the servers that see the problem.
 func targetCommands(p *client.Seen, localID string) {
-	switch Kind(p.Kind) {
-	case KindClientNACK, KindClientBehind, KindClientDenied:
+	switch finding.Kind(p.Kind) {
+	case finding.KindClientNACK, finding.KindClientBehind, finding.KindClientDenied:
 		if !slices.Contains(p.SeenBy, localID) {
 			p.Command += " --at " + p.SeenBy[0]
 		}
-	case KindGuarded:
+	case finding.KindGuarded:
 		var commands []string
 		for _, server := range p.SeenBy {
 			command := "rollcall guards release "
@@ -332,14 +333,6 @@ type findingSet struct {
 	gossipAddrs map[string]string // Gossip addresses by server ID.
 }
 
-// perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
-// servers can have the same problem independently.
-var perServerKinds = []Kind{
-	KindRestored, KindOtherFleet,
-	KindUnsettled, KindIsolated, KindDisk, KindChecksSkipped, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
-	KindRevocationsLost,
-}
-
 // add merges one server's findings into the set. What happens to a finding depends on what the set has about the same
 // thing:
 //
@@ -376,13 +369,13 @@ func (set *findingSet) add(r Report, found []client.Finding) {
 
 // rewordForFleet rewrites a finding of r whose text only makes sense from that server's point of view.
 func (r Report) rewordForFleet(f client.Finding) client.Finding {
-	switch kind := Kind(f.Kind); {
-	case slices.Contains(perServerKinds, kind):
+	switch kind := finding.Kind(f.Kind); {
+	case finding.Lookup(f.Kind).Scope == finding.OneServer:
 		f.Name = strings.TrimSpace(r.GossipAddr + " " + f.Name) // The address keeps it apart from other servers' findings.
 		f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
-	case kind == KindServerDisagrees:
+	case kind == finding.KindServerDisagrees:
 		f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
-	case kind == KindServerUnreachable:
+	case kind == finding.KindServerUnreachable:
 		f.Text = unreachableText(f.Name)
 	case r.FleetTexts[f.Text] != "":
 		f.Text = r.FleetTexts[f.Text]
@@ -395,8 +388,7 @@ func (r Report) rewordForFleet(f client.Finding) client.Finding {
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
 func (set *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
-	isAboutTwoServers := f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)
-	if !isAboutTwoServers || s.Kind != f.Kind {
+	if s.Kind != f.Kind || finding.Lookup(f.Kind).Scope != finding.TwoServers {
 		return false
 	}
 	return s.Name == r.GossipAddr && set.gossipAddrs[s.SeenBy[0]] == f.Name
@@ -405,7 +397,7 @@ func (set *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding
 // addUnreachable adds a problem for a server that did not send its report, unless the set already has one.
 func (set *findingSet) addUnreachable(server client.Server, reporterID string) {
 	f := client.Finding{
-		Kind:    string(KindServerUnreachable),
+		Kind:    string(finding.KindServerUnreachable),
 		Name:    server.Address,
 		Text:    unreachableText(server.Address),
 		Command: "rollcall members",

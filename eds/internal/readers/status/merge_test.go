@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -16,16 +17,16 @@ func reportFrom(id string, problems ...client.Finding) Report {
 	return Report{GossipAddr: "10.0.0." + id + ":7946", Status: client.Status{Server: client.Server{ID: id}, Settled: true, Problems: problems}}
 }
 
-func finding(kind Kind, service, name, text string) client.Finding {
+func newFinding(kind finding.Kind, service, name, text string) client.Finding {
 	return client.Finding{Kind: string(kind), Service: service, Name: name, Text: text}
 }
 
 func TestEachServerGivesTheSameVerdict(t *testing.T) {
-	empty := finding(KindEmpty, "web", "", "web: 0 of 3 endpoints in service; 1 Envoy asks for it")
-	refusing := finding(KindClientNACK, "", "Envoy edge-1", "Envoy edge-1 refuses an update")
-	disk := finding(KindDisk, "", "", "the last write to this server's disk failed")
+	empty := newFinding(finding.KindEmpty, "web", "", "web: 0 of 3 endpoints in service; 1 Envoy asks for it")
+	refusing := newFinding(finding.KindClientNACK, "", "Envoy edge-1", "Envoy edge-1 refuses an update")
+	disk := newFinding(finding.KindDisk, "", "", "the last write to this server's disk failed")
 	a, b := reportFrom("1", empty, disk), reportFrom("2", refusing, empty)
-	b.Notes = []client.Finding{finding(KindUnused, "web", "", "no Envoy of this server asks for it")}
+	b.Notes = []client.Finding{newFinding(finding.KindUnused, "web", "", "no Envoy of this server asks for it")}
 	b.Clients.Connected, a.Clients.Connected = 1, 2
 	var said [2][]string
 	for i, reports := range [][]Report{{a, b}, {b, a}} {
@@ -50,10 +51,10 @@ func TestEachServerGivesTheSameVerdict(t *testing.T) {
 }
 
 func TestCauseThatOneServerKnowsCountsForAll(t *testing.T) {
-	alone := finding(KindFailsRequests, "web", "10.0.0.1:80", "")
+	alone := newFinding(finding.KindFailsRequests, "web", "10.0.0.1:80", "")
 	caused := alone
 	caused.Because = "zone b"
-	if v := MergeReports([]Report{reportFrom("1", alone), reportFrom("2", finding(KindZoneDown, "", "b", ""), caused)}, nil); len(v.Problems) != 2 || v.Problems[1].Because != "zone b" {
+	if v := MergeReports([]Report{reportFrom("1", alone), reportFrom("2", newFinding(finding.KindZoneDown, "", "b", ""), caused)}, nil); len(v.Problems) != 2 || v.Problems[1].Because != "zone b" {
 		t.Errorf("%+v", v.Problems)
 	}
 }
@@ -76,8 +77,8 @@ func TestEnvoyOfSeveralServersCountsOnce(t *testing.T) {
 
 // A server of an earlier release says in its text alone what a problem is about.
 func TestProblemOfAnEarlierReleaseIsTheSame(t *testing.T) {
-	now, then := finding(KindFailsRequests, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), finding(KindFailsRequests, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
-	other := finding(KindFailsRequests, "web", "", "web: all requests to 10.0.0.2:80 fail")
+	now, then := newFinding(finding.KindFailsRequests, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), newFinding(finding.KindFailsRequests, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
+	other := newFinding(finding.KindFailsRequests, "web", "", "web: all requests to 10.0.0.2:80 fail")
 	if v := MergeReports([]Report{reportFrom("1", now), reportFrom("2", then, other)}, nil); len(v.Problems) != 2 || len(v.Problems[0].SeenBy) != 2 {
 		t.Errorf("%+v", v.Problems)
 	}
@@ -90,7 +91,7 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 		t.Helper()
 		var names []string
 		for _, n := range MergeReports([]Report{a, b}, nil).Notes {
-			if n.Kind == string(KindUnrequested) {
+			if n.Kind == string(finding.KindUnrequested) {
 				names = append(names, n.Service)
 			}
 		}
@@ -108,7 +109,7 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 }
 
 func TestFailuresOfAllClientsCountTogether(t *testing.T) {
-	a, b := reportFrom("1", finding(KindFailing, "web", "", "web: 50 % of the requests fail")), reportFrom("2")
+	a, b := reportFrom("1", newFinding(finding.KindFailing, "web", "", "web: 50 % of the requests fail")), reportFrom("2")
 	a.maxFailureRatio, b.maxFailureRatio = DefaultMaxFailed, DefaultMaxFailed
 	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
 	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
@@ -119,15 +120,15 @@ func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 }
 
 func TestCommandsAskTheServerThatKnows(t *testing.T) {
-	guard := finding(KindGuarded, "web", "", "")
-	v := MergeReports([]Report{reportFrom("1", guard), reportFrom("2", guard, client.Finding{Kind: string(KindClientNACK), Name: "Envoy edge", Command: "rollcall clients"})}, nil)
+	guard := newFinding(finding.KindGuarded, "web", "", "")
+	v := MergeReports([]Report{reportFrom("1", guard), reportFrom("2", guard, client.Finding{Kind: string(finding.KindClientNACK), Name: "Envoy edge", Command: "rollcall clients"})}, nil)
 	if v.Problems[0].Then != "rollcall guards release web && rollcall guards release --at 2 web" || v.Problems[1].Command != "rollcall clients --at 2" {
 		t.Errorf("%+v", v.Problems)
 	}
 }
 
 func TestServerThatStartsBesideAnotherIsNoProblem(t *testing.T) {
-	a, b := reportFrom("1"), reportFrom("2", client.Finding{Kind: string(KindUnsettled), Since: now}, finding(KindEmpty, "web", "", "it knows no endpoint yet"))
+	a, b := reportFrom("1"), reportFrom("2", client.Finding{Kind: string(finding.KindUnsettled), Since: now}, newFinding(finding.KindEmpty, "web", "", "it knows no endpoint yet"))
 	b.Settled, a.Services.Known = false, 7
 	for after, want := range map[time.Duration]string{time.Second: "", time.Minute: "unsettled"} {
 		for i, reports := range [][]Report{{a, b}, {b, a}} {

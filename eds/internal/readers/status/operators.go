@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -54,7 +55,7 @@ func (s *statusBuilder) checkPins(in Input) {
 				"other endpoints are healthy but get no traffic"))
 			f.Then = "rollcall unpin " + shellQuote(svc.Name)
 		}
-		s.addProblem(KindPinned, f)
+		s.addProblem(finding.KindPinned, f)
 	}
 }
 
@@ -113,11 +114,11 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
 			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]),
 			roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))
-		s.addProblem(KindDrained, f)
+		s.addProblem(finding.KindDrained, f)
 		for i := range s.Problems {
-			if p := &s.Problems[i]; p.Kind == string(KindEmpty) {
+			if p := &s.Problems[i]; p.Kind == string(finding.KindEmpty) {
 				if _, found := slices.BinarySearch(emptied[o], p.Service); found {
-					p.Because = findingKey(string(KindDrained), "", f.Name)
+					p.Because = findingKey(string(finding.KindDrained), "", f.Name)
 				}
 			}
 		}
@@ -145,19 +146,19 @@ func (s *statusBuilder) checkRamps(in Input) {
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.GroupOf(r.Split.TagValue(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
 				f.Text += "; stop its endpoints, or try again with rollcall split"
-				s.addProblem(KindRampStopped, f)
+				s.addProblem(finding.KindRampStopped, f)
 				continue
 			}
 			f.Then = "rollcall split " + shellQuote(r.Service) + " auto"
 			hasDied := func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }
 			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed, hasDied) {
-				s.addProblem(KindRampStopped, f)
+				s.addProblem(finding.KindRampStopped, f)
 				continue
 			}
 			notes++
-			s.addNote(notes, KindRampStopped, f)
+			s.addNote(notes, finding.KindRampStopped, f)
 		case r.Rollback == nil && isPausedAutomatically(r):
-			s.addProblem(KindRampStopped, client.Finding{
+			s.addProblem(finding.KindRampStopped, client.Finding{
 				Service: r.Service,
 				Name:    r.Split.GroupName(0),
 				Since:   r.CourseChange.Since,
@@ -196,10 +197,10 @@ func (s *statusBuilder) checkLosses(in Input) {
 			plural.Count(l.PreviousSize, "endpoint"), roundDuration(age),
 			plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
-			s.addProblem(KindPartialLoss, f)
+			s.addProblem(finding.KindPartialLoss, f)
 		} else {
 			notes++
-			s.addNote(notes, KindPartialLoss, f)
+			s.addNote(notes, finding.KindPartialLoss, f)
 		}
 	}
 }
@@ -227,7 +228,7 @@ func findFailingServices(
 	for _, name := range names {
 		n := traffic[name]
 		found = append(found, client.Finding{
-			Kind:    string(KindFailing),
+			Kind:    string(finding.KindFailing),
 			Service: name,
 			Command: "rollcall hosts " + shellQuote(name),
 			Because: causes.keyForService(name),

@@ -6,46 +6,9 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
-
-// kindOrder is the order in which problems are listed: causes shared by several services, then operators' changes,
-// services, single endpoints, clients, and finally EDS servers.
-var kindOrder = []Kind{
-	KindExposed, KindOtherFleet, KindIsolated, KindEnvoyFailing, KindUnconfirmed, KindDrainMissed,
-	KindZoneDown, KindMachineDown, KindCrashLoop, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
-	KindRegistrationRejected, KindServiceReplaced,
-	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
-	KindFailsRequests, KindStalled, KindPartition,
-	KindAgentLost, KindEngineLost, KindClonedMachine,
-	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert, KindSiteCert,
-	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
-	KindRevocationsLost, KindRotationHeld, KindMachineExpiring,
-	KindRestored, KindDisk, KindChecksSkipped, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
-}
-
-// rankOf returns the position of a kind in kindOrder. Unknown kinds, which come from newer releases, sort last.
-func rankOf(kind Kind) int {
-	if i := slices.Index(kindOrder, kind); i >= 0 {
-		return i
-	}
-	return len(kindOrder)
-}
-
-// causedByKinds maps a kind of problem to the kinds that can cause it within the same service. The first one present is
-// taken as the cause.
-var causedByKinds = map[Kind][]Kind{
-	KindEmpty:       {KindPinned},
-	KindPartialLoss: {KindPinned, KindGuarded, KindFailsRequests},
-	KindFailing:     {KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindStalled, KindPartition, KindSplit},
-}
-
-// coveredByKinds maps a kind of note to the kinds of broader findings that already cover it within the same service.
-var coveredByKinds = map[Kind][]Kind{
-	KindPartialLoss:  {KindEmpty},
-	KindEndpointLost: {KindPartialLoss, KindEmpty},
-	KindUnused:       {KindPartialLoss},
-}
 
 // findingKey returns the string by which Finding.Because refers to a finding.
 func findingKey(kind, service, name string) string {
@@ -55,7 +18,7 @@ func findingKey(kind, service, name string) string {
 func keyOf(f *client.Finding) string { return findingKey(f.Kind, f.Service, f.Name) }
 
 // problemList orders problems by root cause. A problem's cause is the finding whose key is in its Because field, or
-// else a problem of the same service whose kind is in causedByKinds. Following the causes leads to the root. For
+// else a problem of the same service whose kind is in Row.CausedBy. Following the causes leads to the root. For
 // example, requests fail because a service is empty, which is because it is pinned to dead endpoints, so the pin is
 // listed first and the other two refer to it.
 //
@@ -71,7 +34,7 @@ func (p problemList[T]) findingAt(i int) *client.Finding { return p.finding(&p.l
 // is followed by its effects.
 func (p problemList[T]) sortByCause() []T {
 	causes := p.rootCauses()
-	rank := func(i int) int { return rankOf(Kind(p.findingAt(i).Kind)) }
+	rank := func(i int) int { return finding.Rank(p.findingAt(i).Kind) }
 	order := make([]int, len(p.list))
 	for i, cause := range causes {
 		f := p.findingAt(i)
@@ -113,7 +76,7 @@ func (p problemList[T]) linkNotes(notes []T) {
 	for i := range notes {
 		f := p.finding(&notes[i])
 		causeOfNote := f.Because
-		for _, kind := range coveredByKinds[Kind(f.Kind)] {
+		for _, kind := range finding.Lookup(f.Kind).CoveredBy {
 			if c := findingKey(string(kind), f.Service, ""); causeOfNote == "" && causes[c] != "" {
 				causeOfNote = c
 			}
@@ -141,7 +104,7 @@ func (p problemList[T]) rootCauses() []int {
 			continue
 		}
 		causeOf[i] = i
-		for _, kind := range causedByKinds[Kind(f.Kind)] {
+		for _, kind := range finding.Lookup(f.Kind).CausedBy {
 			if cause, known := byKindAndService[[2]string{string(kind), f.Service}]; known && f.Service != "" {
 				causeOf[i] = cause
 				break

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // OtherFleet lists the machines of another fleet that keep contacting a newly founded one.
@@ -22,7 +23,7 @@ func (s *statusBuilder) checkOtherFleet(other OtherFleet) {
 	for i, addr := range other.Senders {
 		addresses[i] = addr.String()
 	}
-	s.addProblem(KindOtherFleet, dismissible(KindOtherFleet, client.Finding{
+	s.addProblem(finding.KindOtherFleet, dismissible(finding.KindOtherFleet, client.Finding{
 		Since: other.FoundedAt,
 		Text: "this fleet is new, but it keeps receiving another fleet's gossip from " +
 			joinFirst(maxListedPerKind, addresses) + "; if this server was rebuilt and belongs to that fleet, " +

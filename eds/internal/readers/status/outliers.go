@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -37,11 +38,11 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			if len(nodes) > 0 {
 				text += "; reported by " + nameEnvoys(nodes)
 			}
-			s.addProblem(KindPartition, client.Finding{
+			s.addProblem(finding.KindPartition, client.Finding{
 				Service: svc.Name,
 				Name:    outlier.Addr.String() + " from " + zone,
 				Command: "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String(),
-				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
+				Because: findingKey(string(finding.KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
 				Text:    text,
 			})
 		}
@@ -63,11 +64,11 @@ func (s *statusBuilder) checkOutliers(in Input) {
 		name := zoneaware.NameOf(zone)
 		n := unreachableByZone[zone]
 		isReportedDown := slices.ContainsFunc(s.causes.found, func(c *cause) bool {
-			return c.findingID() == causeKey{kind: KindZoneDown, name: name}
+			return c.findingID() == causeKey{kind: finding.KindZoneDown, name: name}
 		})
 		if n > 1 && !isReportedDown {
 			s.Problems = append(s.Problems, client.Finding{
-				Kind:    string(KindZoneDown),
+				Kind:    string(finding.KindZoneDown),
 				Name:    name,
 				Command: "rollcall hosts",
 				Text: fmt.Sprintf("zone %s: requests from this zone to %d endpoints fail, "+
@@ -82,7 +83,7 @@ const possibleCauses = "; they either get 5xx responses or cannot connect"
 
 // addFailingEndpoint reports an endpoint that fails all requests of the given clients, which may be unknown.
 func (s *statusBuilder) addFailingEndpoint(service string, addr netip.AddrPort, nodes []string, ending string) {
-	s.addProblem(KindFailsRequests, client.Finding{
+	s.addProblem(finding.KindFailsRequests, client.Finding{
 		Service: service,
 		Name:    addr.String(),
 		Command: "rollcall why " + shellQuote(service) + " " + addr.String(),

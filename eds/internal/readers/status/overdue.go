@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -37,7 +38,7 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		}
 	}
 	for i, machine := range machines {
-		s.addNote(1+i, KindRenewalOverdue, client.Finding{
+		s.addNote(1+i, finding.KindRenewalOverdue, client.Finding{
 			Name: machine.String(),
 			Text: fmt.Sprintf("lost contact with the agent on machine %s; %s, but new endpoints will not be registered; "+
 				"check that rollcall agent is running there",
@@ -50,7 +51,7 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		if i < maxListedPerKind && hasAgentShutDown(snap, m.Endpoint.Addr.Addr()) {
 			advice = "the agent on its machine has shut down, so start it again if the application registers through it"
 		}
-		s.addNote(1+len(machines)+i, KindRenewalOverdue, client.Finding{
+		s.addNote(1+len(machines)+i, finding.KindRenewalOverdue, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; %s",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -24,7 +25,7 @@ func TestSilentAgentIsOneNoteThatNamesItsMachine(t *testing.T) {
 	p.updateMember(0, late(true))
 	p.updateMember(3, late(true))
 	p.updateMember(1, late(false))
-	notes := slices.DeleteFunc(p.expectProblem(time.Minute, "").Notes, func(f client.Finding) bool { return f.Kind != string(KindRenewalOverdue) })
+	notes := slices.DeleteFunc(p.expectProblem(time.Minute, "").Notes, func(f client.Finding) bool { return f.Kind != string(finding.KindRenewalOverdue) })
 	if len(notes) != 2 {
 		t.Fatalf("the notes are %+v, want one of the agent and one of the program", notes)
 	}

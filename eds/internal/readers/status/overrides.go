@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
@@ -29,7 +30,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			if uuid.Validate(o.Endpoint) == nil {
 				end = "lasts until its process exits"
 			}
-			s.addNote(permanentNotes, KindOverridePermanent, client.Finding{
+			s.addNote(permanentNotes, finding.KindOverridePermanent, client.Finding{
 				Service: o.Service,
 				Text: fmt.Sprintf("%s %s, set on %s%s",
 					describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
@@ -39,7 +40,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			})
 		case end.Sub(in.Now) < expiryNoticePeriod:
 			s.Overrides.EndingSoon++
-			s.addNote(s.Overrides.EndingSoon, KindOverrideExpiring, client.Finding{
+			s.addNote(s.Overrides.EndingSoon, finding.KindOverrideExpiring, client.Finding{
 				Service: o.Service,
 				Text: fmt.Sprintf("%s expires in %s%s",
 					describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -79,14 +80,14 @@ func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
 	maps.DeleteFunc(unreached, func(ip netip.Addr, _ bool) bool { return working[ip] })
 	r.Unreached = slices.SortedFunc(maps.Keys(unreached), netip.Addr.Compare)
 	for _, c := range s.causes.found {
-		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && c.kind != KindVersionDown {
+		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && c.kind != finding.KindVersionDown {
 			r.Outages = append(r.Outages, o)
 		}
 	}
 	// A machine with a single endpoint is not a shared cause, and appears only as the guard of that endpoint's service.
 	for _, svc := range snap.Services {
 		held := slices.DeleteFunc(slices.Clone(s.causes.downByService[svc.Name]), func(d downEndpoint) bool { return !d.Held })
-		if o, ok := newOutage(findingKey(string(KindGuarded), svc.Name, ""), "", held); ok {
+		if o, ok := newOutage(findingKey(string(finding.KindGuarded), svc.Name, ""), "", held); ok {
 			r.Outages = append(r.Outages, o)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -20,7 +21,7 @@ func (c *causeIndex) addRegionCauses(snap *registry.Snapshot, upCounts map[strin
 	first := len(c.found)
 	addCauses(c, snap, upCounts, func(_ string, e *registry.Endpoint) string {
 		return e.Locality.Region
-	}, func(region string) causeKey { return causeKey{KindZoneDown, "", region} })
+	}, func(region string) causeKey { return causeKey{finding.KindZoneDown, "", region} })
 	for _, found := range c.found[first:] {
 		zone := found.endpoints[0].Locality
 		found.region = zone.Region

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -58,7 +59,7 @@ func TestServerThatWasLostEarlierIsNotAttributedToTheRegion(t *testing.T) {
 	if name := s.Problems[0].Name; name != "eu/c" {
 		t.Errorf("the problem's name is %q, want that of the region's only zone", name)
 	}
-	if last := s.Problems[len(s.Problems)-1]; last.Kind != string(KindServerUnreachable) || last.Because != "" {
+	if last := s.Problems[len(s.Problems)-1]; last.Kind != string(finding.KindServerUnreachable) || last.Because != "" {
 		t.Errorf("the last problem is %+v, want the server as a problem of its own", last)
 	}
 }
@@ -74,7 +75,7 @@ func TestCutOffEnvoyIsAttributedToARegionOnlyIfBothWereLostTogether(t *testing.T
 		p.setVerdict("web", probe.Silent, 1, 2)
 		p.setVerdict("cart", probe.Silent, 1, 2)
 		s := p.expectProblem(time.Second, "zone", "region us")
-		if last := s.Problems[len(s.Problems)-1]; last.Kind != string(KindClientCutOff) || last.Because != want {
+		if last := s.Problems[len(s.Problems)-1]; last.Kind != string(finding.KindClientCutOff) || last.Because != want {
 			t.Errorf("after %s of silence, the last problem is %+v, want the Envoy with the cause %q", silentFor, last, want)
 		}
 	}
@@ -93,7 +94,7 @@ func TestEnvoyWithOnlyARegionIsNotReportedIfTheRegionHasEndpoints(t *testing.T) 
 		endpoint.Locality.Region, envoy.Locality.Region = "eu", region
 		var s statusBuilder
 		s.checkZones(Input{ZoneScope: zoneaware.Region, Snapshot: settled(service("web", endpoint)), Envoys: []ledger.Envoy{envoy}})
-		if got := slices.ContainsFunc(s.Notes, func(f client.Finding) bool { return f.Kind == string(KindNoZone) }); got != want {
+		if got := slices.ContainsFunc(s.Notes, func(f client.Finding) bool { return f.Kind == string(finding.KindNoZone) }); got != want {
 			t.Errorf("with an Envoy in region %s, the notes are %v", region, s.Notes)
 		}
 	}

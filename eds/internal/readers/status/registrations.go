@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -34,10 +35,10 @@ func (s *statusBuilder) checkRejectedRegistrations(in Input) {
 		svc, _ := in.Snapshot.Find(r.Service)
 		name := sanitize.Clean(r.Service)
 		if r.IsResolved(in.Snapshot) ||
-			in.Dismissed.Covers(string(KindRegistrationRejected), name, r.Sender.String(), r.Since) {
+			in.Dismissed.Covers(string(finding.KindRegistrationRejected), name, r.Sender.String(), r.Since) {
 			continue
 		}
-		finding := dismissible(KindRegistrationRejected, client.Finding{
+		found := dismissible(finding.KindRegistrationRejected, client.Finding{
 			Service: name,
 			Name:    r.Sender.String(),
 			Since:   r.Since,
@@ -45,11 +46,11 @@ func (s *statusBuilder) checkRejectedRegistrations(in Input) {
 				cmp.Or(name, "a service without a name"), r.Sender, sanitize.Clean(r.Reason)),
 		})
 		if served, _ := svc.Count(); served == 0 {
-			s.addProblem(KindRegistrationRejected, finding)
+			s.addProblem(finding.KindRegistrationRejected, found)
 			continue
 		}
 		notes++
-		s.addNote(notes, KindRegistrationRejected, finding)
+		s.addNote(notes, finding.KindRegistrationRejected, found)
 	}
 }
 
@@ -83,7 +84,7 @@ func (s *statusBuilder) checkReplacedServices(in Input) {
 		if r.IsResolved(in.Snapshot) {
 			continue
 		}
-		s.addProblem(KindServiceReplaced, client.Finding{
+		s.addProblem(finding.KindServiceReplaced, client.Finding{
 			Service: r.Service,
 			Name:    r.Addr.String(),
 			Since:   r.Since,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
@@ -23,7 +24,7 @@ func TestRejectedRegistrationIsAProblemOnlyWithoutAnEndpoint(t *testing.T) {
 	}
 	texts := func(findings []client.Finding) (list []string) {
 		for _, f := range findings {
-			if f.Kind == string(KindRegistrationRejected) {
+			if f.Kind == string(finding.KindRegistrationRejected) {
 				list = append(list, f.Text)
 			}
 		}
@@ -60,7 +61,7 @@ func TestRejectedRegistrationCanBeDismissedUntilItHappensAnew(t *testing.T) {
 	}
 	reject()
 	d, found := Dismiss([]Report{ReportOf(p.in)}, dismissal.Dismissal{Kind: "rejected", Service: "pya", Name: "10.0.0.7"})
-	p.in.Dismissed = dismissal.Set{d}
+	p.in.Dismissed = d
 	if p.expectProblem(time.Hour, ""); len(found) != 1 {
 		t.Errorf("dismissed %+v", found)
 	}

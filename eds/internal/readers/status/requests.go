@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
@@ -22,7 +23,7 @@ func (s *statusBuilder) checkStalledEndpoints(in Input) {
 				continue
 			}
 			args := shellQuote(svc.Name) + " " + stalled.Addr.String()
-			s.addProblem(KindStalled, client.Finding{
+			s.addProblem(finding.KindStalled, client.Finding{
 				Service: svc.Name,
 				Name:    stalled.Addr.String(),
 				Since:   stalled.Since,
@@ -47,7 +48,7 @@ func (s *statusBuilder) checkPenalties(in Input) {
 			if _, isReported := in.FailingPaths[svc.Name][ep.Addr]; isReported {
 				continue
 			}
-			s.addProblem(KindFailsRequests, client.Finding{
+			s.addProblem(finding.KindFailsRequests, client.Finding{
 				Service: svc.Name,
 				Name:    ep.Addr.String(),
 				Command: "rollcall why " + shellQuote(svc.Name) + " " + ep.Addr.String(),

@@ -3,6 +3,7 @@ package status
 import (
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -23,7 +24,7 @@ func TestStalledEndpointIsReportedWhileItsHealthCheckPasses(t *testing.T) {
 		problems := Evaluate(Input{Now: now, Snapshot: settled(web), Stalled: map[string][]loadstats.StalledEndpoint{
 			"web": {{Addr: web.Endpoints[0].Addr, Requests: 12}},
 		}}).Problems
-		if len(problems) != tt.want || (tt.want > 0 && problems[0].Kind != string(KindStalled)) {
+		if len(problems) != tt.want || (tt.want > 0 && problems[0].Kind != string(finding.KindStalled)) {
 			t.Errorf("%s: the problems are %+v", name, problems)
 		}
 	}
@@ -35,7 +36,7 @@ func TestPenalizedEndpointIsReportedOnce(t *testing.T) {
 	for _, outliers := range [][]registry.Outlier{web.Outliers, nil} {
 		web.Outliers = outliers
 		problems := Evaluate(Input{Now: now, Snapshot: settled(web)}).Problems
-		if len(problems) != 1 || problems[0].Kind != string(KindFailsRequests) {
+		if len(problems) != 1 || problems[0].Kind != string(finding.KindFailsRequests) {
 			t.Errorf("with the outliers %v, the problems are %+v", outliers, problems)
 		}
 	}

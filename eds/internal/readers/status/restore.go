@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // Restore says that this server's data was replaced with an older copy, and that no operator has dismissed it yet.
@@ -32,7 +33,7 @@ func (s *statusBuilder) checkRestore(r *Restore) {
 		cause = "its data seems to be an old copy, because the machine " + r.RevealedBy + " has a newer gossip key"
 	}
 	admitted := cmp.Or(joinFirst(maxAdmittedListed, r.Admitted), "none yet")
-	s.addProblem(KindRestored, dismissible(KindRestored, client.Finding{
+	s.addProblem(finding.KindRestored, dismissible(finding.KindRestored, client.Finding{
 		Text: cause + "; later revocations may be lost, so repeat them before you dismiss this; " +
 			"machines that have been let back in: " + admitted,
 		Since:   r.Since,

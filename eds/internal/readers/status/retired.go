@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -24,7 +25,7 @@ func hasShutDown(svc *registry.Service) bool {
 // retirable marks a finding about a service without endpoints as one that `rollcall retire` dismisses. The command is
 // suggested only after a normal shutdown, because after a crash it would hide an outage.
 func retirable(svc *registry.Service, f client.Finding) client.Finding {
-	f.Dismiss = client.Subject{Kind: string(KindEmpty), Service: svc.Name}
+	f.Dismiss = client.Subject{Kind: string(finding.KindEmpty), Service: svc.Name}
 	if hasShutDown(svc) {
 		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}
@@ -33,7 +34,7 @@ func retirable(svc *registry.Service, f client.Finding) client.Finding {
 
 // isRetired reports whether an operator has retired a service since its last endpoint went out of service.
 func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
-	return !isServing(svc) && dismissed.Covers(string(KindEmpty), svc.Name, "", retirableSince(svc))
+	return !isServing(svc) && dismissed.Covers(string(finding.KindEmpty), svc.Name, "", retirableSince(svc))
 }
 
 // retirableSince returns the earliest time at which a `rollcall retire` applies to the current outage of an empty

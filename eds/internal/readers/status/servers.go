@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -34,9 +35,9 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 				Since:   peer.LastContact,
 			}
 			if !f.Since.IsZero() {
-				f = dismissible(KindServerUnreachable, f)
+				f = dismissible(finding.KindServerUnreachable, f)
 			}
-			s.addProblem(KindServerUnreachable, f)
+			s.addProblem(finding.KindServerUnreachable, f)
 		case !peer.Agrees:
 			text := fmt.Sprintf("EDS server %s sends its Envoys different endpoints than this server does", peer.Address)
 			// Registered.By is only set for endpoints that registered over HTTP, which an older release does not serve.
@@ -44,7 +45,7 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 			if peer.IsLegacy && slices.ContainsFunc(snap.Members, isRegistered) {
 				text += ": it runs an older release that does not support HTTP registration; upgrade it"
 			}
-			s.addProblem(KindServerDisagrees,
+			s.addProblem(finding.KindServerDisagrees,
 				client.Finding{Name: peer.Address, Text: text, Command: "rollcall status --at " + peer.ID.String()})
 		}
 	}
@@ -54,7 +55,7 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 func findDismissedServers(in Input) (addresses []string) {
 	for _, peer := range in.Servers {
 		if !peer.Reached && !peer.LastContact.IsZero() &&
-			in.Dismissed.Covers(string(KindServerUnreachable), "", peer.Address, peer.LastContact) {
+			in.Dismissed.Covers(string(finding.KindServerUnreachable), "", peer.Address, peer.LastContact) {
 			addresses = append(addresses, peer.Address)
 		}
 	}

@@ -2,6 +2,7 @@ package status
 
 import (
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -10,12 +11,12 @@ import (
 func (s *statusBuilder) checkSiteCertificates(findings []sitecerts.Finding) {
 	notes := 0
 	for _, f := range findings {
-		finding := client.Finding{Name: f.Host, Text: sanitize.Clean(f.Text), Since: f.Since, Command: "rollcall certs list"}
+		found := client.Finding{Name: f.Host, Text: sanitize.Clean(f.Text), Since: f.Since, Command: "rollcall certs list"}
 		if f.IsProblem {
-			s.addProblem(KindSiteCert, finding)
+			s.addProblem(finding.KindSiteCert, found)
 			continue
 		}
 		notes++
-		s.addNote(notes, KindSiteCert, finding)
+		s.addNote(notes, finding.KindSiteCert, found)
 	}
 }

@@ -3,6 +3,7 @@ package status
 import (
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 )
 
@@ -11,7 +12,7 @@ func TestSiteCertificatesAreNotesOrProblems(t *testing.T) {
 		{Host: "cart.example.org", Text: "has no certificate yet"},
 		{Host: "shop.example.org", Text: "has expired", IsProblem: true},
 	}})
-	if len(got.Problems) != 1 || got.Problems[0].Name != "shop.example.org" || got.Problems[0].Kind != string(KindSiteCert) {
+	if len(got.Problems) != 1 || got.Problems[0].Name != "shop.example.org" || got.Problems[0].Kind != string(finding.KindSiteCert) {
 		t.Errorf("the problems are %+v", got.Problems)
 	}
 	if len(got.Notes) != 1 || got.Notes[0].Name != "cart.example.org" {

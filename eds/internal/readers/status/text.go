@@ -29,16 +29,6 @@ func shellQuote(name string) string {
 	return "-- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
-// quoteWord makes an untrusted name a single word for a shell. Unlike shellQuote, it never adds "--", so it also suits
-// the value of a flag.
-func quoteWord(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@/"
-	if strings.Trim(name, plain) == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}
-
 // joinFirst lists up to limit items, and counts the rest.
 func joinFirst(limit int, items []string) string {
 	if len(items) <= limit {

@@ -4,54 +4,11 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
 // maxListedPerCause is the number of problems of one kind that are listed individually under one cause.
 const maxListedPerCause = 20
-
-// overflowSummaries holds, for each kind, the text that follows "N more" when there are too many problems to list, and
-// the command that shows them all.
-var overflowSummaries = map[Kind]struct{ what, command string }{
-	KindZoneDown:          {"zones are down or cut off", "rollcall hosts"},
-	KindMachineDown:       {"machines have all their endpoints down", "rollcall hosts"},
-	KindUnconfirmed:       {"machines have endpoints that no agent has confirmed", "rollcall members"},
-	KindDrainMissed:       {"drained machines are back in service under another name", "rollcall overrides"},
-	KindAgentLost:         {"machines have lost their agent", "rollcall members"},
-	KindCrashLoop:         {"applications are in a crash loop", "rollcall hosts"},
-	KindEngineLost:        {"agents have lost their container engine", ""},
-	KindVersionDown:       {"versions have all their endpoints down", "rollcall hosts"},
-	KindDrained:           {"drains leave services without endpoints", "rollcall overrides"},
-	KindRampStopped:       {"ramps were rolled back or paused", "rollcall services"},
-	KindEnvoyFailing:      {"Envoys keep exiting or cannot accept connections", "rollcall clients"},
-	KindClientCutOff:      {"Envoys are cut off", ""},
-	KindMachineExpiring:   {"machines in use have a certificate that expires soon or has expired", "rollcall machines"},
-	KindClientNACK:        {"Envoys rejected an update", "rollcall clients"},
-	KindClientBehind:      {"Envoys have not acknowledged an update", "rollcall clients"},
-	KindClientDenied:      {"Envoys ask for services that they are not allowed to read", "rollcall clients"},
-	KindClonedMachine:     {"machines share their key with a copy", "rollcall machines"},
-	KindExposed:           {"Envoys or EDS servers may expose internal services", "rollcall clients"},
-	KindEdgeCert:          {"certificate problems are listed in the Envoy logs", ""},
-	KindSiteCert:          {"hosts have a problem with their automatic certificate", "rollcall certs list"},
-	KindFailsRequests:     {"endpoints fail all requests even though their health checks pass", "rollcall hosts"},
-	KindStalled:           {"endpoints finish no requests even though their health checks pass", "rollcall hosts"},
-	KindPartition:         {"endpoints fail requests from one zone only", "rollcall hosts"},
-	KindFile:              {"changed files could not be reloaded", ""},
-	KindEmpty:             {"services that Envoys ask for have no endpoint in service", "rollcall services"},
-	KindGuarded:           {"services have unresponsive endpoints that the guard keeps in service", "rollcall guards"},
-	KindSplit:             {"services are not splitting traffic as configured", "rollcall services"},
-	KindRefused:           {"services have rejected members", "rollcall members"},
-	KindRouteConflict:     {"route claims were not granted", "rollcall routes"},
-	KindDNSNameTaken:      {"services are missing from DNS because their names collide", "rollcall services"},
-	KindPinned:            {"services are pinned to endpoints that are down", "rollcall overrides"},
-	KindPartialLoss:       {"services have lost a third of their endpoints or more", "rollcall services"},
-	KindFailing:           {"services have a high error rate", "rollcall services"},
-	KindServerUnreachable: {"EDS servers are unreachable from this server", "rollcall members"},
-	KindServerDisagrees:   {"EDS servers send their Envoys different endpoints", "rollcall status -o json"},
-	KindClockSkew:         {"EDS servers have clock skew", "rollcall status -o json"},
-
-	KindRegistrationRejected: {"rejected registrations are listed in the log", ""},
-	KindServiceReplaced:      {"services were replaced by another service at their address", "rollcall services"},
-}
 
 // problemGroup identifies the problems that have the same kind and the same cause, which may be empty.
 type problemGroup struct{ kind, because string }
@@ -75,7 +32,7 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 		}
 		g := problemGroup{f.Kind, f.Because}
 		counted[g]++
-		if counted[g] <= g.limit() || overflowSummaries[Kind(f.Kind)].what == "" {
+		if counted[g] <= g.limit() || finding.Lookup(f.Kind).Overflow.Text == "" {
 			listed = append(listed, f)
 			continue
 		}
@@ -85,12 +42,12 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 		}
 	}
 	for _, g := range overflowing {
-		summary := overflowSummaries[Kind(g.kind)]
+		summary := finding.Lookup(g.kind).Overflow
 		listed = append(listed, client.Finding{
 			Kind:    g.kind,
 			Because: g.because,
-			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.what),
-			Command: summary.command,
+			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.Text),
+			Command: summary.Command,
 		})
 	}
 	return listed

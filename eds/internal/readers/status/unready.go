@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -28,7 +29,7 @@ func (e UnreadyEndpoint) Describe(now time.Time) string {
 // listing.
 func (s *statusBuilder) checkUnready(now time.Time, endpoints []UnreadyEndpoint) {
 	for i, p := range endpoints {
-		s.addNote(1+i, KindUnready, client.Finding{
+		s.addNote(1+i, finding.KindUnready, client.Finding{
 			Service: p.Service,
 			Name:    p.Addr.String(),
 			Since:   p.Since,

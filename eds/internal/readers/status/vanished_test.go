@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/trial"
@@ -96,8 +97,8 @@ func TestDeadMachineIsTheCauseOfItsDeadAgent(t *testing.T) {
 
 func TestServersThatDisagreeAboutCauseAndEffectGiveOneRoot(t *testing.T) {
 	caused := func(f client.Finding, because string) client.Finding { f.Because = because; return f }
-	agent, machine := finding(KindAgentLost, "", "web-1", "agent"), finding(KindMachineDown, "", "web-1", "machine")
-	part := caused(finding(KindPartialLoss, "web", "", "part"), "no_agent web-1")
+	agent, machine := newFinding(finding.KindAgentLost, "", "web-1", "agent"), newFinding(finding.KindMachineDown, "", "web-1", "machine")
+	part := caused(newFinding(finding.KindPartialLoss, "web", "", "part"), "no_agent web-1")
 	v := MergeReports([]Report{
 		reportFrom("a", part, agent, caused(machine, "no_agent web-1")),
 		reportFrom("b", machine, caused(agent, "machine web-1")),
@@ -180,7 +181,7 @@ func TestServiceThatShutsDownIsANoteUnlessItIsAskedForByName(t *testing.T) {
 func TestRetiredServiceIsNotReportedUntilItHasRunAgain(t *testing.T) {
 	retire := func(p *pool) {
 		d, found := Dismiss([]Report{ReportOf(p.in)}, dismissal.Dismissal{Kind: "empty", Service: "web", Through: p.in.Now})
-		p.in.Dismissed = dismissal.Set{d}
+		p.in.Dismissed = d
 		if s := p.expectProblem(time.Minute, ""); len(found) != 1 || len(s.Notes) > 0 {
 			t.Errorf("retiring dismissed %+v, and left the notes %+v", found, s.Notes)
 		}

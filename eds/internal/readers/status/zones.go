@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -48,7 +49,7 @@ func (s *statusBuilder) checkZones(in Input) {
 		for _, zone := range slices.SortedFunc(maps.Keys(clientZones[svc.Name]), fleet.Locality.Compare) {
 			if text := (zoneaware.Client{Scope: scope, Locality: zone}).DescribeSpread(groups); text != "" {
 				numSpillovers++
-				s.addNote(numSpillovers, KindLeavesZone, client.Finding{
+				s.addNote(numSpillovers, finding.KindLeavesZone, client.Finding{
 					Service: svc.Name,
 					Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 					Text:    svc.Name + ": " + sanitize.Clean(text),
@@ -64,7 +65,7 @@ func (s *statusBuilder) checkZones(in Input) {
 	for _, zone := range slices.SortedFunc(maps.Keys(clients), fleet.Locality.Compare) {
 		if !hasEndpoints[zone] {
 			numEmptyZones++
-			s.addNote(numEmptyZones, KindNoZone, client.Finding{
+			s.addNote(numEmptyZones, finding.KindNoZone, client.Finding{
 				Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+

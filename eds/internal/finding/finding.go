@@ -1,0 +1,79 @@
+// Package finding is the catalogue of everything that `rollcall status` can report. The order of problems, the way in
+// which the findings of several EDS servers are merged, the alerts and the API's enum all derive from its one table.
+//
+// The package imports no other part of the server, so every part can use it. The checks are in readers/status.
+package finding
+
+import (
+	"iter"
+	"slices"
+	"time"
+)
+
+// Row describes one kind of finding.
+type Row struct {
+	Kind  Kind
+	Scope Scope
+	Alert Alert // Zero if the kind raises no alert.
+	// The kinds that can cause a problem of this kind within the same service. The first one present is the cause.
+	CausedBy []Kind
+	// The kinds of broader findings that already cover a note of this kind within the same service.
+	CoveredBy []Kind
+	Overflow  Overflow // Zero if every problem of this kind is listed.
+	// Whether a dismissal also covers later occurrences, because the condition can be normal for its subject.
+	DismissedForGood bool
+}
+
+// Scope says when the findings of different EDS servers are about the same thing.
+type Scope int
+
+const (
+	// Fleet findings are the same if their service and name are.
+	Fleet Scope = iota
+	// OneServer findings concern the reporting server itself. They are never merged, because two servers can have the
+	// same problem independently.
+	OneServer
+	// TwoServers findings are reported by both servers of a pair, each about the other.
+	TwoServers
+)
+
+// Alert describes the alert for a kind of problem. Users route and silence alerts by name and severity, so neither
+// may change after a release.
+type Alert struct {
+	Name       string // Also its heading in docs/alerts.md.
+	Severity   string
+	PendingFor time.Duration // How long the problem must last before the alert fires.
+}
+
+// The severities of alerts.
+const (
+	Critical = "critical"
+	Warning  = "warning"
+)
+
+// Overflow describes the summary that stands for the problems of one kind that are too many to list.
+type Overflow struct {
+	Text    string // What follows "N more".
+	Command string // The command that shows them all, if there is one.
+}
+
+// All returns the rows of the catalogue in order.
+func All() iter.Seq[Row] { return slices.Values(catalogue) }
+
+// Rank returns the position of a kind in the catalogue. Unknown kinds, which come from newer releases, sort last.
+func Rank(kind string) int {
+	for i := range catalogue {
+		if catalogue[i].Kind == Kind(kind) {
+			return i
+		}
+	}
+	return len(catalogue)
+}
+
+// Lookup returns the row of a kind, or the zero Row if the kind is unknown.
+func Lookup(kind string) Row {
+	if i := Rank(kind); i < len(catalogue) {
+		return catalogue[i]
+	}
+	return Row{}
+}
