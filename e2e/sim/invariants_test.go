@@ -480,6 +480,14 @@ func (w *world) outageHasLasted(f *fault) {
 	if err != nil {
 		return
 	}
+	// A server that has lost its data knows nothing of servers that it has not reached since (docs/failure.md).
+	canBeAsked := func(other *server) bool {
+		isCut := f.separates(s.machine, other.machine) || f.separates(other.machine, s.machine)
+		return canRemember(other) && !isCut
+	}
+	if !canRemember(s) && s.startedAt.After(f.beganAt) && !slices.ContainsFunc(w.servers, canBeAsked) {
+		return
+	}
 	w.count("outages for which the status was checked")
 	if !slices.ContainsFunc(verdict.Problems, w.isAboutAFault) {
 		w.report(violation{invariant: statusIsTrue, fault: f, text: s.machine.name + " says that all is well"})
