@@ -6,7 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 )
 
@@ -14,7 +14,7 @@ import (
 // restart.
 type agentPresence struct {
 	*agentserver.PresenceWatcher
-	store *checkpoint.Map[status.AgentRecord]
+	store *checkpoint.Map[observed.AgentRecord]
 }
 
 func openAgentPresence(

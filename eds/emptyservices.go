@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -15,7 +16,7 @@ import (
 type emptyServiceTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.EmptyServices]
-	store   *checkpoint.Map[status.EmptyService]
+	store   *checkpoint.Map[observed.EmptyService]
 }
 
 func openEmptyServiceTracker(base *baseParts) (*emptyServiceTracker, error) {

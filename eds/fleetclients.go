@@ -10,14 +10,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
 // fleetClients combines what this server knows about its xDS clients with what the other EDS servers know about theirs.
 type fleetClients struct {
 	*missing.Tracker
-	ownFlags   status.ServerFlags
+	ownFlags   observed.ServerFlags
 	local      *ledger.Ledger
 	others     *peers.Peers
 	reports    *envoyreports.Table
@@ -36,7 +36,7 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 		nameOf = cluster.joinHandler.Store.NameAt
 	}
 	clients.SetMachines(address.Addr(), nameOf)
-	flags := status.ServerFlags{Address: address.String(), Started: base.self.Started, Values: base.opts.sharedFlags()}
+	flags := observed.ServerFlags{Address: address.String(), Started: base.self.Started, Values: base.opts.sharedFlags()}
 	tracker := missing.New(missing.Options{
 		Self:        base.self.ID,
 		Roster:      cluster.roster,
@@ -84,6 +84,6 @@ func (c *fleetClients) GossipAddr() string { return c.ownFlags.Address }
 func (c *fleetClients) EnvoyReports() *envoyreports.Table { return c.reports }
 
 // allFlags returns the flags of all EDS servers, starting with this one.
-func (c *fleetClients) allFlags() []status.ServerFlags {
-	return append([]status.ServerFlags{c.ownFlags}, c.Flags()...)
+func (c *fleetClients) allFlags() []observed.ServerFlags {
+	return append([]observed.ServerFlags{c.ownFlags}, c.Flags()...)
 }

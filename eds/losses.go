@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -20,7 +21,7 @@ type lossTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.Losses]
 	tracker status.LossTracker // Owned by run.
-	store   *checkpoint.Map[*status.Loss]
+	store   *checkpoint.Map[*observed.Loss]
 }
 
 func openLossTracker(

@@ -29,6 +29,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
@@ -237,8 +238,8 @@ type fakePeers struct{}
 
 var otherID = uuid.MustParse("22222222-2222-4333-8444-555555555555")
 
-func (fakePeers) Servers() []status.Server {
-	return []status.Server{{ID: otherID, Address: "10.0.0.2:7946", Reached: true, Agrees: true}, {ID: uuid.UUID{3}, Address: "10.0.0.3:7946"}}
+func (fakePeers) Servers() []observed.Server {
+	return []observed.Server{{ID: otherID, Address: "10.0.0.2:7946", Reached: true, Agrees: true}, {ID: uuid.UUID{3}, Address: "10.0.0.3:7946"}}
 }
 
 func (fakePeers) APIs() []string { return []string{"10.0.0.2:8080"} }

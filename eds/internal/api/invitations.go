@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
@@ -108,7 +108,7 @@ func (a *apiHandler) cancelInvitation(w http.ResponseWriter, r *http.Request) er
 }
 
 func (a *apiHandler) cancelInvitationAtPeers(
-	w http.ResponseWriter, r *http.Request, servers []status.Server, id string,
+	w http.ResponseWriter, r *http.Request, servers []observed.Server, id string,
 ) error {
 	path := "/invitations/" + url.PathEscape(id)
 	cancelled, unreachable := askPeersAboutInvitations[client.OpenInvitation](a, r, servers, http.MethodDelete, path)
@@ -125,7 +125,7 @@ func (a *apiHandler) cancelInvitationAtPeers(
 
 // peersToAsk returns the other EDS servers, or none if the request has the parameter local=true. It rejects any other
 // parameter, so that a request with dry_run, for example, does not cancel an invitation.
-func (a *apiHandler) peersToAsk(r *http.Request) ([]status.Server, error) {
+func (a *apiHandler) peersToAsk(r *http.Request) ([]observed.Server, error) {
 	query, err := readQuery(r, "local")
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (a *apiHandler) peersToAsk(r *http.Request) ([]status.Server, error) {
 // returns their successful responses, and the gossip addresses of those that failed with anything but a 404. The
 // repeated requests have the parameter local=true, and are not repeated again.
 func askPeersAboutInvitations[T any](
-	a *apiHandler, r *http.Request, servers []status.Server, method, path string,
+	a *apiHandler, r *http.Request, servers []observed.Server, method, path string,
 ) (answers []T, failed []string) {
 	caller, _ := auth.IdentityOf(r.Context()) // A server that admits machines always authenticates its callers.
 	var mu sync.Mutex

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
@@ -131,7 +132,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 func (a *apiHandler) unreadyHint(service, endpoint string) string {
 	for _, p := range a.Lifecycle.Unready() {
 		if p.Service == service && (endpoint == "" || endpoint == p.Addr.String()) {
-			return ": " + p.Describe(time.Now())
+			return ": " + status.DescribeUnready(p, time.Now())
 		}
 	}
 	return ""

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -19,7 +20,7 @@ import (
 // Peers gives access to the other EDS servers.
 type Peers interface {
 	// Servers returns the last known state of each server that has been polled.
-	Servers() []status.Server
+	Servers() []observed.Server
 	// Acks returns each server's ACK state for the given services and routes, and the servers that did not answer.
 	Acks(ctx context.Context, services, routes []string) (all []peers.Acks, unanswered []*fleet.Member)
 	// Holders returns which of the other servers' clients have the endpoint, if each client receives only a subset.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
@@ -16,7 +16,7 @@ import (
 func TestMetricsSayHowTheOtherServersAre(t *testing.T) {
 	var servers roster.List
 	p := New(Options{Roster: func() roster.List { return servers }})
-	for i, s := range []status.Server{{Reached: true, Agrees: true, Offset: -2 * time.Second}, {Reached: true}, {Offset: time.Hour}} {
+	for i, s := range []observed.Server{{Reached: true, Agrees: true, Offset: -2 * time.Second}, {Reached: true}, {Offset: time.Hour}} {
 		p.known[uuid.UUID{byte(i)}] = &peer{Server: s, polled: true}
 		servers = append(servers, roster.Server{Member: &fleet.Member{ID: uuid.UUID{byte(i)}}, State: roster.Active})
 	}

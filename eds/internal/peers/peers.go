@@ -24,7 +24,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -75,8 +75,8 @@ type Peers struct {
 // peer is the state of one other server. Fields that are not guarded by Peers.mu belong to the goroutine that is
 // polling the server.
 type peer struct {
-	status.Server           // Guarded by Peers.mu.
-	started       time.Time // When it started, by its own clock.
+	observed.Server           // Guarded by Peers.mu.
+	started         time.Time // When it started, by its own clock.
 	// Whether the polls have given a verdict yet, either reachable or unreachable.
 	polled  bool
 	xds     string // Its xDS address. Guarded by Peers.mu.
@@ -202,7 +202,7 @@ func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
 		present[m.ID] = true
 		other := p.known[m.ID]
 		if other == nil {
-			other = &peer{Server: status.Server{ID: m.ID, Address: m.Gossip.String()}, started: m.Started}
+			other = &peer{Server: observed.Server{ID: m.ID, Address: m.Gossip.String()}, started: m.Started}
 			p.known[m.ID] = other
 		}
 		switch {
@@ -293,18 +293,18 @@ func (other *peer) compareDigests(s peerState, ours string, settled bool) {
 
 // Servers returns the state of each server that has been polled, and of those that only the roster remembers, sorted by
 // ID. The latter are left out until this server has settled, because gossip may just not have found them yet.
-func (p *Peers) Servers() []status.Server {
+func (p *Peers) Servers() []observed.Server {
 	servers := p.Roster()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var list []status.Server
+	var list []observed.Server
 	for _, s := range servers {
-		var state status.Server
+		var state observed.Server
 		switch other := p.known[s.ID]; {
 		case s.IsExpected() && other != nil && other.polled:
 			state = other.Server
 		case s.Absent && p.Snapshot().Knowledge.HasSettled():
-			state = status.Server{ID: s.ID, Address: s.Gossip.String()}
+			state = observed.Server{ID: s.ID, Address: s.Gossip.String()}
 		default:
 			continue
 		}

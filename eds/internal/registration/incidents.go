@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
@@ -33,8 +33,8 @@ type Incidents struct {
 	logged *logthrottle.Lines
 
 	mu       sync.Mutex
-	rejected map[incidentKey]status.RejectedRegistration
-	replaced map[incidentKey]status.ReplacedService
+	rejected map[incidentKey]observed.RejectedRegistration
+	replaced map[incidentKey]observed.ReplacedService
 }
 
 type incidentKey struct {
@@ -51,8 +51,8 @@ func NewIncidents(logger *slog.Logger) *Incidents {
 	return &Incidents{
 		logger:   logger,
 		logged:   logthrottle.NewLines(logthrottle.Window),
-		rejected: make(map[incidentKey]status.RejectedRegistration),
-		replaced: make(map[incidentKey]status.ReplacedService),
+		rejected: make(map[incidentKey]observed.RejectedRegistration),
+		replaced: make(map[incidentKey]observed.ReplacedService),
 	}
 }
 
@@ -67,7 +67,7 @@ func (in *Incidents) RecordRejection(service string, machine netip.Addr, reason 
 	in.forgetOld(now)
 	fits := hasRoom(in.rejected, key)
 	if fits {
-		in.rejected[key] = status.RejectedRegistration{
+		in.rejected[key] = observed.RejectedRegistration{
 			Service: service,
 			Sender:  machine,
 			Reason:  reason,
@@ -101,8 +101,8 @@ func (in *Incidents) ForgetResolved(snap *registry.Snapshot) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.forgetOld(time.Now())
-	maps.DeleteFunc(in.rejected, func(_ incidentKey, r status.RejectedRegistration) bool { return r.IsResolved(snap) })
-	maps.DeleteFunc(in.replaced, func(_ incidentKey, r status.ReplacedService) bool { return r.IsResolved(snap) })
+	maps.DeleteFunc(in.rejected, func(_ incidentKey, r observed.RejectedRegistration) bool { return r.IsResolved(snap) })
+	maps.DeleteFunc(in.replaced, func(_ incidentKey, r observed.ReplacedService) bool { return r.IsResolved(snap) })
 }
 
 // RecordReplacement records that a running service has lost its address to another service.
@@ -112,12 +112,12 @@ func (in *Incidents) RecordReplacement(service, replacement string, addr netip.A
 	defer in.mu.Unlock()
 	in.forgetOld(now)
 	if hasRoom(in.replaced, key) {
-		in.replaced[key] = status.ReplacedService{Addr: addr, Service: service, Replacement: replacement, Since: now}
+		in.replaced[key] = observed.ReplacedService{Addr: addr, Service: service, Replacement: replacement, Since: now}
 	}
 }
 
 // List returns the current incidents, sorted by service and machine.
-func (in *Incidents) List() (rejected []status.RejectedRegistration, replaced []status.ReplacedService) {
+func (in *Incidents) List() (rejected []observed.RejectedRegistration, replaced []observed.ReplacedService) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.forgetOld(time.Now())
@@ -126,10 +126,10 @@ func (in *Incidents) List() (rejected []status.RejectedRegistration, replaced []
 
 // forgetOld deletes the incidents that are older than incidentRetention. The caller holds mu.
 func (in *Incidents) forgetOld(now time.Time) {
-	maps.DeleteFunc(in.rejected, func(_ incidentKey, r status.RejectedRegistration) bool {
+	maps.DeleteFunc(in.rejected, func(_ incidentKey, r observed.RejectedRegistration) bool {
 		return now.Sub(r.Last) >= incidentRetention
 	})
-	maps.DeleteFunc(in.replaced, func(_ incidentKey, r status.ReplacedService) bool {
+	maps.DeleteFunc(in.replaced, func(_ incidentKey, r observed.ReplacedService) bool {
 		return now.Sub(r.Since) >= incidentRetention
 	})
 }

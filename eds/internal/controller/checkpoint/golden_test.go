@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
@@ -45,8 +45,8 @@ func TestWhatIsKeptKeepsItsFormOnDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := netip.MustParseAddrPort("10.0.0.2:80")
-	loss := &status.Loss{Since: at, PreviousSize: 3, LostAddrs: []netip.AddrPort{m.Endpoint.Addr}, RemovedAddrs: []netip.AddrPort{out}, IsMajor: true}
-	if err := NewLosses(db, func(string) {}, slog.New(slog.DiscardHandler)).write(map[string]*status.Loss{"shop": loss}); err != nil {
+	loss := &observed.Loss{Since: at, PreviousSize: 3, LostAddrs: []netip.AddrPort{m.Endpoint.Addr}, RemovedAddrs: []netip.AddrPort{out}, IsMajor: true}
+	if err := NewLosses(db, func(string) {}, slog.New(slog.DiscardHandler)).write(map[string]*observed.Loss{"shop": loss}); err != nil {
 		t.Fatal(err)
 	}
 	var lines strings.Builder

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -47,8 +47,8 @@ func NewOutages(db database.Transactor, unreadable func(kind string), logger *sl
 
 // NewLosses returns a Map for the endpoints that services have lost. Values are compared by pointer, so a changed Loss
 // must be a new one.
-func NewLosses(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*status.Loss] {
-	return newMap(db, database.Table[*status.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
+func NewLosses(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*observed.Loss] {
+	return newMap(db, database.Table[*observed.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
 }
 
 func newMap[V comparable](

@@ -31,7 +31,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -52,7 +52,7 @@ const (
 	returnGrace = draintime.MaxReconnectBackoff + time.Second
 	// How often the connected Envoys are saved if nothing changes, which dates a crash.
 	resaveInterval = time.Minute
-	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
+	retention      = observed.MissingProblemPeriod + observed.MissingNotePeriod
 	maxReturned    = 10 * ledger.MaxVanished // Limits Tracker.returned.
 )
 
@@ -227,13 +227,13 @@ func (t *Tracker) refresh(now time.Time) (alive []*fleet.Member, interval time.D
 			t.markReturned(c.Vanished)
 		case !c.confirmed:
 			interval = 0
-		case status.IsCutOffProblem(c.Vanished, now):
+		case observed.IsCutOffProblem(c.Vanished, now):
 			interval = min(interval, busyInterval)
 		}
 	}
 	alive, discovered := t.refreshServers(now)
 	for _, s := range t.servers {
-		if !s.answered && now.Sub(s.lastContact) < status.MissingProblemPeriod {
+		if !s.answered && now.Sub(s.lastContact) < observed.MissingProblemPeriod {
 			interval = min(interval, busyInterval)
 		}
 	}

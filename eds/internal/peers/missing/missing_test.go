@@ -19,7 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -214,11 +214,11 @@ func TestCutOffEnvoyBlocksWaitsOnAllServersForTenMinutes(t *testing.T) {
 		if len(b.CutOff()) != 1 || b.Gaps("shop").Any || b.Gaps("").Any {
 			t.Errorf("the other server lists %v, or applies it to what the Envoy did not subscribe to", b.CutOff())
 		}
-		time.Sleep(status.MissingProblemPeriod - 3*settleTime)
+		time.Sleep(observed.MissingProblemPeriod - 3*settleTime)
 		expectGaps(t, edgeIsCutOff, true, a, b)
 		time.Sleep(settleTime)
 		expectGaps(t, "", true, a, b)
-		time.Sleep(status.MissingNotePeriod)
+		time.Sleep(observed.MissingNotePeriod)
 		expectGaps(t, "", false, a, b)
 	})
 }
@@ -345,7 +345,7 @@ func TestEnvoysOfACrashedServerAreMissingUntilTheyReconnect(t *testing.T) {
 			inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
 				b.connect("edge", "10.0.1.1")
 				b.connect("app", "10.0.1.2")
-				time.Sleep(2 * status.MissingProblemPeriod)
+				time.Sleep(2 * observed.MissingProblemPeriod)
 				var onDisk map[string]*ledger.Vanished
 				b.change(func() { onDisk = b.saved })
 				b.exit(fleet.Dead)
@@ -412,7 +412,7 @@ func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
 		}},
 		"it is restarted":   {then: func(f *testFleet, _, _ *testServer) { f.start(2, nil) }},
 		"gossip forgets it": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.forgotten = true }) }, want: two, isAnyMissing: true},
-		"ten minutes pass":  {then: func(*testFleet, *testServer, *testServer) { time.Sleep(status.MissingProblemPeriod) }, isAnyMissing: true},
+		"ten minutes pass":  {then: func(*testFleet, *testServer, *testServer) { time.Sleep(observed.MissingProblemPeriod) }, isAnyMissing: true},
 		"it gets dismissed": {then: func(f *testFleet, a, _ *testServer) { f.dismiss(a.Gaps("web").Blocking[0].Dismiss) }, isAnyMissing: true},
 		"it responds again": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.member.Liveness = fleet.Alive }) }},
 	} {

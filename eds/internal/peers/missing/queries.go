@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -36,7 +36,7 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 			add(barrier.Gap{
 				Text:    c.Describe() + " is cut off",
 				Dismiss: client.Subject{Kind: string(finding.KindClientCutOff), Name: c.Name()},
-			}, status.IsCutOffProblem(c.Vanished, now) && !isDismissed)
+			}, observed.IsCutOffProblem(c.Vanished, now) && !isDismissed)
 		}
 	}
 	for _, listed := range servers {
@@ -50,7 +50,7 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 			Text:    fmt.Sprintf("EDS server %s is unreachable, and %s", s.address, s.describeMissing()),
 			Dismiss: client.Subject{Kind: string(finding.KindServerUnreachable), Name: s.address.String()},
 			Server:  listed.ID,
-		}, listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod)
+		}, listed.State == roster.Lost && now.Sub(s.lastContact) < observed.MissingProblemPeriod)
 	}
 	return gaps
 }
@@ -83,12 +83,12 @@ func (t *Tracker) CutOff() (list []ledger.Vanished) {
 }
 
 // Flags returns the flags of the other servers that respond and that report them.
-func (t *Tracker) Flags() (list []status.ServerFlags) {
+func (t *Tracker) Flags() (list []observed.ServerFlags) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, s := range t.servers {
 		if s.flags != nil && time.Since(s.lastContact) < 3*idleInterval {
-			list = append(list, status.ServerFlags{Address: s.address.String(), Started: s.started, Values: s.flags})
+			list = append(list, observed.ServerFlags{Address: s.address.String(), Started: s.started, Values: s.flags})
 		}
 	}
 	return list

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
@@ -73,7 +73,7 @@ func TestHalfMovedEnvoyBlocksWaitsForTenMinutes(t *testing.T) {
 		b.openStreams(12)
 		b.losePower()
 		a.openStreams(6)
-		time.Sleep(status.MissingProblemPeriod - 2*settleTime)
+		time.Sleep(observed.MissingProblemPeriod - 2*settleTime)
 		expectGaps(t, halfMoved, true, a)
 		expectGaps(t, "", true, a)
 	})

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -24,12 +24,6 @@ const (
 	// maxListedContainers is higher than maxListedPerKind, because these notes are the only listing of the containers.
 	maxListedContainers = 50
 )
-
-// AgentReport is the latest report of an agent that is connected to this server. Its texts are safe to display.
-type AgentReport struct {
-	IP netip.Addr
-	agentproto.MachineReport
-}
 
 // checkAgents reports what is wrong on the machines that have an agent.
 func (s *statusBuilder) checkAgents(in Input) {
@@ -58,7 +52,7 @@ func (s *statusBuilder) checkAgents(in Input) {
 }
 
 // checkUnservedContainers adds a note for each container that its agent has refused or that has never passed a check.
-func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []AgentReport) {
+func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []observed.AgentReport) {
 	listed, omitted := 0, 0
 	for _, a := range agents {
 		omitted += max(0, a.Omitted)
@@ -114,7 +108,7 @@ func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
 }
 
 // checkMachineNames adds a note for each name that the agents of several machines use.
-func (s *statusBuilder) checkMachineNames(snap *registry.Snapshot, agents []AgentReport) {
+func (s *statusBuilder) checkMachineNames(snap *registry.Snapshot, agents []observed.AgentReport) {
 	ipsByName := make(map[string][]string)
 	add := func(name, ip string) {
 		if name != "" && !slices.Contains(ipsByName[name], ip) && len(ipsByName[name]) < maxListedPerKind {

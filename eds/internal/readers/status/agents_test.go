@@ -10,15 +10,16 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 func containerNotes(now time.Time, unserved ...agentproto.UnservedContainer) []client.Finding {
-	agent := status.AgentReport{IP: netip.MustParseAddr("10.0.0.7")}
+	agent := observed.AgentReport{IP: netip.MustParseAddr("10.0.0.7")}
 	agent.Name, agent.Unserved = "web-1", unserved
-	notes := status.Evaluate(status.Input{Now: now, Snapshot: new(registry.Snapshot), Agents: []status.AgentReport{agent}}).Notes
+	notes := status.Evaluate(status.Input{Now: now, Snapshot: new(registry.Snapshot), Agents: []observed.AgentReport{agent}}).Notes
 	return slices.DeleteFunc(notes, func(f client.Finding) bool { return f.Kind != string(finding.KindContainer) })
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 )
 
 func TestWrongClockIsBlamedOnTheServerThatHasIt(t *testing.T) {
@@ -31,7 +32,7 @@ func TestWrongClockIsBlamedOnTheServerThatHasIt(t *testing.T) {
 			in := Input{Snapshot: settled(), Server: client.Server{ID: fmt.Sprint(i)}, GossipAddr: address(i)}
 			for j, other := range tt.clocks {
 				if j != i {
-					in.Servers = append(in.Servers, Server{Address: address(j), Reached: true, Agrees: true, Offset: other - own})
+					in.Servers = append(in.Servers, observed.Server{Address: address(j), Reached: true, Agrees: true, Offset: other - own})
 				}
 			}
 			reports = append(reports, ReportOf(in))

@@ -4,31 +4,17 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 )
-
-// A missing Envoy may be serving callers, or its machine may be gone for good. rollcall cannot tell which, so the
-// finding fades in two steps.
-const (
-	MissingProblemPeriod = 10 * time.Minute // How long it is a problem and blocks waits.
-	MissingNotePeriod    = time.Hour        // How long it is a note after that.
-)
-
-// IsCutOffProblem reports whether a vanished client is a problem. gRPC applications never are, because they often run
-// on machines that sleep or disappear. Neither are REST clients, whose clean stop looks the same as a failure.
-func IsCutOffProblem(v ledger.Vanished, now time.Time) bool {
-	return v.Kind == ledger.KindEnvoy && now.Sub(v.Since) < MissingProblemPeriod
-}
 
 // checkCutOffClients reports the clients that timed out and have not reconnected to any EDS server.
 func (s *statusBuilder) checkCutOffClients(in Input) {
 	notes := 0
 	for _, v := range in.CutOff {
-		hasFaded := in.Now.Sub(v.Since) >= MissingProblemPeriod+MissingNotePeriod
+		hasFaded := in.Now.Sub(v.Since) >= observed.MissingProblemPeriod+observed.MissingNotePeriod
 		if hasFaded || in.Dismissed.Covers(string(finding.KindClientCutOff), "", v.Name(), v.Since) {
 			continue
 		}
@@ -44,7 +30,7 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 				"check its machine's network, and restart it if it hangs",
 				v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
 		})
-		if IsCutOffProblem(v, in.Now) {
+		if observed.IsCutOffProblem(v, in.Now) {
 			s.addProblem(finding.KindClientCutOff, f)
 			continue
 		}

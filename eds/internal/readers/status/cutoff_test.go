@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -66,7 +67,7 @@ func TestCutOffClientIsAProblemAndThenANote(t *testing.T) {
 }
 
 func TestDifferentFlagsAreANoteAndAfterFiveMinutesAProblem(t *testing.T) {
-	flags := []ServerFlags{
+	flags := []observed.ServerFlags{
 		{"10.0.0.1:7946", outageBegan.Add(time.Minute), map[string]string{"--near": "zone", "--guard": "0.5", "--new": "x"}},
 		{"10.0.0.2:7946", outageBegan, map[string]string{"--near": "zone", "--guard": "0.5"}},
 		{"10.0.0.3:7946", outageBegan.Add(-time.Hour), map[string]string{"--near": "off", "--guard": "0.5"}},
@@ -86,7 +87,7 @@ func TestDismissedServerDisappearsFromTheVerdictWhoeverReportsIt(t *testing.T) {
 	const address = "10.0.0.3:7946"
 	in := Input{
 		Now: outageBegan, Server: client.Server{ID: "2"}, Snapshot: &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()},
-		Servers: []Server{{Address: address, LastContact: outageBegan}},
+		Servers: []observed.Server{{Address: address, LastContact: outageBegan}},
 	}
 	earlierRelease := Report{Status: client.Status{
 		Server: client.Server{ID: "1"}, Settled: true, Problems: []client.Finding{{Kind: "silent", Name: address}},

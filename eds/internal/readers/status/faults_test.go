@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -59,27 +60,43 @@ func together(steps ...func(*pool)) func(*pool) {
 }
 
 // agentFails lets an AgentTracker watch the agent of the first machine fail.
-func agentFails(fail func(f *agentFleet, agent *fleet.Member)) func(*pool) {
+func agentFails(fail func(in *observed.AgentEvidence, agent *fleet.Member)) func(*pool) {
 	return func(p *pool) {
-		f := newAgentFleet(p.T)
-		agent := f.start("web-1", "10.0.0.1")
-		f.expectAfter(time.Second)
-		fail(f, agent)
-		f.expectAfter(time.Minute, "web-1")
-		p.in.LostAgents = f.lost
+		agent := &fleet.Member{
+			Role: fleet.RoleAgent, Liveness: fleet.Alive, Started: now, Since: now,
+			Gossip:   netip.MustParseAddrPort("10.0.0.1:7946"),
+			Endpoint: fleet.Endpoint{Tags: map[string]string{"machine": "web-1"}},
+		}
+		in := observed.AgentEvidence{
+			Now: now, Snapshot: settled(), Members: []*fleet.Member{agent}, AllPeersAnswered: true,
+			Connected:      map[string]bool{agent.ID.String(): true},
+			MachineAnswers: map[string]bool{agent.ID.String(): true},
+		}
+		tracker := observed.NewAgentTracker(nil)
+		tracker.Observe(in)
+		fail(&in, agent)
+		for range 30 {
+			in.Now = in.Now.Add(2 * time.Second)
+			p.in.LostAgents = tracker.Observe(in)
+		}
 	}
+}
+
+func killAgent(in *observed.AgentEvidence, agent *fleet.Member) {
+	agent.Liveness = fleet.Dead
+	in.Connected[agent.ID.String()] = false
 }
 
 func agentReports(report agentproto.MachineReport) func(*pool) {
 	report.Name = "web-1"
 	return inputIs(func(in *Input) {
-		in.Agents = []AgentReport{{IP: netip.MustParseAddr("10.0.0.1"), MachineReport: report}}
+		in.Agents = []observed.AgentReport{{IP: netip.MustParseAddr("10.0.0.1"), MachineReport: report}}
 	})
 }
 
-func otherServerIs(s Server) func(*pool) {
+func otherServerIs(s observed.Server) func(*pool) {
 	s.Address = "10.0.0.6:7946"
-	return inputIs(func(in *Input) { in.Servers = []Server{s} })
+	return inputIs(func(in *Input) { in.Servers = []observed.Server{s} })
 }
 
 func clientIsCutOff(kind ledger.ClientKind) func(*pool) {
@@ -109,8 +126,7 @@ func partsOfAFleet() []part {
 			})
 		}
 	}
-	killAgent := func(f *agentFleet, agent *fleet.Member) { f.kill(agent) }
-	cannotConnect := agentFails(func(f *agentFleet, agent *fleet.Member) { f.in.Connected[agent.ID.String()] = false })
+	cannotConnect := agentFails(func(in *observed.AgentEvidence, agent *fleet.Member) { in.Connected[agent.ID.String()] = false })
 	oneMachine := func(verdict probe.Verdict) func(*pool) {
 		return together(func(p *pool) { p.withoutLabels() }, probesFind(verdict, "cart", "web"))
 	}
@@ -143,7 +159,7 @@ func partsOfAFleet() []part {
 			{"it fails its health check", probesFind(probe.Failing, "web"), "problem part: 1 of 3 endpoints went down"},
 			{"it fails every request", requestsFail(loadstats.Verdict{}), "problem lying: all requests to 10.0.0.1:81 fail"},
 			{"it registers a wrong port over HTTP", inputIs(func(in *Input) {
-				in.Unready = []UnreadyEndpoint{{Service: "pay", Addr: addr, Failure: "it refuses connections", Since: now, Last: now}}
+				in.Unready = []observed.UnreadyEndpoint{{Service: "pay", Addr: addr, Failure: "it refuses connections", Since: now, Last: now}}
 			}), "note unready: will not be registered"},
 		},
 	}, {
@@ -179,9 +195,9 @@ func partsOfAFleet() []part {
 		disappears: []fault{
 			{"it loses power", oneMachine(probe.Silent), "problem machine: machine 10.0.0.1: all 2 endpoints"},
 			{"its whole zone does", probesFind(probe.Silent, "cart", "web"), "problem zone: zone a"},
-			{"it had only an agent", agentFails(func(f *agentFleet, agent *fleet.Member) {
-				f.kill(agent)
-				f.in.MachineAnswers[agent.ID.String()] = false
+			{"it had only an agent", agentFails(func(in *observed.AgentEvidence, agent *fleet.Member) {
+				killAgent(in, agent)
+				in.MachineAnswers[agent.ID.String()] = false
 			}), "problem no_agent: nothing else on that machine responds"},
 		},
 		hangs: []fault{{"it is overloaded", oneMachine(probe.Hanging), "problem machine: machine 10.0.0.1"}},
@@ -195,14 +211,14 @@ func partsOfAFleet() []part {
 		},
 	}, {
 		name:       "EDS server, and the link to another one",
-		disappears: []fault{{"it dies or is cut off", otherServerIs(Server{}), "problem silent: EDS server 10.0.0.6:7946"}},
+		disappears: []fault{{"it dies or is cut off", otherServerIs(observed.Server{}), "problem silent: EDS server 10.0.0.6:7946"}},
 		hangs: []fault{
-			{"it is frozen", otherServerIs(Server{}), "problem silent: does not respond"},
-			{"it answers, but has stopped deciding", otherServerIs(Server{Reached: true}), "problem disagrees: different endpoints"},
+			{"it is frozen", otherServerIs(observed.Server{}), "problem silent: does not respond"},
+			{"it answers, but has stopped deciding", otherServerIs(observed.Server{Reached: true}), "problem disagrees: different endpoints"},
 		},
 		misconfigured: []fault{
 			{"its flags differ", inputIs(func(in *Input) {
-				in.Flags = []ServerFlags{
+				in.Flags = []observed.ServerFlags{
 					{"10.0.0.5:7946", now.Add(-time.Hour), map[string]string{"--near": "zone"}},
 					{"10.0.0.6:7946", now.Add(-time.Hour), map[string]string{"--near": "off"}},
 				}
@@ -210,7 +226,7 @@ func partsOfAFleet() []part {
 			{"it was rebuilt and has founded a second fleet", inputIs(func(in *Input) {
 				in.OtherFleet = OtherFleet{FoundedAt: now, Senders: []netip.Addr{netip.MustParseAddr("10.0.0.6")}}
 			}), "problem refounded: another fleet's gossip from 10.0.0.6"},
-			{"its clock is wrong", otherServerIs(Server{Reached: true, Agrees: true, Offset: time.Hour}), "problem clock: differ by 1h"},
+			{"its clock is wrong", otherServerIs(observed.Server{Reached: true, Agrees: true, Offset: time.Hour}), "problem clock: differ by 1h"},
 			{"it lacks the servers' key", rejected("", "it is not signed"), "note refused: it is not signed"},
 			{"it has too few file descriptors", inputIs(func(in *Input) { in.CheckSkippedAt = now }), "problem descriptors: skips"},
 			{"a file that it reloads is invalid", inputIs(func(in *Input) {
@@ -306,10 +322,10 @@ func partsOfAFleet() []part {
 		})), "problem part: went down"}},
 		misconfigured: []fault{
 			{"Consul's API rejects it", inputIs(func(in *Input) {
-				in.RejectedRegistrations = []RejectedRegistration{{Service: "pay", Sender: addr.Addr(), Reason: "no port", Since: now, Last: now}}
+				in.RejectedRegistrations = []observed.RejectedRegistration{{Service: "pay", Sender: addr.Addr(), Reason: "no port", Since: now, Last: now}}
 			}), "problem rejected: no port"},
 			{"two services use one port", inputIs(func(in *Input) {
-				in.ReplacedServices = []ReplacedService{{Addr: addr, Service: "pay", Replacement: "web", Since: now}}
+				in.ReplacedServices = []observed.ReplacedService{{Addr: addr, Service: "pay", Replacement: "web", Since: now}}
 			}), "problem replaced: give each service its own port"},
 		},
 	}, {

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -145,10 +146,10 @@ func TestFindings(t *testing.T) {
 			"denied: Envoy edge-1 receives no endpoints of pay: the policy; no endpoints of x: too long", ""},
 		{"an Envoy that is behind", Input{Snapshot: settled(), Envoys: []ledger.Envoy{laggingEnvoy("edge-1", 3*time.Second)}}, "behind: Envoy edge-1 has not acknowledged an update for 3s", ""},
 		{"an Envoy that has just been sent something", Input{Snapshot: settled(), Envoys: []ledger.Envoy{laggingEnvoy("edge-1", time.Second)}}, "", ""},
-		{"a silent server", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946"}}}, "silent: EDS server 10.0.0.9:7946 does not respond", ""},
-		{"a server that disagrees", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true}}}, "disagrees: different endpoints", ""},
-		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, IsLegacy: true}}}, "disagrees: upgrade it", ""},
-		{"a clock that is off", Input{Snapshot: settled(), Servers: []Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: differ by 1h0m0s", ""},
+		{"a silent server", Input{Snapshot: settled(), Servers: []observed.Server{{Address: "10.0.0.9:7946"}}}, "silent: EDS server 10.0.0.9:7946 does not respond", ""},
+		{"a server that disagrees", Input{Snapshot: settled(), Servers: []observed.Server{{Address: "10.0.0.9:7946", Reached: true}}}, "disagrees: different endpoints", ""},
+		{"a server of an earlier release, beside a program that has registered itself", Input{Snapshot: withRegistration(), Servers: []observed.Server{{Address: "10.0.0.9:7946", Reached: true, IsLegacy: true}}}, "disagrees: upgrade it", ""},
+		{"a clock that is off", Input{Snapshot: settled(), Servers: []observed.Server{{Address: "10.0.0.9:7946", Reached: true, Agrees: true, Offset: -time.Hour}}}, "clock: differ by 1h0m0s", ""},
 		{"a claim that is not followed", Input{Snapshot: contested}, "conflict: cart was not granted the route shop.example.org: shop has it", ""},
 		{"a zone with too few endpoints", Input{ZoneScope: zoneaware.Zone, Snapshot: settled(service("web", endpointInZone("a", "10.0.0.1:80"), endpointInZone("b", "10.0.0.2:80"))), Envoys: []ledger.Envoy{envoyInZone("a", "web")}}, "", "leaves_zone: web: zone a keeps 50 % of its requests, the rest goes to b"},
 		{"a service without a name in DNS", Input{Snapshot: settled(service("a.b", endpointInZone("", "10.0.0.1:80"))), DNS: dns.Gaps{Unnamed: []string{"a.b"}}}, "", "no_name: a.b: not in DNS because a name must be at most 62 letters, digits, hyphens and underscores"},
@@ -201,7 +202,7 @@ func TestEachProblemIsNamedToWhomWantsAll(t *testing.T) {
 	in := Input{Now: now, Snapshot: settled(), ListAll: true}
 	for i := range 4 * maxListedPerKind {
 		in.Envoys = append(in.Envoys, nackingEnvoy(fmt.Sprint("a", i)), laggingEnvoy(fmt.Sprint("b", i), time.Minute))
-		in.Servers = append(in.Servers, Server{Address: fmt.Sprintf("10.0.0.%d:7946", i)})
+		in.Servers = append(in.Servers, observed.Server{Address: fmt.Sprintf("10.0.0.%d:7946", i)})
 	}
 	about := make(map[string]bool)
 	for _, p := range Evaluate(in).Problems {
@@ -224,12 +225,12 @@ func TestMemberThatHasJustJoinedIsNotRefusedYet(t *testing.T) {
 }
 
 func TestNoServerHidesAnother(t *testing.T) {
-	var servers []Server
+	var servers []observed.Server
 	for range 2 * maxListedPerKind {
-		servers = append(servers, Server{Reached: true, Agrees: true})
+		servers = append(servers, observed.Server{Reached: true, Agrees: true})
 	}
-	check(t, "problem", Evaluate(Input{Snapshot: settled(), Servers: append(servers, Server{Address: "10.0.0.9:7946"})}).Problems, "silent: EDS server 10.0.0.9:7946")
-	if s := Evaluate(Input{Snapshot: settled(), Servers: make([]Server, 2*maxListedPerKind)}); len(s.Problems) != maxListedPerKind+1 || !strings.HasPrefix(s.Problems[maxListedPerKind].Text, "5 more") {
+	check(t, "problem", Evaluate(Input{Snapshot: settled(), Servers: append(servers, observed.Server{Address: "10.0.0.9:7946"})}).Problems, "silent: EDS server 10.0.0.9:7946")
+	if s := Evaluate(Input{Snapshot: settled(), Servers: make([]observed.Server, 2*maxListedPerKind)}); len(s.Problems) != maxListedPerKind+1 || !strings.HasPrefix(s.Problems[maxListedPerKind].Text, "5 more") {
 		t.Errorf("%+v", s.Problems)
 	}
 }

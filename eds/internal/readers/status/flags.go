@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -18,19 +19,12 @@ const (
 	maxFlagValue     = 200 // In bytes. Longer values are shortened in the text of a finding.
 )
 
-// ServerFlags holds the flags of one EDS server that affect what its clients receive.
-type ServerFlags struct {
-	Address string // Its gossip address.
-	Started time.Time
-	Values  map[string]string // By flag, such as "--near". A release that does not know a flag omits it.
-}
-
 // checkFlags reports each flag that has different values on different EDS servers. in.Flags[0] is this server.
 func (s *statusBuilder) checkFlags(in Input) {
 	if len(in.Flags) < 2 {
 		return
 	}
-	servers := slices.SortedFunc(slices.Values(in.Flags), func(a, b ServerFlags) int { return a.Started.Compare(b.Started) })
+	servers := slices.SortedFunc(slices.Values(in.Flags), func(a, b observed.ServerFlags) int { return a.Started.Compare(b.Started) })
 	for _, flag := range slices.Sorted(maps.Keys(in.Flags[0].Values)) {
 		// Flags cannot change while a server runs, so the difference began at the start of the first server that
 		// disagrees with the oldest server. Every server derives the same time from this, without keeping any state.

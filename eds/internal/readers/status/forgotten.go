@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -16,21 +17,14 @@ const maxEmptyServices = 1000
 
 // EmptyServices remembers, by name, the services that have had endpoints and now have none in service. A Snapshot
 // drops such a service after an hour, although its callers still get errors. The map is never modified.
-type EmptyServices map[string]EmptyService
-
-// EmptyService says since when a service has had no endpoint in service.
-type EmptyService struct {
-	Since time.Time `json:"Since"`
-	// The service is retired if an operator ran `rollcall retire` at this time or later. See retirableSince.
-	RetirableSince time.Time `json:"RetirableSince"`
-}
+type EmptyServices map[string]observed.EmptyService
 
 // Observe returns the empty services after a change from one Snapshot to the next. Both must be ready, except that the
 // first Snapshot after a start is compared with an empty one.
 func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot) EmptyServices {
 	next := old
-	isCopy := false                            // The map is copied before the first change, because readers may still hold it.
-	set := func(name string, e EmptyService) { // The zero value removes the service.
+	isCopy := false                                     // The map is copied before the first change, because readers may still hold it.
+	set := func(name string, e observed.EmptyService) { // The zero value removes the service.
 		if prev := next[name]; prev.Since.Equal(e.Since) && prev.RetirableSince.Equal(e.RetirableSince) {
 			return
 		}
@@ -47,17 +41,17 @@ func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot)
 	registry.ForEachChange(was.Services, current.Services, func(before, svc *registry.Service) {
 		switch {
 		case isServing(svc):
-			set(svc.Name, EmptyService{})
+			set(svc.Name, observed.EmptyService{})
 		case svc != nil && svc.Last != nil:
-			set(svc.Name, EmptyService{Since: svc.OutSince, RetirableSince: retirableSince(svc)})
+			set(svc.Name, observed.EmptyService{Since: svc.OutSince, RetirableSince: retirableSince(svc)})
 		case isServing(before): // Its endpoints have disappeared at once, as when an operator removes their list.
-			set(before.Name, EmptyService{Since: now, RetirableSince: now})
+			set(before.Name, observed.EmptyService{Since: now, RetirableSince: now})
 		}
 	})
 	if excess := len(next) - maxEmptyServices; excess > 0 {
 		oldestFirst := slices.SortedFunc(maps.Keys(next), func(a, b string) int { return next[a].Since.Compare(next[b].Since) })
 		for _, name := range oldestFirst[:excess] {
-			set(name, EmptyService{})
+			set(name, observed.EmptyService{})
 		}
 	}
 	return next

@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
@@ -177,7 +178,7 @@ func TestWhatTakesThePlaceOfALostEndpointEndsTheProblem(t *testing.T) {
 
 func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
 	var m LossTracker
-	see := func(dead, drained int) *Loss {
+	see := func(dead, drained int) *observed.Loss {
 		web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80")
 		for _, e := range web.Endpoints[:dead] {
 			e.Served, e.State = false, registry.StateDead
@@ -234,7 +235,7 @@ func TestZoneIsCutOff(t *testing.T) {
 	for _, service := range []string{"cart", "web"} {
 		p.setVerdict(service, probe.Silent, 2)
 	}
-	p.in.Servers = []Server{{Address: "10.0.0.2:7946"}}
+	p.in.Servers = []observed.Server{{Address: "10.0.0.2:7946"}}
 	s := p.expectProblem(time.Second, "zone", "zone b, on machine 10.0.0.2: all 2 endpoints have been down", "affected services: cart, web", "rollcall hosts")
 	p.expectEffects(s, "part", "part", "silent")
 	p.in.Servers = nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
@@ -39,25 +40,14 @@ type LossTracker struct {
 
 // NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of the
 // map, which may be nil.
-func NewLossTracker(saved map[string]*Loss) LossTracker {
+func NewLossTracker(saved map[string]*observed.Loss) LossTracker {
 	return LossTracker{losses: Losses{ByService: saved}}
 }
 
 // Losses records the endpoints that services have lost unexpectedly and that have not been replaced.
 type Losses struct {
-	TrackedSince time.Time        // When tracking began. Earlier losses are unknown.
-	ByService    map[string]*Loss // Neither the map nor its values are ever modified.
-}
-
-// Loss describes the endpoints that one service lost at about the same time.
-type Loss struct {
-	Since time.Time `json:"Since"` // When the first endpoint went down.
-	// Number of endpoints in service before the loss, excluding RemovedAddrs.
-	PreviousSize int              `json:"Before"`
-	LostAddrs    []netip.AddrPort `json:"Gone"` // Lost endpoints that have not returned.
-	// Endpoints removed on purpose since the loss. They are added back to PreviousSize when they return.
-	RemovedAddrs []netip.AddrPort `json:"Out"`
-	IsMajor      bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
+	TrackedSince time.Time                 // When tracking began. Earlier losses are unknown.
+	ByService    map[string]*observed.Loss // Neither the map nor its values are ever modified.
 }
 
 // Departed returns the lost endpoints of s that are no longer in s.Endpoints and have not been replaced.
@@ -85,7 +75,7 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 		t.losses.TrackedSince = now
 		t.replacements = make(earlyReplacements)
 		// A saved loss may be of a service that has disappeared since.
-		maps.DeleteFunc(lost, func(service string, _ *Loss) bool {
+		maps.DeleteFunc(lost, func(service string, _ *observed.Loss) bool {
 			_, known := snap.Find(service)
 			return !known
 		})
@@ -112,17 +102,17 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 		before := lost[current.Name]
 		hasLoss := before != nil
 		if !hasLoss {
-			before = new(Loss)
+			before = new(observed.Loss)
 		} else if now.Sub(before.Since) <= lossNotePeriod {
 			t.replacements[current.Name] = now // New endpoints make up for the existing loss.
 		}
-		after, isMissing := before.update(now, hasLoss, before.lastWorking(was, current), current, isExcused)
+		after, isMissing := updateLoss(*before, now, hasLoss, lastWorking(*before, was, current), current, isExcused)
 		if !isMissing {
 			delete(lost, current.Name)
 			return
 		}
 		if lost == nil {
-			lost = make(map[string]*Loss)
+			lost = make(map[string]*observed.Loss)
 		}
 		lost[current.Name] = &after
 	})
@@ -134,7 +124,7 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 // lastWorking returns the endpoints that were working before a change of the service, sorted by address. It includes
 // those that seemed to shut down and have now turned out to have crashed, because "rollcall run" announces a crash and
 // its own departure in separate messages. was may be nil.
-func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
+func lastWorking(l observed.Loss, was, current *registry.Service) []*registry.Endpoint {
 	list := workingEndpoints(was)
 	if was == nil {
 		return list
@@ -152,15 +142,15 @@ func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 	return list
 }
 
-// isRecent reports whether newly lost endpoints still belong to l. A major loss is recent for longer than a minor one.
-func (l Loss) isRecent(now time.Time) bool {
+// isRecentLoss reports whether newly lost endpoints still belong to l. A major loss is recent for longer than a minor one.
+func isRecentLoss(l observed.Loss, now time.Time) bool {
 	if l.IsMajor {
 		return now.Sub(l.Since) <= lossProblemPeriod
 	}
 	return now.Sub(l.Since) <= lossWindow
 }
 
-// update returns the loss after a change of the service, and false if no endpoint is missing any more. It takes the
+// updateLoss returns the loss after a change of the service, and false if no endpoint is missing any more. It takes the
 // endpoints that were working before the change, and the service after it. If hasLoss is false, the service had no loss
 // so far and l is the zero value. isExcused reports whether an endpoint that went down does not count as lost.
 //
@@ -173,13 +163,14 @@ func (l Loss) isRecent(now time.Time) bool {
 //	lost              is healthy, but drained                RemovedAddrs  shrinks by one
 //
 // A newly lost endpoint joins the existing loss if that is recent, and otherwise starts a new one.
-func (l Loss) update(
+func updateLoss(
+	l observed.Loss,
 	now time.Time,
 	hasLoss bool,
 	previous []*registry.Endpoint,
 	current *registry.Service,
 	isExcused func(*registry.Service, *registry.Endpoint) bool,
-) (Loss, bool) {
+) (observed.Loss, bool) {
 	working := workingEndpoints(current)
 	var newlyRemoved []netip.AddrPort
 	isWorking := func(addr netip.AddrPort) bool { return findByAddr(working, addr) != nil }
@@ -205,8 +196,8 @@ func (l Loss) update(
 				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
 				// Only the first endpoint that is lost in this update can start a new loss.
-				if !hasNewlyLost && (!hasLoss || !l.isRecent(now)) {
-					l = Loss{Since: now, PreviousSize: len(previous)}
+				if !hasNewlyLost && (!hasLoss || !isRecentLoss(l, now)) {
+					l = observed.Loss{Since: now, PreviousSize: len(previous)}
 					lostAddrs = nil
 					removedEarlier = nil
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -22,7 +23,7 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 		f := dismissible(finding.KindAgentLost, client.Finding{
 			Name:    a.Machine,
 			Since:   a.Since,
-			Text:    a.describe(in.Now),
+			Text:    describeLostAgent(a, in.Now),
 			Command: "rollcall members",
 		})
 		if a.MachineGone {
@@ -39,7 +40,7 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 	}
 }
 
-func (a LostAgent) describe(now time.Time) string {
+func describeLostAgent(a observed.LostAgent, now time.Time) string {
 	age := roundDuration(now.Sub(a.Since))
 	machine := a.Machine
 	if machine != a.IP.String() {
@@ -61,7 +62,7 @@ func (a LostAgent) describe(now time.Time) string {
 
 // attributeToAgent makes a lost agent the cause of the findings that concern only what it had registered or relayed.
 // Without the agent, those registrations are not renewed, and an application that restarts is not registered again.
-func (s *statusBuilder) attributeToAgent(snap *registry.Snapshot, a LostAgent) {
+func (s *statusBuilder) attributeToAgent(snap *registry.Snapshot, a observed.LostAgent) {
 	isEffect := func(d downEndpoint) bool {
 		m, known := snap.Member(d.ID)
 		isRegisteredThere := known && m.Registered.By != "" && d.Addr.Addr() == a.IP

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -76,7 +77,7 @@ func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
 	if len(unreached) == 0 {
 		return r
 	}
-	working, _ := surveyMachines(snap)
+	working, _ := observed.SurveyMachines(snap)
 	maps.DeleteFunc(unreached, func(ip netip.Addr, _ bool) bool { return working[ip] })
 	r.Unreached = slices.SortedFunc(maps.Keys(unreached), netip.Addr.Compare)
 	for _, c := range s.causes.found {

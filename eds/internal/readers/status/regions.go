@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -43,7 +44,7 @@ func (c *causeIndex) keyForRegion(region string) string {
 
 // keyForRegionLostWith returns the key of the region that went down together with an unreachable EDS server, or "" if
 // there is none. EDS servers do not announce a location, so the time is the only evidence that one is in that region.
-func (c *causeIndex) keyForRegionLostWith(snap *registry.Snapshot, server Server) string {
+func (c *causeIndex) keyForRegionLostWith(snap *registry.Snapshot, server observed.Server) string {
 	m, known := snap.Member(server.ID)
 	if !known || m.Liveness != fleet.Dead {
 		return ""

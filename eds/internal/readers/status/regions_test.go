@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -32,7 +33,7 @@ func newPoolWithTwoRegions(t *testing.T) *pool {
 func (p *pool) loseServer(at time.Time) {
 	id := uuid.UUID{0xff}
 	p.members = append(p.members, &fleet.Member{ID: id, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: at})
-	p.in.Servers = []Server{{ID: id, Address: "10.0.0.9:7946"}}
+	p.in.Servers = []observed.Server{{ID: id, Address: "10.0.0.9:7946"}}
 }
 
 func TestCutBetweenSitesIsOneProblemThatNamesTheRegion(t *testing.T) {

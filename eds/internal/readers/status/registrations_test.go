@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
@@ -20,7 +21,7 @@ func TestRejectedRegistrationIsAProblemOnlyWithoutAnEndpoint(t *testing.T) {
 	in := Input{Now: now, Snapshot: registrytest.Settled(retried, registrytest.Service("served", "10.0.0.8:80"))}
 	for _, service := range []string{"missing", "retried", "served"} {
 		in.RejectedRegistrations = append(in.RejectedRegistrations,
-			RejectedRegistration{Service: service, Sender: sender, Reason: "Port is 0", Since: now, Last: now})
+			observed.RejectedRegistration{Service: service, Sender: sender, Reason: "Port is 0", Since: now, Last: now})
 	}
 	texts := func(findings []client.Finding) (list []string) {
 		for _, f := range findings {
@@ -42,7 +43,7 @@ func TestReplacedServiceIsAProblemThatNamesBothServices(t *testing.T) {
 	got := Evaluate(Input{
 		Now:      now,
 		Snapshot: registrytest.Settled(registrytest.Service("admin", "10.0.0.7:80")),
-		ReplacedServices: []ReplacedService{
+		ReplacedServices: []observed.ReplacedService{
 			{Addr: netip.MustParseAddrPort("10.0.0.7:80"), Service: "shop", Replacement: "admin", Since: now},
 		},
 	}).Problems
@@ -54,7 +55,7 @@ func TestReplacedServiceIsAProblemThatNamesBothServices(t *testing.T) {
 func TestRejectedRegistrationCanBeDismissedUntilItHappensAnew(t *testing.T) {
 	p := newPool(t)
 	reject := func() {
-		p.in.RejectedRegistrations = []RejectedRegistration{
+		p.in.RejectedRegistrations = []observed.RejectedRegistration{
 			{Service: "pya", Sender: netip.MustParseAddr("10.0.0.7"), Reason: "Port is 0", Since: p.in.Now, Last: p.in.Now},
 		}
 		p.expectProblem(time.Second, "rejected", "rollcall dismiss rejected --service pya 10.0.0.7")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -14,7 +15,7 @@ import (
 // checkServers lists the other EDS servers, and reports those that are unreachable or serve different endpoints. A
 // finding's Because field is not text, but the key of the finding that is its root cause. Here that is the outage of
 // the machine, zone or region in which an unreachable server runs.
-func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
+func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []observed.Server) {
 	for _, peer := range servers {
 		s.Servers = append(s.Servers, client.Peer{
 			ID:      peer.ID.String(),

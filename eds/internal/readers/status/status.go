@@ -9,8 +9,6 @@ package status
 import (
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
@@ -18,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -36,7 +35,7 @@ type Input struct {
 	Overrides  []override.Override // The active overrides.
 	// The connected xDS clients, including proxyless gRPC applications.
 	Envoys    []ledger.Envoy
-	Servers   []Server
+	Servers   []observed.Server
 	ZoneScope zoneaware.Scope // The default scope of zone-aware routing.
 	// Why the data directory cannot be written, or nil.
 	DiskError error
@@ -66,37 +65,22 @@ type Input struct {
 	Losses          Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
 	Ramps           []override.Ramp // The active ramps, which shift traffic to a new group of endpoints step by step.
 	// Endpoints that tried to register but fail their health check.
-	Unready []UnreadyEndpoint
+	Unready []observed.UnreadyEndpoint
 	// Recent requests to Consul's API that were rejected, and services that such a request has replaced.
-	RejectedRegistrations []RejectedRegistration
-	ReplacedServices      []ReplacedService
+	RejectedRegistrations []observed.RejectedRegistration
+	ReplacedServices      []observed.ReplacedService
 
-	Agents          []AgentReport    // The reports of the agents that are connected to this server.
-	RenamedMachines []RenamedMachine // See RenameTracker.
-	EmptyServices   EmptyServices    // Includes the services that the Snapshot has forgotten.
-	CheckSkippedAt  time.Time        // When a health check was last skipped for lack of file descriptors.
-	LostAgents      []LostAgent      // See AgentTracker.
+	Agents          []observed.AgentReport // The reports of the agents that are connected to this server.
+	RenamedMachines []RenamedMachine       // See RenameTracker.
+	EmptyServices   EmptyServices          // Includes the services that the Snapshot has forgotten.
+	CheckSkippedAt  time.Time              // When a health check was last skipped for lack of file descriptors.
+	LostAgents      []observed.LostAgent   // See AgentTracker.
 	// The findings that operators have dismissed. See dismissible.
 	Dismissed dismissal.Set
-	CutOff    []ledger.Vanished // The clients that timed out and are not connected to any server.
-	Flags     []ServerFlags     // The flags of this server, followed by those of the others.
+	CutOff    []ledger.Vanished      // The clients that timed out and are not connected to any server.
+	Flags     []observed.ServerFlags // The flags of this server, followed by those of the others.
 	// ListAll lists every problem instead of summarizing long lists.
 	ListAll bool
-}
-
-// Server is the last known state of another EDS server.
-type Server struct {
-	ID       uuid.UUID
-	Address  string        // Its gossip address.
-	API      string        // The address of its HTTP API. Empty if other machines cannot reach it.
-	Reached  bool          // Whether it responds.
-	Agrees   bool          // Whether it serves the same endpoints as this server.
-	IsLegacy bool          // Whether it runs a release that predates HTTP registration.
-	Offset   time.Duration // How far its clock is ahead of this server's.
-	// When it last responded. It is set only while the server is unreachable.
-	LastContact time.Time
-
-	IgnoresInternal bool // Whether it runs a release that sends the routes of internal services to every Envoy.
 }
 
 // Certificate describes a TLS certificate that one of this server's ports presents.

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/trial"
 )
@@ -51,12 +52,12 @@ func (p *pool) crash(i int, health fleet.Health, c *fleet.Crashes) {
 }
 
 // loseAgent reports the agent of the first machine as lost.
-func (p *pool) loseAgent(change func(*LostAgent)) {
-	a := LostAgent{Machine: "web-1", IP: netip.MustParseAddr("10.0.0.1"), Since: p.in.Now}
+func (p *pool) loseAgent(change func(*observed.LostAgent)) {
+	a := observed.LostAgent{Machine: "web-1", IP: netip.MustParseAddr("10.0.0.1"), Since: p.in.Now}
 	if change != nil {
 		change(&a)
 	}
-	p.in.LostAgents = []LostAgent{a}
+	p.in.LostAgents = []observed.LostAgent{a}
 }
 
 func TestDeadAgentIsTheCauseOfWhatFollows(t *testing.T) {
@@ -91,7 +92,7 @@ func TestDeadMachineIsTheCauseOfItsDeadAgent(t *testing.T) {
 	p.registerOverHTTP(0, 3)
 	p.setVerdict("cart", probe.Silent, 1)
 	p.setVerdict("web", probe.Silent, 1)
-	p.loseAgent(func(a *LostAgent) { a.MachineGone = true })
+	p.loseAgent(func(a *observed.LostAgent) { a.MachineGone = true })
 	p.expectEffects(p.expectProblem(time.Second, "machine"), "part", "part", "no_agent")
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
@@ -42,8 +42,8 @@ type presenceReply struct {
 
 // PresenceOptions are the dependencies of a PresenceWatcher.
 type PresenceOptions struct {
-	Saved map[string]status.AgentRecord       // The records from before a restart.
-	Save  func(map[string]status.AgentRecord) // Stores the records without blocking.
+	Saved map[string]observed.AgentRecord       // The records from before a restart.
+	Save  func(map[string]observed.AgentRecord) // Stores the records without blocking.
 
 	Members   func() []*fleet.Member // The members of the gossip pool.
 	Snapshot  func() *registry.Snapshot
@@ -57,25 +57,25 @@ type PresenceOptions struct {
 	Logger         *slog.Logger
 }
 
-// PresenceWatcher gathers the evidence from which a status.AgentTracker finds lost agents. An agent connects to only one
+// PresenceWatcher gathers the evidence from which a observed.AgentTracker finds lost agents. An agent connects to only one
 // EDS server, and gossip can miss a clean shutdown, so the watcher asks the other servers too.
 type PresenceWatcher struct {
 	PresenceOptions
-	tracker *status.AgentTracker // Owned by Run.
-	lost    atomic.Pointer[[]status.LostAgent]
+	tracker *observed.AgentTracker // Owned by Run.
+	lost    atomic.Pointer[[]observed.LostAgent]
 	missing atomic.Pointer[[]string]
 }
 
 // NewPresenceWatcher returns a PresenceWatcher. It does nothing until Run is called.
 func NewPresenceWatcher(opts PresenceOptions) *PresenceWatcher {
-	w := &PresenceWatcher{PresenceOptions: opts, tracker: status.NewAgentTracker(opts.Saved)}
-	w.lost.Store(new([]status.LostAgent))
+	w := &PresenceWatcher{PresenceOptions: opts, tracker: observed.NewAgentTracker(opts.Saved)}
+	w.lost.Store(new([]observed.LostAgent))
 	w.missing.Store(new([]string))
 	return w
 }
 
 // Lost returns the agents that are currently lost. The caller must not modify the result.
-func (w *PresenceWatcher) Lost() []status.LostAgent { return *w.lost.Load() }
+func (w *PresenceWatcher) Lost() []observed.LostAgent { return *w.lost.Load() }
 
 // Run observes the agents until ctx is done.
 func (w *PresenceWatcher) Run(ctx context.Context) {
@@ -95,7 +95,7 @@ func (w *PresenceWatcher) Run(ctx context.Context) {
 	}
 }
 
-func (w *PresenceWatcher) logNewlyLost(lost []status.LostAgent) {
+func (w *PresenceWatcher) logNewlyLost(lost []observed.LostAgent) {
 	known := make(map[netip.Addr]bool)
 	for _, a := range w.Lost() {
 		known[a.IP] = true
@@ -107,8 +107,8 @@ func (w *PresenceWatcher) logNewlyLost(lost []status.LostAgent) {
 	}
 }
 
-func (w *PresenceWatcher) gather(ctx context.Context) status.AgentEvidence {
-	in := status.AgentEvidence{
+func (w *PresenceWatcher) gather(ctx context.Context) observed.AgentEvidence {
+	in := observed.AgentEvidence{
 		MachineAnswers:   w.probeMachines(ctx, w.tracker.Missing()),
 		Connected:        make(map[string]bool),
 		LeftElsewhere:    make(map[string]bool),
@@ -133,7 +133,7 @@ func (w *PresenceWatcher) gather(ctx context.Context) status.AgentEvidence {
 }
 
 // askPeers adds what the other servers know to in, and returns how many of them have answered.
-func (w *PresenceWatcher) askPeers(ctx context.Context, peers []*fleet.Member, in *status.AgentEvidence) (answered int) {
+func (w *PresenceWatcher) askPeers(ctx context.Context, peers []*fleet.Member, in *observed.AgentEvidence) (answered int) {
 	for r := range peerquery.All[presenceReply](ctx, w.Ask, peers, presenceTimeout, presenceQuery{presenceTopic}) {
 		if r.Value.Supported {
 			answered++

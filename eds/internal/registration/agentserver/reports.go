@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -31,7 +31,7 @@ func (a *agent) onReport(sent *agentproto.MachineReport) {
 
 // Reports returns the latest reports of the connected agents, sorted by address. It omits the containers that an agent
 // reports as unserved although they are registered, for example by an earlier agent on the same machine.
-func (s *Server) Reports() (reports []status.AgentReport) {
+func (s *Server) Reports() (reports []observed.AgentReport) {
 	var agents []*agent
 	s.forEachAgent(func(a *agent) {
 		if a.report.Load() != nil && !a.unreachable {
@@ -46,7 +46,7 @@ func (s *Server) Reports() (reports []status.AgentReport) {
 		report.Unserved = slices.DeleteFunc(slices.Clone(report.Unserved), func(c agentproto.UnservedContainer) bool {
 			return c.Addr.IsValid() && !c.Refused && s.Store.IsActive(c.Service, c.Addr)
 		})
-		reports = append(reports, status.AgentReport{IP: a.machineIP, MachineReport: report})
+		reports = append(reports, observed.AgentReport{IP: a.machineIP, MachineReport: report})
 	}
 	return reports
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -98,7 +98,7 @@ type Tracker struct {
 	// The latest receipt of each draining endpoint, which says whether this server's clients still use it.
 	receipts       map[uuid.UUID]fleet.Receipt
 	receiptArrived chan struct{} // Closed and replaced whenever a receipt arrives.
-	unready        map[netip.AddrPort]status.UnreadyEndpoint
+	unready        map[netip.AddrPort]observed.UnreadyEndpoint
 
 	closed    chan struct{} // Closed when the server shuts down.
 	closeOnce sync.Once
@@ -134,7 +134,7 @@ func New(opts Options) *Tracker {
 		receipts:       make(map[uuid.UUID]fleet.Receipt),
 		receiptArrived: make(chan struct{}),
 		closed:         make(chan struct{}),
-		unready:        make(map[netip.AddrPort]status.UnreadyEndpoint),
+		unready:        make(map[netip.AddrPort]observed.UnreadyEndpoint),
 	}
 }
 

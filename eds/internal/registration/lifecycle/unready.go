@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 )
 
 const (
@@ -29,7 +29,7 @@ func (t *Tracker) RecordFirstCheck(service string, addr netip.AddrPort, failure 
 		prev.Since = now
 	}
 	if known || len(t.unready) < maxUnready {
-		t.unready[addr] = status.UnreadyEndpoint{
+		t.unready[addr] = observed.UnreadyEndpoint{
 			Service: service,
 			Addr:    addr,
 			Failure: failure.Error(),
@@ -40,11 +40,11 @@ func (t *Tracker) RecordFirstCheck(service string, addr netip.AddrPort, failure 
 }
 
 // Unready returns the endpoints that recently failed their first health check at this server, sorted by address.
-func (t *Tracker) Unready() []status.UnreadyEndpoint {
+func (t *Tracker) Unready() []observed.UnreadyEndpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.forgetUnready(time.Now())
-	return slices.SortedFunc(maps.Values(t.unready), func(a, b status.UnreadyEndpoint) int {
+	return slices.SortedFunc(maps.Values(t.unready), func(a, b observed.UnreadyEndpoint) int {
 		return a.Addr.Compare(b.Addr)
 	})
 }
@@ -52,7 +52,7 @@ func (t *Tracker) Unready() []status.UnreadyEndpoint {
 // forgetUnready forgets endpoints that have stopped trying or have registered at another EDS server. The caller holds
 // mu.
 func (t *Tracker) forgetUnready(now time.Time) {
-	maps.DeleteFunc(t.unready, func(_ netip.AddrPort, p status.UnreadyEndpoint) bool {
+	maps.DeleteFunc(t.unready, func(_ netip.AddrPort, p observed.UnreadyEndpoint) bool {
 		return now.Sub(p.Last) > unreadyRetention || t.Store.IsActive(p.Service, p.Addr)
 	})
 }

@@ -1,4 +1,4 @@
-package status
+package observed
 
 import (
 	"net/netip"
@@ -13,6 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
+var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+
 // agentFleet feeds an AgentTracker in virtual time.
 type agentFleet struct {
 	*testing.T
@@ -23,8 +25,10 @@ type agentFleet struct {
 
 func newAgentFleet(t *testing.T) *agentFleet {
 	return &agentFleet{T: t, tracker: NewAgentTracker(nil), in: AgentEvidence{
-		Now: now, Snapshot: settled(), AllPeersAnswered: true,
-		Connected: make(map[string]bool), MachineAnswers: make(map[string]bool),
+		Now:              now,
+		Snapshot:         &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()},
+		AllPeersAnswered: true,
+		Connected:        make(map[string]bool), MachineAnswers: make(map[string]bool),
 	}}
 }
 

@@ -1,4 +1,4 @@
-package status
+package observed
 
 import (
 	"cmp"
@@ -56,13 +56,19 @@ func (r AgentRecord) isMachineLongGone(now time.Time) bool {
 	return !r.GoneSince.IsZero() && now.Sub(r.GoneSince) >= machineGonePeriod
 }
 
+// machineKey is either the name or the address of a machine.
+type machineKey struct {
+	name string
+	ip   netip.Addr
+}
+
 // machineKeys returns the keys by which agents are grouped by machine. A machine can come back with another name or
 // with another address.
-func (r AgentRecord) machineKeys() []machineID {
+func (r AgentRecord) machineKeys() []machineKey {
 	if r.Machine == "" {
-		return []machineID{{ip: r.Gossip.Addr()}}
+		return []machineKey{{ip: r.Gossip.Addr()}}
 	}
-	return []machineID{{ip: r.Gossip.Addr()}, {name: r.Machine}}
+	return []machineKey{{ip: r.Gossip.Addr()}, {name: r.Machine}}
 }
 
 // AgentEvidence is one observation of the fleet's agents. Its maps are keyed by the agents' member IDs.
@@ -212,7 +218,7 @@ func (t *AgentTracker) dropReplaced(left map[string]bool) {
 	if len(missing) == 0 {
 		return
 	}
-	byMachine := make(map[machineID][]string)
+	byMachine := make(map[machineKey][]string)
 	for id, r := range t.records {
 		for _, key := range r.machineKeys() {
 			byMachine[key] = append(byMachine[key], id)
@@ -247,7 +253,7 @@ func (t *AgentTracker) dropReplaced(left map[string]bool) {
 //	is lost and not alive, and an operator has dismissed that  It is forgotten.
 //	is on a machine that has been gone for machineGonePeriod   It is forgotten.
 func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.Member) {
-	working, names := surveyMachines(in.Snapshot)
+	working, names := SurveyMachines(in.Snapshot)
 	for id := range t.Missing() {
 		r := t.records[id]
 		m := members[id]
@@ -280,10 +286,10 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 	}
 }
 
-// surveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by
+// SurveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by
 // the address of their agent. An agent of an earlier release does not announce its machine's name, so the tags are the
 // only source for it.
-func surveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
+func SurveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
 	working = make(map[netip.Addr]bool)
 	names = make(map[string]string)
 	for _, svc := range snap.Services {
