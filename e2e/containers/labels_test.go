@@ -20,6 +20,8 @@ var containersCommands = map[string]string{
 
 	"rollcall agent --check": "TestContainersRegisterByTheirLabels",
 
+	"rollcall route set shop.example.org shop": "TestLongReplacePrintsTheCommandThatRestoresAMistypedRoute",
+
 	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
 	"rollcall replace shop --compose": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
 

@@ -38,7 +38,8 @@ container. At the end, the command removes the old containers. If the service ha
 container on this machine, the command starts one.
 
 COMMAND must start one container in the background, without a fixed port or name. Labels
-are not copied from the old containers, so repeat all of them.
+are not copied from the old containers, so repeat all of them. The command warns about each
+route that the new labels drop. A route from rollcall route set needs no label.
 
 With --compose, the new containers come from the Compose file in the current directory, or
 from the files in COMPOSE_FILE. The command refuses a change that cannot be made one
@@ -59,7 +60,8 @@ Exit codes:
      example because of a fixed port; nothing was changed
   4  another rollcall replace is running for the service
   5  all containers were replaced, but one still had requests after --drain-timeout`,
-		Example: "  rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 \\\n" +
+		Example: "  rollcall route set shop.example.org shop\n" +
+			"  rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 \\\n" +
 			"    --label rollcall.service=shop --label rollcall.health=/healthz my/shop:2\n" +
 			"  rollcall replace shop --compose",
 		Args: cli.NArgs(1, -1),

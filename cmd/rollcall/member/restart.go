@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,11 +27,13 @@ must be in service on every Envoy too.
 If a restart fails or an EDS server rejects the application, the command stops so that the
 remaining services keep running, and prints how to continue.
 
-UNIT may contain *, ? and [], as with systemctl. It matches running and failed units.`,
+UNIT may contain *, ? and [], as with systemctl. It matches running and failed units.
+rollcall-eds goes first, because EDS servers must be upgraded before everything else.`,
 		Example: "  rollcall rolling-restart 'rollcall@web*'\n  rollcall rolling-restart 'rollcall@*' --dry-run",
 		Args:    cli.NArgs(1, -1),
 		RunE: func(c *cobra.Command, patterns []string) error {
 			units, err := systemd.Services(c.Context(), patterns...)
+			units = serverFirst(units)
 			switch {
 			case err != nil:
 				return fmt.Errorf("list systemd units: %w", err)
@@ -46,6 +49,15 @@ UNIT may contain *, ? and [], as with systemctl. It matches running and failed u
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the units in order without restarting them")
 	return c
+}
+
+// serverFirst moves the EDS server's unit to the front, because a member may rely on a server of its own release.
+func serverFirst(units []string) []string {
+	i := slices.Index(units, "rollcall-eds.service")
+	if i < 0 {
+		return units
+	}
+	return slices.Concat(units[i:i+1], units[:i], units[i+1:])
 }
 
 func restartEach(ctx context.Context, out io.Writer, units []string) error {

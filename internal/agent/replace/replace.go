@@ -86,6 +86,8 @@ type replacer struct {
 	keptFor    string   // The ID of an old container that stopped unexpectedly, and whose replacement was therefore kept.
 	undrained  []string // Describes each drain that timed out.
 	lastServed string   // The ID of the last new container that an agent has reported as in service.
+
+	dropped map[string]droppedRoutes // By the ID of each step's old container.
 }
 
 // Run replaces the containers of a service. When ctx is done, it completes or undoes the current step before it
@@ -108,10 +110,15 @@ func Run(ctx context.Context, o Options) error {
 	if err := r.makePlan(ctx); err != nil {
 		return err
 	}
+	return r.repeatDroppedRoutes(r.runPlan(ctx))
+}
+
+// runPlan runs the steps, and then removes the old containers.
+func (r *replacer) runPlan(ctx context.Context) error {
 	if err := r.runSteps(ctx); err != nil {
 		return err
 	}
-	err = r.finish(ctx)
+	err := r.finish(ctx)
 	// A script that updates several machines must not go on to the next one after Ctrl-C.
 	isComplete := err == nil || errors.Is(err, ErrUndrained)
 	if isComplete && ctx.Err() != nil {
@@ -195,6 +202,7 @@ func (r *replacer) step(ctx context.Context, old containers.Info, stepPrefix str
 	if err == nil {
 		r.printf("%s started %s", stepPrefix, fresh.Name)
 		r.warnOfDroppedLabels(old, fresh, stepPrefix)
+		r.warnOfDroppedRoutes(old, fresh, stepPrefix)
 		err = r.awaitInService(ctx, fresh, stepPrefix)
 	}
 	if err == nil {
