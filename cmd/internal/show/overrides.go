@@ -87,6 +87,8 @@ func Members(w io.Writer, now time.Time, members []client.Member) error {
 		gossipAddr, late := m.Gossip.String(), m.Registered != nil && m.Registered.Late
 		if m.Registered != nil {
 			gossipAddr = "by request" // The application registered over HTTP and has no gossip address.
+		} else if !m.Gossip.IsValid() {
+			gossipAddr = ""
 		}
 		lost := m.Liveness != fleet.Alive && !late
 		if lost {

@@ -395,3 +395,10 @@ func TestAScreenFitsItsTerminal(t *testing.T) {
 		t.Errorf("it does not say what is left out:\n%s", cut)
 	}
 }
+
+func TestMemberWithoutAGossipAddressHasAnEmptyCell(t *testing.T) {
+	var out strings.Builder
+	if err := Members(&out, now, []client.Member{{Role: fleet.RoleUpstream}}); err != nil || strings.Contains(out.String(), "invalid") {
+		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
