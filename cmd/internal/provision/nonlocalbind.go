@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // bindSetting is the kernel setting that lets a process bind an address which the machine does not have yet. Docker
@@ -21,7 +23,7 @@ const (
 	bindIPv6 bindSetting = "net.ipv6.ip_nonlocal_bind"
 
 	// bindPath applies the setting at boot. Once the file exists, init leaves the setting alone, so the user can opt out.
-	bindPath = "/etc/sysctl.d/60-rollcall-bind.conf"
+	bindPath = localaddr.NonlocalBindFile
 )
 
 func (s bindSetting) procPath() string { return "/proc/sys/" + strings.ReplaceAll(string(s), ".", "/") }

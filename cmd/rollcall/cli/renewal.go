@@ -2,12 +2,15 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // startupRenewalTimeout is how long a long-running command waits for a renewal before it starts without one.
@@ -22,6 +25,7 @@ func prepareMachine(c *cobra.Command) error {
 	case isLongRunning(c):
 		warnAboutMachineDir(c)
 		renewBeforeStart(c)
+		return requireSavedAddress(c)
 	case c.Flags().Lookup("server") != nil && c.Flags().Lookup("cert") != nil: // The command calls the API.
 		warnAboutMachineDir(c)
 		renewIfStale(c)
@@ -91,9 +95,7 @@ func renewBeforeStart(c *cobra.Command) {
 	}
 	// Only a command that uses the saved address may replace it. Otherwise a container that shares its host's directory
 	// would overwrite the host's address, which it cannot see.
-	needsAddress := settings.HasLostAddress() && slices.ContainsFunc([]string{"address", "ip"}, func(name string) bool {
-		return flagValue(c, name) == settings.Address().String() && !c.Flags().Changed(name)
-	})
+	needsAddress := usesLostAddress(c, settings)
 	// An EDS server needs no renewal, because it fetches the gossip keys itself. It would also contact itself first,
 	// and it is not running yet.
 	if !needsAddress && (c.Name() == "eds" || !dir.MayHaveOldKeys()) {
@@ -116,6 +118,30 @@ func renewBeforeStart(c *cobra.Command) {
 		log.Info("this machine has a new address", "address", r.Address, "previous", r.PreviousAddress)
 	}
 	FromMachine(c)
+}
+
+// usesLostAddress reports whether c takes its address from the saved settings, although the machine lacks it.
+func usesLostAddress(c *cobra.Command, settings joinclient.Settings) bool {
+	return settings.HasLostAddress() && slices.ContainsFunc([]string{"address", "ip"}, func(name string) bool {
+		return flagValue(c, name) == settings.Address().String() && !c.Flags().Changed(name)
+	})
+}
+
+// requireSavedAddress fails an agent or upstream that could bind its missing address only because of rollcall init's kernel
+// setting. Such a member decides at startup whether its address has changed, is local or is behind NAT. It must therefore
+// fail, as it does without the setting, so that its supervisor starts it again.
+func requireSavedAddress(c *cobra.Command) error {
+	_, err := os.Stat(localaddr.NonlocalBindFile)
+	isSetByInit := err == nil
+	if !isSetByInit || c.Name() == "eds" || c.Flags().Changed("gossip") {
+		return nil
+	}
+	settings, _ := MachineDir(c).Settings() // FromMachine has reported any error.
+	if usesLostAddress(c, settings) {
+		return fmt.Errorf("cannot start without the address %s, which this machine does not have: try again when it "+
+			"does, or run `rollcall join --address ADDRESS`", settings.Address())
+	}
+	return nil
 }
 
 // renewIfStale renews the machine's saved settings and certificate once a day, when a short-lived command calls an EDS

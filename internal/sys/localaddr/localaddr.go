@@ -9,6 +9,9 @@ import (
 	"syscall"
 )
 
+// NonlocalBindFile is where rollcall init saves the kernel setting that lets processes bind any address.
+const NonlocalBindFile = "/etc/sysctl.d/60-rollcall-bind.conf"
+
 // Has reports whether addr is an active address of this machine. It connects a UDP socket, which sends nothing, and
 // checks whether the kernel chooses addr itself or a loopback address as the source. If the kernel cannot tell, Has
 // returns true. If the machine has several IPv4 addresses in one subnet, the kernel always chooses the first, so Has
