@@ -41,6 +41,7 @@ func startFleetUnits(h *systemd.Host, apps int) (envoy int) {
 func TestUnitStatesReflectReadinessAndDraining(t *testing.T) {
 	harness.Parallel(t)
 	h := systemd.NewHost(t, false)
+	h.Sh("findmnt -n -O ro /proc/sys/net") // The machine shares the real network, whose settings it must not change.
 	envoy := startFleetUnits(h, 3)
 	h.Sh("echo 'ready: serving' >>/etc/rollcall/app1.yaml") // by default it may be in the pool and not yet in service
 	start := time.Now()

@@ -10,6 +10,10 @@ mkdir -p "$1/upper" "$1/work" "$1/root"
 root=$1/root
 mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$root"
 mount -t proc proc "$root/proc"
+if [ "$SHARES_NETWORK" = true ]; then
+	# rollcall init and the units change network settings, which they may do only in a namespace that the test has created.
+	mount --bind -o ro "$root/proc/sys/net" "$root/proc/sys/net"
+fi
 mount --rbind /sys "$root/sys"
 mount -t tmpfs -o mode=755 tmpfs "$root/dev"
 for device in null zero full random urandom tty; do

@@ -137,6 +137,8 @@ func (m *Machine) start() error {
 		return err
 	}
 	cmd := exec.Command("/bin/sh", "-c", bootScript, bootScript, m.options.Dir, m.cgroup)
+	sharesNetwork := !m.options.PrivateNetwork && m.options.Network == ""
+	cmd.Env = append(os.Environ(), "SHARES_NETWORK="+strconv.FormatBool(sharesNetwork))
 	cmd.Stdout, cmd.Stderr = &m.log, &m.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Setsid: true, Pdeathsig: syscall.SIGKILL,
