@@ -32,6 +32,7 @@ if [ "${1:-}" = long ]; then
 	need certbot certbot
 	need lego lego
 	need iptables iptables
+	need ufw ufw # The package leaves it off. A test enables it in a network namespace.
 	# Unlike mariadb-server, these packages start no database on this machine.
 	need mariadbd mariadb-server-core
 	need mariadb mariadb-client-core

@@ -199,6 +199,7 @@ func (m *rentedMachine) openPorts() (ports []int) {
 // command of the page "Go to production".
 func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	harness.Parallel(t)
+	prereq.Program(t, "ufw", "ufw")
 	first, second := rentTwoMachines(t)
 	f := first.fleet
 
@@ -234,6 +235,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	// The fleet moves to a real address.
 	assertFirstNeverFailed := first.startLoad()
 	first.refuses(found, "\n    "+name+"\n", "both -p 127.0.0.1::8080 and -p 10.0.0.5::8080")
+	first.sh(page("rollcall route set"))
 	first.sh("rollcall replace shop --settle 1s -- " + withPorts(run, "-p 127.0.0.1::8080 -p 10.0.0.5::8080"))
 	first.mentions(found, "Moved the fleet to 10.0.0.5", "18000 on 10.0.0.5", "rollcall-envoy is running")
 	first.leavesUnchanged(found, "Nothing needed to be changed")
@@ -244,7 +246,11 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	second.sh(page("apt install"))
 	foundByMistake(second, strings.ReplaceAll(found, pebble.FirstServer, pebble.SecondServer))
 
-	// The second machine joins.
+	// The second machine joins, from behind ufw. It must leave the kernel's settings and modules alone, which it shares.
+	second.sh("sed -i '/^IPT_SYSCTL=/d; /^IPT_MODULES=/d' /etc/default/ufw; ufw logging off; ufw --force enable")
+	for _, rule := range docs.CommandsStarting(t, docs.GoToProductionPage, "ufw") {
+		second.sh(page(rule))
+	}
 	invitation := first.sh(page("rollcall invite") + " --yes")
 	second.sh(strings.Replace(page("rollcall join"), "TOKEN", invitation[strings.LastIndex(invitation, " ")+1:], 1))
 	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], true))

@@ -23,7 +23,7 @@ func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 	copyToMachine(t, m, "/root/old", oldDeb)
 	sh("dpkg -i old/*.deb; for file in /etc/rollcall/*.yaml; do echo '# Edited.' >>$file; done")
 	sh("systemctl start rollcall-eds")
-	const state = "sha256sum /etc/rollcall/*.yaml*; systemctl show -p MainPID rollcall-eds"
+	const state = "sha256sum /etc/rollcall/*.yaml*; systemctl show -p MainPID rollcall-eds; ls /etc/sysctl.d"
 	before := sh(state)
 
 	const upgrade = "dpkg --refuse-confold --refuse-confdef -i "

@@ -21,6 +21,8 @@ import (
 // manualCommands maps the commands on pages to the tests that run them. TestOperatorPagesWorkAsDocumented runs all of other pages.
 var manualCommands = map[string]map[string]string{
 	docs.ConsolePage: {
+		"ssh -t -L 9001:127.0.0.1:9001 root@203.0.113.5 rollcall console --no-browser --listen 127.0.0.1:9001": "TestConsoleOpensAtTheEndOfTheTunnel",
+
 		"rollcall invite --role operator": "TestConsoleOpensFromAnotherMachine",
 		"rollcall console":                "TestConsoleOpensFromAnotherMachine",
 	},
@@ -187,6 +189,28 @@ func TestConsoleOpensFromAnotherMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// The test stands in for ssh. It runs the remote command on the server, and connects to the forwarded address from there.
+func TestConsoleOpensAtTheEndOfTheTunnel(t *testing.T) {
+	harness.Parallel(t)
+	const server = "10.0.0.5"
+	j := lan.New(t, server)
+	j.StartFirstServer(server, "rollcall eds --ip "+server)
+	ssh, remote, _ := strings.Cut(docs.Commands(t, docs.ConsolePage)[0], " root@203.0.113.5 ")
+	localPort, target, _ := strings.Cut(strings.TrimPrefix(ssh, "ssh -t -L "), ":")
+	console := j.StartOn(server, remote)
+	browser := &http.Client{Jar: must.Get(cookiejar.New(nil))(t)}
+	must.NoError(t, console.Await(harness.Context(t), func(context.Context) error {
+		path, ok := strings.CutPrefix(strings.TrimSpace(console.Log()), "http://127.0.0.1:"+localPort+"/")
+		if !ok {
+			return fmt.Errorf("it has printed no URL with the tunnel's port %s", localPort)
+		}
+		if _, body, err := j.Get(browser, server, "http://"+target+"/"+path, ""); err != nil || !strings.Contains(body, "<title>rollcall") {
+			return fmt.Errorf("the page is %w: %s", err, body)
+		}
+		return nil
+	}))
 }
 
 func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
