@@ -3086,6 +3086,7 @@ components:
             - part
             - failing
             - refused
+            - mixed
             - conflict
             - name_taken
             - lying

@@ -122,6 +122,12 @@ var catalogue = []Row{
 		Overflow: Overflow{"services have rejected members", "rollcall members"},
 	},
 	{
+		Kind:             KindMixedSites,
+		Alert:            Alert{"RollcallServiceNameShared", Warning, time.Minute},
+		Overflow:         Overflow{"services have endpoints with no host in common", "rollcall routes"},
+		DismissedForGood: true,
+	},
+	{
 		Kind:     KindRouteConflict,
 		Alert:    Alert{"RollcallRouteConflict", Warning, 2 * time.Minute},
 		Overflow: Overflow{"route claims were not granted", "rollcall routes"},

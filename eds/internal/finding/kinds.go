@@ -25,6 +25,7 @@ const (
 	KindSplit             Kind = "split"      // A group of a split does not get its share of traffic.
 	KindRefused           Kind = "refused"    // Members' registrations were rejected.
 	KindRouteConflict     Kind = "conflict"   // A service was not granted a route that it claims.
+	KindMixedSites        Kind = "mixed"      // Endpoints of one service claim hosts, and have none in common.
 	KindClientBehind      Kind = "behind"     // A client has not acknowledged an update.
 	KindClientNACK        Kind = "refusing"   // A client rejected an update.
 	KindClientDenied      Kind = "denied"     // A client subscribes to services that it may not read.

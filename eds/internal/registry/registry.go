@@ -280,6 +280,7 @@ func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliest
 	hasOrHadState := state != nil || !svc.stateless
 	if svc.changed || hasOrHadState || svc.isWarmupStepDue(now) {
 		svc.result = svc.evaluate(now, state, due, &r.opts)
+		svc.result.MixedSites = svc.findMixedSites(now, r.last)
 		svc.changed = false
 		svc.stateless = state == nil
 	}

@@ -72,6 +72,7 @@ type Service struct {
 	override.ServiceSettings
 	// The result of the endpoints' vote on each HTTP setting that at least one of them declares.
 	Declarations []Declaration
+	MixedSites   *MixedSites // Nil unless two endpoints seem to be different applications.
 
 	// Last is the endpoint that was the last to leave service, and OutSince is when it did. They are only set while no
 	// endpoint is served. Last may be missing from Endpoints if its process has left.

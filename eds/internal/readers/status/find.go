@@ -54,6 +54,7 @@ func findAll(in Input) statusBuilder {
 	s.checkRejectedRegistrations(in)
 	s.checkReplacedServices(in)
 	s.checkRouteConflicts(in.Snapshot)
+	s.checkMixedSites(in)
 	s.checkDNSCollisions(in.DNS.Conflicts)
 	s.checkLostEndpoints(in)
 	s.listUnknownServices(in.Snapshot, subscribers, refusals)
