@@ -213,7 +213,7 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 		s.updateLedger(sub)
 	case !ok:
 		// There is nothing to send.
-	case now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < sub.priorServices:
+	case s.feed.honoursPriors(now) && routing.ServiceCount(next.Version) < sub.priorServices:
 		// This server has just started, and would take services or routes away from the client.
 		s.feed.logWithheld(sub.typeURL, sub.priorServices, routing.ServiceCount(next.Version))
 	default:

@@ -34,8 +34,12 @@ type configFeed struct {
 	subscribed     latest.Signal    // Set when a stream subscribes.
 	routeDelayOver latest.Signal    // Set when a stream's routes have been held back for maxRouteDelay.
 	policyChanged  latest.Signal    // Set when the policy has changed.
-	priorsEnd      func() time.Time // Until this time, clients that know more services than this server get no response.
+	priorsEnd      func() time.Time // When honoursPriors is expected to become false. It is only logged.
 	policy         func() Policy    // If nil, every client may read every service.
+
+	// While this is true, clients that know more services than this server get no response. It never becomes true again,
+	// so run has to release them only once.
+	honoursPriors func(now time.Time) bool
 
 	wasPaused func() bool // See Options.WasPaused.
 	// True while the table may be outdated, for example after a pause. It is not sent to any stream then.
@@ -60,7 +64,7 @@ type configFeed struct {
 	publicStreams map[*configSubscriber]struct{} // The streams that subscribe to the routes for outside callers.
 }
 
-func newConfigFeed(opts Options, onProgress func()) *configFeed {
+func newConfigFeed(opts Options, honoursPriors func(time.Time) bool, onProgress func()) *configFeed {
 	return &configFeed{
 		logger:     opts.Logger,
 		onProgress: onProgress,
@@ -72,6 +76,7 @@ func newConfigFeed(opts Options, onProgress func()) *configFeed {
 		routeDelayOver: latest.NewSignal(),
 		policyChanged:  latest.NewSignal(),
 		priorsEnd:      opts.PriorsEnd,
+		honoursPriors:  honoursPriors,
 		wasPaused:      opts.WasPaused,
 		policy:         opts.Policy,
 		streams:        make(map[*configSubscriber]struct{}),
@@ -144,7 +149,7 @@ func (f *configFeed) run(ctx context.Context) {
 			}
 			unanswered.Reset(ackTimeout)
 		case <-priors.C:
-			if time.Now().Before(f.priorsEnd()) {
+			if f.honoursPriors(time.Now()) {
 				priors.Reset(priorsPollInterval)
 				continue
 			}

@@ -2,6 +2,7 @@ package xds
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,4 +85,29 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 	if got := s.ClusterAckStatus("a"); got.NumAcked != 1 || got.Total != 1 {
 		t.Errorf("%d of %d clients have acknowledged the cluster, want 1 of 1", got.NumAcked, got.Total)
 	}
+}
+
+// The deadline depends on whether another server is reachable, and losing that server is also what brings its clients.
+func TestRoutesAreNotWithheldAgainWhenAPassedDeadlineMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var end atomic.Pointer[time.Time]
+		end.Store(new(time.Now().Add(10 * time.Second)))
+		s := New(Options{PriorsEnd: func() time.Time { return *end.Load() }})
+		defer s.publisher.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		follows(s) // The feed starts with its first subscriber.
+		go s.feed.run(ctx)
+		updates(s, "a")
+		time.Sleep(11 * time.Second)
+
+		end.Store(new(time.Now().Add(20 * time.Second)))
+		e := reconnect(s, routing.RoutesURL, tableOf(t, "a", "removed").Routes.Version)
+		synctest.Wait()
+		e.answer(t, routing.RoutesURL, false)
+		if got := s.RouteAckStatus(fleet.Route{Host: "removed", Prefix: "/"}); len(got.Behind) > 0 {
+			t.Errorf("%q may still have the removed route", got.Behind)
+		}
+	})
 }

@@ -115,6 +115,10 @@ func (c *Cache) recordEndpointCounts(snap *registry.Snapshot, now time.Time) {
 	c.priors.known = counts
 }
 
+// HonoursPriors reports whether this server still withholds updates from clients that know more than it does. Once it
+// returns false, it always does, even if the deadline moves. It takes none of the cache's locks.
+func (c *Cache) HonoursPriors(now time.Time) bool { return c.priors.isActive(now) }
+
 // isActive reports whether priors are still honoured. Once it returns false, it always does, because the endpoint
 // counts are no longer updated.
 func (t *priorTracker) isActive(now time.Time) bool {
