@@ -74,6 +74,7 @@ func (e *entry) markRenewed(now time.Time, terms LeaseTerms) {
 	e.leaseStart = now
 	e.lastRequest = now
 	e.grantedTTL = terms.TTL
+	e.isFromBackup = false
 	e.refusedAt = time.Time{}
 }
 

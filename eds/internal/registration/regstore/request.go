@@ -87,10 +87,11 @@ func (e *entry) ownsAddress() bool {
 
 // checkConflict returns an error if req may not take over the address of e. e may be nil.
 func (e *entry) checkConflict(now time.Time, req Request) error {
+	isOwned := e.ownsAddress() && !e.isDisprovedBy(req)
 	switch {
-	case e.ownsAddress() && (e.By != req.By.By || e.ViaAgent != req.ViaAgent):
+	case isOwned && (e.By != req.By.By || e.ViaAgent != req.ViaAgent):
 		return TakenError{Addr: e.Addr, By: e.registrarName()}
-	case e.ownsAddress() && e.competesWith(req):
+	case isOwned && e.competesWith(req):
 		return TakenError{Addr: e.Addr, By: e.By, Service: e.member.Service}
 	case e != nil && req.Instance != "" && e.hasDeregistered(now, req):
 		// A late renewal must not bring back an instance that has deregistered.

@@ -62,6 +62,7 @@ func (s *Store) loadRestoreWait() error {
 	}
 	s.restore = &restoreWait{sessions: make(map[probe.Key]int64)}
 	for e := range s.entries.Values() {
+		e.isFromBackup = true
 		if e.ViaAgent && e.isActive() {
 			s.restore.sessions[probe.Key{ID: e.ID, Addr: e.Addr}] = e.Session
 		}
@@ -70,6 +71,13 @@ func (s *Store) loadRestoreWait() error {
 		s.restore.done = make(chan struct{})
 	}
 	return nil
+}
+
+// isDisprovedBy reports whether e is an application's lease that only the backup vouches for, and req is an agent's
+// report that a container of another service has the port now. e may be nil.
+func (e *entry) isDisprovedBy(req Request) bool {
+	isRestoredLease := e != nil && e.isFromBackup && !e.ViaAgent
+	return isRestoredLease && req.ViaAgent && req.Member.Service != e.member.Service
 }
 
 // checkRestored waits for the agents after a restore, and then deletes the record of the restore.

@@ -2,6 +2,7 @@ package regstore
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"testing"
@@ -162,4 +163,37 @@ func TestRestoredRegistrationDoesNotReturnWhenAnotherServerReachesItsPort(t *tes
 			t.Error("the port from the backup is in service, although no agent has confirmed it")
 		}
 	})
+}
+
+func TestLeaseFromABackupYieldsItsPortToAContainerOfAnotherService(t *testing.T) {
+	lease := newRequest("cart", "alice", "")
+	sameService := agentRequest()
+	sameService.Member.Service = "cart"
+	for name, tt := range map[string]struct {
+		isRenewed bool
+		next      Request
+		wantTaken bool
+	}{
+		"a container of another service":  {next: agentRequest()},
+		"the application has renewed":     {isRenewed: true, next: agentRequest(), wantTaken: true},
+		"a container of the same service": {next: sameService, wantTaken: true},
+		"another registrar":               {next: newRequest("shop", "bob", ""), wantTaken: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBackupOf(t, lease, func(t *testing.T, db database.Transactor, _ probe.Key) {
+				s, _ := startStore(t, db)
+				time.Sleep(15 * time.Second)
+				if tt.isRenewed {
+					put(t, s, lease)
+				}
+				_, _, err := s.Put(tt.next)
+				if _, isTaken := errors.AsType[TakenError](err); isTaken != tt.wantTaken {
+					t.Errorf("the error is %v, want a conflict: %t", err, tt.wantTaken)
+				}
+				if isActive := s.IsActive("cart", addr); isActive != tt.wantTaken {
+					t.Errorf("the lease from the backup is active: %t", isActive)
+				}
+			})
+		})
+	}
 }

@@ -114,6 +114,8 @@ type leaseClock struct {
 	grantedTTL  time.Duration // The TTL that the application was given at its last renewal.
 	// When the port refused a connection after the last renewal, or zero. Only set if Lease.TTL is.
 	refusedAt time.Time
+	// The lease was read from a backup, and has not been renewed since.
+	isFromBackup bool
 }
 
 // LeaseTerms tell an application how often to renew, and how long its registration lasts without a renewal.
