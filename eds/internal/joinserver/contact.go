@@ -131,10 +131,10 @@ func (s *Store) commitObservation(now time.Time, changed ...Machine) {
 	for i := range changed {
 		changed[i].Stamp = s.clock.Next(now)
 	}
-	unwritten := s.save(changed...) != nil
+	isUnwritten := s.save(changed...) != nil
 	for _, m := range changed {
-		if unwritten {
-			s.put(m)
+		if isUnwritten {
+			s.putUnwritten(m)
 		}
 		s.outbox.Add(m)
 	}

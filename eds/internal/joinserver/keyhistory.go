@@ -127,6 +127,7 @@ func (s *Store) saveSyncState() error {
 		}
 		return syncStateTable.Write(tx, map[string]syncState{syncStateKey: s.sync}, nil)
 	})
+	s.unwritten.syncState = err != nil
 	if err != nil {
 		return fmt.Errorf("write the version of the gossip keys: %w", err)
 	}

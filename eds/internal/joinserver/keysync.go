@@ -83,6 +83,7 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 	if k.isSupplanted() {
 		k.retire()
 	}
+	_ = k.Store.retryUnwritten() // The status reports a failing disk, and the next call tries again.
 	k.noticeKeyChanges()
 	k.endRecoveryIfConfirmed()
 	for _, s := range k.Servers()[1:] {

@@ -61,6 +61,7 @@ type Store struct {
 	// been replaced by the new one, so Store.recordContact always records that contact.
 	lastJoinAt map[netip.Addr]time.Time
 	sync       syncState // This server's own state for syncing keys and revocations with its peers.
+	unwritten  unwritten
 }
 
 var (
@@ -86,6 +87,7 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 		outbox:      replica.NewOutbox[Machine](replica.NoLimit),
 		invitations: make(map[string]Invitation),
 		lastJoinAt:  make(map[netip.Addr]time.Time),
+		unwritten:   unwritten{machines: make(map[string]bool)},
 	}
 	s.clock.Server = self
 	skip := func(err error) {
@@ -161,20 +163,27 @@ func (s *Store) save(changed ...Machine) error {
 	if len(changed) == 0 {
 		return nil
 	}
-	put := make(map[string]Machine, len(changed))
+	err := s.writeMachines(changed)
 	for _, m := range changed {
-		put[m.Key] = m
-	}
-	err := s.writeToDisk(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, nil) })
-	if err != nil {
-		err = fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
-	}
-	for _, m := range changed {
-		if err == nil || m.IsRevoked() {
+		if err == nil {
 			s.put(m)
+		} else if m.IsRevoked() {
+			s.putUnwritten(m)
 		}
 	}
 	return err
+}
+
+// writeMachines changes only the disk. The caller must have called lockForChange.
+func (s *Store) writeMachines(machines []Machine) error {
+	put := make(map[string]Machine, len(machines))
+	for _, m := range machines {
+		put[m.Key] = m
+	}
+	if err := s.writeToDisk(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, nil) }); err != nil {
+		return fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
+	}
+	return nil
 }
 
 // PurgeExpired deletes the records that are no longer needed. See Machine.isObsolete.
@@ -332,13 +341,7 @@ func (s *Store) SetKeysVersion(version int64) error {
 	s.lockForChange()
 	defer s.unlockAfterChange()
 	s.keysVersion = max(s.keysVersion, version)
-	err := s.writeToDisk(func(tx *bbolt.Tx) error {
-		return keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil)
-	})
-	if err != nil {
-		return fmt.Errorf("write the gossip key version: %w", err)
-	}
-	return nil
+	return s.saveSyncState()
 }
 
 // IsRevoked reports whether the machine with the given key ID is revoked. It never blocks.
