@@ -23,6 +23,8 @@ type syncState struct {
 	Removed []string `json:"removed,omitempty"` // The fingerprints that were removed from the file, oldest first.
 	// When this server started without its database, unless it has synced with another server since.
 	RecoveringSince time.Time `json:"recovering_since,omitzero"`
+	// The API addresses of the other EDS servers that this one has seen, oldest first.
+	Peers []string `json:"peers,omitempty"`
 }
 
 // syncStateTable has a single record, under syncStateKey.

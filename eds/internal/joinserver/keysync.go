@@ -41,7 +41,7 @@ func (h *Handler) Run(ctx context.Context) {
 	defer maintenanceTicker.Stop()
 	syncTicker := time.NewTicker(keySyncInterval)
 	defer syncTicker.Stop()
-	syncer := keySyncer{Handler: h, knownAPIs: slices.Clone(h.RememberedServers)}
+	syncer := keySyncer{Handler: h, knownAPIs: h.serversKnownAtStart()}
 	if !h.hasTriedSync() {
 		firstCtx, cancel := context.WithTimeout(ctx, firstSyncTimeout)
 		syncer.sync(firstCtx, time.Now())
@@ -88,6 +88,7 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 	k.endRecoveryIfConfirmed()
 	for _, s := range k.Servers()[1:] {
 		k.remember(s.HTTP)
+		k.warnIfUnwritten(k.Store.recordPeer(s.HTTP))
 	}
 	version, newest := k.Store.KeysVersion()
 	lacksKey := newest != nil && newest.Version > version

@@ -18,7 +18,7 @@ import (
 func (h *Handler) prepareFirstSync() {
 	h.firstSync = make(chan struct{})
 	self := h.Servers()[0].HTTP
-	if !slices.ContainsFunc(h.RememberedServers, func(api string) bool { return api != self }) {
+	if !slices.ContainsFunc(h.serversKnownAtStart(), func(api string) bool { return api != self }) {
 		close(h.firstSync)
 		return
 	}

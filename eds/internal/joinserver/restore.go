@@ -51,6 +51,8 @@ func MarkRestored(db database.Transactor, exported []byte, backupMadeAt, now tim
 	if err != nil {
 		return true, err
 	}
+	// A copy that is restored as a drill must not sync with the real fleet. stampKeys writes this change too.
+	store.sync.Peers = nil
 	if err := store.stampKeys(now); err != nil {
 		return true, err
 	}
