@@ -209,8 +209,9 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 		return
 	}
 	// "A server that cannot reach a member when the old key is removed" treats it as revoked (docs/reference/security.md).
-	isMember := a.kind == withLibrary || a.kind == withRegistrar
-	if isMember && isRotatingKey && isCutOff {
+	// A container depends on its agent, which is a member too.
+	needsGossipKey := a.kind == withLibrary || a.kind == withRegistrar || a.kind == inContainer
+	if needsGossipKey && isRotatingKey && isCutOff {
 		return
 	}
 	w.report(violation{
@@ -468,6 +469,13 @@ func (w *world) outageHasLasted(f *fault) {
 	// A server that has shut down cleanly is no problem (docs/failure.md), and it cannot start again on a full disk.
 	hasShutDown := func(other *fault) bool { return other.kind == "restart" || other.kind == "reboot" }
 	if f.kind == "full-disk" && slices.ContainsFunc(w.faultsOf(f.victims[0]), hasShutDown) {
+		return
+	}
+	// A server that is cut off while it is shut down cannot tell the others that it is back, so they see only a clean stop.
+	wasShutDownAtCut := func(other *fault) bool {
+		return hasShutDown(other) && other.beganAt.Before(f.beganAt) && (other.isActive() || other.endedAt.After(f.beganAt))
+	}
+	if m := f.victims[0]; f.kind == "partition" && m.server != nil && slices.ContainsFunc(w.faultsOf(m), wasShutDownAtCut) {
 		return
 	}
 	// The 30 s in which an agent may connect begin again when the only server has started and settled (docs/alerts.md), so
