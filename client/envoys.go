@@ -18,6 +18,8 @@ type EnvoyReport struct {
 
 	Usage EnvoyUsage `json:"usage"`
 	Exit  *EnvoyExit `json:"exit,omitempty"` // Set only in the last report of a process.
+
+	Outcomes *EnvoyOutcomes `json:"outcomes,omitempty"` // Nil if no service had traffic.
 }
 
 // EnvoyUsage describes the work of an Envoy, across all of its services.

@@ -19,6 +19,6 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Selected{}, Split{}, Step{}, Ramp{}, Shared{}, Group{}, Status{}, You{}, Server{}, Finding{}, Peer{}, Services{},
 		Endpoints{}, Followers{}, InForce{}, Why{}, Holders{}, Probe{}, Gossip{}, Behind{}, Rule{}, Timeline{}, Outage{},
 		Mark{}, Verdict{}, Seen{}, Traffic{}, Waited{}, Subject{}, Dismissal{}, FollowerList{}, SiteCertificate{},
-		EnvoyReport{}, EnvoyUsage{}, EnvoyCounts{}, EnvoyExit{}, ReportedEnvoy{},
+		EnvoyReport{}, EnvoyUsage{}, EnvoyCounts{}, EnvoyExit{}, ReportedEnvoy{}, EnvoyOutcomes{}, OutcomeCounts{}, Callers{},
 	)
 }

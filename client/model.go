@@ -57,6 +57,8 @@ type Service struct {
 	Load  *ServiceLoad `json:"load,omitempty"`  // Nil while no xDS client reports load.
 	Hosts []Host       `json:"hosts"`           // Sorted by address.
 	Lost  []Host       `json:"lost,omitempty"`  // Hosts that have disappeared and not been replaced.
+
+	Callers *Callers `json:"callers,omitempty"` // Nil if no Envoy has reported a request in the last minute.
 }
 
 // Last is the endpoint that most recently went out of service.

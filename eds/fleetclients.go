@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -21,12 +22,17 @@ type fleetClients struct {
 	local      *ledger.Ledger
 	others     *peers.Peers
 	reports    *envoyreports.Table
+	outcomes   *outcomes.Tracker
 	components []component
 }
 
 func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Ledger) (*fleetClients, error) {
 	store := checkpoint.NewCutOffClients(base.db, base.unreadableRecords.Add, base.opts.Logger)
 	restored, err := store.Load()
+	if err != nil {
+		return nil, err
+	}
+	callers, savingCallers, err := openOutcomes(base)
 	if err != nil {
 		return nil, err
 	}
@@ -56,13 +62,15 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 		{name: "missing clients", run: tracker.Run, onPeerQuery: tracker.Answer},
 		{name: "shared polls", run: polls.Run, onPeerQuery: polls.Answer},
 		{onPeerQuery: finder.Answer},
+		savingCallers,
 	}
 	return &fleetClients{
 		Tracker:    tracker,
 		ownFlags:   flags,
 		local:      clients,
 		others:     cluster.otherServers,
-		reports:    envoyreports.New(finder.Find),
+		reports:    envoyreports.New(finder.Find, callers.Add),
+		outcomes:   callers,
 		components: components,
 	}, nil
 }
@@ -82,6 +90,9 @@ func (c *fleetClients) GossipAddr() string { return c.ownFlags.Address }
 
 // EnvoyReports implements api.FleetClients.
 func (c *fleetClients) EnvoyReports() *envoyreports.Table { return c.reports }
+
+// Callers implements api.FleetClients.
+func (c *fleetClients) Callers(service string) *client.Callers { return c.outcomes.LastMinute(service) }
 
 // allFlags returns the flags of all EDS servers, starting with this one.
 func (c *fleetClients) allFlags() []observed.ServerFlags {

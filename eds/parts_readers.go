@@ -58,7 +58,7 @@ func openReaders(
 		return nil, err
 	}
 	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.unreadableRecords.Add,
-		evidence.loadReports, cluster.otherServers, cluster.pool)
+		evidence.loadReports, evidence.fleetClients.outcomes, cluster.otherServers, cluster.pool)
 	if err != nil {
 		return nil, err
 	}

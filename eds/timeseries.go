@@ -6,6 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/database"
@@ -18,6 +19,7 @@ func openTimeSeries(
 	db database.Transactor,
 	onUnreadable func(kind string),
 	reports *loadstats.Table,
+	callers *outcomes.Tracker,
 	otherServers *peers.Peers,
 	pool *gossip.Pool,
 ) (*timeseries.Store, []component, error) {
@@ -28,6 +30,7 @@ func openTimeSeries(
 	}
 	store := timeseries.New(timeseries.Options{
 		TakeRequests: reports.DrainCounts,
+		TakeCallers:  callers.CloseInterval,
 		Servers:      otherServers.Alive,
 		QueryPeer:    pool.Ask,
 		MaxFailed:    opts.MaxFailed,

@@ -100,7 +100,7 @@ func checkServices(services []string) error {
 			return fmt.Errorf("service %q cannot be a Host header: only the first service may have other characters "+
 				"than letters, digits, dots, hyphens and underscores", s)
 		}
-		if i > 0 && s == backendCluster {
+		if i > 0 && s == envoyconfig.BackendCluster {
 			return fmt.Errorf("service %q has the name of a cluster in every bootstrap: list it first", s)
 		}
 		if seen[strings.ToLower(s)] {

@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/envoyreport"
 )
 
@@ -29,12 +30,26 @@ func newReportClient(files envoy.TLS, servers []string) (*client.Client, error) 
 	return client.New(client.Options{Servers: servers, TLS: config, Timeout: reportTimeout})
 }
 
+// reportedServices returns envoyreport.Options.ServiceOf for the Envoy that o describes.
+func reportedServices(o envoy.Options) map[string]string {
+	serviceOf := make(map[string]string)
+	if len(o.Services) > 0 {
+		serviceOf[envoyconfig.BackendCluster] = o.Services[0]
+	}
+	// Envoy counts a TCP connection as a request that never gets a response.
+	for _, listener := range o.TCP {
+		serviceOf[listener.Service] = ""
+	}
+	return serviceOf
+}
+
 // reportOptions returns the options for reporting on the Envoy that o describes. Warnings go to out.
 func reportOptions(o envoy.Options, servers func() []string, out io.Writer) envoyreport.Options {
 	return envoyreport.Options{
-		Node:     cmp.Or(o.NodeID, envoy.DefaultNodeID),
-		Listener: o.Listener.String(),
-		Servers:  servers,
+		Node:      cmp.Or(o.NodeID, envoy.DefaultNodeID),
+		Listener:  o.Listener.String(),
+		ServiceOf: reportedServices(o),
+		Servers:   servers,
 		Send: func(ctx context.Context, server string, report client.EnvoyReport) error {
 			api, err := newReportClient(o.TLS, []string{server})
 			if err != nil {

@@ -10,6 +10,9 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
+// BackendCluster is the cluster of the first service in a bootstrap that lists its services.
+const BackendCluster = "service_backend"
+
 // maxRetries limits the concurrent retries for a service. With Envoy's default of 3, requests fail when a busy endpoint
 // dies.
 const maxRetries = 1024

@@ -35,6 +35,9 @@ const (
 // Options describe an Envoy, and how to reach its EDS servers.
 type Options struct {
 	Node, Listener string
+	// ServiceOf maps a cluster to the service that its requests are reported for, or to "" to leave them out. Any other
+	// cluster has the name of its service.
+	ServiceOf map[string]string
 	// Servers returns the API addresses of the EDS servers. Nothing is reported while it returns none.
 	Servers func() []string
 	// Send delivers a report to one server. It must be safe for concurrent use, and return when ctx is done.
@@ -49,7 +52,13 @@ func Run(ctx context.Context, o Options, runOptions envoy.RunOptions, run func(e
 	// Envoy keeps working while it drains, so the reports outlast ctx.
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReporting()
-	r := &reporter{Options: o, process: rand.Text(), samples: window{{at: time.Now()}}, denials: make(map[string]denial)}
+	r := &reporter{
+		Options: o,
+		process: rand.Text(),
+		samples: window{{at: time.Now()}},
+		meter:   newOutcomeMeter(o.ServiceOf),
+		denials: make(map[string]denial),
+	}
 	var (
 		ready      = make(chan string, 1)
 		reporting  sync.WaitGroup
@@ -92,9 +101,11 @@ func describeExit(err error) string {
 // reporter reports on one process. Only one goroutine uses it at a time.
 type reporter struct {
 	Options
-	process string
-	samples window
-	denials map[string]denial // The latest one from each server.
+	process  string
+	samples  window
+	meter    *outcomeMeter
+	outcomes *client.EnvoyOutcomes // Those of the latest sample, or nil.
+	denials  map[string]denial     // The latest one from each server.
 }
 
 // denial is a server's rejection of the reporter's credentials.
@@ -128,7 +139,7 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 		if len(r.Servers()) == 0 {
 			continue
 		}
-		r.takeSample(ctx, transport, admin, pid)
+		r.takeSample(ctx, adminClient{transport: transport, address: admin}, pid)
 		err := r.sendToAll(ctx, sendTimeout, nil)
 		if err == nil || ctx.Err() != nil {
 			failures = 0
@@ -142,14 +153,17 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 }
 
 // takeSample adds a sample to the window. It repeats the previous counts if Envoy does not provide them, because the
-// open files matter most when Envoy cannot answer. admin is empty until Envoy is ready.
-func (r *reporter) takeSample(ctx context.Context, transport http.RoundTripper, admin string, pid int) {
+// open files matter most when Envoy cannot answer. admin has no address until Envoy is ready.
+func (r *reporter) takeSample(ctx context.Context, admin adminClient, pid int) {
 	s := sample{at: time.Now(), counts: r.samples.latest().counts}
 	s.openFiles, s.fileLimit = readOpenFiles(pid)
-	if admin != "" {
-		if counts, err := readCounts(ctx, transport, admin); err == nil {
+	if admin.address != "" {
+		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+		defer cancel()
+		if counts, err := admin.readCounts(ctx); err == nil {
 			s.counts = counts
 		}
+		r.outcomes = r.meter.measure(ctx, admin)
 	}
 	r.samples = r.samples.add(s)
 }
@@ -170,6 +184,7 @@ func (r *reporter) sendToAll(ctx context.Context, timeout time.Duration, exit *c
 		Process:  r.process,
 		Usage:    r.samples.usage(),
 		Exit:     exit,
+		Outcomes: r.outcomes,
 	}
 	servers := r.Servers()
 	errs := make([]error, len(servers))

@@ -1,12 +1,8 @@
 package envoyreport
 
 import (
-	"bufio"
 	"context"
-	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -16,14 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-const (
-	statsTimeout  = 2 * time.Second
-	maxStatsBytes = 1 << 20
-
-	// countersFilter makes Envoy send only the counters that addCounter uses.
-	countersFilter = `^http\..*\.(downstream_rq_total|downstream_rq_5xx|no_route|rbac\.denied)$|` +
-		`^listener\..*\.downstream_global_cx_overflow$`
-)
+// countersFilter makes Envoy send only the counters that addCounter uses.
+const countersFilter = `^http\..*\.(downstream_rq_total|downstream_rq_5xx|no_route|rbac\.denied)$|` +
+	`^listener\..*\.downstream_global_cx_overflow$`
 
 // sample is one reading of an Envoy's counters and open files.
 type sample struct {
@@ -78,36 +69,24 @@ func increase(before, after uint64) uint64 {
 	return after - before
 }
 
-// readCounts fetches Envoy's counters from its admin interface.
-func readCounts(ctx context.Context, transport http.RoundTripper, admin string) (client.EnvoyCounts, error) {
-	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
-	defer cancel()
-	target := "http://" + admin + "/stats?usedonly&type=Counters&filter=" + url.QueryEscape(countersFilter)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, http.NoBody)
+// readCounts fetches the counters of Envoy's listeners.
+func (a adminClient) readCounts(ctx context.Context) (client.EnvoyCounts, error) {
+	stats, err := a.openStats(ctx, "Counters", countersFilter)
 	if err != nil {
 		return client.EnvoyCounts{}, err
 	}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return client.EnvoyCounts{}, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return client.EnvoyCounts{}, fmt.Errorf("GET /stats: %s", resp.Status)
-	}
-	return parseCounts(io.LimitReader(resp.Body, maxStatsBytes))
+	defer stats.Close()
+	return parseCounts(stats)
 }
 
 // parseCounts sums lines such as "http.http.no_route: 3" over all listeners that serve callers.
 func parseCounts(stats io.Reader) (counts client.EnvoyCounts, err error) {
-	lines := bufio.NewScanner(stats)
-	for lines.Scan() {
-		name, text, _ := strings.Cut(lines.Text(), ": ")
+	err = scanStats(stats, func(name, text string) {
 		if value, err := strconv.ParseUint(text, 10, 64); err == nil {
 			addCounter(&counts, name, value)
 		}
-	}
-	return counts, lines.Err()
+	})
+	return counts, err
 }
 
 func addCounter(counts *client.EnvoyCounts, name string, value uint64) {

@@ -15,16 +15,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// Services writes a row for each service, with its number of overrides. Anything notable goes below the row.
+// Services writes a row for each service, with its number of overrides and what its callers got. Anything notable goes
+// below the row.
 func Services(w io.Writer, now time.Time, services map[string]client.Service, overrides []client.Override) error {
 	counts := make(map[string]int)
 	for _, o := range overrides {
 		counts[o.Service]++
 	}
-	t := newTable("SERVICE", "MODE", "SERVED", "OVERRIDES")
+	callers := callerHeaders(services)
+	t := newTable(append([]string{"SERVICE", "MODE", "SERVED", "OVERRIDES"}, callers...)...)
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
-		t.addRow(name, s.Mode, fmt.Sprintf("%d of %d", s.Served, s.Of), fmt.Sprint(counts[name]))
+		row := []string{name, s.Mode, fmt.Sprintf("%d of %d", s.Served, s.Of), fmt.Sprint(counts[name])}
+		if callers != nil {
+			row = append(row, callerCells(s.Callers)...)
+		}
+		t.addRow(row...)
 		t.setNote(serviceRemarks(now, s))
 		t.setColour(serviceColour(s))
 	}

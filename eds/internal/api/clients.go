@@ -28,6 +28,8 @@ type FleetClients interface {
 	GossipAddr() string
 	// EnvoyReports returns what `rollcall envoy run` has reported about the Envoys of the whole fleet.
 	EnvoyReports() *envoyreports.Table
+	// Callers returns what those Envoys gave the callers of a service in the last minute, or nil if it had none.
+	Callers(service string) *client.Callers
 }
 
 func viewClient(c ledger.Envoy) client.Follower {

@@ -2130,6 +2130,7 @@ paths:
                     listener: { type: string, description: The ip:port of its main listener. }
                     process: { type: string, maxLength: 256, description: A random ID that is new each time Envoy starts. }
                     usage: { $ref: "#/components/schemas/EnvoyUsage" }
+                    outcomes: { $ref: "#/components/schemas/EnvoyOutcomes" }
                     exit:
                       type: object
                       description: Present only in the last report of a process.
@@ -3499,6 +3500,7 @@ components:
         split: { $ref: "#/components/schemas/SplitState" }
         guard: { $ref: "#/components/schemas/Guard" }
         load: { $ref: "#/components/schemas/ServiceLoad" }
+        callers: { $ref: "#/components/schemas/Callers" }
         hosts:
           type: array
           description: The hosts, sorted by address.
@@ -3583,6 +3585,38 @@ components:
         requests_per_second: { type: number, minimum: 0, description: Completed requests per second. }
         failed_per_second: { type: number, minimum: 0, description: Requests per second that got a 5xx response or failed to connect. }
         in_flight: { type: integer, minimum: 0 }
+
+    Callers:
+      type: object
+      required: [requests, server_errors, unanswered]
+      description: >-
+        What the callers of a service got in the last minute, from all Envoys under `rollcall envoy run`. Absent if none
+        reported a request. The latency is estimated from a histogram, and absent if no endpoint completed a response.
+      properties:
+        requests: { type: integer, minimum: 0, description: Retries are not included. }
+        server_errors: { type: integer, minimum: 0, description: Requests that got a 5xx response after all retries. }
+        unanswered: { type: integer, minimum: 0, description: "Requests that still wait for a response, or whose caller gave up." }
+        median_ms: { type: number, minimum: 0, description: The median latency. }
+        p95_ms: { type: number, minimum: 0, description: The 95th percentile of the latency. }
+
+    EnvoyOutcomes:
+      type: object
+      description: What the callers of each service got from one Envoy since its previous report.
+      properties:
+        sequence: { type: integer, minimum: 1, description: "Increases within a process, so that a repeated report is counted once." }
+        services:
+          type: object
+          description: The counts by service. Unknown services are ignored.
+          additionalProperties:
+            type: object
+            properties:
+              requests: { type: integer, minimum: 0 }
+              responses: { type: integer, minimum: 0 }
+              server_errors: { type: integer, minimum: 0 }
+              latency:
+                type: array
+                description: The responses in each of Envoy's 19 default histogram buckets, without trailing zeros.
+                items: { type: integer, minimum: 0 }
 
     ServiceLoad:
       description: The requests to all hosts of a service.

@@ -42,6 +42,9 @@ func (a *apiHandler) viewService(
 		Hosts:    make([]client.Host, 0, len(s.Endpoints)),
 	}
 	v.Served, v.Of = s.Count()
+	if a.FleetClients != nil {
+		v.Callers = a.FleetClients.Callers(s.Name)
+	}
 	if last := s.Last; last != nil {
 		v.Last = &client.Last{
 			Host:  last.Addr,

@@ -12,13 +12,13 @@ func (r Requests) Plus(o Requests) Requests { return Requests{r.Done + o.Done, r
 // Minus returns the increase from o, an earlier count, to r.
 func (r Requests) Minus(o Requests) Requests { return Requests{r.Done - o.Done, r.Failed - o.Failed} }
 
-// minRequests is the smallest sample that says anything about a service, even if every request fails.
-const minRequests = 50
+// MinRequests is the smallest sample that says anything about a service, even if every request fails.
+const MinRequests = 50
 
 // FailsAtLeast reports whether at least the given fraction of the requests failed. It is false if share is 0 or the
 // sample is too small.
 func (r Requests) FailsAtLeast(share float64) bool {
-	return share > 0 && r.Done >= minRequests && float64(r.Failed) >= share*float64(r.Done)
+	return share > 0 && r.Done >= MinRequests && float64(r.Failed) >= share*float64(r.Done)
 }
 
 // MarshalJSON implements json.Marshaler.

@@ -44,6 +44,19 @@ const (
 type process struct {
 	report          client.EnvoyReport // The latest one.
 	firstAt, lastAt time.Time          // When its first and its latest report arrived.
+	counted         uint64             // The sequence number of the latest outcomes.
+}
+
+// takeOutcomes removes the outcomes from a report, because they are too large to keep. It returns them unless they have
+// been taken before.
+func (p *process) takeOutcomes(r *client.EnvoyReport) map[string]client.OutcomeCounts {
+	outcomes := r.Outcomes
+	r.Outcomes = nil
+	if outcomes == nil || outcomes.Sequence <= p.counted {
+		return nil
+	}
+	p.counted = outcomes.Sequence
+	return outcomes.Services
 }
 
 func (p *process) isRunning(now time.Time) bool {
@@ -120,7 +133,7 @@ func (e *envoy) findOrAddProcess(now time.Time, id string) *process {
 	if len(e.processes) == maxProcesses {
 		e.processes = slices.Delete(e.processes, 0, 1)
 	}
-	p := &process{firstAt: now}
+	p := &process{report: client.EnvoyReport{Process: id}, firstAt: now}
 	e.processes = append(e.processes, p)
 	return p
 }

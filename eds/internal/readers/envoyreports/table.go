@@ -47,6 +47,9 @@ var (
 // Envoy's machine, if that is known.
 type FindFunc func(ctx context.Context, node string, addr netip.Addr) (machine string, found bool)
 
+// CountFunc receives what the named Envoy has reported about each service's callers, once for each report.
+type CountFunc func(envoy string, services map[string]client.OutcomeCounts)
+
 // key identifies an Envoy across its restarts.
 type key struct {
 	node     string
@@ -57,6 +60,7 @@ type key struct {
 // Table holds the recent reports of each Envoy. It is safe for concurrent use.
 type Table struct {
 	findClient FindFunc
+	count      CountFunc
 	rate       *ratelimit.Table
 
 	mu      sync.Mutex
@@ -65,9 +69,10 @@ type Table struct {
 }
 
 // New returns an empty Table.
-func New(findClient FindFunc) *Table {
+func New(findClient FindFunc, count CountFunc) *Table {
 	return &Table{
 		findClient: findClient,
+		count:      count,
 		rate:       ratelimit.New(reportsPerSecond, maxEnvoysPerAddr),
 		envoys:     make(map[key]*envoy),
 	}
@@ -104,7 +109,11 @@ func (t *Table) Put(ctx context.Context, now time.Time, from netip.Addr, r clien
 	}
 	e.machine = machine
 	e.confirmedAt = confirmedAt
+	outcomes := e.findOrAddProcess(now, r.Process).takeOutcomes(&r)
 	changes := e.apply(now, r)
+	if len(outcomes) > 0 {
+		t.count(Name(e.view(now)), outcomes)
+	}
 	if len(t.changes) < maxChanges {
 		t.changes = append(t.changes, changes...)
 	}

@@ -20,6 +20,7 @@ type fixture struct {
 	from     netip.Addr
 	isClient bool
 	lookups  int
+	requests map[string]uint32 // The counted requests to the service shop, by Envoy.
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -28,10 +29,13 @@ func newFixture(t *testing.T) *fixture {
 		now:      time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
 		from:     netip.MustParseAddr("10.0.0.7"),
 		isClient: true,
+		requests: make(map[string]uint32),
 	}
 	f.Table = New(func(context.Context, string, netip.Addr) (string, bool) {
 		f.lookups++
 		return "web-3", f.isClient
+	}, func(envoy string, services map[string]client.OutcomeCounts) {
+		f.requests[envoy] += services["shop"].Requests
 	})
 	return f
 }

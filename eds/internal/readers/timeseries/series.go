@@ -24,6 +24,7 @@ type serviceSeries struct {
 	pending    loadstats.Requests // Requests of all servers' clients since the last point.
 	done       []uint32           // Completed requests per point. Nil until there is one.
 	failed     []uint32           // The failed requests among them. Nil until there is one.
+	callers    []CallerPoint      // Nil until an Envoy reports a request.
 	states     [Points]State
 
 	state      State // The current state.
@@ -89,11 +90,11 @@ func getPoint(ring []uint32, index int) uint64 {
 }
 
 // latestPoints returns the most recent points of a ring, oldest first, or nil if the ring is nil.
-func latestPoints(ring []uint32, lastIndex, points int) []uint32 {
+func latestPoints[T any](ring []T, lastIndex, points int) []T {
 	if ring == nil {
 		return nil
 	}
-	list := make([]uint32, 0, points)
+	list := make([]T, 0, points)
 	if first := lastIndex + 1 - points; first < 0 {
 		list = append(list, ring[first+Points:]...)
 	}

@@ -29,6 +29,8 @@ type Options struct {
 	Servers      func() []*fleet.Member // Returns the other live EDS servers.
 	// Sends a request to another EDS server, whose Store handles it in Answer, and returns the response.
 	QueryPeer func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	// Returns what the callers of each service got since the last call. It is called once for each point, and may be nil.
+	TakeCallers func(now time.Time) map[string]client.Callers
 
 	MaxFailed   float64                  // The fraction of failed requests at which a service has an outage.
 	PastOutages map[string]client.Outage // The outages from before the restart.
@@ -129,13 +131,17 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 
 // AddPoint completes the current point with the requests that the clients of all servers have reported.
 func (store *Store) AddPoint(ctx context.Context) {
-	if source := store.closePoint(store.queryPeers(ctx), time.Now()); source != nil {
+	var callers map[string]client.Callers
+	if store.TakeCallers != nil {
+		callers = store.TakeCallers(time.Now()) // This comes first, so that a slow peer does not stretch the interval.
+	}
+	if source := store.closePoint(store.queryPeers(ctx), callers, time.Now()); source != nil {
 		store.backfill(ctx, source)
 	}
 }
 
 // closePoint completes the current point. It returns a server to backfill from, or nil.
-func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member {
+func (store *Store) closePoint(replies []peerReply, callers map[string]client.Callers, now time.Time) *fleet.Member {
 	store.mu.Lock()
 	defer store.mu.Unlock()
 	// Normally one interval has passed. After a pause of the process, one point is added for each missed interval.
@@ -154,6 +160,7 @@ func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member
 		if o := series.updateOutage(s, store.MaxFailed, store.lastIndex, began, now); o != nil {
 			store.archiveOutage(o, series.state, o.lastBad, now)
 		}
+		series.addCallerPoints(callers[s.Name], store.lastIndex, points)
 		series.closePoints(store.lastIndex, points)
 	}
 	store.lastIndex, store.localPoints, store.knownPoints = (store.lastIndex+points)%Points,
@@ -175,6 +182,8 @@ func (store *Store) takeLocalRequests() {
 type Series struct {
 	Done, Failed []uint32 // Completed requests, and the failed ones among them. Nil if there were none.
 	Bar          string   // The states of the last half hour, with one letter per 30 seconds.
+
+	Callers []CallerPoint // Nil if no Envoy has reported a request.
 }
 
 // Latest returns the requests in the latest point.
@@ -196,8 +205,10 @@ func (store *Store) Read(points int, services []string) (at time.Time, list []Se
 	for i, name := range services {
 		if series := store.series[name]; series != nil {
 			list[i] = Series{
-				latestPoints(series.done, store.lastIndex, points),
-				latestPoints(series.failed, store.lastIndex, points), series.statusBar(store.lastIndex),
+				Done:    latestPoints(series.done, store.lastIndex, points),
+				Failed:  latestPoints(series.failed, store.lastIndex, points),
+				Bar:     series.statusBar(store.lastIndex),
+				Callers: latestPoints(series.callers, store.lastIndex, points),
 			}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)

@@ -1,0 +1,61 @@
+package outcomes
+
+import "time"
+
+// maxRestoredAge is how old a saved outage may be when the server starts. An older one has probably ended, and is found
+// again within a minute if it has not.
+const maxRestoredAge = 5 * time.Minute
+
+// Record is what the server has concluded about a service. It is saved, so that a restart forgets no outage.
+type Record struct {
+	// HasAnswered is whether the service has ever answered nearly all requests of a minute. Until it has, unanswered
+	// requests are taken to be normal, as with long polls that callers always abandon.
+	HasAnswered bool `json:"has_answered,omitzero"`
+
+	// When each problem began. A time is zero while the service does not have that problem.
+	FailingSince    time.Time `json:"failing_since,omitzero"`
+	UnansweredSince time.Time `json:"unanswered_since,omitzero"`
+	// ConfirmedAt is the last minute in which reports showed a problem. It is coarse, because each change is a disk write.
+	ConfirmedAt time.Time `json:"confirmed_at,omitzero"`
+}
+
+func (r Record) hasProblem() bool { return !r.FailingSince.IsZero() || !r.UnansweredSince.IsZero() }
+
+// restored returns what still holds of a saved record.
+func (r Record) restored(now time.Time) Record {
+	if now.Sub(r.ConfirmedAt) > maxRestoredAge {
+		return Record{HasAnswered: r.HasAnswered}
+	}
+	return r
+}
+
+// judge returns the record after another interval. A window is partial if it reaches back to before the server started.
+// It may then have too few requests to confirm a problem, so only successful responses end one.
+func (r Record) judge(now time.Time, w window, isPartial bool, maxFailed float64) Record {
+	r.HasAnswered = r.HasAnswered || w.isAnswering()
+	judgesErrors := maxFailed > 0
+	isFailing := judgesErrors && w.isFailing(maxFailed)
+	isUnanswered := r.HasAnswered && w.isUnanswered()
+	if isFailing || isUnanswered {
+		r.ConfirmedAt = now.Truncate(time.Minute)
+	}
+
+	recent := w.latest(recoveryIntervals).sum()
+	mayBeFailing := judgesErrors && isPartial && (recent.responses == 0 || recent.failsAtLeast(maxFailed))
+	mayBeUnanswered := isPartial && (recent.responses == 0 || recent.isMostlyUnanswered())
+	r.FailingSince = nextSince(r.FailingSince, now, isFailing, mayBeFailing)
+	r.UnansweredSince = nextSince(r.UnansweredSince, now, isUnanswered, mayBeUnanswered)
+	return r
+}
+
+// nextSince returns when a problem began, or zero if there is none. A problem begins when it is confirmed, and lasts
+// while it is confirmed or possible.
+func nextSince(since, now time.Time, isConfirmed, isPossible bool) time.Time {
+	switch {
+	case isConfirmed && since.IsZero():
+		return now
+	case isConfirmed, isPossible:
+		return since
+	}
+	return time.Time{}
+}

@@ -1,0 +1,165 @@
+// Package outcomes adds up what the callers of each service got, as `rollcall envoy run` reports it, and decides whether
+// they mostly get errors or no answer. Latency is shown but never judged, and nothing here affects traffic.
+//
+// Every EDS server receives every Envoy's reports, so each has the figures of the whole fleet. They must never be added
+// across servers. A service takes a fixed amount of memory, however many Envoys report on it.
+package outcomes
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// Options provide the dependencies of a Tracker.
+type Options struct {
+	Snapshot func() *registry.Snapshot // Returns the latest Snapshot.
+	// MaxFailed is the share of server errors that makes a busy service a problem. Unless it is positive, server errors are
+	// never a problem.
+	MaxFailed float64
+	// Save is called with all records, by service, whenever one has changed. It must not block.
+	Save func(map[string]Record)
+}
+
+// Tracker holds the last minute of each service that has had callers. It is safe for concurrent use.
+type Tracker struct {
+	opts Options
+
+	mu              sync.Mutex
+	services        map[string]*service
+	saved           map[string]Record // The map is replaced, never modified.
+	closedIntervals int
+}
+
+type service struct {
+	open   interval // Collects the reports until CloseInterval.
+	closed [windowIntervals]interval
+	total  counts // All closed intervals since the server started.
+	record Record
+}
+
+func (s *service) window() window { return s.closed[:] }
+
+// New returns a Tracker that continues from the records that were saved before a restart.
+func New(now time.Time, saved map[string]Record, opts Options) *Tracker {
+	t := &Tracker{opts: opts, services: make(map[string]*service), saved: saved}
+	for name, record := range saved {
+		t.services[name] = &service{record: record.restored(now)}
+	}
+	return t
+}
+
+// Add counts one report of the named Envoy. It ignores the services that the fleet does not have.
+func (t *Tracker) Add(envoy string, reported map[string]client.OutcomeCounts) {
+	snap := t.opts.Snapshot()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, c := range reported {
+		if _, known := snap.Find(name); !known {
+			continue
+		}
+		if t.services[name] == nil {
+			t.services[name] = new(service)
+		}
+		t.services[name].open.addReport(envoy, countsOf(c))
+	}
+}
+
+// CloseInterval must be called every client.EnvoyReportEvery. It judges each service, and returns the figures of those
+// that had traffic since the last call.
+func (t *Tracker) CloseInterval(now time.Time) map[string]client.Callers {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.dropServices(t.opts.Snapshot())
+	t.closedIntervals++
+	isPartial := t.closedIntervals <= windowIntervals // The first interval began before the server did.
+	figures := make(map[string]client.Callers)
+	records := make(map[string]Record, len(t.saved))
+	for name, s := range t.services {
+		if s.open.counts != (counts{}) {
+			figures[name] = s.open.view()
+		}
+		s.total.add(s.open.counts)
+		copy(s.closed[:], s.closed[1:])
+		s.closed[windowIntervals-1] = s.open
+		s.open = interval{}
+		s.record = s.record.judge(now, s.window(), isPartial, t.opts.MaxFailed)
+		if s.record != (Record{}) {
+			records[name] = s.record
+		}
+	}
+	if !maps.Equal(records, t.saved) {
+		t.saved = records
+		t.opts.Save(records)
+	}
+	return figures
+}
+
+// dropServices forgets the services that no longer exist, and those whose figures include another's requests. The caller
+// must hold mu.
+func (t *Tracker) dropServices(snap *registry.Snapshot) {
+	ambiguous := findAmbiguousNames(snap)
+	maps.DeleteFunc(t.services, func(name string, _ *service) bool {
+		_, known := snap.Find(name)
+		isGone := !known && snap.Knowledge.MayDenyExistence()
+		return isGone || ambiguous[name]
+	})
+}
+
+// LastMinute returns what the callers of a service got, or nil if no request was reported.
+func (t *Tracker) LastMinute(name string) *client.Callers {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.services[name]
+	if s == nil {
+		return nil
+	}
+	if callers := s.window().sum().view(); callers.Requests > 0 {
+		return &callers
+	}
+	return nil
+}
+
+// Outage describes a service whose callers mostly get errors or no answer.
+type Outage struct {
+	Service             string
+	Requests            uint64 // In the last minute.
+	Failing, Unanswered Symptom
+}
+
+// Symptom describes the requests that went wrong in one way.
+type Symptom struct {
+	Since    time.Time // Zero unless these requests are a problem.
+	Requests uint64    // In the last minute. It is zero after a restart, until reports arrive.
+	Envoys   []string  // The Envoys that reported them. See MaxNamedEnvoys.
+}
+
+// Outages returns the current outages, sorted by service.
+func (t *Tracker) Outages() (list []Outage) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, s := range t.services {
+		if !s.record.hasProblem() {
+			continue
+		}
+		callers := s.window().sum().view()
+		o := Outage{
+			Service:    name,
+			Requests:   callers.Requests,
+			Failing:    Symptom{Since: s.record.FailingSince, Requests: callers.ServerErrors},
+			Unanswered: Symptom{Since: s.record.UnansweredSince, Requests: callers.Unanswered},
+		}
+		for _, in := range s.window() {
+			o.Failing.Envoys = addNames(o.Failing.Envoys, in.withErrors...)
+			o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, in.withUnanswered...)
+		}
+		list = append(list, o)
+	}
+	slices.SortFunc(list, func(a, b Outage) int { return strings.Compare(a.Service, b.Service) })
+	return list
+}
