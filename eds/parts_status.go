@@ -67,6 +67,7 @@ func openStatus(
 			FailingPaths:     evidence.outliers.FailingPaths(),
 			Traffic:          evidence.loadReports.Traffic(now),
 			Stalled:          evidence.loadReports.Stalled(now),
+			Outcomes:         evidence.fleetClients.outcomes.Verdict(),
 			MaxFailureRatio:  base.opts.MaxFailed,
 			Losses:           *losses.current.Load(),
 			Ramps:            stores.overrides.Ramps(),

@@ -18,7 +18,7 @@ import (
 func TestNamesThatOthersDependOnStayAsTheyAre(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	for file, re := range map[string]*regexp.Regexp{
-		"metrics.golden":   regexp.MustCompile(`"(rollcall_[a-z_]*[a-z])"`),
+		"metrics.golden":   regexp.MustCompile(`"(rollcall_[a-z0-9_]*[a-z])"`),
 		"json-keys.golden": regexp.MustCompile("json:\"([a-z0-9_]+)[\",]"),
 		"headers.golden":   regexp.MustCompile(`"(X-Rollcall-[A-Za-z-]+)"`),
 		"variables.golden": regexp.MustCompile(`"(ROLLCALL_[A-Z_]+)`),
@@ -40,11 +40,11 @@ func TestPageHasEachMetric(t *testing.T) {
 		if len(cells) != 3 {
 			continue
 		}
-		for _, found := range regexp.MustCompile("`(rollcall_[a-z_]+)").FindAllStringSubmatch(cells[0], -1) {
+		for _, found := range regexp.MustCompile("`(rollcall_[a-z0-9_]+)").FindAllStringSubmatch(cells[0], -1) {
 			kinds[found[1]] = cells[1]
 		}
 	}
-	names := inSources(t, regexp.MustCompile(`"(rollcall_[a-z_]*[a-z])"`))
+	names := inSources(t, regexp.MustCompile(`"(rollcall_[a-z0-9_]*[a-z])"`))
 	for _, name := range names {
 		if kind := kinds[name]; kind == "" || (kind == "counter") != strings.HasSuffix(name, "_total") {
 			t.Errorf("docs/metrics.md calls %s a %q", name, kind)

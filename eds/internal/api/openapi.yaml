@@ -3086,6 +3086,7 @@ components:
             - guard
             - part
             - failing
+            - unanswered
             - refused
             - mixed
             - conflict

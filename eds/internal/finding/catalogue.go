@@ -117,6 +117,13 @@ var catalogue = []Row{
 		Overflow: Overflow{"services have a high error rate", "rollcall services"},
 	},
 	{
+		Kind:             KindUnanswered,
+		Alert:            Alert{"RollcallRequestsUnanswered", Warning, time.Minute}, // Idle long polls look the same.
+		CausedBy:         []Kind{KindPinned, KindEmpty, KindGuarded, KindStalled},
+		Overflow:         Overflow{"services do not answer their callers", "rollcall services"},
+		DismissedForGood: true,
+	},
+	{
 		Kind:     KindRefused,
 		Alert:    Alert{"RollcallMembersRefused", Warning, 2 * time.Minute},
 		Overflow: Overflow{"services have rejected members", "rollcall members"},

@@ -48,6 +48,9 @@ const (
 	KindPartialLoss Kind = "part"    // A service lost at least a third of its endpoints at once.
 	KindFailing     Kind = "failing" // A service has a high error rate.
 
+	// Nearly all requests to a service get no answer.
+	KindUnanswered Kind = "unanswered"
+
 	// An EDS server or an Envoy may let outside callers reach an internal service.
 	KindExposed Kind = "exposed"
 

@@ -7,8 +7,6 @@ package outcomes
 
 import (
 	"maps"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -123,43 +121,4 @@ func (t *Tracker) LastMinute(name string) *client.Callers {
 		return &callers
 	}
 	return nil
-}
-
-// Outage describes a service whose callers mostly get errors or no answer.
-type Outage struct {
-	Service             string
-	Requests            uint64 // In the last minute.
-	Failing, Unanswered Symptom
-}
-
-// Symptom describes the requests that went wrong in one way.
-type Symptom struct {
-	Since    time.Time // Zero unless these requests are a problem.
-	Requests uint64    // In the last minute. It is zero after a restart, until reports arrive.
-	Envoys   []string  // The Envoys that reported them. See MaxNamedEnvoys.
-}
-
-// Outages returns the current outages, sorted by service.
-func (t *Tracker) Outages() (list []Outage) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for name, s := range t.services {
-		if !s.record.hasProblem() {
-			continue
-		}
-		callers := s.window().sum().view()
-		o := Outage{
-			Service:    name,
-			Requests:   callers.Requests,
-			Failing:    Symptom{Since: s.record.FailingSince, Requests: callers.ServerErrors},
-			Unanswered: Symptom{Since: s.record.UnansweredSince, Requests: callers.Unanswered},
-		}
-		for _, in := range s.window() {
-			o.Failing.Envoys = addNames(o.Failing.Envoys, in.withErrors...)
-			o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, in.withUnanswered...)
-		}
-		list = append(list, o)
-	}
-	slices.SortFunc(list, func(a, b Outage) int { return strings.Compare(a.Service, b.Service) })
-	return list
 }

@@ -56,7 +56,7 @@ func (f *fixture) play(phases ...[]client.OutcomeCounts) string {
 		f.Add("edge", map[string]client.OutcomeCounts{"shop": c})
 		f.now = f.now.Add(client.EnvoyReportEvery)
 		f.CloseInterval(f.now)
-		switch outages := f.Outages(); {
+		switch outages := f.Verdict().Outages; {
 		case len(outages) == 0:
 			verdicts.WriteByte('.')
 		case outages[0].Failing.Since.IsZero():
@@ -143,6 +143,19 @@ func TestARestartForgetsNoOutage(t *testing.T) {
 	}
 }
 
+func TestOnlyAFewRequestsWithErrorsAreTooQuietToJudge(t *testing.T) {
+	for _, tt := range []struct {
+		ok, errors uint32
+		want       bool
+	}{{0, 3, true}, {0, 4, false}, {3, 0, false}} {
+		f := newFixture(0.1)
+		f.play(times(windowIntervals, got(tt.ok, tt.errors, 0)))
+		if isTooQuiet := f.Verdict().TooQuiet["shop"]; isTooQuiet != tt.want {
+			t.Errorf("%+v: got %t", tt, isTooQuiet)
+		}
+	}
+}
+
 func TestAWorkingServiceIsSavedOnce(t *testing.T) {
 	f := newFixture(0.1)
 	f.play(times(100, got(10, 1, 0)))
@@ -195,7 +208,7 @@ func TestMemoryDependsOnlyOnTheFleetsServices(t *testing.T) {
 		}
 		f.CloseInterval(f.now)
 	}
-	if named := f.Outages()[0].Failing.Envoys; !slices.Equal(named, []string{"e000", "e001", "e002", "e003"}) {
+	if named := f.Verdict().Outages[0].Failing.Envoys; !slices.Equal(named, []string{"e000", "e001", "e002", "e003"}) {
 		t.Errorf("the outage names %v", named)
 	}
 	f.setServices()

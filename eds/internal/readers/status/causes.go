@@ -273,8 +273,9 @@ func (c *cause) subject() string {
 func (s *statusBuilder) reportSharedCauses(in Input) {
 	causesProblem := make(map[string]bool)
 	for _, p := range s.Problems {
-		// A high error rate does not make its cause a problem, because the requests may fail for an unrelated reason.
-		causesProblem[p.Because] = causesProblem[p.Because] || p.Kind != string(finding.KindFailing)
+		// A symptom does not make its cause a problem, because the requests may fail for an unrelated reason.
+		isSymptom := p.Kind == string(finding.KindFailing) || p.Kind == string(finding.KindUnanswered)
+		causesProblem[p.Because] = causesProblem[p.Because] || !isSymptom
 	}
 	for _, c := range s.causes.found {
 		since := latestDownTime(c.endpoints)

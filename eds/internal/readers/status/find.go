@@ -45,6 +45,7 @@ func findAll(in Input) statusBuilder {
 	s.checkDrains(in, subscribers)
 	s.checkRamps(in)
 	s.checkLosses(in)
+	s.checkCallers(in)
 	s.checkErrorRates(in)
 	s.checkOutliers(in)
 	s.checkPenalties(in)

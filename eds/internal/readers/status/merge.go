@@ -43,6 +43,8 @@ type Report struct {
 	causes           causeIndex
 	dismissed        dismissal.Set
 	dismissedServers []string // The result of findDismissedServers.
+
+	failingCallers map[string]client.Finding // Copied from statusBuilder.
 }
 
 // ReportOf returns the report that this server sends to its peers.
@@ -58,6 +60,7 @@ func ReportOf(in Input) Report {
 		causes:           found.causes,
 		dismissed:        in.Dismissed,
 		dismissedServers: findDismissedServers(in),
+		failingCallers:   found.failingCallers,
 	}
 	r.FleetTexts = make(map[string]string)
 	for _, f := range slices.Concat(r.Problems, r.Notes) {
@@ -104,7 +107,7 @@ const startupGracePeriod = 15 * time.Second
 //	services, endpoints, overrides  Every server knows the whole fleet, so these totals come from the local server. If
 //	                                it has not settled (finished discovering the fleet), they come from one that has.
 //	clients, requests               Each server knows only its own clients, so the totals are added up.
-//	high error rates                They are computed again from the requests of all servers.
+//	high error rates                See mergeFailing.
 //	other findings                  See mergeFindings for which are used, and findingSet.add for how they are merged.
 //	servers without a report        Each is a problem, unless an operator has dismissed its outage.
 //	services without subscribers    Each is a note. No single server can tell that nobody subscribes.
@@ -133,9 +136,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	problems, notes := mergeFindings(reports, local.now)
 	nameBlockedServers(problems.list, reports, local.now, local.Server.ID)
 	nameBlockedServers(notes.list, reports, local.now, local.Server.ID)
-	// These cover one server's clients only, so the fleet-wide results replace them.
-	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool { return s.Kind == string(finding.KindFailing) })
-	problems.list = append(problems.list, failing...)
+	problems.list = mergeFailing(problems.list, failing, local)
 	for _, s := range unreachable {
 		problems.addUnreachable(s, local.Server.ID)
 	}

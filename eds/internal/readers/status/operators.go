@@ -206,8 +206,13 @@ func (s *statusBuilder) checkLosses(in Input) {
 }
 
 // checkErrorRates reports services with a high error rate, according to the load reports of this server's clients.
+// It leaves out those that checkCallers has found.
 func (s *statusBuilder) checkErrorRates(in Input) {
-	s.Problems = append(s.Problems, findFailingServices(requestsByService(in), in.MaxFailureRatio, s.causes)...)
+	for _, f := range findFailingServices(requestsByService(in), in.MaxFailureRatio, s.causes) {
+		if _, isCovered := s.failingCallers[f.Service]; !isCovered {
+			s.Problems = append(s.Problems, f)
+		}
+	}
 }
 
 // DefaultMaxFailed is the default share of failed requests at which a service is reported as failing.

@@ -17,18 +17,19 @@ import (
 )
 
 // checkOutliers reports the endpoints that pass their health checks but fail real requests: those of all clients, of
-// the clients in one zone, or of single clients.
+// the clients in one zone, or of single clients. The last is only a note if one crawler could have caused it.
 func (s *statusBuilder) checkOutliers(in Input) {
 	// For each zone, the number of endpoints that only its clients cannot reach.
 	unreachableByZone := make(map[fleet.Locality]int)
+	notes := 0
 	for _, svc := range in.Snapshot.Services {
 		paths := in.FailingPaths[svc.Name]
 		for _, outlier := range svc.Outliers {
 			nodes := paths[outlier.Addr].Nodes
 			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
-				s.addFailingEndpoint(svc.Name, outlier.Addr, nodes,
-					ifEjected(outlier, "; it has been taken out of service")+possibleCauses)
+				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(svc.Name, outlier.Addr, nodes,
+					ifEjected(outlier, "; it has been taken out of service")+possibleCauses))
 				continue
 			}
 			unreachableByZone[outlier.Zone]++
@@ -55,7 +56,13 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			if paths[addr].OthersSucceed {
 				ending += "; requests from other Envoys succeed, so check the network and the firewalls in between"
 			}
-			s.addFailingEndpoint(svc.Name, addr, paths[addr].Nodes, ending)
+			f := s.describeFailingEndpoint(svc.Name, addr, paths[addr].Nodes, ending)
+			if in.Outcomes.TooQuiet[svc.Name] {
+				notes++
+				s.addNote(notes, finding.KindFailsRequests, f)
+				continue
+			}
+			s.addProblem(finding.KindFailsRequests, f)
 		}
 	}
 	// If a zone cannot reach several endpoints, report the zone as their common cause, unless it is already reported as
@@ -81,16 +88,16 @@ func (s *statusBuilder) checkOutliers(in Input) {
 // possibleCauses ends a text about failing requests. Load reports count both causes as the same kind of error.
 const possibleCauses = "; they either get 5xx responses or cannot connect"
 
-// addFailingEndpoint reports an endpoint that fails all requests of the given clients, which may be unknown.
-func (s *statusBuilder) addFailingEndpoint(service string, addr netip.AddrPort, nodes []string, ending string) {
-	s.addProblem(finding.KindFailsRequests, client.Finding{
+// describeFailingEndpoint describes an endpoint that fails all requests of the given clients, which may be unknown.
+func (s *statusBuilder) describeFailingEndpoint(service string, addr netip.AddrPort, nodes []string, ending string) client.Finding {
+	return client.Finding{
 		Service: service,
 		Name:    addr.String(),
 		Command: "rollcall why " + shellQuote(service) + " " + addr.String(),
 		Because: s.causes.keyForEndpoint(service, addr),
 		Text: fmt.Sprintf("%s: %s to %s fail even though its health check passes%s",
 			service, allRequestsFrom(nodes), addr, ending),
-	})
+	}
 }
 
 // describeFailingCause describes a cause whose endpoints all pass their health checks but fail requests.

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -60,6 +61,8 @@ type Input struct {
 	Traffic      map[string]loadstats.Traffic // The clients' load reports, by service.
 	// The endpoints whose requests never finish, by service.
 	Stalled map[string][]loadstats.StalledEndpoint
+	// What the callers of each service got from the Envoys that send reports.
+	Outcomes outcomes.Verdict
 	// The share of failed requests that makes a service a problem. Zero disables the check.
 	MaxFailureRatio float64
 	Losses          Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
@@ -97,6 +100,8 @@ type CARotation struct{ Expires, NextSignsFrom time.Time }
 type statusBuilder struct {
 	client.Status
 	causes causeIndex
+	// The findings about callers who get errors, by service. They include the dismissed ones.
+	failingCallers map[string]client.Finding
 	// For each text that mentions this server's own clients, the text for a verdict on all servers.
 	fleetTexts map[string]string
 }

@@ -1,0 +1,67 @@
+package outcomes
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Verdict is what the status needs to know about the callers of all services.
+type Verdict struct {
+	Outages []Outage // Sorted by service.
+	// TooQuiet has the services that gave errors in the last minute, but had so few requests that all of them may have
+	// come from one crawler.
+	TooQuiet map[string]bool
+}
+
+// Outage describes a service whose callers mostly get errors or no answer.
+type Outage struct {
+	Service             string
+	Failing, Unanswered Symptom
+}
+
+// Symptom describes the requests that went wrong in one way.
+type Symptom struct {
+	Since time.Time // Zero unless these requests are a problem.
+	// The last minute's requests, and those that went wrong. Both are zero after a restart, until reports arrive.
+	Requests, Affected uint64
+	Envoys             []string // The Envoys that reported affected requests. See MaxNamedEnvoys.
+}
+
+// Verdict returns the verdict as of the last call to CloseInterval.
+func (t *Tracker) Verdict() Verdict {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v := Verdict{TooQuiet: make(map[string]bool)}
+	for name, s := range t.services {
+		if s.record.hasProblem() {
+			v.Outages = append(v.Outages, s.describeOutage(name))
+		}
+		if s.isTooQuiet() {
+			v.TooQuiet[name] = true
+		}
+	}
+	slices.SortFunc(v.Outages, func(a, b Outage) int { return strings.Compare(a.Service, b.Service) })
+	return v
+}
+
+// isTooQuiet also looks for errors in the open interval, because it must keep up with the load reports.
+func (s *service) isTooQuiet() bool {
+	minute := s.window().sum()
+	hasErrors := minute.serverErrors > 0 || s.open.serverErrors > 0
+	return hasErrors && max(minute.requests, s.open.requests) < minAffected
+}
+
+func (s *service) describeOutage(name string) Outage {
+	callers := s.window().sum().view()
+	o := Outage{
+		Service:    name,
+		Failing:    Symptom{Since: s.record.FailingSince, Requests: callers.Requests, Affected: callers.ServerErrors},
+		Unanswered: Symptom{Since: s.record.UnansweredSince, Requests: callers.Requests, Affected: callers.Unanswered},
+	}
+	for _, in := range s.window() {
+		o.Failing.Envoys = addNames(o.Failing.Envoys, in.withErrors...)
+		o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, in.withUnanswered...)
+	}
+	return o
+}

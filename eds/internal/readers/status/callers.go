@@ -1,0 +1,100 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// checkCallers reports the services whose callers mostly get errors or no answer, whatever the cause.
+func (s *statusBuilder) checkCallers(in Input) {
+	s.failingCallers = make(map[string]client.Finding)
+	for _, o := range in.Outcomes.Outages {
+		svc, known := in.Snapshot.Find(o.Service)
+		if !known || isRetired(&svc, in.Dismissed) {
+			continue
+		}
+		if !o.Failing.Since.IsZero() {
+			f := s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response")
+			s.failingCallers[o.Service] = f
+			s.Problems = append(s.Problems, f)
+		}
+		if !o.Unanswered.Since.IsZero() {
+			f := s.describeSymptom(finding.KindUnanswered, &svc, o.Unanswered, "no answer")
+			f.Text += "; dismiss this only if they are idle long polls, because that is permanent"
+			s.Problems = append(s.Problems, f)
+		}
+	}
+}
+
+// describeSymptom returns the finding for the requests to a service that got the given result.
+func (s *statusBuilder) describeSymptom(
+	kind finding.Kind,
+	svc *registry.Service,
+	symptom outcomes.Symptom,
+	result string,
+) client.Finding {
+	f := client.Finding{
+		Kind:    string(kind),
+		Service: svc.Name,
+		Since:   symptom.Since,
+		Because: s.causes.keyForService(svc.Name),
+		Command: "rollcall hosts " + shellQuote(svc.Name),
+		Text: fmt.Sprintf("%s: %d of %d requests got %s in the last minute, at %s",
+			svc.Name, symptom.Affected, symptom.Requests, result, nameReporters(symptom.Envoys)),
+	}
+	if symptom.Affected == 0 {
+		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, and it has seen no success since",
+			svc.Name, result)
+	}
+	if hasShutDown(svc) {
+		f.Text += "; its last endpoint was stopped"
+		f.Then = "rollcall retire " + shellQuote(svc.Name)
+	}
+	return dismissible(kind, f)
+}
+
+func nameReporters(envoys []string) string {
+	if len(envoys) > outcomes.MaxNamedEnvoys {
+		return "Envoys " + strings.Join(envoys[:outcomes.MaxNamedEnvoys], ", ") + " and others"
+	}
+	return nameEnvoys(envoys)
+}
+
+// mergeFailing leaves at most one finding.KindFailing for each service in the merged problems. The first that exists wins:
+//
+//	What callers got, from any server's report    Each server has the whole fleet's figures, so they are not added up.
+//	What callers got, from the local server       Its report lacks the finding if the list was long, or it was dismissed.
+//	The failed attempts of all servers' clients   Those in the reports cover one server's clients only.
+func mergeFailing(problems, failedAttempts []client.Seen, local Report) []client.Seen {
+	isCovered := make(map[string]bool)
+	var merged []client.Seen
+	for _, p := range problems {
+		if p.Kind == string(finding.KindFailing) {
+			if p.Dismiss.Kind == "" { // Only the findings about callers can be dismissed.
+				continue
+			}
+			isCovered[p.Service] = true
+		}
+		merged = append(merged, p)
+	}
+	for _, service := range slices.Sorted(maps.Keys(local.failingCallers)) {
+		f := local.failingCallers[service]
+		if !isCovered[service] && !local.dismissed.Covers(f.Kind, service, "", f.Since) {
+			merged = append(merged, client.Seen{Finding: f, SeenBy: []string{local.Server.ID}})
+		}
+		isCovered[service] = true
+	}
+	for _, p := range failedAttempts {
+		if !isCovered[p.Service] {
+			merged = append(merged, p)
+		}
+	}
+	return merged
+}
