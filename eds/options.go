@@ -91,6 +91,10 @@ type Options struct {
 	// fail, even though its health check passes.
 	BelieveEnvoys bool
 
+	// NoSiteChecks stops this server from resolving the public host names and requesting them on port 443, which it
+	// otherwise does once an HTTPS Envoy gets its routes from the fleet.
+	NoSiteChecks bool
+
 	// MaxFailed is the share of failed requests at which a service is reported as a problem, given at least 50 requests
 	// within 10 s. The default is 0.1, and a negative value disables the report.
 	MaxFailed float64

@@ -31,6 +31,7 @@ type parts struct {
 	*statusParts
 	loop       *decide.Loop
 	revocation *revocationParts
+	sites      *siteChecks
 }
 
 // newParts creates the parts in the order in which data flows: first the stores and the evidence about endpoints, then
@@ -63,7 +64,11 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	registrars := newRegistration(base, cluster, stores, evidence, acks)
 	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
 	revocation := newRevocation(base, cluster, stores)
-	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars, revocation)
+	sites, err := openSiteChecks(stops.host, base, cluster, readers)
+	if err != nil {
+		return nil, err
+	}
+	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars, revocation, sites)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +85,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 		statusParts:       reporting,
 		loop:              loop,
 		revocation:        revocation,
+		sites:             sites,
 	}, nil
 }
 
@@ -174,7 +180,7 @@ func (p *parts) components() []component {
 			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)
 		}},
 	}
-	return slices.Concat(components, p.fleetClients.components,
+	return slices.Concat(components, p.fleetClients.components, p.sites.components(),
 		p.seriesComponents, p.losses.components(), p.joinComponents,
 		p.revocation.components(), p.presence.components(), p.emptyServices.components(), p.optionalComponents())
 }

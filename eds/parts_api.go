@@ -65,6 +65,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		JoinServer:          p.joinHandler,
 		CertReports:         p.access.edgeCerts,
 		SiteCerts:           p.siteCerts,
+		Sites:               p.sites.Sites,
 		RoutePolicy:         p.admission.RoutePolicy,
 		ACMEDirectory:       p.opts.AutoHTTPS.Directory,
 		ACMERoots:           p.acmeRoots,

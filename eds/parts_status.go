@@ -28,6 +28,7 @@ func openStatus(
 	readers *readerParts,
 	registrars *registrationParts,
 	revocation *revocationParts,
+	sites *siteChecks,
 ) (*statusParts, error) {
 	losses, err := openLossTracker(base.opts, base.db, base.unreadableRecords.Add, revocation.isCutOff)
 	if err != nil {
@@ -84,6 +85,7 @@ func openStatus(
 			Restore:          base.restoreStatus(),
 			EdgeCertProblems: base.access.edgeCerts.Problems(now),
 			SiteCerts:        cluster.siteCerts.Findings(now),
+			Sites:            sites.Reports(now),
 			JoinedMachines:   revocation.machineStatus(now),
 
 			RejectedRegistrations: rejected,

@@ -129,6 +129,8 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 	fs.BoolVar(&opts.BelieveEnvoys, "believe-envoys", false,
 		"take an endpoint out of service while Envoys report that all requests to it fail, even if its "+
 			"health check passes; limited to the fraction set by --guard")
+	fs.BoolVar(&opts.NoSiteChecks, "no-site-checks", false,
+		"do not resolve the host names that HTTPS Envoys serve, or check that they answer on port 443")
 	cli.FileVar(fs, &opts.Notifications, "notify",
 		"YAML file that lists a webhook or Alertmanagers to notify of persistent problems (docs/notify.md); "+
 			"reloaded when it changes", cli.NonSecret)

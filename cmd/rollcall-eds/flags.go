@@ -9,7 +9,7 @@ var edsFlagGroups = []cli.FlagGroup{
 		Flags: []string{"ip", "public-ip", "http", "xds", "gossip", "advertise", "join", "fleet", "profile"},
 	},
 	{Title: "Endpoints and requests:", Flags: []string{
-		"probe-interval", "guard", "guard-hold", "max-failed", "believe-envoys",
+		"probe-interval", "guard", "guard-hold", "max-failed", "no-site-checks", "believe-envoys",
 		"lb-policy", "near", "subset-keys", "lean-endpoints", "aperture", "forget", "reserved-names",
 	}},
 	{Title: "Automatic HTTPS:", Flags: []string{"auto-https", "acme-directory", "acme-ca"}},

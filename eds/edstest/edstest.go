@@ -113,6 +113,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		RegistrationService: registrationService,
 		GossipIP:            netip.MustParseAddr("127.0.0.1"),
 		OnLimitReached:      func(string) {},
+		Sites:               func(time.Time) []client.Site { return nil },
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
 			return status.Input{

@@ -135,6 +135,7 @@ func (d *deployment) spawn(machine int, program string, args ...string) (*localf
 		Env: []string{
 			"HOME=" + d.dir, "TMPDIR=" + d.dir, "XDG_CONFIG_HOME=", "XDG_DATA_HOME=", "XDG_STATE_HOME=",
 			"ROLLCALL_JOINED=none",
+			"ROLLCALL_NO_SITE_CHECKS=true", // The made-up host name must not reach real DNS.
 		},
 		LogFile: filepath.Join(d.dir, fmt.Sprintf("%02d-%s.log", len(d.processes), program)),
 	})

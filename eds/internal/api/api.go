@@ -139,6 +139,7 @@ type Options struct {
 	History       func(history.Query) []client.StateChange    // History returns state changes, newest first.
 	TimeSeries    *timeseries.Store                           // Each service's statistics for the last hour.
 	CertReports   *certreports.Table                          // Certificate problems reported by the Envoys' machines.
+	Sites         func(now time.Time) []client.Site           // The results of the site checks.
 	SiteCerts     *sitecerts.Manager                          // Nil unless this server orders certificates, which requires JoinServer.
 	// RoutePolicy returns the hosts that each service may claim. It may be nil.
 	RoutePolicy func() map[string][]string
@@ -234,6 +235,7 @@ func newRouter(opts Options) *mux.Router {
 	get("/clients", a.listClients)
 	on(http.MethodPut, middleware.CertificatesPath, a.reportCertificates)
 	on(http.MethodPost, sitekeys.Path, a.requireAutoHTTPS(a.sendSiteKeys))
+	get("/sites", a.listSites)
 	get("/certificates", a.requireAutoHTTPS(a.listSiteCertificates))
 	on(http.MethodPost, "/certificates/{host}/renew", a.requireAutoHTTPS(a.renewSiteCertificate))
 	get("/setup", a.getSetup)

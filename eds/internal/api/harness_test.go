@@ -183,6 +183,7 @@ func newRig(t testing.TB) *rig {
 		Clients:     clients,
 		Losses:      func() status.Losses { return status.Losses{} },
 		CertReports: new(certreports.Table),
+		Sites:       sampleSites,
 		StatusInput: func(now time.Time) status.Input {
 			inForce, _ := store.Active()
 			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers()}

@@ -236,8 +236,8 @@ paths:
       operationId: getFromServer
       summary: Read from another EDS server
       description: >-
-        Forwards a request for data that differs between EDS servers: `status`, `clients`, `guards`, `history`, `why/…`
-        and `edsservice…`. The request travels over gossip, so the other server's HTTP port does not have to be
+        Forwards a request for data that differs between EDS servers: `status`, `clients`, `guards`, `history`, `sites`,
+        `why/…` and `edsservice…`. The request travels over gossip, so the other server's HTTP port does not have to be
         reachable. A response larger than 3 MiB fails with 507. The `ETag`, `Link`, `Retry-After` and
         `X-Rollcall-Unsettled` headers come from the other server.
       responses:
@@ -2004,6 +2004,30 @@ paths:
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "500": { $ref: "#/components/responses/Failed" }
 
+  /sites:
+    get:
+      tags: [fleet]
+      operationId: listSites
+      summary: List the public host names, and whether this EDS server can reach them at each address
+      description: Each EDS server checks for itself. `GET /servers/{server}/sites` returns what another one sees.
+      responses:
+        "200":
+          description: The hosts, sorted by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [sites]
+                properties:
+                  sites: { type: array, items: { $ref: "#/components/schemas/Site" } }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+
   /certificates:
     get:
       tags: [fleet]
@@ -3083,6 +3107,8 @@ components:
             - rejected
             - replaced
             - empty
+            - site_down
+            - address_down
             - guard
             - part
             - failing
@@ -3132,6 +3158,7 @@ components:
             - revoking
             - container
             - same_name
+            - not_watched
             - unasked
         service: { type: string }
         text: { type: string, description: A human-readable description. }
@@ -3884,6 +3911,40 @@ components:
       description: >-
         The weight of each service. A service's share of the requests is its weight divided by the sum of the weights.
       additionalProperties: { type: integer, minimum: 1, maximum: 65535 }
+
+    Site:
+      type: object
+      additionalProperties: false
+      required: [host, services, state, addresses]
+      properties:
+        host: { type: string }
+        services:
+          type: array
+          description: The services that the host leads to, or last led to.
+          items: { type: string }
+        state:
+          type: string
+          enum: [up, degraded, down, not_watched]
+          description: >-
+            `degraded` means that an address is down. `not_watched` means that the host has never passed, or is not
+            checked, which is no problem.
+        reason: { type: string, description: Why the site is down or not watched. }
+        since: { type: string, format: date-time, description: When the site went down. }
+        addresses:
+          type: array
+          description: The addresses that DNS lists.
+          items: { $ref: "#/components/schemas/SiteAddress" }
+
+    SiteAddress:
+      type: object
+      additionalProperties: false
+      required: [address, state]
+      properties:
+        address: { type: string }
+        machine: { type: string, description: The joined machine that has this address. }
+        state: { type: string, enum: [up, down, not_watched] }
+        reason: { type: string, description: Why checks do not pass. }
+        since: { type: string, format: date-time, description: When the address went down. }
 
     SiteCertificate:
       type: object

@@ -97,6 +97,17 @@ var catalogue = []Row{
 		Overflow: Overflow{"services that Envoys ask for have no endpoint in service", "rollcall services"},
 	},
 	{
+		Kind:     KindSiteDown,
+		Alert:    Alert{"RollcallSiteDown", Critical, time.Minute},
+		CausedBy: []Kind{KindEmpty, KindRouteConflict},
+		Overflow: Overflow{"sites are down", "rollcall routes"},
+	},
+	{
+		Kind:     KindAddressDown,
+		Alert:    Alert{"RollcallAddressDown", Warning, 5 * time.Minute},
+		Overflow: Overflow{"addresses in DNS no longer serve their sites", "rollcall clients"},
+	},
+	{
 		Kind:     KindGuarded,
 		Alert:    Alert{"RollcallGuardActive", Warning, 2 * time.Minute},
 		Overflow: Overflow{"services have unresponsive endpoints that the guard keeps in service", "rollcall guards"},
@@ -303,5 +314,6 @@ var catalogue = []Row{
 	{Kind: KindRevoking},
 	{Kind: KindContainer},
 	{Kind: KindSameName},
+	{Kind: KindNotWatched},
 	{Kind: KindUnrequested},
 }

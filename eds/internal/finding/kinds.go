@@ -68,6 +68,9 @@ const (
 	// A host's automatic certificate is missing or overdue. It is only a note at first.
 	KindSiteCert Kind = "site_certificate"
 
+	KindAddressDown Kind = "address_down" // An address that has served a site is still in DNS, and now fails.
+	KindSiteDown    Kind = "site_down"    // A site that has worked has no working address, no route or no endpoint.
+
 	KindChecksSkipped Kind = "descriptors"  // This server has too few file descriptors for its health checks.
 	KindCrashLoop     Kind = "crash_loop"   // An application under "rollcall run" keeps crashing, or fails to start.
 	KindAgentLost     Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
@@ -96,6 +99,7 @@ const (
 	KindRevoking          Kind = "revoking"    // A revoked machine still has the gossip key.
 	KindContainer         Kind = "container"   // A container was refused, or has never passed its health check.
 	KindSameName          Kind = "same_name"   // Several machines have the same name.
+	KindNotWatched        Kind = "not_watched" // A site has never passed a check, so its outage would go unnoticed.
 	// The opposite of KindUnused: a service has endpoints in service, but gets no traffic because no client subscribes
 	// to it. It is probably missing from an Envoy's configuration.
 	KindUnrequested Kind = "unasked"

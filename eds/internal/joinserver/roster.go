@@ -29,6 +29,8 @@ type Roster struct {
 	revoked   []*Machine
 	servers   []*Machine // The machines with the role eds.
 	lag       *keyLag    // Nil except in the Roster that a Lockout passes on.
+
+	lastDeparture time.Time
 }
 
 func newRoster(machines []Machine) *Roster {
@@ -48,9 +50,13 @@ func newRoster(machines []Machine) *Roster {
 		if isServerMachine(m) {
 			r.servers = append(r.servers, m)
 		}
+		r.lastDeparture = slices.MaxFunc([]time.Time{r.lastDeparture, m.RevokedAt, m.LeftAt}, time.Time.Compare)
 	}
 	return r
 }
+
+// LastDeparture returns when a machine last left the fleet or was revoked, or the zero time.
+func (r *Roster) LastDeparture() time.Time { return r.lastDeparture }
 
 // Revocations returns the number of revoked machines.
 func (r *Roster) Revocations() int { return len(r.revoked) }

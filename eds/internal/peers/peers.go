@@ -19,6 +19,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,6 +28,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
@@ -65,6 +67,8 @@ type Peers struct {
 	proxySlots, serveSlots, drainSlots *semaphore.Weighted
 	ackSlots                           *semaphore.Weighted
 
+	siteState atomic.Pointer[sitecheck.ServerState] // See ShareSiteState.
+
 	mu    sync.Mutex
 	known map[uuid.UUID]*peer
 
@@ -81,6 +85,8 @@ type peer struct {
 	polled  bool
 	xds     string // Its xDS address. Guarded by Peers.mu.
 	settled bool   // Whether it had discovered the fleet at the last poll. Guarded by Peers.mu.
+
+	siteState *sitecheck.ServerState // From its last response. Guarded by Peers.mu.
 
 	nextPoll               time.Time
 	failedPolls            int    // Consecutive polls without a response.
@@ -106,6 +112,8 @@ type peerState struct {
 
 	SupportsRegistration bool `json:"registers,omitempty"` // False for releases that predate HTTP registration.
 	SupportsInternal     bool `json:"internal,omitempty"`  // False for releases that predate internal services.
+
+	Sites *sitecheck.ServerState `json:"sites,omitempty"` // Nil for releases that predate site checks.
 }
 
 // APIs returns the sorted HTTP API addresses of the other servers that are reachable.
@@ -253,6 +261,7 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 		other.xds = s.XDS
 		other.IsLegacy = !s.SupportsRegistration
 		other.IgnoresInternal = !s.SupportsInternal
+		other.siteState = s.Sites
 		// Assume that the other server read its clock halfway through the round trip.
 		halfRoundTrip := received.Sub(sent) / 2
 		other.theirClock = time.UnixMilli(s.Now)

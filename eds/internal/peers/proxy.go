@@ -80,7 +80,7 @@ var (
 // proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
 // servers.
 var proxiedPaths = map[string][]string{
-	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice", "/invitations"},
+	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice", "/invitations", "/sites"},
 	http.MethodDelete: {"/guards", "/invitations"},
 }
 
@@ -174,6 +174,7 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 				XDS:                  p.XDS,
 				SupportsRegistration: true,
 				SupportsInternal:     true,
+				Sites:                p.siteState.Load(),
 			}), true
 		case "ages":
 			return encode(statesOf(p.Snapshot())), true

@@ -244,6 +244,18 @@ func (s Service) IsRetired() bool {
 	return len(s.Endpoints) == 0 && s.Last != nil && s.Last.State == StateLeft
 }
 
+// IsLeaving reports whether ep is out of service because it is shutting down normally or has done so.
+func (ep *Endpoint) IsLeaving() bool {
+	return !ep.Served && (ep.State == StateDraining || ep.State == StateLeft)
+}
+
+// HasShutDown reports whether all endpoints of s have shut down normally or are doing so. An endpoint that was
+// deregistered over HTTP can stay draining for minutes, because nobody has to wait for its drain.
+func (s Service) HasShutDown() bool {
+	return s.Last != nil && s.Last.IsLeaving() &&
+		!slices.ContainsFunc(s.Endpoints, func(ep *Endpoint) bool { return !ep.IsLeaving() })
+}
+
 // Served returns the endpoints of s that get traffic, in order, with one for each address. The caller must not modify
 // the endpoints.
 func (s Service) Served() []*Endpoint {

@@ -127,6 +127,9 @@ func (s *Server) configAckStatus(
 // hasWholeTable reports whether a client has acknowledged all the clusters and routes in a table, as far as it subscribes
 // to them. Once its stream has closed, only the version of each whole type is known, and not that of each resource.
 func hasWholeTable(c *ledger.Account, table *routing.Table) bool {
+	if c.Public.Load() {
+		table = table.Public()
+	}
 	isCurrent := func(typeName string, want routing.Set) bool {
 		version, subscribed := c.Acks.AckedVersionOf(typeName)
 		return !subscribed || version == want.Version

@@ -68,6 +68,7 @@ func findAll(in Input) statusBuilder {
 	s.checkExposure(in)
 	s.checkEdgeCertificates(in.EdgeCertProblems)
 	s.checkSiteCertificates(in.SiteCerts)
+	s.checkSites(in)
 	s.checkClones(in.Clones)
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkClocks(in)
@@ -183,7 +184,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 			continue
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
-		case n.byName == 0 && hasShutDown(&svc) && !isRouteTarget(in.Overrides, svc.Name):
+		case n.byName == 0 && svc.HasShutDown() && !isRouteTarget(in.Overrides, svc.Name):
 			f.Text = s.withClientsClause(f.Text,
 				"; no Envoy of this server asks for it by name", "; no Envoy asks for it by name")
 		default:

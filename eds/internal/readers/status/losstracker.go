@@ -134,7 +134,7 @@ func lastWorking(l observed.Loss, was, current *registry.Service) []*registry.En
 			continue
 		}
 		before := was.FindCurrent(e)
-		if before != nil && isLeaving(before) {
+		if before != nil && before.IsLeaving() {
 			list = append(list, before)
 			slices.SortFunc(list, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
 		}

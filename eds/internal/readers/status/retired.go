@@ -10,23 +10,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// isLeaving reports whether e is out of service because it is shutting down normally or has done so.
-func isLeaving(e *registry.Endpoint) bool {
-	return !e.Served && (e.State == registry.StateDraining || e.State == registry.StateLeft)
-}
-
-// hasShutDown reports whether all endpoints of a service have shut down normally or are doing so. An endpoint that was
-// deregistered over HTTP can stay draining for minutes, because nobody has to wait for its drain.
-func hasShutDown(svc *registry.Service) bool {
-	return svc.Last != nil && isLeaving(svc.Last) &&
-		!slices.ContainsFunc(svc.Endpoints, func(e *registry.Endpoint) bool { return !isLeaving(e) })
-}
-
 // retirable marks a finding about a service without endpoints as one that `rollcall retire` dismisses. The command is
 // suggested only after a normal shutdown, because after a crash it would hide an outage.
 func retirable(svc *registry.Service, f client.Finding) client.Finding {
 	f.Dismiss = client.Subject{Kind: string(finding.KindEmpty), Service: svc.Name}
-	if hasShutDown(svc) {
+	if svc.HasShutDown() {
 		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}
 	return f
@@ -41,7 +29,7 @@ func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
 // service. After a normal shutdown that is the start of the service's last process, because OutSince advances when a
 // drain completes.
 func retirableSince(svc *registry.Service) time.Time {
-	if hasShutDown(svc) && !svc.Last.Started.IsZero() && svc.Last.Started.Before(svc.OutSince) {
+	if svc.HasShutDown() && !svc.Last.Started.IsZero() && svc.Last.Started.Before(svc.OutSince) {
 		return svc.Last.Started
 	}
 	return svc.OutSince

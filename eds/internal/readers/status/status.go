@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -50,6 +51,7 @@ type Input struct {
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	SiteCerts        []sitecerts.Finding // The hosts whose automatic certificate is missing or overdue.
+	Sites            []sitecheck.Report  // Whether this server can reach each public host.
 	// What `rollcall envoy run` has reported about the Envoys of the whole fleet.
 	ReportedEnvoys []client.ReportedEnvoy
 	// The machine keys that are in use on several machines at once.

@@ -1,0 +1,30 @@
+package peers
+
+import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
+)
+
+// ShareSiteState sets what this server tells the others for their site checks. It must be called before the server
+// answers a poll, because they would take it for an older release.
+func (p *Peers) ShareSiteState(own sitecheck.ServerState) { p.siteState.Store(&own) }
+
+// SiteStates returns what the other servers last said for the sake of site checks. A lost server is included until an
+// operator dismisses it, because it may still have Envoys.
+func (p *Peers) SiteStates() (others sitecheck.Servers) {
+	servers := p.Roster()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range servers {
+		switch other := p.known[s.ID]; {
+		case !s.IsExpected(), s.State == roster.Dismissed:
+		case other == nil, !other.polled:
+			others.HasUnknown = true
+		case other.siteState != nil:
+			others.States = append(others.States, *other.siteState)
+		case !other.sampledAt.IsZero(): // It has responded, without that state.
+			others.HasOlder = true
+		}
+	}
+	return others
+}

@@ -1,0 +1,166 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
+)
+
+const (
+	// noEnvoyGrace is how long a fleet may be without an HTTPS Envoy, as during a reboot, if no check can tell more.
+	noEnvoyGrace = 2 * time.Minute
+	// allSites is the name of a finding about every site. It has no dot, so no site has that name.
+	allSites = "https"
+)
+
+// checkSites reports the public hosts and addresses that used to work and no longer do.
+func (s *statusBuilder) checkSites(in Input) {
+	for _, site := range in.Sites {
+		if site.State == client.SiteDown {
+			s.addProblem(finding.KindSiteDown, describeDownSite(in.Now, site))
+		}
+	}
+	s.checkSiteAddresses(in)
+	s.checkLastHTTPSEnvoy(in)
+	s.checkUnwatchedSites(in)
+}
+
+func describeDownSite(now time.Time, site sitecheck.Report) client.Finding {
+	f := client.Finding{
+		Name:    site.Host,
+		Since:   site.Since,
+		Command: "rollcall routes",
+		// The subject has no service, because the host may lead to another one while it is down.
+		Dismiss: client.Subject{Kind: string(finding.KindSiteDown), Name: site.Host},
+	}
+	if len(site.Services) == 1 {
+		f.Service = site.Services[0]
+	}
+	isRetirable := site.IsStopped && f.Service != ""
+	if isRetirable {
+		f.Command = "rollcall history " + shellQuote(f.Service)
+	}
+	if i := slices.IndexFunc(site.Addresses, isAddressDown); i >= 0 && !site.IsStopped {
+		f.Because = findingKey(string(finding.KindAddressDown), "", site.Addresses[i].Address.String())
+	}
+	ending := finding.DismissCommand(f.Dismiss)
+	switch {
+	case site.OperatorRoute != "":
+		ending = "rollcall route rm " + shellQuote(site.OperatorRoute)
+	case isRetirable:
+		ending = "rollcall retire " + shellQuote(f.Service)
+	}
+	// The command is not in Then, where it would look like the remedy for an outage.
+	f.Text = fmt.Sprintf("%s has been down for %s: %s; if the site is gone for good, run `%s`",
+		site.Host, roundDuration(now.Sub(site.Since)), site.Reason, ending)
+	return f
+}
+
+// retiresSite reports whether d is a `rollcall retire` of the service behind a site that is down. That can be the only
+// finding that is left about the service. served lists the services that have an endpoint in service.
+func retiresSite(d dismissal.Dismissal, f client.Finding, served []string) bool {
+	isAboutService := f.Kind == string(finding.KindSiteDown) && f.Service != ""
+	return isAboutService && d.Matches(string(finding.KindEmpty), f.Service, "") && !slices.Contains(served, f.Service)
+}
+
+func isAddressDown(a client.SiteAddress) bool { return a.State == client.SiteDown }
+
+// checkSiteAddresses reports each address that is down once, however many hosts it serves.
+func (s *statusBuilder) checkSiteAddresses(in Input) {
+	hosts := make(map[netip.Addr][]string)
+	earliest := make(map[netip.Addr]client.SiteAddress)
+	for _, site := range in.Sites {
+		for _, a := range site.Addresses {
+			// Dismissals apply to each host, so that one of them cannot hide a host that fails later.
+			if !isAddressDown(a) || in.Dismissed.Covers(string(finding.KindAddressDown), "", a.Address.String(), a.Since) {
+				continue
+			}
+			hosts[a.Address] = append(hosts[a.Address], site.Host)
+			if first, known := earliest[a.Address]; !known || a.Since.Before(first.Since) {
+				earliest[a.Address] = a
+			}
+		}
+	}
+	for _, ip := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
+		a, place := earliest[ip], ip.String()
+		if a.Machine != "" {
+			place += " (" + a.Machine + ")"
+		}
+		s.addProblem(finding.KindAddressDown, dismissible(finding.KindAddressDown, client.Finding{
+			Name:    ip.String(),
+			Since:   a.Since,
+			Command: "rollcall clients",
+			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; repair that address or take it out of DNS",
+				listHosts(hosts[ip]), place, a.Reason),
+		}))
+	}
+}
+
+// checkLastHTTPSEnvoy reports that no Envoy serves the sites any more. It is for servers that can check none of them.
+func (s *statusBuilder) checkLastHTTPSEnvoy(in Input) {
+	var hosts []string
+	for _, site := range in.Sites {
+		isAbandoned := !site.NoEnvoySince.IsZero() && in.Now.Sub(site.NoEnvoySince) >= noEnvoyGrace
+		if !isAbandoned || site.State != client.SiteNotWatched {
+			return
+		}
+		hosts = append(hosts, site.Host)
+	}
+	if len(hosts) == 0 {
+		return
+	}
+	since := in.Sites[0].NoEnvoySince
+	s.addProblem(finding.KindSiteDown, dismissible(finding.KindSiteDown, client.Finding{
+		Name:    allSites,
+		Since:   since,
+		Command: "rollcall clients",
+		Text: fmt.Sprintf("no HTTPS Envoy is connected to serve %s; the last one left %s ago",
+			listHosts(hosts), roundDuration(in.Now.Sub(since))),
+	}))
+}
+
+// checkUnwatchedSites adds one note for the hosts whose outage this server would miss.
+func (s *statusBuilder) checkUnwatchedSites(in Input) {
+	var hosts []string
+	var first sitecheck.Report
+	var latest time.Time
+	for _, site := range in.Sites {
+		if site.UnwatchedSince.IsZero() {
+			continue
+		}
+		if len(hosts) == 0 {
+			first = site
+		}
+		if site.UnwatchedSince.After(latest) { // Another host is a new occurrence, which a dismissal does not cover.
+			latest = site.UnwatchedSince
+		}
+		hosts = append(hosts, site.Host)
+	}
+	if len(hosts) == 0 {
+		return
+	}
+	reason := first.Reason
+	if len(hosts) > 1 {
+		reason = first.Host + ": " + reason
+	}
+	s.addNote(alwaysListed, finding.KindNotWatched, dismissible(finding.KindNotWatched, client.Finding{
+		Since: latest,
+		Text: fmt.Sprintf("%s: not watched by the EDS server %s, because no check from there has ever passed (%s)",
+			listHosts(hosts), in.GossipAddr, reason),
+	}))
+}
+
+func listHosts(hosts []string) string {
+	if len(hosts) <= maxListedPerKind {
+		return strings.Join(hosts, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(hosts[:maxListedPerKind], ", "), len(hosts)-maxListedPerKind)
+}

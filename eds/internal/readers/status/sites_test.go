@@ -1,0 +1,68 @@
+package status
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
+)
+
+// siteSince returns a site of the service shop. If it is degraded, its address went down at the given time.
+func siteSince(host, state string, since time.Time) sitecheck.Report {
+	site := client.Site{Host: host, Services: []string{"shop"}, State: state, Since: since}
+	if state == client.SiteDegraded {
+		site.Addresses = []client.SiteAddress{
+			{Address: netip.MustParseAddr("192.0.2.1"), Machine: "web-1", State: client.SiteDown, Since: since},
+		}
+	}
+	return sitecheck.Report{Site: site}
+}
+
+func inputWithSites(sites ...sitecheck.Report) Input {
+	settled := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
+	return Input{Now: time.Now(), Snapshot: settled, Sites: sites}
+}
+
+func requireOnlySiteFinding(t *testing.T, found []client.Finding, want string) {
+	t.Helper()
+	if len(found) != 1 || !strings.Contains(found[0].Text, want) {
+		t.Fatalf("the findings are %+v, want one with %q", found, want)
+	}
+}
+
+func TestDownSiteNamesTheCommandThatEndsIt(t *testing.T) {
+	site := siteSince("a.test", client.SiteDown, time.Now().Add(-1000*time.Hour))
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall dismiss site_down a.test")
+	site.IsStopped = true
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall retire shop")
+	_, retired := Dismiss([]Report{ReportOf(inputWithSites(site))}, dismissal.Dismissal{Kind: "empty", Service: "shop"})
+	requireOnlySiteFinding(t, retired, "a.test")
+	site.OperatorRoute = "a.test"
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall route rm a.test")
+}
+
+func TestDismissedAddressIsReportedForAHostThatFailsLater(t *testing.T) {
+	earlier := time.Now().Add(-time.Hour)
+	in := inputWithSites(siteSince("a.test", client.SiteDegraded, earlier), siteSince("b.test", client.SiteDegraded, time.Now()))
+	requireOnlySiteFinding(t, Evaluate(in).Problems, "callers of a.test, b.test to 192.0.2.1 (web-1)")
+	in.Dismissed = dismissal.Set{{Kind: "address_down", Name: "192.0.2.1", Through: earlier}}
+	requireOnlySiteFinding(t, Evaluate(in).Problems, "callers of b.test to")
+}
+
+func TestUnwatchedSiteIsOnlyANoteUntilTheLastEnvoyStaysAway(t *testing.T) {
+	site := siteSince("a.test", client.SiteNotWatched, time.Time{})
+	site.UnwatchedSince = time.Now()
+	site.NoEnvoySince = time.Now().Add(-time.Minute)
+	in := inputWithSites(site)
+	requireOnlySiteFinding(t, Evaluate(in).Notes, "a.test: not watched")
+	if problems := Evaluate(in).Problems; len(problems) > 0 {
+		t.Fatalf("the problems are %+v", problems)
+	}
+	in.Now = in.Now.Add(time.Minute)
+	requireOnlySiteFinding(t, Evaluate(in).Problems, "no HTTPS Envoy is connected to serve a.test")
+}

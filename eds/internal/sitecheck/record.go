@@ -1,0 +1,194 @@
+package sitecheck
+
+import (
+	"math/bits"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	passesToWatch  = 2      // An address is watched once it has passed this often.
+	recentChecks   = 0b1111 // The mask of Address.Failures, which covers four checks.
+	failuresToDown = 2      // An address is down if this many of its recent checks failed.
+	roundsToDown   = 3      // A host is down after this many failed rounds in a row, which span outageDelay.
+
+	// An address that has not passed within trialPeriod may belong to someone else, so it is tried only rarely.
+	trialPeriod   = 10 * time.Minute
+	retryInterval = time.Hour
+
+	maxAddresses = 16 // For each host. As many again are remembered after DNS has dropped them.
+)
+
+// Record is what a server remembers about a host. It is immutable, and has no field that changes with every check,
+// because each change is written to disk.
+type Record struct {
+	Route        Route     `json:"route"`
+	AddedAt      time.Time `json:"added"`
+	ServingSince time.Time `json:"serving_since"` // When the host last went from no route or endpoint to having both.
+	Loss         Loss      `json:"loss,omitzero"`
+	// When the fleet's last HTTPS Envoy left. Zero while there is one.
+	NoEnvoySince time.Time `json:"no_envoy_since,omitzero"`
+
+	IsWatched bool      `json:"watched,omitempty"` // One of its present or past addresses has been watched.
+	Addresses []Address `json:"addresses,omitempty"`
+	// The addresses that DNS has dropped, latest first. Some DNS servers return a different subset each time.
+	Unlisted   []Address `json:"unlisted,omitempty"`
+	IsNotInDNS bool      `json:"not_in_dns,omitempty"`
+	// The rounds in a row, up to roundsToDown, in which no address worked, and the time of the first.
+	FailedRounds int       `json:"failed_rounds,omitempty"`
+	FailingSince time.Time `json:"failing_since,omitzero"`
+}
+
+// Address is the history of a host at one address.
+type Address struct {
+	IP       netip.Addr `json:"ip"`
+	AddedAt  time.Time  `json:"added"`
+	Passes   int        `json:"passes,omitempty"`   // Counts up to passesToWatch.
+	Failures uint8      `json:"failures,omitempty"` // A bit for each recent check, with the latest in the lowest.
+	Reason   string     `json:"reason,omitempty"`   // Why the last check that did not pass did not.
+	// When the address went down. Zero unless it is watched and down.
+	DownSince time.Time `json:"down_since,omitzero"`
+	// The earliest time for the next check. Zero unless the address has failed its trial.
+	RetryAt time.Time `json:"retry_at,omitzero"`
+}
+
+// Outcome classifies a check.
+type Outcome int
+
+// The outcomes of a check.
+const (
+	// Inconclusive says nothing about callers, as when a CDN blocks robots or this server lacks a file descriptor.
+	Inconclusive Outcome = iota
+	Passed
+	Failed
+)
+
+// Result is the result of checking a host at one address.
+type Result struct {
+	Outcome Outcome
+	Reason  string // Empty if the check passed. It never contains text that the other side has sent.
+}
+
+// round holds what one visit to a host has found.
+type round struct {
+	isResolved bool         // DNS gave an answer, even if that was an empty one.
+	listed     []netip.Addr // Sorted.
+	isNotInDNS bool
+	isWildcard bool // A random sibling name resolves in the same way. This is tested only after a Loss.
+	results    map[netip.Addr]Result
+}
+
+func (a Address) isWatched() bool { return a.Passes >= passesToWatch }
+
+func (a Address) afterCheck(now time.Time, result Result) Address {
+	switch result.Outcome {
+	case Passed:
+		if a.Passes == 0 { // Failures from before an address first worked are not an outage.
+			a.Failures = 0
+		}
+		a.Passes = min(a.Passes+1, passesToWatch)
+		a.Failures = (a.Failures << 1) & recentChecks
+		a.RetryAt = time.Time{}
+	case Failed:
+		a.Failures = (a.Failures<<1 | 1) & recentChecks
+		a.Reason = result.Reason
+	case Inconclusive:
+		a.Reason = result.Reason
+	}
+	if a.Passes == 0 && now.Sub(a.AddedAt) >= trialPeriod {
+		a.RetryAt = now.Add(retryInterval)
+	}
+	isDown := a.isWatched() && bits.OnesCount8(a.Failures) >= failuresToDown
+	a.DownSince = sinceWhen(isDown, a.DownSince, now)
+	return a
+}
+
+// sinceWhen returns when a condition began to hold, given the previous result. That is zero if it does not hold.
+func sinceWhen(holds bool, previous, now time.Time) time.Time {
+	switch {
+	case !holds:
+		return time.Time{}
+	case previous.IsZero():
+		return now
+	}
+	return previous
+}
+
+// afterLookup returns r with the addresses that DNS lists. If DNS did not answer, the known addresses stay.
+func (r Record) afterLookup(now time.Time, found round) Record {
+	if !found.isResolved {
+		return r
+	}
+	known := slices.Concat(r.Addresses, r.Unlisted)
+	r.IsNotInDNS = found.isNotInDNS
+	r.Addresses, r.Unlisted = nil, nil
+	for _, ip := range found.listed {
+		address := Address{IP: ip, AddedAt: now}
+		if i := slices.IndexFunc(known, func(a Address) bool { return a.IP == ip }); i >= 0 {
+			address = known[i]
+		}
+		r.Addresses = append(r.Addresses, address)
+	}
+	for _, a := range known {
+		if !slices.Contains(found.listed, a.IP) && len(r.Unlisted) < maxAddresses {
+			r.Unlisted = append(r.Unlisted, a)
+		}
+	}
+	return r
+}
+
+// dueAddresses returns the addresses to check now. A host without a route has none, because the request could match a
+// wildcard route and reach an application.
+func (r Record) dueAddresses(now time.Time) (due []netip.Addr) {
+	for _, a := range r.Addresses {
+		if r.Loss.Kind != lostRoute && !now.Before(a.RetryAt) {
+			due = append(due, a.IP)
+		}
+	}
+	return due
+}
+
+// afterRound applies a round. The first case that fits decides about the host as a whole:
+//
+//	In the round                                Result
+//	a check passed                              The host works.
+//	a check was inconclusive                    Nothing changes.
+//	a check failed, or DNS listed no address    The round has failed.
+//	nothing was checked                         Nothing changes.
+func (r Record) afterRound(now time.Time, found round) Record {
+	r = r.afterLookup(now, found)
+	r.Addresses = slices.Clone(r.Addresses)
+	seen := make(map[Outcome]bool)
+	for i, a := range r.Addresses {
+		if result, wasChecked := found.results[a.IP]; wasChecked {
+			r.Addresses[i] = a.afterCheck(now, result)
+			seen[result.Outcome] = true
+		}
+	}
+	r.IsWatched = r.IsWatched || slices.ContainsFunc(r.Addresses, Address.isWatched)
+	switch {
+	case seen[Passed]:
+		r.FailedRounds = 0
+	case seen[Inconclusive]:
+	case seen[Failed], found.isResolved && len(found.listed) == 0:
+		r.FailedRounds = min(r.FailedRounds+1, roundsToDown)
+	}
+	r.FailingSince = sinceWhen(r.FailedRounds > 0, r.FailingSince, now)
+	if r.hasLoss() && found.isWildcard {
+		r.Loss.IsUnderWildcard = true
+	}
+	return r
+}
+
+// isTroubled reports whether the next round may begin or end a problem.
+func (r Record) isTroubled() bool {
+	hasFailed := func(a Address) bool { return a.isWatched() && a.Failures != 0 }
+	return r.IsWatched && (r.hasLoss() || r.FailedRounds > 0 || slices.ContainsFunc(r.Addresses, hasFailed))
+}
+
+// hasFailedTrial reports whether the host has had its time to pass a check, and none of its addresses is about to.
+func (r Record) hasFailedTrial(now time.Time) bool {
+	hasPassed := slices.ContainsFunc(r.Addresses, func(a Address) bool { return a.Passes > 0 })
+	return !r.IsWatched && !hasPassed && now.Sub(r.AddedAt) >= trialPeriod
+}
