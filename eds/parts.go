@@ -210,6 +210,7 @@ func (p *parts) optionalComponents() (components []component) {
 		)
 		p.opts.Logger.Info("dns port is open", "address", p.resources.dnsTCP.Addr(), "domain", p.opts.DNS.Domain)
 	}
+	components = append(components, component{name: "verdict", run: p.verdicts.Run})
 	if p.notifier != nil {
 		components = append(components, component{
 			name:        "notifications",

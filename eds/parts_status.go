@@ -6,6 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/verdict"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
@@ -16,6 +17,7 @@ type statusParts struct {
 	presence            agentPresence
 	emptyServices       *emptyServiceTracker
 	statusInput         func(now time.Time) status.Input
+	verdicts            *verdict.Cache
 	notifier            *notify.Notifier // Nil unless notifications are configured.
 	notificationMetrics metric.Counts
 }
@@ -42,9 +44,8 @@ func openStatus(
 	if err != nil {
 		return nil, err
 	}
-	// This is the input for the status report, except for the notifier's own failure, about which no notification is
-	// ever sent. statusInput below adds that.
-	notifierInput := func(now time.Time) status.Input {
+	var notifier *notify.Notifier // It reads the status, which in turn reports its failure.
+	statusInput := func(now time.Time) status.Input {
 		active, _ := stores.overrides.Active()
 		rejected, replaced := registrars.incidents.List()
 		return status.Input{
@@ -62,6 +63,7 @@ func openStatus(
 			Flags:            evidence.fleetClients.allFlags(),
 			ReportedEnvoys:   evidence.fleetClients.reports.List(now),
 			DiskError:        base.db.Failure(),
+			NotifyError:      notifier.Failure(),
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),
 			ZoneScope:        base.zoneScope,
@@ -92,20 +94,17 @@ func openStatus(
 			ReplacedServices:      replaced,
 		}
 	}
+	verdicts := verdict.NewCache(verdict.Sources{Local: statusInput, Peers: cluster.otherServers.Reports})
 	notificationMetrics, sent := notify.Messages()
-	notifier, err := openNotifier(base.opts.Notifications, notify.Options{
-		Files:     base.reloader,
-		Self:      base.self.ID,
-		Server:    cluster.pool.Self().Gossip.String(),
-		Fleet:     base.opts.Fleet,
-		Servers:   cluster.roster.Servers,
-		QueryPeer: cluster.pool.Ask,
-		DB:        base.db,
-		Status: func(now time.Time) client.Status {
-			in := notifierInput(now)
-			in.ListAll = true
-			return status.Evaluate(in)
-		},
+	notifier, err = openNotifier(base.opts.Notifications, notify.Options{
+		Files:      base.reloader,
+		Self:       base.self.ID,
+		Server:     cluster.pool.Self().Gossip.String(),
+		Fleet:      base.opts.Fleet,
+		Servers:    cluster.roster.Servers,
+		QueryPeer:  cluster.pool.Ask,
+		DB:         base.db,
+		Verdict:    verdicts.Get,
 		Sent:       sent,
 		Unreadable: base.unreadableRecords.Add,
 		Logger:     base.opts.Logger,
@@ -113,16 +112,12 @@ func openStatus(
 	if err != nil {
 		return nil, err
 	}
-	statusInput := func(now time.Time) status.Input {
-		in := notifierInput(now)
-		in.NotifyError = notifier.Failure()
-		return in
-	}
 	return &statusParts{
 		losses:              losses,
 		presence:            presence,
 		emptyServices:       emptyServices,
 		statusInput:         statusInput,
+		verdicts:            verdicts,
 		notifier:            notifier,
 		notificationMetrics: notificationMetrics,
 	}, nil

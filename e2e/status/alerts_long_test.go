@@ -36,6 +36,7 @@ func newAlarm(h *harness.Fleet, servers ...string) alarm {
 	dir, port := h.T.TempDir(), harness.FreePort(h.T)
 	rules := harness.ReadFile(h.T, "packaging/prometheus/rules.yaml")
 	rules = regexp.MustCompile(`for: [1-9]\w+`).ReplaceAll(rules, []byte("for: 1s"))
+	rules = regexp.MustCompile(`interval: \w+`).ReplaceAll(rules, []byte("interval: 500ms"))
 	config := fmt.Sprintf("global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\n"+
 		"rule_files: [rules.yaml]\nscrape_configs: [{job_name: rollcall, static_configs: [{targets: [%s]}]}]\n", strings.Join(servers, ", "))
 	for name, content := range map[string][]byte{"rules.yaml": rules, "prometheus.yml": []byte(config)} {

@@ -178,3 +178,74 @@ tests:
         exp_alerts:
           - exp_labels: {host: shop.example.org, severity: warning}
             exp_annotations: {summary: 'The certificate of shop.example.org is missing or has not been renewed', runbook: 'docs/alerts.md#rollcallsitecertificate'}
+  # With a verdict, the released alerts keep their labels. They end with the verdict's problems, as after a dismissal.
+  - interval: 1m
+    input_series:
+      - {series: 'rollcall_endpoints{job="eds",instance="a",env="live",service="web",served="true"}', values: '0x50'}
+      - {series: 'rollcall_xds_clients_asking{job="eds",instance="a",env="live",service="web"}', values: '1x50'}
+      - {series: 'rollcall_guard_held{job="eds",instance="a",env="live",service="web"}', values: '2x50'}
+      - {series: 'rollcall_eds_servers{job="eds",instance="a",env="live",state="silent"}', values: '1x50'}
+      - {series: 'rollcall_eds_servers{job="eds",instance="a",env="live",state="disagrees"}', values: '1x50'}
+      - {series: 'rollcall_settled{job="eds",instance="a",env="live"}', values: '0x50'}
+      - {series: 'rollcall_isolated{job="eds",instance="a",env="live"}', values: '1x50'}
+      - {series: 'rollcall_xds_clients_behind{job="eds",instance="a",env="live",service="web"}', values: '1x50'}
+      - {series: 'rollcall_xds_clients_nacking{job="eds",instance="a",env="live"}', values: '1x50'}
+      - {series: 'rollcall_members_refused{job="eds",instance="a",env="live",cause="signature"}', values: '1x50'}
+      - {series: 'rollcall_clock_offset_seconds{job="eds",instance="a",env="live"}', values: '2x50'}
+      - {series: 'rollcall_machine_certificates_expiring{job="eds",instance="a",env="live"}', values: '1x50'}
+      - {series: 'rollcall_site_certificate_remaining_ratio{job="eds",instance="a",env="live",host="shop.example.org"}', values: '0x50'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="none"}', values: '0x50'}
+      - {series: 'rollcall_build_info{job="eds",instance="a",env="live"}', values: '1x50'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="empty",service="web"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="guard",service="web"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="silent",subject="b"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="disagrees"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="unsettled",subject="a"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="isolated",subject="a"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="behind",subject="edge"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="refusing",subject="edge"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="refused",service="web"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="clock"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="machine_expiring",subject="web-2"}', values: '1x25 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="a",env="live",kind="site_certificate",subject="shop.example.org"}', values: '1x25 stale'}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: sum without (alertstate, severity) (ALERTS)
+        exp_samples:
+          - {labels: '{alertname="RollcallServiceHasNoEndpoint",service="web"}', value: 1}
+          - {labels: '{alertname="RollcallGuardActive",instance="a",service="web"}', value: 1}
+          - {labels: '{alertname="RollcallServerSilent",job="eds",instance="a",env="live",state="silent"}', value: 1}
+          - {labels: '{alertname="RollcallServersDisagree",job="eds",instance="a",env="live",state="disagrees"}', value: 1}
+          - {labels: '{alertname="RollcallServerNotSettled",job="eds",instance="a",env="live"}', value: 1}
+          - {labels: '{alertname="RollcallServerIsolated",job="eds",instance="a",env="live"}', value: 1}
+          - {labels: '{alertname="RollcallEnvoyBehind",instance="a",service="web"}', value: 1}
+          - {labels: '{alertname="RollcallEnvoyRefuses",job="eds",instance="a",env="live"}', value: 1}
+          - {labels: '{alertname="RollcallMembersRefused",instance="a",cause="signature"}', value: 1}
+          - {labels: '{alertname="RollcallClockOffset",job="eds",instance="a",env="live"}', value: 1}
+          - {labels: '{alertname="RollcallMachineCertificateExpiring",job="eds"}', value: 1}
+          - {labels: '{alertname="RollcallSiteCertificate",host="shop.example.org"}', value: 1}
+      - eval_time: 40m
+        expr: ALERTS
+        exp_samples: []
+  # Two servers raise one alert, which survives the loss of either. The guard is on a server that is not scraped.
+  - interval: 1m
+    input_series:
+      - {series: 'rollcall_problems{job="eds",instance="a",kind="failing",service="web"}', values: '1x15 stale'}
+      - {series: 'rollcall_problems{job="eds",instance="b",kind="failing",service="web"}', values: '1x30'}
+      - {series: 'rollcall_problems{job="eds",instance="b",kind="guard",service="web"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RollcallRequestsFail
+        exp_alerts:
+          - exp_labels: {job: eds, service: web, severity: critical}
+            exp_annotations: {summary: 'rollcall status reports a problem of web', runbook: 'docs/alerts.md#rollcallrequestsfail'}
+      - eval_time: 20m
+        alertname: RollcallRequestsFail
+        exp_alerts:
+          - exp_labels: {job: eds, service: web, severity: critical}
+            exp_annotations: {summary: 'rollcall status reports a problem of web', runbook: 'docs/alerts.md#rollcallrequestsfail'}
+      - eval_time: 20m
+        alertname: RollcallGuardActive
+        exp_alerts:
+          - exp_labels: {job: eds, service: web, severity: warning}
+            exp_annotations: {summary: 'rollcall status reports a problem of web', runbook: 'docs/alerts.md#rollcallguardactive'}

@@ -297,6 +297,7 @@ var catalogue = []Row{
 	{
 		Kind:  KindNotifyFailed,
 		Scope: OneServer,
+		Alert: Alert{"RollcallNotificationsFail", Warning, 5 * time.Minute},
 	},
 
 	// Kinds that are only ever notes.

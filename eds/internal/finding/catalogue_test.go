@@ -59,7 +59,7 @@ func TestEveryProblemHasADocumentedAlert(t *testing.T) {
 	page := readFile(t, "../../../docs/alerts.md")
 	for row := range finding.All() {
 		isNote := finding.Rank(string(row.Kind)) >= finding.Rank(string(finding.KindEndpointLost))
-		if isNote || row.Kind == finding.KindNotifyFailed {
+		if isNote {
 			continue
 		}
 		if !strings.Contains(page, "\n## "+row.Alert.Name+"\n") {

@@ -8,6 +8,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
 )
 
 // Row describes one kind of finding.
@@ -76,4 +78,13 @@ func Lookup(kind string) Row {
 		return catalogue[i]
 	}
 	return Row{}
+}
+
+// AlertSubject returns what identifies the alert for a problem of the merged verdict, in addition to its kind and
+// service. A problem between two servers has no subject, because its name depends on which of them reported it.
+func AlertSubject(f client.Finding) string {
+	if Lookup(f.Kind).Scope == TwoServers {
+		return ""
+	}
+	return f.Name
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 )
 
 func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
@@ -76,7 +77,8 @@ func TestStatesOfTwoServers(t *testing.T) {
 		var ids [2]string
 		for i, server := range []string{"10.0.0.5:7946", "10.0.0.6:7946"} {
 			s := client.Status{Settled: true, Problems: []client.Finding{{Kind: string(kind), Service: "web", Name: subject, Text: "seen by " + server}}}
-			ids[i] = conditionsOf(s, server)[0].fingerprint()
+			v := status.MergeReports([]status.Report{{Status: s, GossipAddr: server}}, nil)
+			ids[i] = conditionsOf(&v)[0].fingerprint()
 		}
 		return ids
 	}
@@ -88,11 +90,11 @@ func TestStatesOfTwoServers(t *testing.T) {
 	if a, b := about(finding.KindServerUnreachable, "10.0.0.7:7946"), about(finding.KindServerUnreachable, "10.0.0.8:7946"); a[0] == b[0] {
 		t.Error("two silent servers are one state")
 	}
-	var s client.Status
+	var s client.Verdict
 	for _, kind := range []finding.Kind{finding.KindUnsettled, finding.KindEmpty, finding.KindNotifyFailed} {
-		s.Problems = append(s.Problems, client.Finding{Kind: string(kind), Service: "web"})
+		s.Problems = append(s.Problems, client.Seen{Finding: client.Finding{Kind: string(kind), Service: "web"}})
 	}
-	if states := conditionsOf(s, ""); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {
+	if states := conditionsOf(&s); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {
 		t.Errorf("a server that does not know the fleet yet sees %+v", states)
 	}
 }

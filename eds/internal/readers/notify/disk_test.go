@@ -44,11 +44,11 @@ func TestNotificationsAreSentWhileAWriteIsHungAndSavedAfterwards(t *testing.T) {
 		n, disk, transport := reopened(t, path, db), hungDisk{db, make(chan struct{})}, new(countingTransport)
 		n.DB, n.config().client.Transport = disk, transport
 		n.Servers = func() roster.List { return nil }
-		n.Status = func(time.Time) client.Status {
+		n.Verdict = func(context.Context) *client.Verdict {
 			if n.sees("web"); transport.requests.Load() > 0 {
 				n.sees("web", "pay") // This problem begins once the first notification is waiting to be written.
 			}
-			return n.status
+			return &n.status
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup

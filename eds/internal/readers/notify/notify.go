@@ -1,5 +1,5 @@
 // Package notify sends alerts about the fleet's problems, and about their resolution, to a webhook or to Alertmanager.
-// The problems come from package status, and each EDS server reports those that it observes itself.
+// The problems come from package verdict, so each EDS server observes its own and those of the servers that it reaches.
 //
 // The servers exchange what they have sent and stagger their sends, as an Alertmanager cluster does, so that normally
 // only one of them sends each notification. The decision about what to send has no clock or I/O (see tracker.go).
@@ -27,7 +27,6 @@ import (
 
 const (
 	checkInterval   = 5 * time.Second // How often the fleet's status is checked.
-	checkCostFactor = 20              // The pause after a check is at least this many times its duration.
 	minSendInterval = 10 * time.Second
 	sendBurst       = 3 // How many messages may be sent without waiting for minSendInterval.
 )
@@ -39,7 +38,7 @@ type Options struct {
 	Self    uuid.UUID
 	Server  string // This server's name in notifications.
 	Fleet   string
-	Status  func(now time.Time) client.Status // Must include every problem.
+	Verdict func(context.Context) *client.Verdict // Must include every problem. Nil only during shutdown.
 	Servers func() roster.List
 	// Sends a request to another EDS server, whose Notifier handles it in Answer, and returns the response.
 	QueryPeer  func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
@@ -50,7 +49,7 @@ type Options struct {
 }
 
 // Notifier tells operators about problems. Every few seconds it:
-//   - converts the problems in this server's status to Conditions
+//   - converts the problems in the verdict to Conditions
 //   - asks the tracker which Notifications are due: one when a Condition has lasted long enough for its alert to fire,
 //     and another when it has resolved
 //   - sends all due Notifications in one message to the receiver, which is a webhook or Alertmanager
@@ -90,8 +89,8 @@ func New(opts Options) (*Notifier, error) {
 	return n, n.load()
 }
 
-// Run checks the fleet and sends notifications until ctx is done. It checks every checkInterval, more often if alerts
-// are configured to fire sooner than that, and less often if a check is slow.
+// Run checks the fleet and sends notifications until ctx is done. It checks every checkInterval, or more often if alerts
+// are configured to fire sooner than that.
 //
 // A server that is still discovering the fleet (not settled) or that cannot reach any endpoint (isolated) may overlook
 // problems, so it does not resolve alerts.
@@ -113,12 +112,15 @@ func (n *Notifier) Run(ctx context.Context) {
 			return
 		case <-time.After(wait):
 		}
+		v := n.Verdict(ctx)
+		if v == nil {
+			continue
+		}
 		now := time.Now()
-		s := n.Status(now)
 		n.mu.Lock()
-		n.tracker.observe(now, s.Settled && !s.Isolated, conditionsOf(s, n.Server))
+		n.tracker.observe(now, v.Settled && !v.Isolated, conditionsOf(v))
 		n.mu.Unlock()
-		wait = max(min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval)), checkCostFactor*time.Since(now))
+		wait = min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval))
 		n.deliver(ctx, now)
 		saveWanted.Set()
 	}

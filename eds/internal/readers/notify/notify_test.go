@@ -75,7 +75,7 @@ func write(t *testing.T, path, content string) {
 type notifier struct {
 	*Notifier
 	now        time.Time
-	status     client.Status
+	status     client.Verdict
 	log        strings.Builder
 	errs       []error
 	unreadable int
@@ -118,13 +118,13 @@ func reopened(t *testing.T, path string, db *bbolt.DB) *notifier {
 func (n *notifier) sees(services ...string) {
 	n.status.Problems = nil
 	for _, s := range services {
-		n.status.Problems = append(n.status.Problems, client.Finding{Kind: string(finding.KindEmpty), Service: s, Text: s + " is empty"})
+		n.status.Problems = append(n.status.Problems, client.Seen{Finding: client.Finding{Kind: string(finding.KindEmpty), Service: s, Text: s + " is empty"}})
 	}
 }
 
 func (n *notifier) run(t *testing.T, d time.Duration) {
 	for end := n.now.Add(d); n.now.Before(end); n.now = n.now.Add(time.Second) {
-		n.tracker.observe(n.now, true, conditionsOf(n.status, n.Server))
+		n.tracker.observe(n.now, true, conditionsOf(&n.status))
 		n.deliver(t.Context(), n.now)
 		n.save()
 	}

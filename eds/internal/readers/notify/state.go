@@ -3,7 +3,6 @@ package notify
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -47,31 +46,23 @@ func defaultPendingFor(name string) time.Duration {
 	return time.Minute // The alert comes from a newer release.
 }
 
-// conditionsOf converts the problems in a server's status to conditions. Until the server has settled (finished
-// discovering the fleet), that is the only condition. Disagreement and clock skew have no subject, so that both servers
-// involved report the same condition.
-func conditionsOf(s client.Status, server string) (conditions []Condition) {
-	for _, p := range s.Problems {
+// conditionsOf converts the problems of a verdict to conditions. Until this server has settled (finished discovering
+// the fleet), that is the only condition. The failure of notifications themselves is left to Prometheus.
+func conditionsOf(v *client.Verdict) (conditions []Condition) {
+	for _, p := range v.Problems {
 		kind := finding.Kind(p.Kind)
-		if !s.Settled && kind != finding.KindUnsettled {
+		if !v.Settled && kind != finding.KindUnsettled {
 			continue
 		}
 		row := finding.Lookup(p.Kind)
-		if row.Alert.Name == "" {
+		if row.Alert.Name == "" || kind == finding.KindNotifyFailed {
 			continue
-		}
-		subject := p.Name
-		switch row.Scope {
-		case finding.OneServer:
-			subject = strings.TrimSpace(server + " " + p.Name)
-		case finding.TwoServers:
-			subject = ""
 		}
 		conditions = append(conditions, Condition{
 			Alert:    row.Alert.Name,
 			Severity: row.Alert.Severity,
 			Service:  p.Service,
-			Subject:  subject,
+			Subject:  finding.AlertSubject(p.Finding),
 			Text:     sanitize.Clip(p.Text, maxTextLen),
 			Command:  p.Command,
 			Cause:    p.Because,

@@ -31,7 +31,7 @@ func withoutDismissed(findings []client.Finding, set dismissal.Set) []client.Fin
 // may be ahead. reports[0] must be the local report.
 func Dismiss(reports []Report, d dismissal.Dismissal) (covering []dismissal.Dismissal, found []client.Finding) {
 	for _, r := range reports {
-		for _, f := range withoutDismissed(slices.Concat(r.Problems, r.Notes), reports[0].dismissed) {
+		for _, f := range withoutDismissed(slices.Concat(r.Problems, r.Omitted, r.Notes), reports[0].dismissed) {
 			if !d.Matches(f.Dismiss.Kind, f.Dismiss.Service, f.Dismiss.Name) && !retiresSite(d, f, reports[0].served) {
 				continue
 			}

@@ -27,6 +27,14 @@ func fleetTextOfEarlierRelease(f client.Finding) string {
 }
 
 // mentionsInEarlierRelease stands in for Finding.Name, which the first releases do not send.
-func mentionsInEarlierRelease(f client.Finding, name string) bool {
+func mentionsInEarlierRelease(f *client.Finding, name string) bool {
 	return f.Name == "" && strings.Contains(f.Text, name)
+}
+
+// overflowPrefix matches the start of the text of a summary made by truncateProblems.
+var overflowPrefix = regexp.MustCompile(`^\d+ more `)
+
+// countsOmittedProblems tells such a summary from a problem without a service or name. No release marks it by a field.
+func countsOmittedProblems(f client.Finding) bool {
+	return isOverflowSummary(&f) && overflowPrefix.MatchString(f.Text)
 }

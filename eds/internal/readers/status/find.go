@@ -96,7 +96,7 @@ func findAll(in Input) statusBuilder {
 	all := problemList[client.Finding]{s.Problems, func(f *client.Finding) *client.Finding { return f }}
 	all.list = all.sortByCause()
 	if !in.ListAll {
-		all.list = truncateProblems(all.list)
+		all.list, s.omitted = truncateProblems(all.list)
 		all.list = all.sortByCause() // truncateProblems has added its summaries at the end.
 	}
 	s.Problems = all.list

@@ -35,6 +35,8 @@ type Report struct {
 	Reach *Reachability `json:"reach,omitempty"`
 	// The wording for the whole fleet of the findings that mention the server's own clients, by their text.
 	FleetTexts map[string]string `json:"fleet_texts,omitempty"`
+	// The problems that Status.Problems only counts. Releases up to 0.4.0 do not send them.
+	Omitted []client.Finding `json:"omitted,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now              time.Time
@@ -52,6 +54,7 @@ func ReportOf(in Input) Report {
 	found := findAll(in)
 	r := Report{
 		Status:           found.Status,
+		Omitted:          found.omitted[:min(len(found.omitted), maxOmitted)],
 		GossipAddr:       in.GossipAddr,
 		Traffic:          requestsByService(in),
 		Reach:            found.reachability(in.Snapshot),
@@ -63,7 +66,7 @@ func ReportOf(in Input) Report {
 		failingCallers:   found.failingCallers,
 	}
 	r.FleetTexts = make(map[string]string)
-	for _, f := range slices.Concat(r.Problems, r.Notes) {
+	for _, f := range slices.Concat(r.Problems, r.Omitted, r.Notes) {
 		if text, differs := found.fleetTexts[f.Text]; differs {
 			r.FleetTexts[f.Text] = text
 		}
@@ -225,8 +228,8 @@ func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet)
 		gossipAddrs[r.Server.ID] = r.GossipAddr
 		anySettled = anySettled || r.Settled
 	}
-	problems = findingSet{gossipAddrs: gossipAddrs}
-	notes = findingSet{gossipAddrs: gossipAddrs}
+	problems = findingSet{gossipAddrs: gossipAddrs, positions: make(map[[2]string][]int)}
+	notes = findingSet{gossipAddrs: gossipAddrs, positions: make(map[[2]string][]int)}
 	for _, r := range reports {
 		if r.Settled || !anySettled {
 			problems.add(r, r.Problems)
@@ -332,6 +335,8 @@ func findUnrequestedServices(served []string, reports []Report) (names []string)
 type findingSet struct {
 	list        []client.Seen
 	gossipAddrs map[string]string // Gossip addresses by server ID.
+	// The positions in list by kind and service, which add uses to avoid comparing every pair of findings.
+	positions map[[2]string][]int
 }
 
 // add merges one server's findings into the set. What happens to a finding depends on what the set has about the same
@@ -348,14 +353,18 @@ type findingSet struct {
 func (set *findingSet) add(r Report, found []client.Finding) {
 	for _, f := range found {
 		f = r.rewordForFleet(f)
-		i := slices.IndexFunc(set.list, func(s client.Seen) bool {
-			return isSameFinding(s.Finding, f) || set.isMirrorFinding(s, r, f)
+		group := [2]string{f.Kind, f.Service}
+		isAboutTwoServers := finding.Lookup(f.Kind).Scope == finding.TwoServers
+		i := slices.IndexFunc(set.positions[group], func(at int) bool {
+			s := &set.list[at]
+			return isSameFinding(&s.Finding, &f) || (isAboutTwoServers && set.isMirrorFinding(*s, r, f))
 		})
 		if i < 0 {
+			set.positions[group] = append(set.positions[group], len(set.list))
 			set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{r.Server.ID}})
 			continue
 		}
-		known := &set.list[i]
+		known := &set.list[set.positions[group][i]]
 		known.SeenBy = append(known.SeenBy, r.Server.ID)
 		because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
 		// A server that started during an incident does not know when the incident began.
@@ -389,9 +398,6 @@ func (r Report) rewordForFleet(f client.Finding) client.Finding {
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
 func (set *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
-	if s.Kind != f.Kind || finding.Lookup(f.Kind).Scope != finding.TwoServers {
-		return false
-	}
 	return s.Name == r.GossipAddr && set.gossipAddrs[s.SeenBy[0]] == f.Name
 }
 
@@ -403,7 +409,7 @@ func (set *findingSet) addUnreachable(server client.Server, reporterID string) {
 		Text:    unreachableText(server.Address),
 		Command: "rollcall members",
 	}
-	if !slices.ContainsFunc(set.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) }) {
+	if !slices.ContainsFunc(set.list, func(s client.Seen) bool { return isSameFinding(&s.Finding, &f) }) {
 		set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{reporterID}})
 	}
 }
@@ -413,8 +419,8 @@ func unreachableText(address string) string {
 }
 
 // isSameFinding reports whether two findings are about the same thing.
-func isSameFinding(a, b client.Finding) bool {
-	if isOverflowSummary(&a) && isOverflowSummary(&b) && a.Because != b.Because {
+func isSameFinding(a, b *client.Finding) bool {
+	if isOverflowSummary(a) && isOverflowSummary(b) && a.Because != b.Because {
 		return false
 	}
 	hasSameName := a.Name == b.Name || mentionsInEarlierRelease(a, b.Name) || mentionsInEarlierRelease(b, a.Name)

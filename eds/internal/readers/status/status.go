@@ -104,6 +104,7 @@ type statusBuilder struct {
 	causes causeIndex
 	// The findings about callers who get errors, by service. They include the dismissed ones.
 	failingCallers map[string]client.Finding
+	omitted        []client.Finding // The problems that truncateProblems has replaced with summaries.
 	// For each text that mentions this server's own clients, the text for a verdict on all servers.
 	fleetTexts map[string]string
 }

@@ -22,12 +22,13 @@ func (g problemGroup) limit() int {
 
 // truncateProblems keeps the first few problems of each group and replaces the rest with one summary that counts them.
 // Problems caused by an omitted problem are omitted too. The list must already be in sortByCause order.
-func truncateProblems(list []client.Finding) (listed []client.Finding) {
+func truncateProblems(list []client.Finding) (listed, rest []client.Finding) {
 	var overflowing []problemGroup
 	counted := make(map[problemGroup]int)
 	omitted := make(map[string]bool) // By the key of the finding.
 	for _, f := range list {
 		if omitted[f.Because] {
+			rest = append(rest, f)
 			continue
 		}
 		g := problemGroup{f.Kind, f.Because}
@@ -37,6 +38,7 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 			continue
 		}
 		omitted[keyOf(&f)] = true
+		rest = append(rest, f)
 		if counted[g] == g.limit()+1 {
 			overflowing = append(overflowing, g)
 		}
@@ -50,7 +52,7 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 			Command: summary.Command,
 		})
 	}
-	return listed
+	return listed, rest
 }
 
 // isOverflowSummary reports whether f is an "N more" summary made by truncateProblems. It is also true for the few
