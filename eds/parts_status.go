@@ -59,6 +59,7 @@ func openStatus(
 			Overrides:        active,
 			Envoys:           ledger.Envoys(evidence.clients.Clients()),
 			Servers:          cluster.otherServers.Servers(),
+			MissingServers:   cluster.roster.Missing(),
 			CutOff:           evidence.fleetClients.CutOff(),
 			Flags:            evidence.fleetClients.allFlags(),
 			ReportedEnvoys:   evidence.fleetClients.reports.List(now),

@@ -23,12 +23,16 @@ func openRoster(base *baseParts, pool *gossip.Pool) (*roster.Roster, component, 
 		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
 			return base.dismissals.Current().Covers(string(finding.KindServerUnreachable), "", address.String(), lastContact)
 		},
+		IsStopDismissed: func(address netip.AddrPort, stoppedAt time.Time) bool {
+			return base.dismissals.Current().Covers(string(finding.KindServerAway), "", address.String(), stoppedAt)
+		},
 		Save:  store.Update,
 		Saved: saved,
 	}
 	if base.verifier != nil {
 		opts.IsRevoked = base.verifier.Store.IsRevokedServer
 		opts.HasLeft = base.verifier.Store.HasServerLeft
+		opts.JoinedAs = base.verifier.Store.ServerMachineName
 	}
 	return roster.New(opts), component{name: "servers on disk", run: store.Run}, nil
 }

@@ -182,6 +182,22 @@ groups:
         annotations:
           summary: 'No endpoint of {{ $labels.service }} is served'
           runbook: docs/alerts.md#rollcallservicehasnoendpoint
+      - alert: RollcallSiteDown
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="site_down"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallsitedown
+      - alert: RollcallAddressDown
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="address_down"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcalladdressdown
       - alert: RollcallGuardActive
         expr: |-
           sum by (instance, service) (
@@ -210,6 +226,14 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallrequestsfail
+      - alert: RollcallRequestsUnanswered
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="unanswered"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallrequestsunanswered
       - alert: RollcallMembersRefused
         expr: |-
           sum by (instance, cause) (
@@ -222,6 +246,14 @@ groups:
         annotations:
           summary: '{{ if $labels.instance }}Members may have no endpoint: {{ $labels.cause }}{{ else }}rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}{{ end }}'
           runbook: docs/alerts.md#rollcallmembersrefused
+      - alert: RollcallServiceNameShared
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="mixed"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallservicenameshared
       - alert: RollcallRouteConflict
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="conflict"})
@@ -359,6 +391,14 @@ groups:
         annotations:
           summary: '{{ if $labels.instance }}{{ $labels.instance }} does not hear another EDS server{{ else }}rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}{{ end }}'
           runbook: docs/alerts.md#rollcallserversilent
+      - alert: RollcallServerAway
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="server_away"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallserveraway
       - alert: RollcallServerNotSettled
         expr: |-
           rollcall_settled == 0 and on (job, instance) rollcall_problems{kind="unsettled"}

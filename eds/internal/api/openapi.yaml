@@ -3131,6 +3131,7 @@ components:
             - site_certificate
             - expired
             - silent
+            - server_away
             - unsettled
             - disagrees
             - flags

@@ -234,6 +234,10 @@ var catalogue = []Row{
 		Overflow: Overflow{"EDS servers are unreachable from this server", "rollcall members"},
 	},
 	{
+		Kind:  KindServerAway,
+		Alert: Alert{"RollcallServerAway", Warning, 10 * time.Minute},
+	},
+	{
 		Kind:  KindUnsettled,
 		Scope: OneServer,
 		Alert: Alert{"RollcallServerNotSettled", Critical, time.Minute},

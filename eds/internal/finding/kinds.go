@@ -60,6 +60,8 @@ const (
 
 	// An Envoy timed out and has not reconnected, so it may be serving outdated endpoints. It later becomes a note.
 	KindClientCutOff Kind = "cut_off"
+	// The EDS server of a joined machine has shut down and not returned.
+	KindServerAway Kind = "server_away"
 	// An Envoy keeps exiting, or cannot accept connections.
 	KindEnvoyFailing Kind = "envoy"
 	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.

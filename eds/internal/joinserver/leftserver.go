@@ -28,3 +28,14 @@ func (r *Roster) serverAddresses() (addresses []netip.Addr) {
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	return slices.Compact(addresses)
 }
+
+// ServerMachineName returns the name of the machine at addr that joined to run an EDS server. It returns false if there
+// is none, or if it has left the fleet or was revoked.
+func (s *Store) ServerMachineName(addr netip.Addr) (string, bool) {
+	now := time.Now()
+	_, remaining := s.Roster().owners(now, addr, now, isServerMachine)
+	if len(remaining) == 0 {
+		return "", false
+	}
+	return remaining[0].Name, true
+}

@@ -13,12 +13,13 @@ import (
 // A candidate is hidden if its process has left, has died or was lost by gossip. Hidden candidates are listed as
 // departed, and all others as visible, with three exceptions:
 //   - A hidden candidate that still gets traffic, for example because an operator forces it, stays visible.
-//   - Any other hidden candidate is omitted from both lists if another candidate owns its address. svc.ranked is sorted
-//     by address, with the owner first.
+//   - Any other hidden candidate is omitted from both lists if another candidate owns its address, or if its container
+//     has restarted on another port. svc.ranked is sorted by address, with the owner first.
 //   - If includeLost is set, hidden candidates stay visible unless they shut down normally. The caller sets it when
 //     failures have left the service without traffic, so that operators can see what failed.
 func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, departed []*Endpoint) {
 	visible = make([]*Endpoint, 0, len(svc.ranked))
+	restarts := restartIndex{ranked: svc.ranked}
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
 		if cand.served || !cand.hidden {
@@ -26,7 +27,7 @@ func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, depar
 			continue
 		}
 		switch ownsAddress := i == 0 || svc.ranked[i-1].key.Addr != cand.key.Addr; {
-		case !ownsAddress:
+		case !ownsAddress, restarts.isLeftBehind(cand.endpoint):
 		case includeLost && cand.proposal.reason != reasonGraceful:
 			visible = append(visible, cand.endpoint)
 		default:

@@ -3,10 +3,11 @@
 //
 // Gossip forgets a dead member after a while, and a restarted server never learns of it. The roster therefore saves the
 // servers that it has seen running, and lists a lost one as absent until it is accounted for. An absent server appears
-// in the status, but nothing waits for it.
+// in the status, but nothing waits for it. The same goes for a joined server that has shut down (see missing.go).
 package roster
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -34,6 +35,10 @@ type Record struct {
 	LastContact time.Time      `json:"last_contact"`
 	// The largest number of other servers, including this one, that were active at once while it was.
 	MostActive int `json:"most_active"`
+	// The machine name of the agent that last ran alongside it. Empty if none has.
+	AgentMachine string `json:"agent_machine,omitempty"`
+	// When it shut down cleanly. It is set only for a server that is expected to return.
+	StoppedAt time.Time `json:"stopped_at,omitzero"`
 }
 
 // Options holds the dependencies of a Roster. Only Self and Members are required. No function may block.
@@ -44,6 +49,10 @@ type Options struct {
 	IsRevoked, HasLeft func(netip.Addr) bool
 	// IsDismissed reports whether an operator has dismissed the outage that followed the given contact with a server.
 	IsDismissed func(address netip.AddrPort, lastContact time.Time) bool
+	// JoinedAs returns the name of the joined machine of the server at an address, unless it has left or was revoked.
+	JoinedAs func(netip.Addr) (name string, isJoined bool)
+	// IsStopDismissed reports whether an operator has said that a server which shut down at that time will not return.
+	IsStopDismissed func(address netip.AddrPort, stoppedAt time.Time) bool
 	// Save stores the records by server ID, and Saved holds what it stored before a restart.
 	Save  func(map[string]Record)
 	Saved map[string]Record
@@ -53,10 +62,12 @@ type Options struct {
 type Roster struct {
 	opts Options
 
-	mu          sync.Mutex      // Guards the fields below.
-	pool        []*fleet.Member // The result of Options.Members from which poolServers was taken.
-	poolServers []*fleet.Member // The EDS servers in pool, including this one.
+	mu          sync.Mutex            // Guards the fields below.
+	pool        []*fleet.Member       // The result of Options.Members from which poolServers was taken.
+	poolServers []*fleet.Member       // The EDS servers in pool, including this one.
+	agentNames  map[netip.Addr]string // The machine names of the live agents in pool that run alongside a server.
 	known       map[uuid.UUID]*history
+	stopped     map[netip.AddrPort]Record // The servers that have shut down and are expected to return.
 	saved       map[string]Record
 }
 
@@ -81,11 +92,22 @@ func New(opts Options) *Roster {
 	if opts.IsDismissed == nil {
 		opts.IsDismissed = func(netip.AddrPort, time.Time) bool { return false }
 	}
+	if opts.JoinedAs == nil {
+		opts.JoinedAs = func(netip.Addr) (string, bool) { return "", false }
+	}
+	if opts.IsStopDismissed == nil {
+		opts.IsStopDismissed = func(netip.AddrPort, time.Time) bool { return false }
+	}
 	if opts.Save == nil {
 		opts.Save = func(map[string]Record) {}
 	}
 	r := &Roster{opts: opts, known: make(map[uuid.UUID]*history), saved: opts.Saved}
+	r.stopped = make(map[netip.AddrPort]Record)
 	for _, record := range opts.Saved {
+		if !record.StoppedAt.IsZero() {
+			r.stopped[record.Address] = record
+			continue
+		}
 		r.known[record.ID] = &history{Record: record, isRemembered: true, isSilent: true, lastContact: record.LastContact}
 	}
 	return r
@@ -135,8 +157,11 @@ func (r *Roster) Servers() List {
 		}
 	}
 	numActive := len(list.Active())
+	r.trackStopped(now, list, numActive)
 	for _, s := range list {
-		r.known[s.ID].remember(s.State, numActive)
+		h := r.known[s.ID]
+		h.remember(s.State, numActive)
+		h.AgentMachine = cmp.Or(r.agentNames[s.Gossip.Addr()], h.AgentMachine)
 	}
 	for id, h := range r.known {
 		if _, listed := list.Find(id); listed {
@@ -166,6 +191,7 @@ func (r *Roster) serversInPool() []*fleet.Member {
 			r.poolServers = append(r.poolServers, m)
 		}
 	}
+	r.agentNames = agentsAlongside(r.poolServers, pool)
 	return r.poolServers
 }
 
@@ -298,6 +324,9 @@ func (r *Roster) save() {
 	records := make(map[string]Record, len(remembered))
 	for _, h := range remembered {
 		records[h.ID.String()] = h.Record
+	}
+	for _, record := range r.stopped {
+		records[record.ID.String()] = record
 	}
 	if !maps.Equal(records, r.saved) {
 		r.saved = records

@@ -23,6 +23,7 @@ type world struct {
 	dismissedThrough time.Time
 	disk             map[string]roster.Record
 	writes           int
+	isJoined         bool // Whether the servers' machines have joined by invitation.
 }
 
 func address(host byte) netip.AddrPort {
@@ -40,7 +41,9 @@ func (w *world) restart() {
 		IsDismissed: func(server netip.AddrPort, lastContact time.Time) bool {
 			return server == address(2) && !lastContact.After(w.dismissedThrough)
 		},
-		Saved: w.disk,
+		JoinedAs:        func(addr netip.Addr) (string, bool) { return "web", w.isJoined && addr != w.revoked && addr != w.left },
+		IsStopDismissed: func(_ netip.AddrPort, stoppedAt time.Time) bool { return !stoppedAt.After(w.dismissedThrough) },
+		Saved:           w.disk,
 		Save: func(records map[string]roster.Record) {
 			w.disk = records
 			w.writes++

@@ -53,7 +53,7 @@ func (s *statusBuilder) describeSymptom(
 		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, and it has seen no success since",
 			svc.Name, result)
 	}
-	if hasShutDown(svc) {
+	if svc.HasShutDown() {
 		f.Text += "; its last endpoint was stopped"
 		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}

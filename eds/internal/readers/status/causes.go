@@ -35,6 +35,7 @@ type causeIndex struct {
 	byEndpoint    map[*registry.Endpoint]*cause
 	downByService map[string][]downEndpoint // Down endpoints by service name.
 	downCount     int                       // Total number of endpoints in downByService.
+	lostMachines  map[netip.Addr]*cause     // See checkLostMachines. These causes list no endpoints.
 }
 
 // cause is a zone, machine or version together with the down endpoints that it explains.
@@ -172,7 +173,8 @@ func addCauses[K comparable](
 
 // passesChecks reports whether all endpoints of the cause pass their health checks, so that only requests fail.
 func (c *cause) passesChecks() bool {
-	return !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State != registry.StateLying })
+	failsChecks := func(d downEndpoint) bool { return d.State != registry.StateLying }
+	return len(c.endpoints) > 0 && !slices.ContainsFunc(c.endpoints, failsChecks)
 }
 
 // isPartlyReachable reports whether only some endpoints of a zone or machine pass their health checks. They show that
@@ -231,15 +233,19 @@ func (c *causeIndex) keyForMachineAt(address string) string {
 	if err != nil {
 		return ""
 	}
+	return c.keyForIP(at.Addr())
+}
+
+func (c *causeIndex) keyForIP(ip netip.Addr) string {
 	for _, candidate := range c.found {
 		if candidate.kind == finding.KindVersionDown || candidate.passesChecks() {
 			continue
 		}
-		if slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool { return d.Addr.Addr() == at.Addr() }) {
+		if slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool { return d.Addr.Addr() == ip }) {
 			return candidate.key()
 		}
 	}
-	return ""
+	return c.lostMachines[ip].key()
 }
 
 // key returns the value for Finding.Because that refers to c, or "" if c is nil.
@@ -272,11 +278,12 @@ func (c *cause) subject() string {
 // recent and the lost endpoints have not been replaced. Otherwise it is only a note.
 func (s *statusBuilder) reportSharedCauses(in Input) {
 	causesProblem := make(map[string]bool)
-	for _, p := range s.Problems {
+	for _, p := range withoutDismissed(s.Problems, in.Dismissed) {
 		// A symptom does not make its cause a problem, because the requests may fail for an unrelated reason.
 		isSymptom := p.Kind == string(finding.KindFailing) || p.Kind == string(finding.KindUnanswered)
 		causesProblem[p.Because] = causesProblem[p.Because] || !isSymptom
 	}
+	var notes []client.Finding
 	for _, c := range s.causes.found {
 		since := latestDownTime(c.endpoints)
 		id := c.findingID()
@@ -309,9 +316,10 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		if causesProblem[c.key()] || (isRecent && slices.ContainsFunc(c.services, missing)) {
 			s.Problems = append(s.Problems, f)
 		} else {
-			s.Notes = append(s.Notes, f)
+			notes = append(notes, f)
 		}
 	}
+	s.Notes = append(notes, s.Notes...) // A cause is listed before its effects.
 }
 
 // isStillMissing reports whether a service may still have fewer endpoints than it had before downSince. If tracking had

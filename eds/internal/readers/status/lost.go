@@ -77,6 +77,9 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if !ok || len(svc.EndpointsAt(m.Endpoint.Addr)) > 0 {
 			continue
 		}
+		if m.Registered.Watched && findByAddr(svc.Departed, m.Endpoint.Addr) == nil {
+			continue // The container has restarted on another port.
+		}
 		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
 		if e := findByAddr(svc.Departed, lost.addr); e != nil && e.ID == m.ID && e.IsDown() {

@@ -27,7 +27,7 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 			Command: "rollcall members",
 		})
 		if a.MachineGone {
-			f.Because = s.causes.keyForMachineAt(netip.AddrPortFrom(a.IP, 0).String())
+			f.Because = s.causes.keyForIP(a.IP)
 		} else {
 			// If the machine also has a KindUnconfirmed finding, that is the cause, because it explains the
 			// consequences in more detail.

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -39,6 +40,8 @@ type Input struct {
 	Envoys    []ledger.Envoy
 	Servers   []observed.Server
 	ZoneScope zoneaware.Scope // The default scope of zone-aware routing.
+	// The other servers that are lost, or have shut down and not returned.
+	MissingServers []roster.Missing
 	// Why the data directory cannot be written, or nil.
 	DiskError error
 	Files     []reload.Problem // Changed files that could not be reloaded.

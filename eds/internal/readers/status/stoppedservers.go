@@ -1,0 +1,51 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// rebootPeriod is how long a joined EDS server may stay away after a clean shutdown.
+const rebootPeriod = 2 * time.Minute
+
+// overdueServers returns the missing servers that are a problem. A server that has not settled may just not have found
+// the others yet.
+func overdueServers(in Input) []roster.Missing {
+	if !in.Snapshot.Knowledge.HasSettled() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(in.MissingServers), func(m roster.Missing) bool {
+		return !m.StoppedAt.IsZero() && in.Now.Sub(m.StoppedAt) < rebootPeriod
+	})
+}
+
+// checkStoppedServers reports the servers that have shut down and not returned. checkServers reports the lost ones.
+func (s *statusBuilder) checkStoppedServers(in Input) {
+	for _, m := range overdueServers(in) {
+		if m.StoppedAt.IsZero() {
+			continue
+		}
+		s.addProblem(finding.KindServerAway, dismissible(finding.KindServerAway, client.Finding{
+			Name:    m.Address.String(),
+			Since:   m.StoppedAt,
+			Because: s.causes.keyForMachineAt(m.Address.String()),
+			Text: fmt.Sprintf("EDS server %s on machine %s shut down %s ago and has not returned; start rollcall-eds there%s",
+				m.Address, sanitize.Clean(m.JoinedAs), roundDuration(in.Now.Sub(m.StoppedAt)), revokeAdvice(m)),
+			Command: "rollcall machines",
+		}))
+	}
+}
+
+// revokeAdvice returns a clause that says how to remove the machine of a missing server, if it has joined.
+func revokeAdvice(m roster.Missing) string {
+	if m.JoinedAs == "" {
+		return ""
+	}
+	return "; if the machine is gone for good, run `rollcall machines revoke " + shellQuote(sanitize.Clean(m.JoinedAs)) + "`"
+}
