@@ -123,6 +123,11 @@ func (s *Store) recordKeys(current []string, version int64) error {
 
 // saveSyncState writes the sync state and the version of the keys. The caller must have called lockForChange.
 func (s *Store) saveSyncState() error {
+	// The machines come first, because an outdated version of the keys is what reveals a lost revocation after a crash.
+	if err := s.retryUnwrittenMachines(); err != nil {
+		s.unwritten.syncState = true
+		return err
+	}
 	err := s.writeToDisk(func(tx *bbolt.Tx) error {
 		if err := keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil); err != nil {
 			return err
@@ -131,7 +136,7 @@ func (s *Store) saveSyncState() error {
 	})
 	s.unwritten.syncState = err != nil
 	if err != nil {
-		return fmt.Errorf("write the version of the gossip keys: %w", err)
+		return fmt.Errorf("write the version of the gossip keys and the list of servers: %w", err)
 	}
 	return nil
 }

@@ -86,9 +86,11 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 	_ = k.Store.retryUnwritten() // The status reports a failing disk, and the next call tries again.
 	k.noticeKeyChanges()
 	k.endRecoveryIfConfirmed()
-	for _, s := range k.Servers()[1:] {
+	for i, s := range k.Servers()[1:] {
 		k.remember(s.HTTP)
-		k.warnIfUnwritten(k.Store.recordPeer(s.HTTP))
+		if i < maxKnownPeers { // More would evict each other, with a write each time.
+			k.warnIfUnwritten(k.Store.recordPeer(s.HTTP))
+		}
 	}
 	version, newest := k.Store.KeysVersion()
 	lacksKey := newest != nil && newest.Version > version

@@ -17,21 +17,25 @@ func (s *Store) putUnwritten(m Machine) {
 func (s *Store) retryUnwritten() error {
 	s.lockForChange()
 	defer s.unlockAfterChange()
+	if s.unwritten.syncState {
+		return s.saveSyncState()
+	}
+	return s.retryUnwrittenMachines()
+}
+
+// retryUnwrittenMachines writes the machines that are only in memory. The caller must have called lockForChange.
+func (s *Store) retryUnwrittenMachines() error {
 	var machines []Machine
 	for key := range s.unwritten.machines {
 		if m, known := s.machines.Lookup(key); known {
 			machines = append(machines, m)
 		}
 	}
-	// The machines come first, because an outdated version of the keys is what reveals a lost revocation after a crash.
 	if len(machines) > 0 {
 		if err := s.writeMachines(machines); err != nil {
 			return err
 		}
 	}
 	clear(s.unwritten.machines)
-	if s.unwritten.syncState {
-		return s.saveSyncState()
-	}
 	return nil
 }
