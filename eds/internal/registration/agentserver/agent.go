@@ -279,7 +279,7 @@ func (a *agent) onDraining(e agentproto.Entry) {
 	ctx := ep.startTask(a.ctx)
 	id, known := a.Store.DeregisterInstance(req)
 	if !known {
-		warning := a.warnOfUnknownInstance(req.Member.Service, e.Addr)
+		warning := a.unknownInstanceWarning(req.Member.Service, e.Addr)
 		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true, Warning: warning})
 		return
 	}
@@ -288,9 +288,9 @@ func (a *agent) onDraining(e agentproto.Entry) {
 	a.work.Go(func() { a.reportDrain(ctx, key, e) })
 }
 
-// warnOfUnknownInstance says why clients may use the address of an instance that has no registration to drain. It returns
+// unknownInstanceWarning says why clients may use the address of an instance that has no registration to drain. It returns
 // "" if the instance was simply never served.
-func (a *agent) warnOfUnknownInstance(service string, addr netip.AddrPort) string {
+func (a *agent) unknownInstanceWarning(service string, addr netip.AddrPort) string {
 	snap := a.current.Load()
 	switch {
 	case a.Store.IsActive(service, addr):
