@@ -62,6 +62,10 @@ type Certificate struct {
 	// Envoy presents the one that the caller supports. Only its files are used, and it must set Followed if and only if
 	// this certificate does.
 	Alternative *Certificate
+
+	// ForwardChallenges makes the HTTPS listener forward the ACME challenges for Names too, because a CDN may redirect
+	// them there. It has an effect only with Options.Dynamic and HTTPS.Redirect.
+	ForwardChallenges bool
 }
 
 // withAlternative returns c, followed by its alternative if it has one.
@@ -131,16 +135,21 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 	l := b.mainListener("https")
 	l.Public, l.HSTS = true, b.HTTPS.HSTS
 	l.DiscardForwardedFor = b.HTTPS.DiscardForwardedFor
-	var allNames []string
+	// The fallback serves callers that send an unknown server name or none, such as load balancers.
+	fallback := envoyconfig.Site{TLS: b.terminateTLS(b.HTTPS.Certificates[0])}
 	for _, c := range b.HTTPS.Certificates {
-		allNames = append(allNames, c.Names...)
-		if len(c.Names) > 0 {
-			l.Sites = append(l.Sites,
-				envoyconfig.Site{ServerNames: c.Names, Hosts: slices.Concat(c.Names, c.OtherNames), TLS: b.terminateTLS(c)})
+		if len(c.Names) == 0 {
+			continue
 		}
+		site := envoyconfig.Site{ServerNames: c.Names, Hosts: slices.Concat(c.Names, c.OtherNames), TLS: b.terminateTLS(c)}
+		if c.ForwardChallenges && b.HTTPS.Redirect.IsValid() {
+			site.ChallengeHosts = c.Names
+		}
+		l.Sites = append(l.Sites, site)
+		fallback.Hosts = append(fallback.Hosts, c.Names...)
+		fallback.ChallengeHosts = append(fallback.ChallengeHosts, site.ChallengeHosts...)
 	}
-	// The last site serves callers that send an unknown server name or none, such as load balancers.
-	l.Sites = append(l.Sites, envoyconfig.Site{Hosts: allNames, TLS: b.terminateTLS(b.HTTPS.Certificates[0])})
+	l.Sites = append(l.Sites, fallback)
 	return b.Builder.Listener(l)
 }
 

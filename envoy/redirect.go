@@ -13,12 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-const (
-	challengePath    = "/.well-known/acme-challenge/" // See RFC 8555, section 8.3.
-	challengeCluster = "acme challenge"               // The space prevents a collision with a service name.
-
-	staticConnectTimeout = time.Second
-)
+const staticConnectTimeout = time.Second
 
 // DefaultChallenges is the default value of HTTPS.Challenges: the address at which certbot or lego responds to ACME
 // challenges.
@@ -27,8 +22,6 @@ const DefaultChallenges = "127.0.0.1:8402"
 // redirectListener returns the listener that redirects HTTP to HTTPS. It forwards ACME challenges instead, because a CA
 // sends those over HTTP before any certificate exists.
 func (b *builder) redirectListener() *listenerv3.Listener {
-	challenge := envoyconfig.Route(challengeCluster)
-	challenge.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: challengePath}
 	settings := b.listenerSettings(b.HTTPS.Redirect)
 	settings.GRPCWeb = false // No request on this listener reaches a service.
 	return b.Builder.Listener(envoyconfig.Listener{
@@ -39,7 +32,7 @@ func (b *builder) redirectListener() *listenerv3.Listener {
 		Routes: &routev3.RouteConfiguration{
 			Name: "redirect",
 			VirtualHosts: []*routev3.VirtualHost{{Name: "all", Domains: []string{"*"}, Routes: []*routev3.Route{
-				challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
+				envoyconfig.ChallengeRoute(), redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
 			}}},
 		},
 	})
@@ -70,9 +63,9 @@ func redirectRouteWithPort(httpsPort uint32) *routev3.Route {
 // acmeCluster returns the cluster for the process that responds to ACME challenges.
 func (b *builder) acmeCluster() *clusterv3.Cluster {
 	if b.HTTPS.ChallengesSocket != "" {
-		return staticCluster(challengeCluster, unixAddress(b.HTTPS.ChallengesSocket))
+		return staticCluster(envoyconfig.ChallengeCluster, unixAddress(b.HTTPS.ChallengesSocket))
 	}
-	return staticCluster(challengeCluster, socketAddress(b.HTTPS.Challenges))
+	return staticCluster(envoyconfig.ChallengeCluster, socketAddress(b.HTTPS.Challenges))
 }
 
 // staticCluster returns a cluster with one endpoint.

@@ -172,7 +172,7 @@ func addAutoCertificates(
 		}
 		name := "automatic certificate of " + c.Host
 		secrets[name] = sds.Secret{Chain: []byte(c.Chain), Key: []byte(c.Key)}
-		added = append(added, envoy.Certificate{Names: []string{c.Host}, Followed: name})
+		added = append(added, envoy.Certificate{Names: []string{c.Host}, Followed: name, ForwardChallenges: true})
 		isAdded[c.Host] = true
 	}
 	var kept []envoy.Certificate

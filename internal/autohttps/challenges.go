@@ -18,7 +18,7 @@ const (
 	maxAnswerSize      = 1 << 10 // In bytes.
 )
 
-// ChallengeHandler answers the HTTP challenges that Envoy forwards from port 80. thumbprint is Keeper.Thumbprint.
+// ChallengeHandler answers the HTTP challenges that Envoy forwards. thumbprint is Keeper.Thumbprint.
 //
 // Another ACME client, such as certbot, may listen at otherClient. It is asked first, even for the fleet's hosts, because
 // it knows its own tokens, whereas the fleet's answer fits any token.

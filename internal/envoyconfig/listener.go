@@ -2,6 +2,7 @@ package envoyconfig
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -49,7 +50,9 @@ type Site struct {
 	// Hosts lists the names for which the site accepts requests, in addition to IP addresses. It applies only to routes
 	// from the EDS servers.
 	Hosts []string
-	TLS   *corev3.TransportSocket
+	// ChallengeHosts lists the hosts whose ACME challenges go to ChallengeCluster instead of to their service.
+	ChallengeHosts []string
+	TLS            *corev3.TransportSocket
 }
 
 // handshakeTimeout limits the TLS handshake. Envoy has no limit by default.
@@ -112,6 +115,9 @@ func (b *Builder) filterChain(l Listener, site Site, fromTrustedProxy bool) *lis
 		Name:       "envoy.filters.network.http_connection_manager",
 		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(b.connectionManager(l, site, fromTrustedProxy))},
 	}}}
+	if len(site.ChallengeHosts) > 0 {
+		chain.Filters = slices.Insert(chain.Filters, 0, b.challengeHostsFilter(site.ChallengeHosts))
+	}
 	if site.TLS != nil {
 		chain.TransportSocket, chain.TransportSocketConnectTimeout = site.TLS, durationpb.New(handshakeTimeout)
 	}

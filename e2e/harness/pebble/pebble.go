@@ -108,9 +108,10 @@ func (f *Fleet) WriteFile(name string, content []byte) string {
 	return path
 }
 
-func (f *Fleet) listen(port string) (lis net.Listener) {
-	must.NoError(f.T, f.Network.Within(f.Index[CAHost], func() (err error) {
-		lis, err = net.Listen("tcp", f.Addr(CAHost)+port)
+// Listen opens a port, such as ":80", on one of the hosts until the test ends.
+func (f *Fleet) Listen(host, port string) (lis net.Listener) {
+	must.NoError(f.T, f.Network.Within(f.Index[host], func() (err error) {
+		lis, err = net.Listen("tcp", f.Addr(host)+port)
 		return err
 	}))
 	f.T.Cleanup(func() { _ = lis.Close() })
@@ -140,7 +141,7 @@ func (f *Fleet) serveDNS(lookup Lookup) {
 		return err
 	}))
 	f.T.Cleanup(func() { _ = udp.Close() })
-	for _, server := range []*dns.Server{{PacketConn: udp, Handler: answer}, {Listener: f.listen(":53"), Handler: answer}} {
+	for _, server := range []*dns.Server{{PacketConn: udp, Handler: answer}, {Listener: f.Listen(CAHost, ":53"), Handler: answer}} {
 		go func() { _ = server.ActivateAndServe() }()
 	}
 }
@@ -162,7 +163,7 @@ func (f *Fleet) serveApplication() {
 		fmt.Fprint(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 		_, _ = io.Copy(conn, buffered)
 	})}
-	lis := f.listen(":9000")
+	lis := f.Listen(CAHost, ":9000")
 	go func() { _ = server.Serve(lis) }()
 	f.T.Cleanup(func() { _ = server.Close() })
 }

@@ -2,7 +2,6 @@ package sitecerts
 
 import (
 	"cmp"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -30,10 +29,8 @@ func isPrivateName(host string) bool {
 func certifiableHosts(table *route.Table, directory string) (hosts []string) {
 	isPublic := isPublicCA(directory)
 	for _, rule := range publicRules(table) {
-		_, notIP := netip.ParseAddr(rule.Host)
-		isDomain := notIP != nil && strings.Contains(rule.Host, ".") && !strings.ContainsAny(rule.Host, "*_")
 		isRefused := isPublic && isPrivateName(rule.Host)
-		if isDomain && !isRefused && rule.Source != route.ServiceName {
+		if route.IsDomain(rule.Host) && !isRefused && rule.Source != route.ServiceName {
 			hosts = append(hosts, rule.Host)
 		}
 	}

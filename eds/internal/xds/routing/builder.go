@@ -41,9 +41,10 @@ func fillResourceSets(t *Table) *Table {
 	}
 	for _, h := range t.hosts {
 		switch {
-		case t.isPublic && h.hasPublicVariant():
-			hosts = append(hosts, h.publicResource)
-		case h.resource != nil:
+		case h.resource == nil:
+		case t.isPublic:
+			hosts = append(hosts, h.publicResource())
+		default:
 			hosts = append(hosts, h.resource)
 		}
 	}

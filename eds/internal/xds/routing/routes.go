@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -23,7 +24,7 @@ type virtualHost struct {
 	http2    []string     // The targets of the rules that speak HTTP/2.
 	resource *Resource    // Nil if Envoy would reject every rule.
 
-	publicResource *Resource // The variant for outside callers. Nil if they get the same resource.
+	publicResource func() *Resource // Returns the variant for outside callers. Nil if resource is.
 }
 
 // buildHosts builds the virtual hosts for rules, which are sorted by host name. It takes unchanged virtual hosts from
@@ -90,7 +91,8 @@ func (bld *builder) buildHost(name string, rules []route.Rule, http2 []string) *
 	if len(virtual.GetRoutes()) > 0 {
 		built.resource = newHostResource(name, len(rules), bld.encode(virtual))
 		built.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
-		built.publicResource = bld.buildPublicHost(built)
+		siteMark := bld.options.siteMark
+		built.publicResource = sync.OnceValue(func() *Resource { return built.buildPublicVariant(siteMark) })
 	}
 	return built
 }

@@ -118,9 +118,10 @@ func TestServiceThatOnlyARouteNamesHasACluster(t *testing.T) {
 func TestOutsideCallersGetThePublicRoutesOfWhatTheirEnvoyMayRead(t *testing.T) {
 	snap := routed(rule("a.example", "a"), rule("b.example", "b"), rule("c.example", "c"))
 	table, err := new(Table).Next(snap)
-	if err != nil || table.Public() != table {
-		t.Fatalf("there is a second table without a reason, error %v", err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	equal(t, "unrestricted public routes", hosts(t, table.Public()), hosts(t, table)...)
 	snap.Routes = &route.Table{Rules: snap.Routes.Rules, Public: &route.Table{Rules: snap.Routes.Rules[1:]}}
 	if table, err = table.Next(snap); err != nil {
 		t.Fatal(err)

@@ -7,8 +7,8 @@
 package routing
 
 import (
-	"cmp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
@@ -50,7 +50,7 @@ type Table struct {
 	routes       *route.Table   // Routes of the same Snapshot.
 	services     []*service     // Sorted by name.
 	hosts        []*virtualHost // Sorted by name.
-	public       *Table         // The table for outside callers. Nil if they get the same routes.
+	public       func() *Table  // See Public. Nil in the table that it returns, and before the first Snapshot.
 	isPublic     bool           // This is the table for outside callers.
 }
 
@@ -91,24 +91,10 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	next.hosts = bld.buildHosts(t.hosts, rules, next.services)
 	fillResourceSets(next)
 	if snap.Routes != nil && snap.Routes.Public != nil {
-		next.public = next.publicTable(snap.Routes.Public.Rules)
-	} else if slices.ContainsFunc(next.hosts, (*virtualHost).hasPublicVariant) {
-		next.public = next.publicTable(rules)
+		rules = snap.Routes.Public.Rules
 	}
+	next.public = sync.OnceValue(func() *Table { return next.publicTable(rules) })
 	return next, bld.err()
-}
-
-// Public returns the table for an Envoy whose callers are outsiders. It has the same clusters, but may have other
-// routes.
-func (t *Table) Public() *Table { return cmp.Or(t.public, t) }
-
-// publicTable returns a table for outside callers, with the clusters of t and the given routes. It shares the virtual
-// hosts that are the same.
-func (t *Table) publicTable(rules []route.Rule) *Table {
-	other := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services, isPublic: true}
-	// Any errors were already reported when t was built.
-	other.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules, t.services)
-	return fillResourceSets(other)
 }
 
 // withRouteTargets returns listed, which is sorted by name, plus the services that appear only as the target of a
@@ -149,7 +135,7 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 	// Any errors were already reported when t was built.
 	filtered.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules, t.services)
 	if t.public != nil {
-		filtered.public = t.public.Filter(mayRead)
+		filtered.public = sync.OnceValue(func() *Table { return t.Public().Filter(mayRead) })
 	}
 	return fillResourceSets(filtered)
 }

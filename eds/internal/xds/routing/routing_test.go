@@ -75,9 +75,11 @@ func hosts(t *testing.T, table *Table) (list []string) {
 	return slices.Compact(list)
 }
 
-// forwardingRoutes returns the routes of a virtual host that lead to a service, which the guards of prefixes do not.
+// forwardingRoutes returns the routes of a virtual host that lead to a service, unlike prefix guards and challenges.
 func forwardingRoutes(h *routev3.VirtualHost) []*routev3.Route {
-	return slices.DeleteFunc(slices.Clone(h.GetRoutes()), func(r *routev3.Route) bool { return r.GetDirectResponse() != nil })
+	return slices.DeleteFunc(slices.Clone(h.GetRoutes()), func(r *routev3.Route) bool {
+		return r.GetDirectResponse() != nil || r.GetRoute().GetCluster() == envoyconfig.ChallengeCluster
+	})
 }
 
 func names(s Set) (list []string) {

@@ -1,8 +1,6 @@
 package routing
 
 import (
-	"slices"
-
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
@@ -21,21 +19,6 @@ func (t *Table) WithSiteMark(mark string) *Table {
 	marked.options.siteMark = mark
 	return marked
 }
-
-// buildPublicHost returns the variant of a virtual host for outside callers, or nil if they get the same one.
-func (bld *builder) buildPublicHost(h *virtualHost) *Resource {
-	if bld.options.siteMark == "" || !route.IsDomain(h.name) {
-		return nil
-	}
-	first := []*routev3.Route{siteCheckRoute(bld.options.siteMark)}
-	// Concatenating two encoded messages concatenates their repeated fields, so the host is not encoded twice.
-	encoded := slices.Concat(bld.encode(&routev3.VirtualHost{Routes: first}), h.resource.host)
-	public := newHostResource(h.name, len(h.rules), encoded)
-	public.Clusters = h.resource.Clusters
-	return public
-}
-
-func (h *virtualHost) hasPublicVariant() bool { return h.publicResource != nil }
 
 func siteCheckRoute(mark string) *routev3.Route {
 	return &routev3.Route{
