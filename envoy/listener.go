@@ -6,6 +6,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
@@ -16,6 +17,7 @@ func (b *builder) listenerSettings(addr netip.AddrPort) envoyconfig.ListenerSett
 		AccessLog:      b.AccessLog,
 		ProxyProtocol:  b.ProxyProtocol,
 		GRPCWeb:        b.GRPCWeb,
+		LimitHops:      addr.String() == calls.Listener,
 		TrustedProxies: b.TrustedProxies,
 	}
 }

@@ -13,12 +13,16 @@ description: |
 homepage: https://github.com/rollcall-fleet/rollcall
 contents:
   - {dst: /etc/rollcall, type: dir, file_info: {mode: 0755}}
+  - {dst: /etc/rollcall/calls, type: dir, file_info: {mode: 0755}}
+  - {dst: /usr/lib/rollcall, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/share/doc/rollcall, type: dir, file_info: {mode: 0755}}
   - {src: "${BUILD}/linux-${ARCH}/rollcall", dst: /usr/bin/rollcall, expand: true, file_info: {mode: 0755}}
   - {src: "${BUILD}/linux-${ARCH}/rollcall-eds", dst: /usr/bin/rollcall-eds, expand: true, file_info: {mode: 0755}}
   - {src: packaging/systemd/rollcall-eds.service, dst: /usr/lib/systemd/system/rollcall-eds.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-agent.service, dst: /usr/lib/systemd/system/rollcall-agent.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-envoy.service, dst: /usr/lib/systemd/system/rollcall-envoy.service, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/systemd/rollcall-calls.service, dst: /usr/lib/systemd/system/rollcall-calls.service, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/systemd/rollcall-calls-network.service, dst: /usr/lib/systemd/system/rollcall-calls-network.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall@.service, dst: /usr/lib/systemd/system/rollcall@.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-renew.service, dst: /usr/lib/systemd/system/rollcall-renew.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-renew.timer, dst: /usr/lib/systemd/system/rollcall-renew.timer, expand: true, file_info: {mode: 0644}}
@@ -29,6 +33,8 @@ contents:
   - {src: packaging/config/agent.yaml, dst: /etc/rollcall/agent.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: packaging/config/envoy.yaml, dst: /etc/rollcall/envoy.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: packaging/config/example.yaml, dst: /etc/rollcall/example.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/calls/envoy.yaml, dst: /etc/rollcall/calls/envoy.yaml, type: config|noreplace, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/calls/calls.nft, dst: /usr/lib/rollcall/calls.nft, expand: true, file_info: {mode: 0644}}
   - {src: packaging/needrestart/rollcall.conf, dst: /etc/needrestart/conf.d/rollcall.conf, type: config|noreplace, expand: true, file_info: {mode: 0644}}
   - {src: "${BUILD}/man/*.1.gz", dst: /usr/share/man/man1/, expand: true, file_info: {mode: 0644}}
   - {src: "${BUILD}/completion/bash", dst: /usr/share/bash-completion/completions/rollcall, expand: true, file_info: {mode: 0644}}

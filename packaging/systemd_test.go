@@ -18,6 +18,7 @@ func TestUnitsAreHardened(t *testing.T) {
 		"rollcall-eds.service":   "rollcall-eds.service",
 		"rollcall-agent.service": "rollcall-agent.service",
 		"rollcall-envoy.service": "rollcall-envoy.service",
+		"rollcall-calls.service": "rollcall-calls.service",
 		"rollcall-renew.service": "rollcall-renew.service",
 		"rollcall@.service":      "rollcall@.service",
 		"strict.conf":            "rollcall@.service.d/strict.conf",
@@ -33,7 +34,8 @@ func TestUnitsAreHardened(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, unit := range []string{"rollcall-eds.service", "rollcall-agent.service", "rollcall-envoy.service", "rollcall-renew.service", "rollcall@.service"} {
+	for _, unit := range []string{"rollcall-eds.service", "rollcall-agent.service", "rollcall-envoy.service",
+		"rollcall-calls.service", "rollcall-renew.service", "rollcall@.service"} {
 		out, err := exec.Command("systemd-analyze", "security", "--offline=yes", "--no-pager", "--threshold=25", filepath.Join(dir, unit)).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %v (Debian: systemd)\n%s", unit, err, out)

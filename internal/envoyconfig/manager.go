@@ -93,6 +93,9 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	if l.GRPCWeb && l.Routes == nil { // Only the EDS servers' routes can lead to a service that speaks HTTP/2.
 		b.prependFilter(manager, grpcWebFilter, &grpcwebv3.GrpcWeb{})
 	}
+	if l.LimitHops {
+		b.limitHops(manager)
+	}
 	if l.HSTS > 0 {
 		b.addHSTS(manager, l.HSTS)
 	}

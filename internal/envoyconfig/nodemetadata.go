@@ -42,6 +42,7 @@ type ListenerSettings struct {
 	AccessLog     bool // Log each request to standard output.
 	ProxyProtocol bool // Take the caller's address from a PROXY protocol header.
 	GRPCWeb       bool // Translate gRPC-Web requests to gRPC for the services that speak HTTP/2.
+	LimitHops     bool // Refuse a request that has passed too many listeners with this setting.
 
 	// TrustedProxies lists the networks whose forwarding headers are trusted. If it is not empty, the forwarding
 	// headers of all other callers are not trusted.
@@ -57,6 +58,7 @@ func (s *ListenerSettings) switches() map[string]*bool {
 		"access_log":     &s.AccessLog,
 		"proxy_protocol": &s.ProxyProtocol,
 		"grpc_web":       &s.GRPCWeb,
+		"limit_hops":     &s.LimitHops,
 	}
 }
 

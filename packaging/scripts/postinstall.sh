@@ -51,3 +51,4 @@ this machine's traffic elsewhere or choose a quiet moment, and then run: systemc
 END
 }
 advise_on_envoy rollcall-envoy
+advise_on_envoy rollcall-calls

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
@@ -25,6 +27,11 @@ const (
 
 // apply sets up one unit after the other, because the agent and Envoy need the credentials that a new EDS server writes.
 func apply(ctx context.Context, p plan, dir joinclient.Dir, out io.Writer) error {
+	if p.turnsOffCalls {
+		if err := turnOffCalls(ctx, out); err != nil {
+			return err
+		}
+	}
 	for _, s := range p.steps {
 		for _, w := range s.writes {
 			if err := w.save(); err != nil {
@@ -106,6 +113,8 @@ func check(ctx context.Context, p plan, s step, dir joinclient.Dir) error {
 	case edsUnit: // systemd has waited until the server was ready.
 		_, err := api.Status(ctx)
 		return err
+	case calls.Unit:
+		return checkCallsEnvoy(ctx, listeners)
 	case agentUnit:
 		return checkAgent(ctx, api, listeners)
 	default:
@@ -138,12 +147,10 @@ func checkEnvoy(ctx context.Context, api *client.Client, listeners []listener, f
 	if flags.get("admin")+flags.get("bootstrap") != "" {
 		return nil // The admin interface is not where init would look.
 	}
-	stats, err := fetch(ctx, &http.Transport{}, "http://"+envoyAdmin.String()+"/stats?filter=connected_state")
-	switch {
-	case err != nil:
+	if err := checkConnected(ctx, envoyAdmin); err != nil {
 		return err
-	case !strings.Contains(string(stats), "control_plane.connected_state: 1"):
-		return fmt.Errorf("it cannot reach port %d of any EDS server", xdsPort)
+	}
+	switch {
 	case flags.get("listen") != "":
 		return nil
 	case !servesHTTPS && !hasPort(listeners, plainListener.Port()):
@@ -157,6 +164,15 @@ func checkEnvoy(ctx context.Context, api *client.Client, listeners []listener, f
 	isValid := func(c client.SiteCertificate) bool { return c.Expires.After(time.Now()) }
 	if slices.ContainsFunc(certificates.Value, isValid) && !hasPort(listeners, 443) {
 		return errors.New("it has not received the fleet's certificates")
+	}
+	return err
+}
+
+// checkConnected requires the Envoy with the given admin interface to be connected to an EDS server.
+func checkConnected(ctx context.Context, admin netip.AddrPort) error {
+	stats, err := fetch(ctx, &http.Transport{}, "http://"+admin.String()+"/stats?filter=connected_state")
+	if err == nil && !strings.Contains(string(stats), "control_plane.connected_state: 1") {
+		return fmt.Errorf("it cannot reach port %d of any EDS server", xdsPort)
 	}
 	return err
 }

@@ -37,6 +37,7 @@ type machine struct {
 	listeners   []listener
 	kernel      retransmit.Kernel
 	bind        bindState
+	calls       callsFacts // Read only for --calls.
 	hasEnvoy    bool
 	hasDatabase bool
 	engine      string // The container engine's socket, or "" if there is none.
@@ -87,6 +88,11 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	}
 	if err := m.readFiles(); err != nil {
 		return m, err
+	}
+	if request.Calls != nil {
+		if err := m.readCalls(ctx, *request.Calls); err != nil {
+			return m, err
+		}
 	}
 	m.reloadable = make(map[string]bool)
 	for unit := range m.units {

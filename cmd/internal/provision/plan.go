@@ -21,11 +21,12 @@ type plan struct {
 	steps   []step      // One for each unit that should run, in the order in which they start.
 	bind    bindSetting // The kernel setting to turn on, if any.
 
-	isFounding   bool
-	isMoving     bool // The fleet leaves loopback.
-	changesHTTPS bool // This machine's EDS server gets other domains or another CA.
-	servesHTTPS  bool // This machine's Envoy serves HTTPS.
-	notes        []string
+	isFounding    bool
+	isMoving      bool // The fleet leaves loopback.
+	changesHTTPS  bool // This machine's EDS server gets other domains or another CA.
+	servesHTTPS   bool // This machine's Envoy serves HTTPS.
+	turnsOffCalls bool
+	notes         []string
 }
 
 // step sets up one unit. It may have nothing to do but to check that the unit works.
@@ -67,6 +68,7 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 //	agent        it has a container engine, and runs an EDS server or has the role upstream
 //	HTTPS Envoy  the fleet orders certificates, and the machine may receive their keys
 //	plain Envoy  otherwise, if it founds the fleet or has founded it, or has the role envoy
+//	calls Envoy  the request asks for it
 func decide(request Request, m machine) (p plan, err error) {
 	p.isFounding = !m.isJoined()
 	p.isMoving = m.isMovingTo(request.IP)
@@ -97,6 +99,13 @@ func decide(request Request, m machine) (p plan, err error) {
 	if p.servesHTTPS || isFounder(m) || m.role == joinclient.Envoy {
 		errs = append(errs, p.addEnvoy(m))
 		p.notes = append(p.notes, kernelNotes(m.kernel)...)
+	}
+	switch {
+	case request.Calls == nil:
+	case *request.Calls:
+		errs = append(errs, p.addCalls(m))
+	default:
+		p.turnsOffCalls = m.hasCalls()
 	}
 	return p, errors.Join(errs...)
 }
@@ -249,10 +258,12 @@ func (p *plan) addAgent(m machine) error {
 	return errors.Join(err, p.add(m, step{unit: agentUnit, writes: config}, isOutdated, nil))
 }
 
+var errNoEnvoy = errors.New("there is no Envoy: install the package rollcall-envoy, or put the binary in /usr/local/bin")
+
 // addEnvoy does not reload Envoy for a move, because it switches to the server's new address by itself.
 func (p *plan) addEnvoy(m machine) error {
 	if !m.hasEnvoy && !m.units[envoyUnit].IsRunning {
-		return errors.New("there is no Envoy: install the package rollcall-envoy, or put the binary in /usr/local/bin")
+		return errNoEnvoy
 	}
 	wanted := m.envoy.unlessEdited("dynamic", "true")
 	ports := map[string]netip.AddrPort{"admin": envoyAdmin, "listen": plainListener}
@@ -288,6 +299,10 @@ var (
 	plainListener = netip.AddrPortFrom(loopback, 10000)
 )
 
+func maskedError(unit string) error {
+	return fmt.Errorf("%s is masked: run `systemctl unmask %[1]s`", unit)
+}
+
 // add completes a step and appends it. isOutdated says whether a running process must be replaced. ports has the
 // addresses that the unit needs, by the flag that would replace them.
 func (p *plan) add(m machine, s step, isOutdated bool, ports map[string]netip.AddrPort) error {
@@ -304,7 +319,7 @@ func (p *plan) add(m machine, s step, isOutdated bool, ports map[string]netip.Ad
 	p.steps = append(p.steps, s)
 	var errs []error
 	if status.IsMasked {
-		errs = append(errs, fmt.Errorf("%s is masked: run `systemctl unmask %[1]s`", s.unit))
+		errs = append(errs, maskedError(s.unit))
 	}
 	for _, flag := range slices.Sorted(maps.Keys(ports)) {
 		if s.flags.get(flag) == "" {

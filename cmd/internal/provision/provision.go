@@ -32,6 +32,7 @@ type Request struct {
 	Domains       []string // In lower case.
 	ACMEDirectory string
 	ACMERoots     string // PEM certificates.
+	Calls         *bool  // Whether applications on this machine can call services by name.
 	DryRun        bool
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
@@ -62,6 +63,9 @@ func printDryRun(out io.Writer, p plan) {
 	case p.isMoving:
 		fmt.Fprintln(out, "Would move the fleet to", p.address)
 	}
+	if p.turnsOffCalls {
+		fmt.Fprintln(out, "Would turn off", calls.Unit)
+	}
 	for _, s := range p.steps {
 		for _, w := range s.writes {
 			fmt.Fprintf(out, "Would write %s:%s\n", w.path, indent(withoutComments(w.text)))
@@ -84,7 +88,7 @@ func printNotes(out io.Writer, p plan) {
 	for _, note := range p.notes {
 		fmt.Fprintln(out, note)
 	}
-	if p.bind == "" && !slices.ContainsFunc(p.steps, step.changesAnything) {
+	if p.bind == "" && !p.turnsOffCalls && !slices.ContainsFunc(p.steps, step.changesAnything) {
 		fmt.Fprintln(out, nothingChanged)
 	}
 }
@@ -129,6 +133,9 @@ func printResult(out io.Writer, p plan, m machine) {
 		var units []string
 		for _, s := range slices.Backward(p.steps) {
 			units = append(units, s.unit)
+			if s.unit == calls.Unit {
+				units = append(units, calls.NetworkUnit)
+			}
 		}
 		fmt.Fprintf(out, "Created a new fleet at %s. If you meant to join an existing one, undo this first:\n", p.address)
 		printUndo(out, "systemctl disable --now "+strings.Join(units, " "), "rollcall leave",
@@ -146,7 +153,9 @@ func printResult(out io.Writer, p plan, m machine) {
 		fmt.Fprintln(out, "Run the same command, without --ip, on the other EDS servers:", strings.Join(m.otherServers, ", "))
 	}
 	printNotes(out, p)
-	printNextCommand(out, p, m)
+	if _, hasCalls := p.step(calls.Unit); !hasCalls || p.isFounding { // The notes on calls say what comes next.
+		printNextCommand(out, p, m)
+	}
 }
 
 func printNextCommand(out io.Writer, p plan, m machine) {

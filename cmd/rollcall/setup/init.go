@@ -24,6 +24,7 @@ func NewInit(run func(context.Context, provision.Request, joinclient.Dir, io.Wri
 	var (
 		request   provision.Request
 		rootsFile string
+		calls     bool
 	)
 	c := &cobra.Command{
 		Use:   "init",
@@ -44,15 +45,22 @@ On a machine that has joined, it enables what suits the role:
 With the agent on an address other than loopback, it sets the sysctl ip_nonlocal_bind, so
 that containers start at boot even if the address comes late.
 
+--calls starts another Envoy at 169.254.80.80, with nftables rules that keep other machines
+out. A container that has --add-host cart:169.254.80.80 can then call http://cart/.
+
 It is safe to run again. It checks everything before it changes anything, and never
 overwrites a file that you have edited.`,
 		Example: `  rollcall init --domain example.org
   rollcall init --ip 10.0.0.5 --domain example.org
+  rollcall init --calls
   rollcall init --dry-run`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := completeInitRequest(&request, rootsFile); err != nil {
 				return cli.Usage(err)
+			}
+			if c.Flags().Changed("calls") {
+				request.Calls = &calls
 			}
 			return run(c.Context(), request, cli.MachineDir(c), c.OutOrStdout())
 		},
@@ -64,6 +72,8 @@ overwrites a file that you have edited.`,
 	fs.StringVar(&request.ACMEDirectory, "acme-directory", "", "directory URL of the CA (default: the fleet's, or Let's Encrypt)")
 	cli.FileVar(fs, &rootsFile, "acme-ca",
 		"PEM file with the root certificates that verify --acme-directory (default: the system's)", cli.Certificate)
+	fs.BoolVar(&calls, "calls", false, "let every container and process on this machine call every service by name; "+
+		"--calls=false turns that off (default: leave it as it is)")
 	fs.BoolVar(&request.DryRun, "dry-run", false, "show what would be done, and change nothing")
 	return c
 }

@@ -1,0 +1,16 @@
+# The internal API, for the second machine.
+services:
+  api:
+    image: python:3.13-slim
+    command: [python3, /app/api.py]
+    stop_signal: SIGINT # As a container's first process, Python ignores SIGTERM.
+    volumes: ["./api.py:/app/api.py:ro"]
+    environment:
+      REDIS_PASSWORD: ${REDIS_PASSWORD:?the same password on both machines}
+    extra_hosts: ["cache:169.254.80.81"] # Databases use the second address.
+    ports: ["${PRIVATE_IP:?the private address of this machine}::8080"]
+    labels:
+      rollcall.service: api
+      rollcall.health: /healthz
+      rollcall.internal: "true"
+    restart: unless-stopped
