@@ -2,6 +2,7 @@ package eds
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -160,6 +161,9 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Machines:      clients.Machines,
 		QueryPeers:    cluster.otherServers.QueryObservations,
 		IsSoleMachine: clients.IsOnlyMachineInZone,
+		Label: func(node string, machine netip.Addr) string {
+			return ledger.Label(node, clients.HostName(node, machine))
+		},
 		Penalty: outlier.PenaltyOptions{
 			Counts:           loadReports,
 			DefaultPolicy:    base.opts.LBPolicy,

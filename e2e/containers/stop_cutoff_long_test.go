@@ -22,7 +22,7 @@ func TestLongStopWarnsOfAnEnvoyThatIsCutOffFromTheNetwork(t *testing.T) {
 		harness.AwaitLog(t, server, "client stopped responding and has not reconnected")
 	}
 	// sh fails the test unless the exit code is 0.
-	if out := stopped.Sh("rollcall stop --drain-timeout 40s " + stopped.ID); !strings.Contains(out, "warning: requests may still arrive: Envoy envoy on ") {
+	if out := stopped.Sh("rollcall stop --drain-timeout 40s " + stopped.ID); !strings.Contains(out, "warning: requests may still arrive: Envoy on ") {
 		t.Errorf("rollcall stop prints:\n%s", out)
 	}
 	must.NoError(t, s.Network.Cut(t.Context(), s.Index[proxy], false))

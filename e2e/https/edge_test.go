@@ -110,7 +110,7 @@ func problemsOfEnvoys(h *harness.Fleet, want ...string) {
 	h.T.Helper()
 	h.Eventually("the problems of certificates", func(context.Context) error {
 		_, said := harness.Rollcall(h.T, "status", "--server", h.Addresses.HTTP)
-		if strings.Count(said, "Envoy envoy at ") != len(want) || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(said, text) }) {
+		if strings.Count(said, "Envoy at ") != len(want) || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(said, text) }) {
 			return fmt.Errorf("want %q in\n%s", want, said)
 		}
 		return nil

@@ -72,7 +72,7 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 
 	began = time.Now()
 	defer localfleet.StartLoad(ctx, callerAt(0), 20).Stop()
-	found = awaitProblem("all requests from Envoy edge-one to "+m.Net.Addr(blocked), "other Envoys succeed", "firewalls")
+	found = awaitProblem("all requests from Envoy edge-one on ", " to "+m.Net.Addr(blocked), "other Envoys succeed", "firewalls")
 	requireNoticedInTime(t, began)
 }
 

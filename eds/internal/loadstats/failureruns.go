@@ -20,19 +20,22 @@ type FailingClient struct {
 	Service  string         `json:"service"`
 	Endpoint netip.AddrPort `json:"endpoint"`
 	Node     string         `json:"node"`
+	// Label is Node with the name of its machine, as in "envoy on web-1". Earlier releases do not send it.
+	Label string `json:"label,omitempty"`
 }
 
 // FailureRun describes the requests that a client has sent to an endpoint since the last one succeeded. Unlike the
 // sliding windows, it notices a client that rarely tries the endpoint because its own outlier detection has ejected it.
 type FailureRun struct {
 	FailingClient
-	Since, Last time.Time // The first and the last failure of the latest spell. See MaxFailureGap.
+	From        netip.Addr // The address of the client's machine.
+	Since, Last time.Time  // The first and the last failure of the latest spell. See MaxFailureGap.
 	failures    uint64
 }
 
 // FailingPath says which clients of the fleet fail all their requests to one endpoint.
 type FailingPath struct {
-	Nodes         []string // The clients' node IDs, sorted.
+	Nodes         []string // The clients' labels, or else their node IDs, sorted.
 	OthersSucceed bool     // Whether recent requests of another client have succeeded.
 }
 
@@ -70,6 +73,7 @@ func (c *Client) extendFailureRun(key FailingClient, failures uint64, now time.T
 		run.Since = now
 	}
 	run.FailingClient = key
+	run.From = c.machine.addr
 	run.Last = now
 	run.failures += failures
 	if c.failureRuns == nil {

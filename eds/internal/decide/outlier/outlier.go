@@ -43,6 +43,8 @@ type Options struct {
 	Machines func() []netip.Addr
 	// Returns the failure runs of this server's clients. It may be nil.
 	FailureRuns func() []loadstats.FailureRun
+	// Returns the name under which operators see a client. FailureRuns requires it.
+	Label func(node string, machine netip.Addr) string
 
 	// IsSoleMachine reports whether machine runs all of this server's clients in the zone.
 	IsSoleMachine func(zone fleet.Locality, machine netip.Addr) bool

@@ -27,8 +27,14 @@ func (d *Detector) updateFailingClients(now time.Time) {
 	}
 	var failing []loadstats.FailingClient
 	snap := d.Snapshot()
+	labels := make(map[loadstats.Reporter]string) // A lookup searches all clients, so each is made only once.
 	for _, run := range d.FailureRuns() {
 		if svc, known := snap.Find(run.Service); known && isReportable(run, &svc, now) {
+			client := loadstats.Reporter{Node: run.Node, From: run.From}
+			if labels[client] == "" {
+				labels[client] = d.Label(run.Node, run.From)
+			}
+			run.Label = labels[client]
 			failing = append(failing, run.FailingClient)
 		}
 	}
@@ -60,13 +66,14 @@ func isReportable(run loadstats.FailureRun, svc *registry.Service, now time.Time
 // findFailingPaths combines the failing clients of all servers with the evidence of all servers, which is by service.
 func findFailingPaths(failing []loadstats.FailingClient, evidence map[string][]loadstats.Evidence) loadstats.FailingPaths {
 	paths := make(loadstats.FailingPaths)
-	slices.SortFunc(failing, func(a, b loadstats.FailingClient) int { return cmp.Compare(a.Node, b.Node) })
+	label := func(c loadstats.FailingClient) string { return cmp.Or(c.Label, c.Node) }
+	slices.SortFunc(failing, func(a, b loadstats.FailingClient) int { return cmp.Compare(label(a), label(b)) })
 	for _, c := range failing {
 		if paths[c.Service] == nil {
 			paths[c.Service] = make(map[netip.AddrPort]loadstats.FailingPath)
 		}
 		path := paths[c.Service][c.Endpoint]
-		path.Nodes = slices.Compact(append(path.Nodes, c.Node))
+		path.Nodes = slices.Compact(append(path.Nodes, label(c)))
 		paths[c.Service][c.Endpoint] = path
 	}
 	for service, byEndpoint := range paths {

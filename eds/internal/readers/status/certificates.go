@@ -7,6 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -47,8 +48,12 @@ func (s *statusBuilder) checkCertificates(in Input, kind finding.Kind) {
 // checkEdgeCertificates reports problems with the certificates that Envoys present to their callers.
 func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 	for _, p := range problems {
-		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
-		s.addProblem(finding.KindEdgeCert, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
+		subject := fmt.Sprintf("%s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
+		s.addProblem(finding.KindEdgeCert, client.Finding{
+			Name:  "Envoy " + subject,
+			Text:  "Envoy " + ledger.ShortLabel(subject) + ": " + sanitize.Clean(p.Text),
+			Since: p.Since,
+		})
 	}
 }
 

@@ -46,13 +46,13 @@ func (s *statusBuilder) checkClients(in Input) {
 			s.addProblem(finding.KindClientNACK, client.Finding{
 				Name: clientName(e),
 				Text: fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s",
-					clientName(e), sanitize.Clean(e.NACK.Detail)),
+					describeClient(e), sanitize.Clean(e.NACK.Detail)),
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
 			})
 		case !since.IsZero() && in.Now.Sub(since) > ackTimeoutOf(e):
 			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
-			behind = append(behind, laggingClient{clientName(e), because, since})
+			behind = append(behind, laggingClient{clientName(e), describeClient(e), because, since})
 		}
 	}
 	s.Clients.Behind = len(behind)
@@ -61,7 +61,7 @@ func (s *statusBuilder) checkClients(in Input) {
 		s.addProblem(finding.KindClientBehind, client.Finding{
 			Name:    l.name,
 			Because: l.because,
-			Text:    fmt.Sprintf("%s has not acknowledged an update for %s", l.name, roundDuration(in.Now.Sub(l.since))),
+			Text:    fmt.Sprintf("%s has not acknowledged an update for %s", l.description, roundDuration(in.Now.Sub(l.since))),
 			Command: "rollcall clients",
 			Since:   l.since,
 		})
@@ -96,7 +96,7 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 		if len(parts) > 0 {
 			s.addProblem(finding.KindClientDenied, client.Finding{
 				Name:    clientName(e),
-				Text:    clientName(e) + " receives " + strings.Join(parts, "; "),
+				Text:    describeClient(e) + " receives " + strings.Join(parts, "; "),
 				Command: "rollcall clients",
 			})
 		}
@@ -105,10 +105,19 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 
 // laggingClient is a client that has not acknowledged an update in time.
 type laggingClient struct {
-	name, because string
-	since         time.Time
+	name, description, because string
+	since                      time.Time
 }
 
+// describeClient returns the subject of a finding's text, such as "Envoy calls on web-1".
+func describeClient(e ledger.Envoy) string {
+	if e.Node == "" {
+		return clientName(e)
+	}
+	return "Envoy " + ledger.ShortLabel(ledger.Label(sanitize.Name(e.Node), e.Host))
+}
+
+// clientName returns the name of a client's findings. It is also an alert label, on which users' silences depend.
 func clientName(e ledger.Envoy) string {
 	if e.Node == "" {
 		return "the Envoy at " + e.Peer

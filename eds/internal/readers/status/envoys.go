@@ -20,7 +20,7 @@ func (s *statusBuilder) checkReportedEnvoys(envoys []client.ReportedEnvoy) {
 			Name:  envoyreports.Name(e),
 			Since: e.ProblemSince,
 			Text: fmt.Sprintf("Envoy %s (%s, listener %s) %s",
-				ledger.Label(e.Node, e.Machine), e.Address, e.Listener, e.Problem),
+				ledger.ShortLabel(ledger.Label(e.Node, e.Machine)), e.Address, e.Listener, e.Problem),
 			Command: "rollcall clients --node " + finding.QuoteWord(e.Node),
 		}))
 	}

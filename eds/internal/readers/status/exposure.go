@@ -22,25 +22,28 @@ func (s *statusBuilder) checkExposure(in Input) {
 	if len(internal) == 0 {
 		return
 	}
-	report := func(name string, services []string, reason string) {
+	report := func(name, subject string, services []string, reason string) {
 		s.addProblem(finding.KindExposed, client.Finding{
 			Name: name,
 			Text: fmt.Sprintf("%s may expose internal services (%s): %s",
-				name, sanitize.Clean(strings.Join(sanitize.ShortList(services), ", ")), reason),
+				subject, sanitize.Clean(strings.Join(sanitize.ShortList(services), ", ")), reason),
 		})
 	}
 	for _, peer := range in.Servers {
 		if peer.IgnoresInternal {
-			report("EDS server "+peer.Address, internal,
+			name := "EDS server " + peer.Address
+			report(name, name, internal,
 				"it runs an older release, which sends their routes to HTTPS listeners; upgrade it")
 		}
 	}
 	for _, e := range in.Envoys {
 		if e.UnknownCallers {
-			report(clientName(e), internal, "it receives all routes, and does not say who its callers are; restart it "+
-				"with this release, or set rollcall.public to true or false in the node metadata of your own bootstrap")
+			report(clientName(e), describeClient(e), internal,
+				"it receives all routes, and does not say who its callers are; restart it "+
+					"with this release, or set rollcall.public to true or false in the node metadata of your own bootstrap")
 		} else if listed := servicesWithOwnRoutes(e, internal); e.Public && len(listed) > 0 {
-			report(clientName(e), listed, "it serves HTTPS with routes of its own; remove them from its --service flag")
+			report(clientName(e), describeClient(e), listed,
+				"it serves HTTPS with routes of its own; remove them from its --service flag")
 		}
 	}
 }

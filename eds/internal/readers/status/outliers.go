@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -123,7 +124,7 @@ func nameEnvoys(nodes []string) string {
 	const maxNamed = 3
 	names := sanitize.Clean(joinFirst(maxNamed, nodes))
 	if len(nodes) == 1 {
-		return "Envoy " + names
+		return "Envoy " + ledger.ShortLabel(names)
 	}
 	return "Envoys " + names
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -77,9 +78,9 @@ func (v Vanished) Describe() string {
 		what = "REST client "
 	}
 	if v.Host == "" {
-		return what + sanitize.Name(v.Node) + " at " + v.Addr.String()
+		return what + ShortLabel(sanitize.Name(v.Node)+" at "+v.Addr.String())
 	}
-	return what + Label(sanitize.Name(v.Node), sanitize.Name(v.Host)) + " (" + v.Addr.String() + ")"
+	return what + ShortLabel(Label(sanitize.Name(v.Node), sanitize.Name(v.Host))) + " (" + v.Addr.String() + ")"
 }
 
 // Merge combines two records with the same key, such as those of two streams of one Envoy.
@@ -110,6 +111,10 @@ func Label(node, host string) string {
 	}
 	return node + " on " + host
 }
+
+// ShortLabel drops the default node ID from a label that also says where the client runs, so that a text reads "Envoy on
+// web-1" instead of "Envoy envoy on web-1".
+func ShortLabel(label string) string { return strings.TrimPrefix(label, "envoy ") }
 
 // SetMachines tells the ledger this server's own address, and how to find the name of the machine at an address. nameOf
 // returns "" for an unknown machine. SetMachines must be called before any client connects.
