@@ -47,12 +47,14 @@ func TestLongServicesCallEachOtherByName(t *testing.T) {
 	f.callThroughProxies(nginx)
 	f.replaceAndReloadUnderLoad()
 
+	f.server.sh("systemctl stop rollcall-calls")
 	f.connectNeighbours()
 	f.letNeighboursInWithoutGuard()
 	f.allowInUFW()
 	f.loseGuard()
 	f.rebootWithoutServer()
 
+	f.reportStoppedEnvoy()
 	f.turnOffAndRemove()
 }
 
@@ -233,9 +235,16 @@ func (f callsFleet) rebootWithoutServer() {
 	f.assertNeighboursAreDropped("after a reboot")
 }
 
+// reportStoppedEnvoy checks the server's Envoy for calls, which was stopped before the EDS server last started.
+func (f callsFleet) reportStoppedEnvoy() {
+	f.server.awaitSuccess("rollcall clients | grep '^envoy .* web-1 '; rollcall status | grep 'Envoy calls on web-1 .* is down'")
+	f.server.mentions("rollcall status || true", "rollcall init --calls=false")
+}
+
 func (f callsFleet) turnOffAndRemove() {
 	f.server.mentions("rollcall init --calls=false", "Turned off rollcall-calls")
 	f.server.assertCallsAreOff()
+	f.server.awaitSuccess("! rollcall status | grep 'Envoy calls on web-1'")
 	f.server.leavesUnchanged("rollcall init --calls=false", "Nothing needed to be changed")
 
 	m := f.worker

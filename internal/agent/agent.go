@@ -48,6 +48,9 @@ type Options struct {
 	// ControlSocket is the Unix socket on which the agent accepts requests from `rollcall stop`. The function
 	// ControlSocket returns the usual name. Empty disables the socket.
 	ControlSocket string
+
+	// AreCallsDown checks the Envoy of rollcall init --calls. It may be nil.
+	AreCallsDown func(context.Context) bool
 }
 
 // Run runs the agent until ctx is done. The endpoints that it registered stay in service afterwards.
@@ -99,6 +102,9 @@ func Run(ctx context.Context, o Options) error {
 	}
 	parts.Go(func() { streamer.run(ctx) })
 	parts.Go(func() { table.run(ctx) })
+	if o.AreCallsDown != nil {
+		parts.Go(func() { table.watchCalls(ctx) })
+	}
 	if control != nil {
 		parts.Go(func() { table.serveControl(ctx, control) })
 	}

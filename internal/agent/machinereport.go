@@ -52,6 +52,7 @@ func (t *endpointTable) machineReport(now time.Time) agentproto.MachineReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	report := agentproto.MachineReport{Name: sanitize.Shorten(t.opts.Name, agentproto.MaxNameBytes)}
+	report.CallsOutage = t.callsOutage
 	if reason := t.engine.lostReason(now); reason != "" {
 		report.EngineError = sanitize.Shorten(reason, agentproto.MaxReasonBytes)
 		report.EngineLostAt = t.engine.failingSince.UTC()

@@ -64,6 +64,7 @@ type endpointTable struct {
 	exits          []containers.Exit // The most recent exits, oldest first.
 	departed       []departure       // The most recently removed endpoints, oldest first.
 	engine         engineState
+	callsOutage    agentproto.CallsOutage
 
 	server atomic.Pointer[serverConn] // The connection to an EDS server, or nil.
 }

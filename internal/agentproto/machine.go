@@ -23,6 +23,15 @@ type MachineReport struct {
 	// Unserved lists up to MaxUnserved running containers that have no registration, and Omitted counts the rest.
 	Unserved []UnservedContainer `json:"unserved,omitempty"`
 	Omitted  int                 `json:"omitted,omitempty"`
+	// CallsOutage is zero if the Envoy of rollcall init --calls works, or is turned off.
+	CallsOutage CallsOutage `json:"calls_outage,omitzero"`
+}
+
+// CallsOutage is a period in which a machine's Envoy for calls accepts no connections.
+type CallsOutage struct {
+	Since time.Time `json:"since"`
+	// Overdue is true once the outage is too long for a restart. The agent decides that, because clocks may differ.
+	Overdue bool `json:"overdue,omitempty"`
 }
 
 // UnservedContainer is a running container whose labels ask for an endpoint that has not been registered.

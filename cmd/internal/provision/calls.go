@@ -35,7 +35,7 @@ type callsFacts struct {
 	networkErr error // Why the addresses and their firewall rules cannot be set up.
 }
 
-// readCalls adds the facts for --calls. Turning it off needs only the units, so that a broken file cannot prevent that.
+// readCalls adds the facts for --calls. Unless turnOn is set, it reads only the units, so that a broken file is no obstacle.
 func (m *machine) readCalls(ctx context.Context, turnOn bool) (err error) {
 	for _, unit := range []string{calls.Unit, calls.NetworkUnit} {
 		if m.units[unit], err = systemd.ReadUnit(ctx, unit); err != nil {
@@ -143,6 +143,14 @@ func (f callsFacts) notes() []string {
 	}
 	return append(notes, "ufw is active, and blocks calls from containers until you allow them. Other machines stay "+
 		"blocked:"+indent(rules))
+}
+
+// willHaveCalls reports whether calls are turned on after a request.
+func (m machine) willHaveCalls(request Request) bool {
+	if request.Calls != nil {
+		return *request.Calls
+	}
+	return m.units[calls.Unit].IsEnabled
 }
 
 // hasCalls reports whether any part of --calls is on.

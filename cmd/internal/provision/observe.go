@@ -89,10 +89,8 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	if err := m.readFiles(); err != nil {
 		return m, err
 	}
-	if request.Calls != nil {
-		if err := m.readCalls(ctx, *request.Calls); err != nil {
-			return m, err
-		}
+	if err := m.readCalls(ctx, request.Calls != nil && *request.Calls); err != nil {
+		return m, err
 	}
 	m.reloadable = make(map[string]bool)
 	for unit := range m.units {

@@ -65,7 +65,7 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // decide returns the plan for a request, or all the reasons why nothing may be changed. A machine gets these units:
 //
 //	EDS server   it founds a fleet, or has the role eds
-//	agent        it has a container engine, and runs an EDS server or has the role upstream
+//	agent        it has a container engine or calls, and runs an EDS server or has the role upstream
 //	HTTPS Envoy  the fleet orders certificates, and the machine may receive their keys
 //	plain Envoy  otherwise, if it founds the fleet or has founded it, or has the role envoy
 //	calls Envoy  the request asks for it
@@ -91,6 +91,9 @@ func decide(request Request, m machine) (p plan, err error) {
 	case mayRunAgent && m.engine != "":
 		errs = append(errs, p.addAgent(m))
 		p.bind = m.bind.neededFor(p.address)
+	case mayRunAgent && m.willHaveCalls(request):
+		errs = append(errs, p.addAgent(m))
+		p.notes = append(p.notes, "There is no container engine, but the agent runs to report on the Envoy for calls.")
 	case mayRunAgent:
 		p.notes = append(p.notes, "There is no container engine, so the agent is not enabled. If you need it, install "+
 			"Docker or enable podman.socket, and run rollcall init again.")
@@ -245,6 +248,9 @@ func (p *plan) addServer(m machine) error {
 
 func (p *plan) addAgent(m machine) error {
 	wanted := m.agent.unlessEdited("containers", m.engine)
+	if m.engine == "" {
+		clear(wanted)
+	}
 	config, err := m.agent.update(wanted, flagRenderer("agent", restart, agentUnit))
 	// A move that was interrupted, or that the user began by editing eds.yaml, leaves the agent on loopback.
 	var isOnLoopback, isElsewhere bool

@@ -166,7 +166,7 @@ func printNextCommand(out io.Writer, p plan, m machine) {
 		route = "shop." + names[0]
 	}
 	switch {
-	case hasAgent:
+	case hasAgent && m.engine != "":
 		program := "docker"
 		if strings.Contains(m.engine, "podman") {
 			program = "podman"

@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agent"
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
@@ -148,6 +149,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		Address:      a.address,
 		EngineSocket: a.engineSocket(logger),
 		Ports:        a.ports,
+		AreCallsDown: calls.IsDown,
 		Logger:       logger,
 		Pool: gossip.Options{
 			Fleet:     a.pool.Fleet,

@@ -38,7 +38,7 @@ and the agent if there is a container engine. The fleet is on 127.0.0.1 unless y
 
 On a machine that has joined, it enables what suits the role:
   EDS server   the role is eds; its settings are copied from a running EDS server
-  agent        the role is eds or upstream, and there is a container engine
+  agent        the role is eds or upstream, and there is a container engine or --calls
   HTTPS Envoy  the fleet has a domain, and the role is eds or the invitation had --https
   plain Envoy  the role is envoy, and the line above does not apply
 

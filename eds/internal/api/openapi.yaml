@@ -3122,6 +3122,7 @@ components:
             - partition
             - no_agent
             - no_engine
+            - calls_down
             - cloned
             - cut_off
             - refusing

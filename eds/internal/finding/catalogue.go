@@ -185,6 +185,11 @@ var catalogue = []Row{
 		Overflow: Overflow{"agents have lost their container engine", ""},
 	},
 	{
+		Kind:     KindCallsDown,
+		Alert:    Alert{"RollcallCallsDown", Critical, time.Minute},
+		Overflow: Overflow{"machines have lost their Envoy for calls", "rollcall clients"},
+	},
+	{
 		Kind:     KindClonedMachine,
 		Alert:    Alert{"RollcallMachineCloned", Warning, time.Minute},
 		Overflow: Overflow{"machines share their key with a copy", "rollcall machines"},

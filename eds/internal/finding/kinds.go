@@ -77,6 +77,7 @@ const (
 	KindCrashLoop     Kind = "crash_loop"   // An application under "rollcall run" keeps crashing, or fails to start.
 	KindAgentLost     Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
 	KindEngineLost    Kind = "no_engine"    // An agent has lost its container engine.
+	KindCallsDown     Kind = "calls_down"   // The Envoy of rollcall init --calls is turned on, but down.
 	KindUnconfirmed   Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
 	KindDrainMissed   Kind = "drain_missed" // A drained machine is back in service under another name.
 

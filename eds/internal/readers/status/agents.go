@@ -37,6 +37,7 @@ func (s *statusBuilder) checkAgents(in Input) {
 			})
 		}
 	}
+	s.checkCalls(in)
 	s.checkUnservedContainers(in.Now, in.Agents)
 	s.checkUnconfirmedMachines(in.Snapshot)
 	s.checkMachineNames(in.Snapshot, in.Agents)
