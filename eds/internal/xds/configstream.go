@@ -121,6 +121,9 @@ func (s *stream) watchConfig(
 		s.warnUnknownRoutes(sel.names)
 		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
 			s.config.setPublic()
+			if slices.Contains(sel.names, routing.RoutesName) {
+				s.server.feed.addPublicSubscriber(&s.config.configSubscriber)
+			}
 		}
 		s.client.UnknownCallers.Store(slices.Contains(sel.names, routing.RoutesName) && !declaresCallers(node))
 	}

@@ -88,7 +88,6 @@ func (s *configSubscriber) setPublic() {
 	defer s.mu.Unlock()
 	if !s.isPublic {
 		s.isPublic = true
-		s.feed.addPublicSubscriber(s)
 		s.fullTable = nil
 		s.subscriptionFor(routing.RoutesURL).wantSource = nil
 	}

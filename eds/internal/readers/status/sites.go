@@ -97,6 +97,7 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 		s.addProblem(finding.KindAddressDown, dismissible(finding.KindAddressDown, client.Finding{
 			Name:    ip.String(),
 			Since:   a.Since,
+			Because: s.causes.keyForIP(ip),
 			Command: "rollcall clients",
 			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; repair that address or take it out of DNS",
 				listHosts(hosts[ip]), place, a.Reason),
