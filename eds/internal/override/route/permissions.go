@@ -46,7 +46,7 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 	case r.allowsAll():
 		return Member, ""
 	}
-	return "", fmt.Sprintf("%s has no key in --service-keys, and --route-policy does not allow it %s", service, host)
+	return "", fmt.Sprintf("--route-policy does not allow it %s; allow the host on every EDS server", host)
 }
 
 // allowsAll reports whether claims need no permission.

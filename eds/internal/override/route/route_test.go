@@ -188,8 +188,8 @@ func TestRouteClaimsNeedPermission(t *testing.T) {
 	}
 	table := Resolve(in)
 	expect(t, "rules", rules(table), "any -> key", "free -> a", "x.y.example.org -> a")
-	expect(t, "conflicts", conflicts(table), "example.org of a: a has no key in --service-keys, and --route-policy does not allow it example.org",
-		"free of b: a has free already", "x.example.org of b: b has no key in --service-keys, and --route-policy does not allow it x.example.org")
+	expect(t, "conflicts", conflicts(table), "example.org of a: --route-policy does not allow it example.org; allow the host on every EDS server",
+		"free of b: a has free already", "x.example.org of b: --route-policy does not allow it x.example.org; allow the host on every EDS server")
 	in.Permissions.Hosts = nil
 	if n := len(Resolve(in).Rules); n != 9 {
 		t.Errorf("%d rules on one machine without a policy, want 9", n)
