@@ -135,6 +135,7 @@ paths:
       description: >-
         Only a finding that has the field `dismiss` can be dismissed. The dismissal covers its current occurrence, and
         is recorded in the audit log. An omitted `service` or `name` matches every finding of the kind.
+        The kinds `unanswered` and `mixed` stay dismissed for their service.
       requestBody:
         required: true
         content:
