@@ -195,7 +195,8 @@ func (m *Manager) updateHosts(now time.Time) {
 	wanted := make(map[string]*hostState, len(m.wanted))
 	for _, host := range m.routed {
 		stored := m.store.get(host)
-		// Such a host was probably mistyped, and no command removes the route that a stopped service leaves behind.
+		// A host that never had a certificate, and whose service has stopped, was probably mistyped. No command removes
+		// the route that such a service leaves behind.
 		isLeftover := stored.Certificate == nil && !m.inUse[host]
 		if isLeftover || m.countEnvoys(stored).Of == 0 {
 			continue

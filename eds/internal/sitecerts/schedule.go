@@ -127,12 +127,12 @@ func replacementTime(c *Certificate, revokedAt time.Time) time.Time {
 	return at
 }
 
-// situation identifies the circumstances that decide whether an order can succeed. It is the outlook, followed by the
+// situation identifies the circumstances that decide whether an order can succeed. It is caAndCheck, followed by the
 // addresses in DNS. It requires a check.
-func (in hostInput) situation() string { return in.outlook() + shortHash(in.check.Addresses) }
+func (in hostInput) situation() string { return in.caAndCheck() + shortHash(in.check.Addresses) }
 
-// outlook identifies the CA, and whether the check passes.
-func (in hostInput) outlook() string { return shortHash(in.directory, in.check.Problem == "") }
+// caAndCheck identifies the CA, and whether the check passes.
+func (in hostInput) caAndCheck() string { return shortHash(in.directory, in.check.Problem == "") }
 
 func shortHash(values ...any) string {
 	sum := sha256.Sum256(fmt.Append(nil, values...))
@@ -141,15 +141,15 @@ func shortHash(values ...any) string {
 
 // isNewSituation reports whether something has changed that could make an order succeed where the others have failed:
 //
-//	no order has failed with this outlook       yes
+//	no order has failed with this caAndCheck    yes
 //	one has failed with these addresses too     no
 //	only the addresses are new                  if they were steady before, because those of a CDN change all the time
 func (in hostInput) isNewSituation() bool {
 	if in.check == nil {
 		return false
 	}
-	hasSameOutlook := func(situation string) bool { return strings.HasPrefix(situation, in.outlook()) }
-	if in.Attempt == nil || !slices.ContainsFunc(in.Attempt.Tried, hasSameOutlook) {
+	isAlike := func(situation string) bool { return strings.HasPrefix(situation, in.caAndCheck()) }
+	if in.Attempt == nil || !slices.ContainsFunc(in.Attempt.Tried, isAlike) {
 		return true
 	}
 	tried := in.Attempt.Tried

@@ -116,6 +116,20 @@ func TestOrderIsRepeatedWithoutTheCertificateThatItReplaces(t *testing.T) {
 	}
 }
 
+func TestBusyCAIsAskedAgainToReplaceTheCertificate(t *testing.T) {
+	t.Parallel()
+	var orders atomic.Int32
+	_, err := renew(t.Context(), t, startCA(t, func(w http.ResponseWriter, _ *http.Request, payload string) bool {
+		if !strings.Contains(payload, `"replaces"`) {
+			t.Error("an order does not name the old certificate")
+		}
+		return orders.Add(1) > 3 || refuse(w, http.StatusServiceUnavailable, "busy")
+	}))
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestRefusedHostCountsAsAFailure(t *testing.T) {
 	_, err := renew(t.Context(), t, startCA(t, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
 		return refuse(w, http.StatusBadRequest, "forbidden by policy")

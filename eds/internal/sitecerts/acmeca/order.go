@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/mholt/acmez/v3/acme"
@@ -22,6 +23,7 @@ type order struct {
 	account   acme.Account
 	state     acme.Order // What the CA last said about the order.
 	isIssuing bool       // The CA has accepted the CSR, so the certificate counts against its limits.
+	isInDoubt bool       // The CSR was sent, but the order cannot be read.
 	chain     []byte
 }
 
@@ -44,6 +46,10 @@ func (o *order) create(ctx context.Context) error {
 		renewal := request
 		renewal.Replaces, _ = acme.ARIUniqueIdentifier(o.replaces) // Without an identifier, this is an ordinary order.
 		o.state, err = o.client.NewOrder(ctx, o.account, renewal)
+		// A busy CA gets the reference again, because it exempts the renewal from rate limits.
+		if status := o.transport.lastStatus; status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable {
+			return err
+		}
 		// CAs have various reasons to reject the reference to the old certificate, and would do so until it has expired.
 		if !isProblem(err) {
 			return err
@@ -126,7 +132,9 @@ func (o *order) finalize(ctx context.Context) error {
 			return nil
 		}
 	}
-	if err := o.update(o.client.GetOrder(ctx, o.account, o.state)); err != nil {
+	err := o.update(o.client.GetOrder(ctx, o.account, o.state))
+	o.isInDoubt = err != nil
+	if err != nil {
 		return err
 	}
 	switch {

@@ -186,7 +186,19 @@ func TestOrderSurvivesAnErrorAtAnyStep(t *testing.T) {
 		}
 	}
 	disconnect := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	var sinceCSR atomic.Int32
+	outageAfterCSR := func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasPrefix(r.URL.Path, finalizePath) && sinceCSR.CompareAndSwap(0, 1):
+			afterProcessing(problem(503, "1"))(w, r)
+		case sinceCSR.Load() > 0 && strings.HasPrefix(r.URL.Path, orderPath) && sinceCSR.Add(1) <= 5:
+			problem(404, "")(w, r)
+		default:
+			pebble.ServeHTTP(w, r)
+		}
+	}
 	faults := map[string]fault{
+		"outage after the CSR was accepted":     {path: "/", answer: outageAfterCSR},
 		"503 after the CSR was accepted":        {path: finalizePath, times: 1, answer: afterProcessing(problem(503, "1"))},
 		"502 after the CSR was accepted":        {path: finalizePath, times: 1, answer: afterProcessing(problem(502, ""))},
 		"disconnect after the CSR was accepted": {path: finalizePath, times: 1, answer: afterProcessing(disconnect)},
@@ -220,6 +232,26 @@ func TestLastingErrorOfTheCAIsNotTheHostsFault(t *testing.T) {
 			t.Errorf("the error is %#v: %[1]v", got.err)
 		}
 	})
+}
+
+func TestCAThatStopsRespondingIsNotTheHostsFault(t *testing.T) {
+	pebble := startPebble(t)
+	ctx, endOrder := context.WithCancel(t.Context())
+	defer endOrder()
+	var lost atomic.Int32
+	got := orderThrough(ctx, t, pebble, fault{path: "/", answer: func(w http.ResponseWriter, r *http.Request) {
+		if lost.Load() == 0 && !strings.HasPrefix(r.URL.Path, challengePath) {
+			pebble.ServeHTTP(w, r)
+			return
+		}
+		if lost.Add(1) == 5 { // The first try of the step has sent three requests.
+			endOrder()
+		}
+		panic(http.ErrAbortHandler)
+	}})
+	if got.err == nil || !got.err.IsUnavailable {
+		t.Errorf("the error is %#v: %[1]v", got.err)
+	}
 }
 
 // authorizationWithError answers with an authorization whose challenge has failed with a 404 from the host.

@@ -48,8 +48,10 @@ func (o *order) classify(err error) error {
 func (o *order) retry(ctx context.Context, step func(context.Context) error) error {
 	var delay time.Duration
 	for tries := 1; ; tries++ {
+		responses := o.transport.responses
 		err := step(ctx)
-		if ctx.Err() != nil { // The request was cut off on this side.
+		isStillDown := tries > 1 && o.transport.responses == responses
+		if ctx.Err() != nil && !isStillDown { // The request was cut off on this side.
 			return err
 		}
 		err = o.classify(err)
@@ -66,7 +68,7 @@ func (o *order) retry(ctx context.Context, step func(context.Context) error) err
 // isWorthRetrying reports whether a step that has had a transient error gets another try:
 //
 //	the CA asks for a long pause                  no, the schedule takes over
-//	the CA has begun to issue the certificate     yes, because a name gets only five in a week
+//	the CA may have issued the certificate        yes, because a name gets only five in a week
 //	a rate limit does not say when it ends        no
 //	the CA is unreachable, and has no order yet   no, package acme has tried three times
 //	otherwise                                     up to maxTries
@@ -74,7 +76,7 @@ func (o *order) isWorthRetrying(tries int) bool {
 	switch t := o.transport; {
 	case time.Until(t.retryAfter) > maxPause:
 		return false
-	case o.isIssuing:
+	case o.isIssuing, o.isInDoubt:
 		return true
 	case t.lastStatus == http.StatusTooManyRequests && t.retryAfter.IsZero():
 		return false

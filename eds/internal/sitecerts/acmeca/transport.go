@@ -17,6 +17,7 @@ const noResponse = 0
 // asked for a pause, the transport repeats that response instead of sending requests. It is not safe for concurrent use.
 type politeTransport struct {
 	next       http.RoundTripper
+	responses  int // How many responses the CA has sent.
 	lastStatus int // The HTTP status of the latest request.
 	retryAfter time.Time
 	refusal    http.Response // The response that has set retryAfter.
@@ -40,6 +41,7 @@ func (t *politeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.responses++
 	t.lastStatus = resp.StatusCode
 	buffered := *resp
 	buffered.Body = io.NopCloser(bytes.NewReader(body))
