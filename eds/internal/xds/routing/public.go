@@ -29,13 +29,14 @@ func (t *Table) publicTable(rules []route.Rule) *Table {
 
 // buildPublicVariant returns the resource of h for outside callers.
 func (h *virtualHost) buildPublicVariant(siteMark string) *Resource {
-	additions := &routev3.VirtualHost{}
-	if route.IsDomain(h.name) {
-		if siteMark != "" {
-			additions.Routes = append(additions.Routes, siteCheckRoute(siteMark))
-		}
-		additions.Routes = append(additions.Routes, envoyconfig.HostChallengeRoute(h.name))
+	if !route.IsDomain(h.name) {
+		return h.resource
 	}
+	additions := &routev3.VirtualHost{}
+	if siteMark != "" {
+		additions.Routes = append(additions.Routes, siteCheckRoute(siteMark))
+	}
+	additions.Routes = append(additions.Routes, envoyconfig.HostChallengeRoute(h.name))
 	// Concatenating two encoded messages concatenates their repeated fields, so the host is not encoded twice.
 	encoded := slices.Concat(new(builder).encode(additions), h.resource.host)
 	public := newHostResource(h.name, len(h.rules), encoded)
