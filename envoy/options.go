@@ -104,7 +104,7 @@ type Options struct {
 	GRPCWeb bool
 
 	// MemoryLimit is the memory that is available to Envoy, in bytes. Once its heap has reached half of that, an Envoy
-	// with HTTPS resets the requests that buffer the most data. Zero means no limit.
+	// with HTTPS resets the HTTP/2 requests that buffer the most data. Zero means no limit.
 	MemoryLimit uint64
 
 	// CapRetransmitTimeout sets TCP_RTO_MAX_MS to one second on Envoy's connections, except those to HTTPS endpoints. A

@@ -41,7 +41,8 @@ func (b *builder) overloadManager() *overloadv3.OverloadManager {
 }
 
 // limitHeap makes Envoy reset the requests that hold the most memory when its heap grows too large. An action that
-// refuses requests or connections would let a few stalled uploads lock every other caller out.
+// refuses requests or connections would let a few stalled uploads lock every other caller out. Envoy can reset only
+// HTTP/2 requests.
 func (b *builder) limitHeap(manager *overloadv3.OverloadManager) {
 	b.addMonitor(manager, heapMonitor, &heapv3.FixedHeapConfig{MaxHeapSizeBytes: b.MemoryLimit})
 	manager.RefreshInterval = durationpb.New(heapCheckInterval)
