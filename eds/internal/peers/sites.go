@@ -9,8 +9,8 @@ import (
 // answers a poll, because they would take it for an older release.
 func (p *Peers) ShareSiteState(own sitecheck.ServerState) { p.siteState.Store(&own) }
 
-// SiteStates returns what the other servers last said for the sake of site checks. A lost server is included until an
-// operator dismisses it, because it may still have Envoys.
+// SiteStates returns what the other servers last said for the sake of site checks. A lost server is included until
+// gossip forgets it or an operator dismisses it, because it may only be cut off and still have Envoys.
 func (p *Peers) SiteStates() (others sitecheck.Servers) {
 	servers := p.Roster()
 	p.mu.Lock()

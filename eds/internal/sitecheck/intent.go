@@ -15,6 +15,9 @@ const (
 	outageDelay = 30 * time.Second
 	// Under a wildcard DNS record every name works, so one that is dropped sooner than this was probably mistyped.
 	establishedAfter = time.Hour
+	// A host that has both stopped and left DNS is no problem. It is remembered for this long, because its machine may
+	// only be rebooting during an outage of DNS.
+	keepWithdrawn = time.Hour
 )
 
 // Route summarizes where a host leads. If the host has a rule for "/", only that rule matters, because the site is not
@@ -39,8 +42,8 @@ const (
 type Loss struct {
 	Kind  string    `json:"kind"`
 	Since time.Time `json:"since"`
-	// A service did not stop normally. This outlasts the Snapshot's memory of the service.
-	IsFailure       bool `json:"failure,omitempty"`
+	// The services were seen to stop normally. This outlasts the Snapshot's memory of them.
+	IsShutdown      bool `json:"shutdown,omitempty"`
 	IsUnderWildcard bool `json:"wildcard,omitempty"` // The host has no DNS record of its own.
 }
 
@@ -148,8 +151,8 @@ func (v fleetView) lossOf(r Record, kind string) Loss {
 	loss.Since = sinceWhen(true, loss.Since, v.now)
 	for _, name := range r.Route.Services {
 		if svc, known := v.snapshot.Find(name); known && svc.Last != nil {
-			loss.IsFailure = !svc.HasShutDown()
-			if loss.IsFailure {
+			loss.IsShutdown = svc.HasShutDown()
+			if !loss.IsShutdown {
 				break
 			}
 		}
@@ -157,16 +160,16 @@ func (v fleetView) lossOf(r Record, kind string) Loss {
 	return loss
 }
 
-// shouldForget reports whether a host is no longer meant to work. Age alone is never a reason. The first case that fits
+// shouldForget reports whether a host is no longer meant to work. No problem ends by age here. The first case that fits
 // applies:
 //
 //	The host                                                                 Forgotten
 //	has a route and an endpoint                                              no
 //	had its route removed, made internal, or replaced with a wildcard        yes
 //	has only retired services, or its outage was dismissed                   yes
-//	was taken out of DNS as well                                             yes
 //	may only be restarting                                                   no
 //	has never passed                                                         yes
+//	was taken out of DNS as well, which has already ended its problem        after keepWithdrawn
 //	has a DNS record of its own                                              no
 //	is under a wildcard record, and its service runs without the route       unless it was established
 //	is under a wildcard record, and its service has stopped                  if it stopped normally
@@ -178,18 +181,18 @@ func (v fleetView) shouldForget(host string, r *Record) bool {
 		return true
 	case v.isRetired(r), v.operators.HasDismissed(host, r.outageSince()):
 		return true
-	case r.IsNotInDNS:
-		return true
 	case v.now.Sub(r.Loss.Since) < outageDelay:
 		return false
 	case !r.IsWatched:
 		return true
+	case r.IsNotInDNS:
+		return v.now.Sub(r.Loss.Since) >= keepWithdrawn
 	case !r.Loss.IsUnderWildcard:
 		return false
 	case v.isServing(r.Route):
 		return r.Loss.Since.Sub(r.AddedAt) < establishedAfter
 	}
-	return !r.Loss.IsFailure
+	return r.Loss.IsShutdown
 }
 
 // wasUnroutedOnPurpose is for a route that has gone. Only an operator can make an operator's route go.

@@ -159,12 +159,18 @@ func (r Record) dueAddresses(now time.Time) (due []netip.Addr) {
 func (r Record) afterRound(now time.Time, found round) Record {
 	r = r.afterLookup(now, found)
 	r.Addresses = slices.Clone(r.Addresses)
-	seen := make(map[Outcome]bool)
+	seen, seenAtWatched := make(map[Outcome]bool), make(map[Outcome]bool)
 	for i, a := range r.Addresses {
 		if result, wasChecked := found.results[a.IP]; wasChecked {
 			r.Addresses[i] = a.afterCheck(now, result)
 			seen[result.Outcome] = true
+			if a.isWatched() {
+				seenAtWatched[result.Outcome] = true
+			}
 		}
+	}
+	if seenAtWatched[Failed] { // An address that has never passed casts no doubt on that failure.
+		seen[Inconclusive] = seenAtWatched[Inconclusive]
 	}
 	r.IsWatched = r.IsWatched || slices.ContainsFunc(r.Addresses, Address.isWatched)
 	switch {
@@ -179,6 +185,16 @@ func (r Record) afterRound(now time.Time, found round) Record {
 		r.Loss.IsUnderWildcard = true
 	}
 	return r
+}
+
+// resolvesLike reports whether another name's sorted addresses come from the same DNS record as the host's. If those
+// rotate, two answers are rarely equal, so one common address is enough.
+func (r Record) resolvesLike(other []netip.Addr) bool {
+	if len(r.Unlisted) > 0 {
+		isCommon := func(a Address) bool { return slices.Contains(other, a.IP) }
+		return slices.ContainsFunc(slices.Concat(r.Addresses, r.Unlisted), isCommon)
+	}
+	return slices.EqualFunc(r.Addresses, other, func(a Address, ip netip.Addr) bool { return a.IP == ip })
 }
 
 // isTroubled reports whether the next round may begin or end a problem.

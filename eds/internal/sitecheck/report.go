@@ -83,11 +83,12 @@ func (r Record) describe(now time.Time, host string) client.Site {
 		}
 		site.Addresses = append(site.Addresses, address)
 	}
+	isLost := r.hasLoss() && now.Sub(r.Loss.Since) >= outageDelay
 	switch {
-	case !r.IsWatched:
+	case !r.IsWatched, isLost && r.IsNotInDNS:
 		site.State = client.SiteNotWatched
 		site.Reason = r.describeFailure()
-	case r.hasLoss() && now.Sub(r.Loss.Since) >= outageDelay:
+	case isLost:
 		site.State = client.SiteDown
 		site.Reason = r.describeLoss()
 		site.Since = r.outageSince()
@@ -138,6 +139,8 @@ func (a Address) describe() client.SiteAddress {
 		address.Reason = ""
 	case a.Passes > 0 && a.Failures == 0:
 		address.Reason = "only one check has passed so far"
+	case !a.RetryAt.IsZero():
+		address.Reason += "; it is checked hourly, next after " + a.RetryAt.UTC().Format("15:04 MST")
 	}
 	return address
 }

@@ -18,11 +18,11 @@ const lookupTimeout = 7 * time.Second
 // visit resolves a host and checks its addresses.
 func (w *Watcher) visit(ctx context.Context, host string, r *Record) round {
 	found := w.resolve(ctx, host)
+	resolved := r.afterLookup(time.Now(), found)
 	if r.hasLoss() && !r.Loss.IsUnderWildcard {
-		found.isWildcard = w.isUnderWildcard(ctx, host, found.listed)
+		found.isWildcard = w.isUnderWildcard(ctx, host, resolved)
 	}
-	now := time.Now()
-	due := r.afterLookup(now, found).dueAddresses(now)
+	due := resolved.dueAddresses(time.Now())
 	results := make([]Result, len(due))
 	var checks sync.WaitGroup
 	for i, ip := range due {
@@ -70,10 +70,10 @@ func (w *Watcher) resolve(ctx context.Context, host string) (found round) {
 }
 
 // isUnderWildcard reports whether a random sibling of a host resolves to the same addresses.
-func (w *Watcher) isUnderWildcard(ctx context.Context, host string, listed []netip.Addr) bool {
+func (w *Watcher) isUnderWildcard(ctx context.Context, host string, r Record) bool {
 	_, parent, _ := strings.Cut(host, ".")
-	if len(listed) == 0 || !strings.Contains(parent, ".") { // The siblings of example.org belong to other people.
+	if len(r.Addresses) == 0 || !strings.Contains(parent, ".") { // The siblings of example.org belong to other people.
 		return false
 	}
-	return slices.Equal(listed, w.resolve(ctx, strings.ToLower(rand.Text())+"."+parent).listed)
+	return r.resolvesLike(w.resolve(ctx, strings.ToLower(rand.Text())+"."+parent).listed)
 }

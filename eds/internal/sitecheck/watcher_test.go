@@ -55,6 +55,10 @@ func TestOutageOutlastsAgeAndRestartsUntilSomethingEndsIt(t *testing.T) {
 		w.marks[second] = "1"
 		w.servers.States[0].Mark = "2"
 	}
+	addBlockingAddress := func(w *world) {
+		w.dns[shop] = []string{second, "192.0.2.9"}
+		w.results["192.0.2.9"] = sitecheck.Result{Outcome: sitecheck.Inconclusive}
+	}
 	startShop := func(w *world) { w.states["shop"] = registry.StateHealthy }
 	for name, c := range map[string]struct {
 		fault         steps
@@ -68,11 +72,14 @@ func TestOutageOutlastsAgeAndRestartsUntilSomethingEndsIt(t *testing.T) {
 		"an operator's host fails":        {steps{routeByOperator, breakBoth}, down, "refused", removeRoutes, forgotten},
 		"the name vanishes from DNS":      {steps{removeFromDNS}, down, "not in DNS", listOnly(first), up},
 		"DNS gets a wrong address":        {steps{breakBoth, listOnly("192.0.2.9"), waitAMinute}, down, "192.0.2.9", func(w *world) { steps{repair, listOnly(first)}.apply(w) }, up},
+		"a reboot during a DNS outage":    {steps{removeFromDNS, waitAMinute, ageShopOut, waitAMinute, startShop}, down, "not in DNS", listOnly(first), up},
+		"a preview vanishes unseen":       {steps{useWildcardDNS, ageShopOut}, down, "lost its route", retireShop, forgotten},
+		"a stray address blocks checks":   {steps{addBlockingAddress, breakSecond}, down, "refused", repair, up},
 		"the service stops":               {steps{stopShop}, down, "no endpoint of shop", startShop, up},
 		"an operator's service stops":     {steps{routeByOperator, stopShop}, down, "no endpoint", retireShop, forgotten},
 		"the stopped service ages out":    {steps{stopShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, forgotten},
 		"only another path is left":       {steps{addAPI, stopShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, up},
-		"the label is lost":               {steps{dropLabel}, down, "lost its route", removeFromDNS, forgotten},
+		"the label is lost":               {steps{dropLabel}, down, "lost its route", removeFromDNS, client.SiteNotWatched},
 		"a preview crashes":               {steps{useWildcardDNS, crashShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, forgotten},
 		"an old host under wildcard DNS":  {steps{useWildcardDNS, waitAnHour, dropLabel}, down, "lost its route", dismissShop, forgotten},
 		"a once retired service restarts": {steps{stopShop, retireShop, waitAMinute, startShop, waitAMinute, stopShop}, down, "no endpoint", startShop, up},
@@ -114,6 +121,10 @@ func TestRoutineEventsRaiseNoAlarm(t *testing.T) {
 		"DNS times out":                 {steps{func(w *world) { w.dnsError = &net.DNSError{IsTimeout: true} }}, client.SiteUp},
 		"a CDN blocks the check":        {steps{func(w *world) { w.results[shop] = sitecheck.Result{} }}, client.SiteUp},
 		"one check fails":               {steps{breakBoth, func(w *world) { w.expectQuiet(15 * time.Second) }, repair}, client.SiteUp},
+		"a preview behind rotating addresses stops": {steps{func(w *world) {
+			w.dns = map[string][]string{shop: {first}, "*": {second}}
+		}, stopShop}, forgotten},
+		"a site stops and leaves DNS": {steps{stopShop, removeFromDNS, func(w *world) { w.expectQuiet(time.Hour) }}, forgotten},
 		"the service restarts": {steps{stopShop, func(w *world) {
 			w.expectQuiet(25 * time.Second)
 			w.states["shop"] = registry.StateHealthy
