@@ -89,11 +89,11 @@ func (s *siteChecks) servers() sitecheck.Servers {
 	return all
 }
 
-func (s *siteChecks) machineAt(addr netip.Addr) string {
+func (s *siteChecks) machineAt(addr netip.Addr) (name string, main netip.Addr) {
 	if s.cluster.joinHandler == nil {
-		return ""
+		return "", netip.Addr{}
 	}
-	return s.cluster.joinHandler.Store.NameAt(addr)
+	return s.cluster.joinHandler.Store.Roster().MachineAt(addr)
 }
 
 // siteOperators implements sitecheck.Operators.

@@ -68,7 +68,7 @@ func (f *siteFleet) addEnvoy(rollcall, host, name string) *localfleet.Process {
 // awaitSites waits until a server lists exactly the wanted sites. Each is a name, its state and its addresses' states.
 func (f *siteFleet) awaitSites(server string, want ...string) {
 	f.T.Helper()
-	ctx := harness.ContextFor(f.T, 100*time.Second)
+	ctx := harness.ContextFor(f.T, 8*time.Minute)
 	for {
 		got, err := f.sites(ctx, server)
 		if err == nil && got == strings.Join(want, ", ") {

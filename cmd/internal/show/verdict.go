@@ -100,7 +100,7 @@ type findingGroup struct {
 	client.Seen
 	// The names of the affected services and other objects.
 	affected  []string
-	summaries []string // The texts of findings that only count further affected objects, without naming them.
+	summaries []string // The texts of findings that are about sites, or that only count further affected objects.
 }
 
 // groupByCause merges each finding into the group of its cause, which the server lists directly before it. A finding
@@ -114,7 +114,7 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 		}
 		name := cmp.Or(f.Service, f.Name)
 		switch cause := &all[last]; {
-		case name == "":
+		case name == "", isAboutSite(f):
 			cause.summaries = append(cause.summaries, f.Text)
 		case name != cause.Service && !slices.Contains(cause.affected, name):
 			cause.affected = append(cause.affected, name)
@@ -129,6 +129,10 @@ func findingKey(f client.Finding) string {
 		return s == ""
 	}), " ")
 }
+
+// isAboutSite reports whether a finding says that callers cannot reach a site. Its text is shown even under its cause,
+// because only that text names the site and says how to end the problem.
+func isAboutSite(s client.Seen) bool { return s.Kind == "site_down" || s.Kind == "address_down" }
 
 // isAboutDownEndpoints reports whether a note is about endpoints that are down.
 func isAboutDownEndpoints(s client.Seen) bool {

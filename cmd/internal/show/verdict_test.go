@@ -26,6 +26,8 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
 		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
+		{"a site is down because of a problem", client.Verdict{Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
+			"problem: b is wrong → rollcall hosts\n    and web a.test is wrong\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
 			finding("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),

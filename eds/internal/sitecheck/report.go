@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,8 @@ type Report struct {
 	IsStopped      bool      // None of the host's services has an endpoint in service.
 	UnwatchedSince time.Time // When the host's trial ended without a pass. Zero if it is watched or new.
 	NoEnvoySince   time.Time // When the fleet's last HTTPS Envoy left. Zero while there is one.
+	// Maps a public address to the one by which the fleet knows its machine, if any.
+	MainAddresses map[netip.Addr]netip.Addr
 }
 
 // Reports returns the hosts that are being checked, sorted by name. It returns nothing while checks are suspended.
@@ -36,9 +39,10 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 	for _, host := range slices.Sorted(maps.Keys(w.records)) {
 		r := w.records[host]
 		report := Report{
-			Site:         r.describe(now, host),
-			IsStopped:    r.hasLoss() && !view.isServing(r.Route),
-			NoEnvoySince: r.NoEnvoySince,
+			Site:          r.describe(now, host),
+			IsStopped:     r.hasLoss() && !view.isServing(r.Route),
+			NoEnvoySince:  r.NoEnvoySince,
+			MainAddresses: make(map[netip.Addr]netip.Addr),
 		}
 		if r.hasFailedTrial(now) {
 			report.UnwatchedSince = r.AddedAt.Add(trialPeriod)
@@ -47,7 +51,7 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 			report.OperatorRoute = host + strings.TrimSuffix(r.Route.Prefix, "/")
 		}
 		for i, a := range report.Addresses {
-			report.Addresses[i].Machine = w.opts.MachineAt(a.Address)
+			report.Addresses[i].Machine, report.MainAddresses[a.Address] = w.opts.MachineAt(a.Address)
 		}
 		list = append(list, report)
 	}

@@ -33,8 +33,8 @@ type Options struct {
 	Snapshot  func() *registry.Snapshot
 	Servers   func() Servers
 	Operators Operators
-	// MachineAt returns the name of the machine that has an address, or "".
-	MachineAt func(netip.Addr) string
+	// MachineAt returns the name and the main address of the machine that has an address, or zero values.
+	MachineAt func(netip.Addr) (name string, main netip.Addr)
 	Lookup    func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Call requests a host's mark at an address. The result is Passed for the mark of any fleet.
 	Call func(ctx context.Context, host string, ip netip.Addr) (mark string, result Result)

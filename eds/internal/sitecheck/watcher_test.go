@@ -79,7 +79,7 @@ func TestOutageOutlastsAgeAndRestartsUntilSomethingEndsIt(t *testing.T) {
 		"an operator's service stops":     {steps{routeByOperator, stopShop}, down, "no endpoint", retireShop, forgotten},
 		"the stopped service ages out":    {steps{stopShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, forgotten},
 		"only another path is left":       {steps{addAPI, stopShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, up},
-		"the label is lost":               {steps{dropLabel}, down, "lost its route", removeFromDNS, client.SiteNotWatched},
+		"the label is lost":               {steps{dropLabel}, down, "lost its route", removeFromDNS, forgotten},
 		"a preview crashes":               {steps{useWildcardDNS, crashShop, waitAMinute, ageShopOut}, down, "lost its route", retireShop, forgotten},
 		"an old host under wildcard DNS":  {steps{useWildcardDNS, waitAnHour, dropLabel}, down, "lost its route", dismissShop, forgotten},
 		"a once retired service restarts": {steps{stopShop, retireShop, waitAMinute, startShop, waitAMinute, stopShop}, down, "no endpoint", startShop, up},

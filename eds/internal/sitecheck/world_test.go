@@ -101,7 +101,7 @@ func (w *world) restart() {
 		Snapshot:  func() *registry.Snapshot { defer w.lock()(); return w.snapshot },
 		Servers:   func() sitecheck.Servers { defer w.lock()(); return w.servers },
 		Operators: w,
-		MachineAt: func(netip.Addr) string { return "" },
+		MachineAt: func(netip.Addr) (string, netip.Addr) { return "", netip.Addr{} },
 		Lookup:    w.lookup,
 		Call:      w.call,
 		Save:      w.save,

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -77,6 +78,7 @@ func isAddressDown(a client.SiteAddress) bool { return a.State == client.SiteDow
 func (s *statusBuilder) checkSiteAddresses(in Input) {
 	hosts := make(map[netip.Addr][]string)
 	earliest := make(map[netip.Addr]client.SiteAddress)
+	mainAddresses := make(map[netip.Addr]netip.Addr)
 	for _, site := range in.Sites {
 		for _, a := range site.Addresses {
 			// Dismissals apply to each host, so that one of them cannot hide a host that fails later.
@@ -84,6 +86,7 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 				continue
 			}
 			hosts[a.Address] = append(hosts[a.Address], site.Host)
+			mainAddresses[a.Address] = site.MainAddresses[a.Address]
 			if first, known := earliest[a.Address]; !known || a.Since.Before(first.Since) {
 				earliest[a.Address] = a
 			}
@@ -97,7 +100,7 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 		s.addProblem(finding.KindAddressDown, dismissible(finding.KindAddressDown, client.Finding{
 			Name:    ip.String(),
 			Since:   a.Since,
-			Because: s.causes.keyForIP(ip),
+			Because: s.causes.keyForIP(cmp.Or(mainAddresses[ip], ip)),
 			Command: "rollcall clients",
 			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; repair that address or take it out of DNS",
 				listHosts(hosts[ip]), place, a.Reason),
