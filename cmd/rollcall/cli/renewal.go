@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -131,8 +132,8 @@ func usesLostAddress(c *cobra.Command, settings joinclient.Settings) bool {
 // setting. Such a member decides at startup whether its address has changed, is local or is behind NAT. It must therefore
 // fail, as it does without the setting, so that its supervisor starts it again.
 func requireSavedAddress(c *cobra.Command) error {
-	_, err := os.Stat(localaddr.NonlocalBindFile)
-	isSetByInit := err == nil
+	text, _ := os.ReadFile(localaddr.NonlocalBindFile) // Most machines have no such file.
+	isSetByInit := strings.Contains(string(text), "ip_nonlocal_bind=1")
 	if !isSetByInit || c.Name() == "eds" || c.Flags().Changed("gossip") {
 		return nil
 	}
