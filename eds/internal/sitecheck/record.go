@@ -81,6 +81,9 @@ type round struct {
 
 func (a Address) isWatched() bool { return a.Passes >= passesToWatch }
 
+// isRecovering reports whether an address is down although its last check passed.
+func (a Address) isRecovering() bool { return !a.DownSince.IsZero() && a.Failures&1 == 0 }
+
 func (a Address) afterCheck(now time.Time, result Result) Address {
 	switch result.Outcome {
 	case Passed:

@@ -16,6 +16,7 @@ import (
 type Report struct {
 	client.Site
 	OperatorRoute  string    // The operator's route to the host, or "" if a service claims the host.
+	HasLoss        bool      // The host has lost its route or its endpoints.
 	IsStopped      bool      // None of the host's services has an endpoint in service.
 	UnwatchedSince time.Time // When the host's trial ended without a pass. Zero if it is watched or new.
 	NoEnvoySince   time.Time // When the fleet's last HTTPS Envoy left. Zero while there is one.
@@ -40,6 +41,7 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 		r := w.records[host]
 		report := Report{
 			Site:          r.describe(now, host),
+			HasLoss:       r.hasLoss(),
 			IsStopped:     r.hasLoss() && !view.isServing(r.Route),
 			NoEnvoySince:  r.NoEnvoySince,
 			MainAddresses: make(map[netip.Addr]netip.Addr),

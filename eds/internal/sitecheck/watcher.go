@@ -17,6 +17,8 @@ import (
 
 const (
 	roundInterval = 15 * time.Second
+	// An address that is down needs three passes to recover, so they follow each other more quickly.
+	recoveryInterval = 5 * time.Second
 	// A host that has failed its trial is still resolved this often, to notice when it moves to this fleet.
 	idleRoundInterval = 5 * time.Minute
 	// When rounds are overdue, a troubled host goes first, unless another one has waited this much longer.
@@ -204,6 +206,8 @@ func (w *Watcher) dueHosts(now time.Time) (due []dueHost) {
 		interval := roundInterval
 		if r.hasFailedTrial(now) {
 			interval = idleRoundInterval
+		} else if !r.hasLoss() && slices.ContainsFunc(r.Addresses, Address.isRecovering) {
+			interval = recoveryInterval
 		}
 		dueAt := w.lastRound[host].Add(interval)
 		// Rounding keeps a tick that is slightly early from postponing the round to the next one.

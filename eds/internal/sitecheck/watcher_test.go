@@ -100,7 +100,7 @@ func TestOutageOutlastsAgeAndRestartsUntilSomethingEndsIt(t *testing.T) {
 					}
 				}
 				c.end(w)
-				w.expectAfter(50*time.Second, c.endState)
+				w.expectAfter(26*time.Second, c.endState)
 			})
 		})
 	}

@@ -36,9 +36,8 @@ func (s *statusBuilder) checkSites(in Input) {
 
 func describeDownSite(now time.Time, site sitecheck.Report) client.Finding {
 	f := client.Finding{
-		Name:    site.Host,
-		Since:   site.Since,
-		Command: "rollcall routes",
+		Name:  site.Host,
+		Since: site.Since,
 		// The subject has no service, because the host may lead to another one while it is down.
 		Dismiss: client.Subject{Kind: string(finding.KindSiteDown), Name: site.Host},
 	}
@@ -48,6 +47,8 @@ func describeDownSite(now time.Time, site sitecheck.Report) client.Finding {
 	isRetirable := site.IsStopped && f.Service != ""
 	if isRetirable {
 		f.Command = "rollcall history " + shellQuote(f.Service)
+	} else if site.HasLoss {
+		f.Command = "rollcall routes"
 	}
 	if i := slices.IndexFunc(site.Addresses, isAddressDown); i >= 0 && !site.IsStopped {
 		f.Because = findingKey(string(finding.KindAddressDown), "", site.Addresses[i].Address.String())
@@ -97,14 +98,15 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 		if a.Machine != "" {
 			place += " (" + a.Machine + ")"
 		}
-		s.addProblem(finding.KindAddressDown, dismissible(finding.KindAddressDown, client.Finding{
-			Name:    ip.String(),
+		subject := client.Subject{Kind: string(finding.KindAddressDown), Name: ip.String()}
+		s.addProblem(finding.KindAddressDown, client.Finding{
+			Name:    subject.Name,
 			Since:   a.Since,
 			Because: s.causes.keyForIP(cmp.Or(mainAddresses[ip], ip)),
-			Command: "rollcall clients",
-			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; repair that address or take it out of DNS",
-				listHosts(hosts[ip]), place, a.Reason),
-		}))
+			Dismiss: subject,
+			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; check its Envoy and firewall, or take it out of DNS; "+
+				"if this is intended, run `%s`", listHosts(hosts[ip]), place, a.Reason, finding.DismissCommand(subject)),
+		})
 	}
 }
 
