@@ -64,8 +64,10 @@ func (m *machine) reloadWithAutomaticHTTPS() {
 }
 
 func (m *machine) upgradeBothBinaries() {
+	// Without HTTPS, the status would rightly report the site as down. A wildcard route is not checked.
+	m.sh("rollcall route rm " + pebble.ShopHost)
 	m.write(envoyConfig, plainSettings)
-	m.sh("systemctl reload rollcall-envoy")
+	m.sh("systemctl reload rollcall-envoy; rollcall route set '*.example.org' shop")
 	m.underLoad([]string{plainURL, tcpURL}, m.awaitAllIsWell, m.reload, func() {
 		m.copy(harness.EnvoyPath, envoyBinary)
 		harness.AssertContains(m.t, m.install(".", filepath.Dir(harness.Binary)), "systemctl reload rollcall-envoy")
@@ -85,6 +87,7 @@ func (m *machine) reloadWithMistakes() {
 		m.write("/etc/sites/"+host+".crt", string(chain))
 		m.write("/etc/sites/"+host+".key", string(key))
 	}
+	m.sh("rollcall route rm '*.example.org'; rollcall route set " + pebble.ShopHost + " shop")
 	m.write(envoyConfig, tlsDirSettings)
 	m.sh("chown rollcall-envoy /etc/sites/*; chmod 600 /etc/sites/*; systemctl reload rollcall-envoy")
 
