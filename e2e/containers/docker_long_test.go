@@ -234,12 +234,13 @@ func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 	f.awaitEndpoints(0)
 
 	f.startAgent()
-	f.Sh(runShop + "my/shop:1")
+	f.Sh(runShop + "--name shop my/shop:1")
 	f.awaitEndpoints(1)
 	if answer := f.client.Get(t.Context()); answer.Header.Get("X-Release") != "1" {
 		t.Errorf("a request for shop is answered by another container: %v, %v", answer.Header, answer.Failure())
 	}
 	f.awaitOutput("hosts cart", ":9001")
+	f.awaitOutput("status", "2 of 2 in service, 0 lost") // The old port of shop is not listed as down.
 }
 
 // The machine's agent is dead, and one of two EDS servers is cut off from everything for a while.

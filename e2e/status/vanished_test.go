@@ -65,7 +65,7 @@ func TestStatusNamesTheMachineWhoseAgentHasDied(t *testing.T) {
 	awaitAllIsWell(p)
 
 	must.NoError(t, agent.Signal(syscall.SIGSTOP))
-	for _, api := range p.APIs { // Alerts come from each server's own status.
+	for _, api := range p.APIs {
 		harness.AwaitFinding(t, api, "no_agent", "web-1", true)
 	}
 	awaitFirstLine(p, 5, problem)
