@@ -26,7 +26,8 @@ import (
 // alarm is a Prometheus with the packaged rules.
 type alarm struct {
 	*harness.Fleet
-	url string
+	url     string
+	ignored string // An alert that may or may not fire.
 }
 
 // newAlarm starts a Prometheus that scrapes EDS servers. The rules are as packaged, but what has to
@@ -46,7 +47,7 @@ func newAlarm(h *harness.Fleet, servers ...string) alarm {
 		"--config.file", "prometheus.yml", "--storage.tsdb.path", "data", "--web.listen-address", localfleet.LoopbackAddr(port),
 	}}))(h.T)
 	h.T.Cleanup(p.Kill)
-	return alarm{h, "http://" + localfleet.LoopbackAddr(port) + "/api/v1/"}
+	return alarm{Fleet: h, url: "http://" + localfleet.LoopbackAddr(port) + "/api/v1/"}
 }
 
 func (a alarm) get(ctx context.Context, path string, data any) error {
@@ -72,7 +73,7 @@ func (a alarm) firing(ctx context.Context) (names []string, err error) {
 	}
 	err = a.get(ctx, "alerts", &data)
 	for _, alert := range data.Alerts {
-		if alert.State == "firing" {
+		if alert.State == "firing" && alert.Labels["alertname"] != a.ignored {
 			names = append(names, strings.TrimPrefix(alert.Labels["alertname"], "Rollcall"))
 		}
 	}
@@ -131,7 +132,7 @@ func TestLongAlertsFireForFaultsOfEnvoys(t *testing.T) {
 	must.NoError(t, stream.Send(request))
 	request.ResponseNonce, request.ErrorDetail = must.Get(stream.Recv())(t).GetNonce(), &statusv1.Status{Message: "bad port"}
 	must.NoError(t, stream.Send(request))
-	a.fires("EnvoyBehind", "EnvoyRefuses")
+	a.fires("EnvoyRefuses")
 	leave()
 	a.fires()
 	server.Kill()
@@ -156,6 +157,7 @@ func TestLongAlertsFireForUnresponsiveProcesses(t *testing.T) {
 	}
 	a := newAlarm(h, h.Addresses.HTTP)
 	a.scraped(1)
+	a.ignored = "RollcallServiceLostEndpoints" // It depends on how many hang before the server counts as isolated.
 	signal(syscall.SIGSTOP, ups[1:]...)
 	a.fires("GuardActive")
 	signal(syscall.SIGSTOP, ups[0])

@@ -30,12 +30,19 @@ func (r *Roster) serverAddresses() (addresses []netip.Addr) {
 }
 
 // ServerMachineName returns the name of the machine at addr that joined to run an EDS server. It returns false if there
-// is none, or if it has left the fleet or was revoked.
+// is none, or if it has left the fleet or was revoked. The name is empty if it is ambiguous, because operators are
+// advised to revoke that machine.
 func (s *Store) ServerMachineName(addr netip.Addr) (string, bool) {
 	now := time.Now()
 	_, remaining := s.Roster().owners(now, addr, now, isServerMachine)
 	if len(remaining) == 0 {
 		return "", false
+	}
+	if len(remaining) > 1 {
+		remaining = slices.DeleteFunc(remaining, func(m *Machine) bool { return m.Address != addr.Unmap() })
+	}
+	if len(remaining) != 1 {
+		return "", true
 	}
 	return remaining[0].Name, true
 }

@@ -13,7 +13,7 @@ import (
 // Missing is a server that should be running, but is lost or has shut down.
 type Missing struct {
 	Record
-	JoinedAs string // The name of its machine in `rollcall machines`. Empty if the machine has not joined.
+	JoinedAs string // The name of its machine in `rollcall machines`. Empty if it is unknown.
 }
 
 // Missing returns the servers that should be running but are not, sorted by address. Only the status reads it. A server

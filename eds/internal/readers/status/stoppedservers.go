@@ -35,8 +35,8 @@ func (s *statusBuilder) checkStoppedServers(in Input) {
 			Name:    m.Address.String(),
 			Since:   m.StoppedAt,
 			Because: s.causes.keyForMachineAt(m.Address.String()),
-			Text: fmt.Sprintf("EDS server %s on machine %s shut down %s ago and has not returned; start rollcall-eds there%s",
-				m.Address, sanitize.Clean(m.JoinedAs), roundDuration(in.Now.Sub(m.StoppedAt)), revokeAdvice(m)),
+			Text: fmt.Sprintf("EDS server %s shut down %s ago and has not returned; start rollcall-eds there%s",
+				m.Address, roundDuration(in.Now.Sub(m.StoppedAt)), revokeAdvice(m)),
 			Command: "rollcall machines",
 		}))
 	}

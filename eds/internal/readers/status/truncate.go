@@ -48,7 +48,7 @@ func truncateProblems(list []client.Finding) (listed, rest []client.Finding) {
 		listed = append(listed, client.Finding{
 			Kind:    g.kind,
 			Because: g.because,
-			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.Text),
+			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.Text), // See countsOmittedProblems.
 			Command: summary.Command,
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,9 +19,11 @@ const (
 	maxSeriesPerKind = 100
 	restLabel        = "(others)" // The service of the series that counts the problems beyond maxSeriesPerKind.
 	maxLabelBytes    = 300        // Enough for a host name. Clients choose their own names, which can be longer.
-	// scrapeWait is how long a scrape waits for a new verdict. A hung EDS server must not make the scrapes of the others
-	// time out, because that would lose all their metrics.
-	scrapeWait = 400 * time.Millisecond
+	// A scrape waits for a new verdict for a quarter of the time since the last scrape, within these limits, and then
+	// exports the previous verdict. Frequent scrapes have short timeouts, and a hung EDS server must not make them fail.
+	// Rare scrapes must not get a verdict that is a whole interval old.
+	minScrapeWait = 400 * time.Millisecond
+	maxScrapeWait = 3 * time.Second
 )
 
 // series holds the labels of one problem, other than its kind.
@@ -31,8 +34,11 @@ func (c *Cache) Gauge() prometheus.Collector {
 	desc := prometheus.NewDesc("rollcall_problems",
 		"The problems of the whole fleet, as in rollcall status. The kind none is always 0.",
 		[]string{"kind", "service", "subject"}, nil)
+	var lastScrape atomic.Pointer[time.Time]
+	lastScrape.Store(new(time.Now()))
 	return metric.Set{Descs: []*prometheus.Desc{desc}, Read: func(w metric.Writer) {
-		ctx, cancel := context.WithTimeout(context.Background(), scrapeWait)
+		interval := time.Since(*lastScrape.Swap(new(time.Now())))
+		ctx, cancel := context.WithTimeout(context.Background(), min(max(interval/4, minScrapeWait), maxScrapeWait))
 		defer cancel()
 		v := c.Get(ctx)
 		if v == nil {

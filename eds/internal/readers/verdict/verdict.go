@@ -64,7 +64,9 @@ func (c *Cache) refresh(ctx context.Context) time.Duration {
 	}
 	began := time.Now() // Waiting for a hung server costs no CPU time, so it must not delay the next verdict.
 	c.latest.Store(new(status.AllProblems(c.sources.Local(began), others, unreachable)))
-	return min(max(costFactor*time.Since(began), minLifetime), maxLifetime)
+	// Each server also computes a report for the verdict of every other, which costs about as much.
+	cost := time.Since(began) * time.Duration(1+len(others))
+	return min(max(costFactor*cost, minLifetime), maxLifetime)
 }
 
 // Get returns the current verdict, which lists every problem and must not be modified. If ctx is done first, it returns

@@ -23,6 +23,7 @@ import (
 // twoServers is a Cache with the inputs of its own EDS server and of one other.
 type twoServers struct {
 	*verdict.Cache
+	gauge        prometheus.Collector
 	local, other status.Input
 	cost         time.Duration // How long the local input takes to compute.
 	isOtherHung  bool
@@ -38,6 +39,7 @@ func withTwoServers(t *testing.T, test func(*testing.T, *twoServers)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &twoServers{local: inputOf("a"), other: inputOf("b")}
 		s.Cache = verdict.NewCache(verdict.Sources{Local: s.localInput, Peers: s.peerReports})
+		s.gauge = s.Gauge()
 		go s.Run(t.Context())
 		test(t, s)
 	})
@@ -65,7 +67,7 @@ func (s *twoServers) peerReports(context.Context) (reports []status.Report, unre
 func (s *twoServers) scrape(t *testing.T) map[string]float64 {
 	t.Helper()
 	metrics := prometheus.NewPedanticRegistry()
-	metrics.MustRegister(s.Gauge())
+	metrics.MustRegister(s.gauge)
 	families, err := metrics.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +144,7 @@ func TestVerdictIsComputedOnlyForReadersAndLessOftenIfItIsSlow(t *testing.T) {
 		if s.computed != 0 {
 			t.Errorf("%d verdicts were computed without a reader", s.computed)
 		}
-		s.cost = time.Second
+		s.cost = time.Second / 2
 		for range 60 {
 			s.Get(t.Context())
 			time.Sleep(time.Second)
@@ -162,8 +164,7 @@ func TestHungServerBlocksNeitherScrapesNorLocalProblems(t *testing.T) {
 		s.Get(t.Context())
 		s.expectProblems(t, "silent//b:7946")
 		loseAgent(&s.local, "web-1")
-		time.Sleep(time.Second)
-		s.Get(t.Context())
+		time.Sleep(time.Minute) // A rare scrape waits for the new verdict.
 		s.expectProblems(t, "silent//b:7946", "no_agent//web-1")
 	})
 }
