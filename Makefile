@@ -2,7 +2,7 @@
 # e2e/README.md describe the other targets.
 
 .PHONY: demo release test test-all check test-long test-clients compat build envoy setup lint bench bench-against \
-	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots soak sim
+	bench-peers bench-fanout bench-gossip bench-dns bench-agents bench-idle fuzz audit assumptions screenshots soak sim
 
 demo: build envoy
 	bin/rollcall demo $(ARGS)
@@ -112,6 +112,12 @@ bench-gossip:
 # Measures what the agents of many machines cost an EDS server, for example with ARGS="-machines 1000 -endpoints 100".
 bench-agents: build
 	go run ./eds/internal/bench/agents $(ARGS)
+
+# Measures the CPU time of rollcall and Envoy on one idle machine with ten sites. Needs root and micromamba.
+bench-idle: build envoy
+	scripts/setup.sh long
+	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,long -run ^TestBenchIdleMachine -count=1 -v $(ARGS)" \
+		scripts/test.sh ./e2e/containers
 
 # Compares the DNS server with CoreDNS, using the same records.
 bench-dns:
