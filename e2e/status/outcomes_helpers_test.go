@@ -42,9 +42,13 @@ func behaveAsAsked(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// startApp returns the address of a new HTTP server.
+// startApp returns the address of a new server for HTTP/1.1 and HTTP/2.
 func startApp(h *harness.Fleet, app http.HandlerFunc) string {
-	server := httptest.NewServer(app)
+	server := httptest.NewUnstartedServer(app)
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
 	h.T.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()

@@ -18,19 +18,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Each service has its own kind of traffic, and only two of them have an outage.
+// Each service has its own kind of traffic, and only three of them have an outage.
 func TestLongOnlyOutagesOfCallersAreProblems(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	server := h.AddEDS()
 	app := startApp(h, behaveAsAsked)
-	answeredBefore := []string{"errors", "hangs", "burst", "websockets", "events", "polls", "cancelled"}
+	answeredBefore := []string{"errors", "hangs", "lopsided", "burst", "websockets", "events", "polls", "cancelled"}
 	services := append([]string{"abandoned", "crawled"}, answeredBefore...)
 	for _, service := range services {
 		addService(h, service, app)
 	}
 	addService(h, "retried", app, localfleet.LoopbackAddr(harness.FreePort(t)))
 	h.AddDynamicEnvoy(envoy.DeltaADS, "--node-id", "edge", "--server", h.Addresses.HTTP)
+	other := h.AddExtraEnvoy(h.Addresses, envoy.GRPC, "--service", "lopsided", "--server", h.Addresses.HTTP)
 	stopped := h.AddExtraEnvoy(h.Addresses, envoy.GRPC, "--service", "polls", "--server", h.Addresses.HTTP)
 	callAtOnce(stopped.Fleet, 1, "polls", "/", http.StatusOK)
 	for _, service := range answeredBefore {
@@ -41,10 +42,10 @@ func TestLongOnlyOutagesOfCallersAreProblems(t *testing.T) {
 	}
 	must.NoError(t, syscall.Kill(stopped.PID, syscall.SIGTERM))
 
-	traffic := &mixedTraffic{Fleet: h, api: apiAt(h, h.Addresses), began: time.Now()}
+	traffic := &mixedTraffic{Fleet: h, other: other.Fleet, api: apiAt(h, h.Addresses), began: time.Now()}
 	t.Cleanup(traffic.calls.Wait)
 	var outages map[string]client.Finding
-	for len(outages) < 2 || time.Since(traffic.began) < 70*time.Second { // The quiet cases get a whole window.
+	for len(outages) < 3 || time.Since(traffic.began) < 70*time.Second { // The quiet cases get a whole window.
 		outages = traffic.runForASecond()
 		if time.Since(traffic.began) > 3*harness.Timeout {
 			t.Fatalf("the outages are %+v", outages)
@@ -68,7 +69,7 @@ func TestLongOnlyOutagesOfCallersAreProblems(t *testing.T) {
 	}
 
 	h.Rollcall("dismiss", "failing", "--service", "errors")
-	h.Rollcall("dismiss", "unanswered", "--service", "hangs")
+	h.Rollcall("dismiss", "unanswered")
 	if left := traffic.runForASecond(); len(left) > 0 {
 		t.Errorf("after the dismissals, the outages are %+v", left)
 	}
@@ -77,6 +78,7 @@ func TestLongOnlyOutagesOfCallersAreProblems(t *testing.T) {
 // mixedTraffic sends each service its kind of requests.
 type mixedTraffic struct {
 	*harness.Fleet
+	other   *harness.Fleet // A second Envoy.
 	api     *client.Client
 	began   time.Time
 	seconds int
@@ -92,6 +94,8 @@ func (m *mixedTraffic) runForASecond() map[string]client.Finding {
 	const impatient, patient = 2 * time.Second, harness.Timeout
 	m.start("errors", "/error", patient)
 	m.start("hangs", "/hang", impatient)
+	m.start("lopsided", "/hang", impatient)
+	m.calls.Go(func() { call(m.other, "lopsided", "/", patient) })
 
 	m.OpenWebSocket("websockets")
 	m.start("events", "/events", patient)
@@ -117,7 +121,7 @@ func (m *mixedTraffic) runForASecond() map[string]client.Finding {
 	outages := make(map[string]client.Finding)
 	for _, f := range must.Get(m.api.Status(harness.Context(m.T)))(m.T).Value.Problems {
 		switch {
-		case slices.Contains([]string{"failing errors", "unanswered hangs"}, f.Kind+" "+f.Service):
+		case slices.Contains([]string{"failing errors", "unanswered hangs", "unanswered lopsided"}, f.Kind+" "+f.Service):
 			outages[f.Service] = f
 		case f.Kind == "failing", f.Kind == "unanswered", f.Service == "crawled":
 			m.T.Fatalf("false alarm: %s", f.Text)

@@ -24,6 +24,7 @@ func TestEachServerCountsWhatCallersGotOnce(t *testing.T) {
 		addService(p.Fleet, service, app)
 	}
 	addService(p.Fleet, "refusing", localfleet.LoopbackAddr(harness.FreePort(t)))
+	p.Rollcall("protocol", p.Service, "h2") // A static bootstrap keeps HTTP/1.1, so the test covers both.
 	p.AwaitServed("refusing", 1)
 
 	// The machine has two Envoys with the same node ID. The second is the oldest version, and has a static bootstrap.
@@ -49,7 +50,7 @@ func TestEachServerCountsWhatCallersGotOnce(t *testing.T) {
 		awaitCallers(p.Fleet, server, "refusing", hasCounts(4, 4, 0))
 		awaitCallers(p.Fleet, server, "slow", func(c client.Callers) bool { return c.MedianMillis > 250 && c.P95Millis < 5000 })
 	}
-	p.AwaitWords(p.Service+" merge 1 of 1 1 30 6 4 ", "services")
+	p.AwaitWords(p.Service+" merge 1 of 1 2 30 6 4 ", "services")
 	p.AwaitWords("cache merge 1 of 1 1 - - - - -", "services")
 
 	// The WebSocket keeps the old generation running and reporting alongside the new one.

@@ -22,6 +22,9 @@ type outcomeMeter struct {
 	serviceOf map[string]string // See Options.ServiceOf.
 	sequence  uint64
 	reported  map[string]baseline // By cluster.
+
+	counters map[string]clusterCounters // Those of the previous sample.
+	isIdle   bool                       // Whether the previous sample had nothing to report, not even the latency of earlier responses.
 }
 
 // baseline is how much of a cluster's statistics has been reported.
@@ -41,8 +44,14 @@ func (m *outcomeMeter) measure(ctx context.Context, admin adminClient) *client.E
 	if err != nil {
 		return nil
 	}
-	latencies, _ := admin.readLatencies(ctx) // After an error, a later report catches up on the latency.
-	return m.advance(counters, latencies)
+	if m.isIdle && maps.Equal(counters, m.counters) {
+		return nil
+	}
+	latencies, err := admin.readLatencies(ctx) // After an error, a later report catches up on the latency.
+	outcomes := m.advance(counters, latencies)
+	m.counters = counters
+	m.isIdle = outcomes == nil && err == nil
+	return outcomes
 }
 
 func (m *outcomeMeter) advance(counters map[string]clusterCounters, latencies map[string]histogram) *client.EnvoyOutcomes {

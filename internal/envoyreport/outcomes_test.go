@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -29,7 +30,9 @@ cluster.xds_cluster.upstream_rq_total: 2
 `,
 		"Histograms": "cluster.shop.eu.upstream_rq_time: B0.5(0,2) B1(0,2)" + strings.Repeat(" B5(1,9)", latencyBuckets-2),
 	}
+	var queries atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		queries.Add(1)
 		io.WriteString(w, stats[r.FormValue("type")])
 	}))
 	defer server.Close()
@@ -44,6 +47,11 @@ cluster.xds_cluster.upstream_rq_total: 2
 	}
 	if got := meter.measure(t.Context(), admin); got != nil {
 		t.Errorf("without new requests, the outcomes are %+v", got)
+	}
+	queries.Store(0)
+	meter.measure(t.Context(), admin)
+	if n := queries.Load(); n != 1 {
+		t.Errorf("an idle Envoy got %d queries, want only the one for its counters", n)
 	}
 }
 

@@ -29,20 +29,23 @@ func (r Record) restored(now time.Time) Record {
 	return r
 }
 
-// judge returns the record after another interval. A window is partial if it reaches back to before the server started.
-// It may then have too few requests to confirm a problem, so only successful responses end one.
-func (r Record) judge(now time.Time, w window, isPartial bool, maxFailed float64) Record {
+// judge returns the record after the given number of intervals since the server started. Until those fill the window, it
+// may have too few requests to confirm a problem, so only successful responses end one. Even they do not at first, because
+// the Envoy with the problem may have yet to report.
+func (r Record) judge(now time.Time, w window, envoys suspects, intervals int, maxFailed float64) Record {
 	r.HasAnswered = r.HasAnswered || w.isAnswering()
 	judgesErrors := maxFailed > 0
 	isFailing := judgesErrors && w.isFailing(maxFailed)
-	isUnanswered := r.HasAnswered && w.isUnanswered()
+	isUnanswered := r.HasAnswered && (w.isUnanswered() || envoys.findUnanswered() != nil)
 	if isFailing || isUnanswered {
 		r.ConfirmedAt = now.Truncate(time.Minute)
 	}
 
+	isPartial := intervals <= windowIntervals // The first interval began before the server did.
 	recent := w.latest(recoveryIntervals).sum()
-	mayBeFailing := judgesErrors && isPartial && (recent.responses == 0 || recent.failsAtLeast(maxFailed))
-	mayBeUnanswered := isPartial && (recent.responses == 0 || recent.isMostlyUnanswered())
+	isUnknown := recent.responses == 0 || intervals <= recoveryIntervals
+	mayBeFailing := judgesErrors && isPartial && (isUnknown || recent.failsAtLeast(maxFailed))
+	mayBeUnanswered := isPartial && (isUnknown || recent.isMostlyUnanswered() || len(envoys) > 0)
 	r.FailingSince = nextSince(r.FailingSince, now, isFailing, mayBeFailing)
 	r.UnansweredSince = nextSince(r.UnansweredSince, now, isUnanswered, mayBeUnanswered)
 	return r

@@ -2,7 +2,7 @@
 // they mostly get errors or no answer. Latency is shown but never judged, and nothing here affects traffic.
 //
 // Every EDS server receives every Envoy's reports, so each has the figures of the whole fleet. They must never be added
-// across servers. A service takes a fixed amount of memory, however many Envoys report on it.
+// across servers. A service takes a limited amount of memory, however many Envoys report on it.
 package outcomes
 
 import (
@@ -35,19 +35,19 @@ type Tracker struct {
 }
 
 type service struct {
-	open   interval // Collects the reports until CloseInterval.
-	closed [windowIntervals]interval
-	total  counts // All closed intervals since the server started.
-	record Record
+	recentIntervals // Summed over all Envoys.
+	suspects        suspects
+	total           counts // All closed intervals since the server started.
+	record          Record
 }
 
-func (s *service) window() window { return s.closed[:] }
+func newService(record Record) *service { return &service{record: record, suspects: make(suspects)} }
 
 // New returns a Tracker that continues from the records that were saved before a restart.
 func New(now time.Time, saved map[string]Record, opts Options) *Tracker {
 	t := &Tracker{opts: opts, services: make(map[string]*service), saved: saved}
 	for name, record := range saved {
-		t.services[name] = &service{record: record.restored(now)}
+		t.services[name] = newService(record.restored(now))
 	}
 	return t
 }
@@ -61,10 +61,13 @@ func (t *Tracker) Add(envoy string, reported map[string]client.OutcomeCounts) {
 		if _, known := snap.Find(name); !known {
 			continue
 		}
-		if t.services[name] == nil {
-			t.services[name] = new(service)
+		s := t.services[name]
+		if s == nil {
+			s = newService(Record{})
+			t.services[name] = s
 		}
-		t.services[name].open.addReport(envoy, countsOf(c))
+		s.open.addReport(envoy, countsOf(c))
+		s.suspects.addReport(envoy, countsOf(c))
 	}
 }
 
@@ -75,7 +78,6 @@ func (t *Tracker) CloseInterval(now time.Time) map[string]client.Callers {
 	defer t.mu.Unlock()
 	t.dropServices(t.opts.Snapshot())
 	t.closedIntervals++
-	isPartial := t.closedIntervals <= windowIntervals // The first interval began before the server did.
 	figures := make(map[string]client.Callers)
 	records := make(map[string]Record, len(t.saved))
 	for name, s := range t.services {
@@ -83,10 +85,9 @@ func (t *Tracker) CloseInterval(now time.Time) map[string]client.Callers {
 			figures[name] = s.open.view()
 		}
 		s.total.add(s.open.counts)
-		copy(s.closed[:], s.closed[1:])
-		s.closed[windowIntervals-1] = s.open
-		s.open = interval{}
-		s.record = s.record.judge(now, s.window(), isPartial, t.opts.MaxFailed)
+		s.closeInterval()
+		s.suspects.closeInterval()
+		s.record = s.record.judge(now, s.window(), s.suspects, t.closedIntervals, t.opts.MaxFailed)
 		if s.record != (Record{}) {
 			records[name] = s.record
 		}

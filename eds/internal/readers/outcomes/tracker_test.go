@@ -97,7 +97,8 @@ func TestOnlyLastingTroubleForManyCallersIsAProblem(t *testing.T) {
 		"a burst spans two reports":        {0.1, phases{times(2, got(0, 900, 0)), times(5, works)}, "......."},
 		"the flag allows more than half":   {0.8, phases{times(7, got(3, 7, 0))}, "......."},
 		"the flag turns errors off":        {-1, phases{times(7, fails)}, "......."},
-		"some fail and the others hang":    {0.1, phases{times(6, got(0, 4, 6))}, "....FF"},
+		"some fail and the others hang":    {0.1, phases{times(2, works), times(5, got(0, 3, 7))}, ".....UU"},
+		"a few errors among idle polls":    {0.1, phases{times(7, got(2, 4, 30))}, "......."},
 		"a hang begins and ends":           {0.1, phases{times(2, got(900, 0, 0)), times(5, hangs), times(1, works)}, ".....UU."},
 		"a hang with a lost report":        {0.1, phases{times(2, works), times(2, hangs, hangs, idle, hangs)}, "......UUUU"},
 		"18 requests hang":                 {0.1, phases{times(2, works), times(7, got(0, 0, 3))}, "........."},
@@ -119,7 +120,7 @@ func TestARestartForgetsNoOutage(t *testing.T) {
 			want     string
 		}{
 			"it continues":             {time.Minute, bad, "XXXXXXXX"},
-			"it has ended":             {time.Minute, got(4, 0, 0), "X......."},
+			"it has ended":             {time.Minute, got(4, 0, 0), "XX......"},
 			"its callers have left":    {time.Minute, idle, "XXXXXX.."},
 			"the server was long gone": {time.Hour, bad, ".....XXX"},
 		} {
@@ -153,6 +154,36 @@ func TestOnlyAFewRequestsWithErrorsAreTooQuietToJudge(t *testing.T) {
 		if isTooQuiet := f.Verdict().TooQuiet["shop"]; isTooQuiet != tt.want {
 			t.Errorf("%+v: got %t", tt, isTooQuiet)
 		}
+	}
+}
+
+func TestAHangAtOneEnvoyIsAProblemWhileOthersAnswer(t *testing.T) {
+	f := newFixture(0.1)
+	var verdicts strings.Builder
+	playAlongsideOthers := func(intervals int, edge client.OutcomeCounts) {
+		for range intervals {
+			f.Add("busy", map[string]client.OutcomeCounts{"shop": got(500, 0, 9)})
+			for i := range 2 * maxSuspects {
+				f.Add(fmt.Sprint("quiet", i), map[string]client.OutcomeCounts{"shop": got(0, 0, 1)})
+			}
+			verdicts.WriteString(f.play(times(1, edge)))
+		}
+	}
+	playAlongsideOthers(5, got(0, 0, 10))
+	if o := f.Verdict().Outages; len(o) != 1 || o[0].Unanswered.Requests != 50 || !slices.Equal(o[0].Unanswered.Envoys, []string{"edge"}) {
+		t.Errorf("the outages are %+v", o)
+	}
+	f.restartAfter(time.Second)
+	playAlongsideOthers(7, got(0, 0, 10))
+	playAlongsideOthers(3, got(10, 0, 0))
+	if want := "...UUUUUUUUU..."; verdicts.String() != want || len(f.services["shop"].suspects) > 0 {
+		t.Errorf("the verdicts are %s, want %s, and the suspects %v", &verdicts, want, f.services["shop"].suspects)
+	}
+	for i := range 100 {
+		f.Add(fmt.Sprint(i), map[string]client.OutcomeCounts{"shop": got(0, 0, 10)})
+	}
+	if n := len(f.services["shop"].suspects); n != maxSuspects {
+		t.Errorf("%d Envoys are followed", n)
 	}
 }
 

@@ -53,15 +53,19 @@ func (s *service) isTooQuiet() bool {
 }
 
 func (s *service) describeOutage(name string) Outage {
-	callers := s.window().sum().view()
+	all, hung := s.window(), s.suspects.findUnanswered()
+	if hung == nil || all.isUnanswered() {
+		hung = all
+	}
+	callers, waiting := all.sum().view(), hung.sum().view()
 	o := Outage{
 		Service:    name,
 		Failing:    Symptom{Since: s.record.FailingSince, Requests: callers.Requests, Affected: callers.ServerErrors},
-		Unanswered: Symptom{Since: s.record.UnansweredSince, Requests: callers.Requests, Affected: callers.Unanswered},
+		Unanswered: Symptom{Since: s.record.UnansweredSince, Requests: waiting.Requests, Affected: waiting.Unanswered},
 	}
-	for _, in := range s.window() {
-		o.Failing.Envoys = addNames(o.Failing.Envoys, in.withErrors...)
-		o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, in.withUnanswered...)
+	for i := range windowIntervals {
+		o.Failing.Envoys = addNames(o.Failing.Envoys, all[i].withErrors...)
+		o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, hung[i].withUnanswered...)
 	}
 	return o
 }

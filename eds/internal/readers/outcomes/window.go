@@ -52,6 +52,20 @@ func addNames(set []string, names ...string) []string {
 	return set[:min(len(set), MaxNamedEnvoys+1)]
 }
 
+// recentIntervals holds the intervals of the last minute, and the one that is under way.
+type recentIntervals struct {
+	open   interval
+	closed [windowIntervals]interval
+}
+
+func (r *recentIntervals) closeInterval() {
+	copy(r.closed[:], r.closed[1:])
+	r.closed[windowIntervals-1] = r.open
+	r.open = interval{}
+}
+
+func (r *recentIntervals) window() window { return r.closed[:] }
+
 // window is a service's latest intervals, oldest first.
 type window []interval
 
@@ -78,14 +92,16 @@ func reachesShare(part, whole uint64, share float64) bool {
 }
 
 func (c counts) failsAtLeast(share float64) bool {
-	return reachesShare(c.serverErrors, c.responses, share)
+	return reachesShare(c.serverErrors, max(c.requests, c.responses), share)
 }
 
+// isMostlyUnanswered counts a minority of errors towards the share, because a service that fails some callers and leaves the
+// others waiting would otherwise be neither problem.
 func (c counts) isMostlyUnanswered() bool {
-	return reachesShare(c.unanswered(), c.requests, unansweredShare)
+	return c.unanswered() > c.serverErrors && reachesShare(c.unanswered()+c.serverErrors, c.requests, unansweredShare)
 }
 
-// isFailing reports whether too many of the responses are server errors. The first case that applies wins:
+// isFailing reports whether too many requests get server errors. The first case that applies wins:
 //
 //	The window has                                                     Failing
 //	fewer than minAffected errors                                      no

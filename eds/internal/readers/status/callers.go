@@ -21,13 +21,15 @@ func (s *statusBuilder) checkCallers(in Input) {
 			continue
 		}
 		if !o.Failing.Since.IsZero() {
-			f := s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response")
+			f := dismissible(finding.KindFailing, s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response"))
 			s.failingCallers[o.Service] = f
 			s.Problems = append(s.Problems, f)
 		}
 		if !o.Unanswered.Since.IsZero() {
 			f := s.describeSymptom(finding.KindUnanswered, &svc, o.Unanswered, "no answer")
-			f.Text += "; dismiss this only if they are idle long polls, because that is permanent"
+			f.Dismiss = client.Subject{Kind: f.Kind, Service: f.Service}
+			// The dismissal is not offered as the next step, because it would hide every later hang too.
+			f.Text += "; if they are only idle long polls, turn this off for good with `" + finding.DismissCommand(f.Dismiss) + "`"
 			s.Problems = append(s.Problems, f)
 		}
 	}
@@ -50,14 +52,21 @@ func (s *statusBuilder) describeSymptom(
 			svc.Name, symptom.Affected, symptom.Requests, result, nameReporters(symptom.Envoys)),
 	}
 	if symptom.Affected == 0 {
-		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, and it has seen no success since",
+		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, which has yet to confirm a recovery",
 			svc.Name, result)
 	}
 	if svc.HasShutDown() {
 		f.Text += "; its last endpoint was stopped"
 		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}
-	return dismissible(kind, f)
+	return f
+}
+
+// mayBeOneCrawler reports whether a service has so few requests that one crawler could cause all of its errors. It checks the
+// load reports too, because they include the clients that report no outcomes.
+func mayBeOneCrawler(in Input, service string) bool {
+	const busyAttempts = 10 // Within 5 to 10 seconds.
+	return in.Outcomes.TooQuiet[service] && in.Traffic[service].Requests.Done < busyAttempts
 }
 
 func nameReporters(envoys []string) string {

@@ -100,4 +100,8 @@ func TestAnEndpointThatFailsOnlyACrawlerIsANote(t *testing.T) {
 	if s := Evaluate(in); len(s.Problems) > 0 || len(s.Notes) != 1 || !strings.Contains(s.Notes[0].Text, "Envoy edge") {
 		t.Errorf("the problems are %+v, and the notes %+v", s.Problems, s.Notes)
 	}
+	in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 30, Failed: 30}}}
+	if problems := Evaluate(in).Problems; len(problems) != 1 {
+		t.Errorf("with a busy client that reports no outcomes, the problems are %+v", problems)
+	}
 }

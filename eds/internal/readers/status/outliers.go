@@ -58,7 +58,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 				ending += "; requests from other Envoys succeed, so check the network and the firewalls in between"
 			}
 			f := s.describeFailingEndpoint(svc.Name, addr, paths[addr].Nodes, ending)
-			if in.Outcomes.TooQuiet[svc.Name] {
+			if mayBeOneCrawler(in, svc.Name) {
 				notes++
 				s.addNote(notes, finding.KindFailsRequests, f)
 				continue
