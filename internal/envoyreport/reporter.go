@@ -104,7 +104,7 @@ type reporter struct {
 	process  string
 	samples  window
 	meter    *outcomeMeter
-	outcomes *client.EnvoyOutcomes // Those of the latest sample, or nil.
+	outcomes *client.EnvoyOutcomes // Those that have yet to be sent, or nil.
 	denials  map[string]denial     // The latest one from each server.
 }
 
@@ -186,6 +186,7 @@ func (r *reporter) sendToAll(ctx context.Context, timeout time.Duration, exit *c
 		Exit:     exit,
 		Outcomes: r.outcomes,
 	}
+	r.outcomes = nil // A server that has restarted would count them again if the report of an exit repeated them.
 	servers := r.Servers()
 	errs := make([]error, len(servers))
 	var sending sync.WaitGroup

@@ -29,7 +29,8 @@ func (s *statusBuilder) checkCallers(in Input) {
 			f := s.describeSymptom(finding.KindUnanswered, &svc, o.Unanswered, "no answer")
 			f.Dismiss = client.Subject{Kind: f.Kind, Service: f.Service}
 			// The dismissal is not offered as the next step, because it would hide every later hang too.
-			f.Text += "; if they are only idle long polls, turn this off for good with `" + finding.DismissCommand(f.Dismiss) + "`"
+			f.Text += "; the application may be hung, so check its log or restart it; " +
+				"if these are only idle long polls, turn this off for good with `" + finding.DismissCommand(f.Dismiss) + "`"
 			s.Problems = append(s.Problems, f)
 		}
 	}
