@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // openRoster loads the other EDS servers that this one has seen running. The component saves changes to them.
@@ -18,8 +19,9 @@ func openRoster(base *baseParts, pool *gossip.Pool) (*roster.Roster, component, 
 		return nil, component{}, err
 	}
 	opts := roster.Options{
-		Self:    base.self.ID,
-		Members: pool.Members,
+		Self:       base.self.ID,
+		Members:    pool.Members,
+		MachineTag: agentproto.TagMachine,
 		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
 			return base.dismissals.Current().Covers(string(finding.KindServerUnreachable), "", address.String(), lastContact)
 		},

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // Missing is a server that should be running, but is lost or has shut down.
@@ -69,7 +68,7 @@ func (r *Roster) trackStopped(now time.Time, list List, numActive int) {
 }
 
 // agentsAlongside returns the machine names of the live agents that have the IP address of one of the servers.
-func agentsAlongside(servers, pool []*fleet.Member) map[netip.Addr]string {
+func agentsAlongside(servers, pool []*fleet.Member, machineTag string) map[netip.Addr]string {
 	names := make(map[netip.Addr]string, len(servers))
 	for _, m := range servers {
 		names[m.Gossip.Addr()] = ""
@@ -79,7 +78,7 @@ func agentsAlongside(servers, pool []*fleet.Member) map[netip.Addr]string {
 			continue
 		}
 		if _, hasServer := names[m.Gossip.Addr()]; hasServer {
-			names[m.Gossip.Addr()] = m.Endpoint.Tags[agentproto.TagMachine]
+			names[m.Gossip.Addr()] = m.Endpoint.Tags[machineTag]
 		}
 	}
 	return names

@@ -53,6 +53,7 @@ type Options struct {
 	JoinedAs func(netip.Addr) (name string, isJoined bool)
 	// IsStopDismissed reports whether an operator has said that a server which shut down at that time will not return.
 	IsStopDismissed func(address netip.AddrPort, stoppedAt time.Time) bool
+	MachineTag      string // The tag in which an agent gives the name of its machine.
 	// Save stores the records by server ID, and Saved holds what it stored before a restart.
 	Save  func(map[string]Record)
 	Saved map[string]Record
@@ -191,7 +192,7 @@ func (r *Roster) serversInPool() []*fleet.Member {
 			r.poolServers = append(r.poolServers, m)
 		}
 	}
-	r.agentNames = agentsAlongside(r.poolServers, pool)
+	r.agentNames = agentsAlongside(r.poolServers, pool, r.opts.MachineTag)
 	return r.poolServers
 }
 

@@ -43,6 +43,7 @@ func (w *world) restart() {
 		},
 		JoinedAs:        func(addr netip.Addr) (string, bool) { return "web", w.isJoined && addr != w.revoked && addr != w.left },
 		IsStopDismissed: func(_ netip.AddrPort, stoppedAt time.Time) bool { return !stoppedAt.After(w.dismissedThrough) },
+		MachineTag:      "machine",
 		Saved:           w.disk,
 		Save: func(records map[string]roster.Record) {
 			w.disk = records
