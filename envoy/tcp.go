@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
@@ -37,6 +38,11 @@ func (o Options) checkTCP() error {
 		}
 		if err := fleet.CheckService(l.Service); err != nil {
 			return fmt.Errorf("tcp listener %s: %w", addr, err)
+		}
+		if o.Listener.String() == calls.Listener {
+			if err := calls.CheckTCP(addr); err != nil {
+				return err
+			}
 		}
 		for _, other := range taken {
 			if overlap(addr, other) {

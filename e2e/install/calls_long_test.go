@@ -161,6 +161,11 @@ func (f callsFleet) runExample() {
 	f.worker.mentions(callSite+" -H 'Host: cart'", " 421")
 	f.worker.mentions("curl -sSi -H 'Host: cart' http://10.0.0.5/", " 308")
 	f.worker.sh("cd api; rollcall replace api --compose --settle 100ms")
+
+	// A database on an unguarded address is refused, and the running Envoy carries on.
+	f.worker.sh("cd /etc/rollcall/calls; sed -i.good s/169.254.80.81/0.0.0.0/ envoy.yaml; ! systemctl reload rollcall-calls")
+	f.worker.awaitSuccess("journalctl -u rollcall-calls | grep 'use 169.254.80.81:6379'")
+	f.worker.sh("cd /etc/rollcall/calls; mv envoy.yaml.good envoy.yaml")
 	f.worker.mentions(callSite, "visit 3")
 }
 

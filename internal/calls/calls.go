@@ -4,11 +4,18 @@
 // The addresses are link-local and the same on every machine, so one Compose file works everywhere, without a DNS server.
 package calls
 
+import (
+	"fmt"
+	"net/netip"
+)
+
 const (
 	// Unit runs the Envoy. Whether it is enabled is the only record of whether calls are turned on.
 	Unit = "rollcall-calls"
 	// NetworkUnit holds the addresses, and the firewall rules that keep other machines away from them.
 	NetworkUnit = "rollcall-calls-network"
+	// NodeID tells this Envoy from the machine's other one.
+	NodeID = "calls"
 
 	// IP is the address for HTTP and gRPC. The firewall rules redirect all of its TCP ports to Listener.
 	IP = "169.254.80.80"
@@ -19,3 +26,13 @@ const (
 	// Admin is the address of the Envoy's admin interface.
 	Admin = "127.0.0.1:9911"
 )
+
+// CheckTCP returns an error unless this Envoy can safely forward TCP connections from addr. Other machines could reach most
+// addresses, and connections to IP would end up at Listener.
+func CheckTCP(addr netip.AddrPort) error {
+	if addr.Addr().String() == DatabaseIP || addr.Addr().IsLoopback() {
+		return nil
+	}
+	return fmt.Errorf("tcp listener %s: the Envoy for calls forwards TCP only from %s or loopback: use %[2]s:%d",
+		addr, DatabaseIP, addr.Port())
+}

@@ -111,6 +111,11 @@ func (p *plan) addCalls(m machine) error {
 	if !m.calls.hasEnvoy && !m.units[calls.Unit].IsRunning {
 		errs = append(errs, fmt.Errorf("--calls: %w", errNoEnvoy))
 	}
+	for _, addr := range m.calls.tcpAddresses() {
+		if err := calls.CheckTCP(addr); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", callsPath, err))
+		}
+	}
 	if m.units[calls.NetworkUnit].IsMasked {
 		errs = append(errs, maskedError(calls.NetworkUnit))
 	}
@@ -120,6 +125,17 @@ func (p *plan) addCalls(m machine) error {
 	p.notes = append(p.notes, m.calls.notes()...)
 	ports := map[string]netip.AddrPort{"admin": callsAdmin, "listen": callsListener}
 	return errors.Join(append(errs, p.add(m, step{unit: calls.Unit}, p.isFounding, ports))...)
+}
+
+// tcpAddresses returns the addresses of the file's tcp entries. It leaves malformed entries for Envoy's unit to report.
+func (f callsFacts) tcpAddresses() (addrs []netip.AddrPort) {
+	for entry := range strings.SplitSeq(strings.Join(f.config.settings["tcp"], ","), ",") {
+		text, _, _ := strings.Cut(entry, "=")
+		if addr, err := netip.ParseAddrPort(strings.TrimSpace(text)); err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 func (f callsFacts) notes() []string {
@@ -134,11 +150,9 @@ func (f callsFacts) notes() []string {
 		return notes
 	}
 	var rules []string
-	for _, entry := range append([]string{calls.Listener}, f.config.settings["tcp"]...) {
-		address, _, _ := strings.Cut(entry, "=")
-		// A rule for any other address would let other machines in.
-		if ip, port, _ := strings.Cut(address, ":"); ip == calls.IP || ip == calls.DatabaseIP {
-			rules = append(rules, fmt.Sprintf("ufw allow proto tcp to %s port %s", ip, port))
+	for _, addr := range append([]netip.AddrPort{callsListener}, f.tcpAddresses()...) {
+		if !addr.Addr().IsLoopback() {
+			rules = append(rules, fmt.Sprintf("ufw allow proto tcp to %s port %d", addr.Addr(), addr.Port()))
 		}
 	}
 	return append(notes, "ufw is active, and blocks calls from containers until you allow them. Other machines stay "+

@@ -19,10 +19,11 @@ func machineForCalls() machine {
 
 func TestCallsAreRefusedWhereTheyCannotWork(t *testing.T) {
 	for want, change := range map[string]func(*machine){
-		"has the role operator": func(m *machine) { m.role = joinclient.Operator },
-		"port 18080 is in use":  func(m *machine) { m.listeners = []listener{{addr: netip.MustParseAddrPort("0.0.0.0:18080")}} },
-		"port 9911 is in use":   func(m *machine) { m.listeners = []listener{{addr: callsAdmin}} },
-		"network is masked":     func(m *machine) { m.units = map[string]systemd.UnitStatus{calls.NetworkUnit: {IsMasked: true}} },
+		"has the role operator":  func(m *machine) { m.role = joinclient.Operator },
+		"port 18080 is in use":   func(m *machine) { m.listeners = []listener{{addr: netip.MustParseAddrPort("0.0.0.0:18080")}} },
+		"port 9911 is in use":    func(m *machine) { m.listeners = []listener{{addr: callsAdmin}} },
+		"use 169.254.80.81:6379": func(m *machine) { m.calls.config = fileWith(t, "tcp: [169.254.80.80:6379=cache]") },
+		"network is masked":      func(m *machine) { m.units = map[string]systemd.UnitStatus{calls.NetworkUnit: {IsMasked: true}} },
 	} {
 		m := machineForCalls()
 		change(&m)
@@ -43,7 +44,7 @@ func TestCallsGetAnAgentWithoutAContainerEngine(t *testing.T) {
 }
 
 func TestUFWRulesOpenOnlyTheGuardedAddresses(t *testing.T) {
-	facts := callsFacts{hasUFW: true, config: fileWith(t, "tcp: [169.254.80.81:6379=cache, 10.0.0.5:5432=db]")}
+	facts := callsFacts{hasUFW: true, config: fileWith(t, "tcp: [169.254.80.81:6379=cache, 127.0.0.1:5432=db]")}
 	notes := strings.Join(facts.notes(), "\n")
 	if !strings.HasSuffix(notes, "to 169.254.80.80 port 18080\n    ufw allow proto tcp to 169.254.80.81 port 6379") {
 		t.Errorf("the notes are:\n%s", notes)

@@ -94,7 +94,7 @@ func decide(request Request, m machine) (p plan, err error) {
 	case mayRunAgent && m.willHaveCalls(request):
 		errs = append(errs, p.addAgent(m))
 		p.notes = append(p.notes, "There is no container engine, but the agent runs to report on the Envoy for calls.")
-	case mayRunAgent:
+	case mayRunAgent && !m.units[agentUnit].IsEnabled:
 		p.notes = append(p.notes, "There is no container engine, so the agent is not enabled. If you need it, install "+
 			"Docker or enable podman.socket, and run rollcall init again.")
 	}
