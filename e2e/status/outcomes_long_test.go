@@ -53,7 +53,8 @@ func TestLongOnlyOutagesOfCallersAreProblems(t *testing.T) {
 	}
 	for _, f := range outages {
 		t.Logf("after %s: %s", f.Since.Sub(traffic.began).Round(time.Second), f.Text)
-		harness.AssertContains(t, f.Text, "Envoy edge@"+h.Addresses.Listener)
+		harness.AssertContains(t, f.Text, "Envoy edge on ")
+		harness.AssertContains(t, f.Text, "("+h.Addresses.Listener+")")
 	}
 	for _, service := range append(services, "retried") { // No service was quiet for lack of reports.
 		awaitCallers(h, h.Addresses, service, func(c client.Callers) bool { return c.Requests >= 5 })

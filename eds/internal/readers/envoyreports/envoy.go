@@ -2,11 +2,13 @@ package envoyreports
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -80,6 +82,11 @@ type envoy struct {
 }
 
 func (e *envoy) hasExpired(now time.Time) bool { return now.Sub(e.reportedAt) >= exitWindow }
+
+// label returns a phrase for the texts of findings, such as "edge on web-3 (10.0.0.7:443)".
+func (e *envoy) label() string {
+	return fmt.Sprintf("%s (%s)", ledger.Label(sanitize.Name(e.node), e.machine), netip.AddrPortFrom(e.addr, e.listener.Port()))
+}
 
 func (e *envoy) newest() *process { return e.processes[len(e.processes)-1] }
 

@@ -31,7 +31,8 @@ func TestOutcomesCountOnceForEachProcess(t *testing.T) {
 	if err := f.try(time.Second, withRequests(neighbour, 2, 5)); err == nil {
 		t.Error("the report of an unknown Envoy was accepted")
 	}
-	if want := map[string]uint32{"edge@10.0.0.7:443": 111, "edge@10.0.0.7:80": 5}; !maps.Equal(f.requests, want) {
+	want := map[string]uint32{"edge on web-3 (10.0.0.7:443)": 111, "edge on web-3 (10.0.0.7:80)": 5}
+	if !maps.Equal(f.requests, want) {
 		t.Errorf("the requests are %v, want %v", f.requests, want)
 	}
 	for _, e := range f.envoys {

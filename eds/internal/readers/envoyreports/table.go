@@ -112,7 +112,7 @@ func (t *Table) Put(ctx context.Context, now time.Time, from netip.Addr, r clien
 	outcomes := e.findOrAddProcess(now, r.Process).takeOutcomes(&r)
 	changes := e.apply(now, r)
 	if len(outcomes) > 0 {
-		t.count(Name(e.view(now)), outcomes)
+		t.count(e.label(), outcomes)
 	}
 	if len(t.changes) < maxChanges {
 		t.changes = append(t.changes, changes...)

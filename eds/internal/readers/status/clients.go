@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -121,6 +122,9 @@ func describeClient(e ledger.Envoy) string {
 func clientName(e ledger.Envoy) string {
 	if e.Node == "" {
 		return "the Envoy at " + e.Peer
+	}
+	if e.Node == calls.NodeID { // Findings with the same name are merged, and users cannot choose this ID.
+		return "Envoy " + ledger.Label(e.Node, e.Host)
 	}
 	return "Envoy " + sanitize.Name(e.Node)
 }
