@@ -123,7 +123,7 @@ var catalogue = []Row{
 		Kind:  KindFailing,
 		Alert: Alert{"RollcallRequestsFail", Critical, time.Minute},
 		CausedBy: []Kind{
-			KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindStalled, KindPartition, KindSplit,
+			KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindStalled, KindPartition, KindSplit, KindSiteDown,
 		},
 		Overflow: Overflow{"services have a high error rate", "rollcall services"},
 	},
