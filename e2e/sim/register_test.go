@@ -163,11 +163,16 @@ func (w *world) deregister(a *app) bool {
 		if a.kind == throughConsul { // The response does not say whether the drain is complete.
 			r = request{server: r.server, method: http.MethodPut, path: "/v1/agent/service/deregister/" + a.consulID()}
 		}
+		sentAt := time.Now()
 		err := w.call(a.process, r)
 		w.tracef("%s deregisters at %s: %s %+v", a, nameOf(r.server), outcome(err), answer)
 		if err != nil {
 			a.nextServer++
 			continue
+		}
+		// Consul's requests identify no instance, so a registration that was still on its way is the later write.
+		if a.kind == throughConsul && a.registeredAt.After(sentAt) {
+			return w.deregister(a)
 		}
 		// A server that has lost the registration cannot tell this instance from an earlier one, which it may have.
 		mayBeUnknown := len(w.round.lostDisks) > 0 && len(a.write.holders) == 0
