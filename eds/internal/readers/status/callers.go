@@ -57,7 +57,8 @@ func (s *statusBuilder) describeSymptom(
 			svc.Name, result)
 	}
 	if svc.HasShutDown() {
-		f.Text += "; its last endpoint was stopped"
+		f.Text += "; its last endpoint was stopped, so start it again, and retire it only if it is gone for good"
+		f.Command = "rollcall history " + shellQuote(svc.Name)
 		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}
 	return f
