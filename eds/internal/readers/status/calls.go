@@ -20,7 +20,8 @@ func (s *statusBuilder) checkCalls(in Input) {
 			Name:  a.Name,
 			Since: a.CallsOutage.Since,
 			Text: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name; on that machine, "+
-				"run systemctl restart %s, or rollcall init --calls=false to turn calls off", a.Name, a.IP, calls.Unit),
+				"turn calls off with rollcall init --calls=false, or start %s again", a.Name, a.IP, calls.Unit),
+			Command: "rollcall init --calls",
 		})
 		if a.CallsOutage.Overdue {
 			s.addProblem(finding.KindCallsDown, f)
