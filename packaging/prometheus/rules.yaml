@@ -76,6 +76,14 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallenvoyfailing
+      - alert: RollcallCallsDown
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="calls_down"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallcallsdown
       - alert: RollcallMachineUnconfirmed
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="unconfirmed"})
@@ -310,14 +318,6 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallagentlostengine
-      - alert: RollcallCallsDown
-        expr: |-
-          max by (job, service, subject) (rollcall_problems{kind="calls_down"})
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
-          runbook: docs/alerts.md#rollcallcallsdown
       - alert: RollcallMachineCloned
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="cloned"})

@@ -3095,6 +3095,7 @@ components:
             - refounded
             - isolated
             - envoy
+            - calls_down
             - unconfirmed
             - drain_missed
             - zone
@@ -3123,7 +3124,6 @@ components:
             - partition
             - no_agent
             - no_engine
-            - calls_down
             - cloned
             - cut_off
             - refusing

@@ -27,6 +27,11 @@ var catalogue = []Row{
 		Overflow: Overflow{"Envoys keep exiting or cannot accept connections", "rollcall clients"},
 	},
 	{
+		Kind:     KindCallsDown,
+		Alert:    Alert{"RollcallCallsDown", Critical, time.Minute},
+		Overflow: Overflow{"machines have lost their Envoy for calls", "rollcall clients"},
+	},
+	{
 		Kind:     KindUnconfirmed,
 		Alert:    Alert{"RollcallMachineUnconfirmed", Warning, 2 * time.Minute},
 		Overflow: Overflow{"machines have endpoints that no agent has confirmed", "rollcall members"},
@@ -183,11 +188,6 @@ var catalogue = []Row{
 		Kind:     KindEngineLost,
 		Alert:    Alert{"RollcallAgentLostEngine", Warning, time.Minute},
 		Overflow: Overflow{"agents have lost their container engine", ""},
-	},
-	{
-		Kind:     KindCallsDown,
-		Alert:    Alert{"RollcallCallsDown", Critical, time.Minute},
-		Overflow: Overflow{"machines have lost their Envoy for calls", "rollcall clients"},
 	},
 	{
 		Kind:     KindClonedMachine,
