@@ -257,7 +257,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	second.refuses("rollcall init", "cannot fetch the fleet's settings")
 	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], false))
 	unused = slices.DeleteFunc(unused, func(c string) bool { return c == "rollcall init" })
-	second.mentions("rollcall init", "-p 10.0.0.6::8080", "rollcall.route=shop.example.org")
+	second.mentions("rollcall init", "-p 10.0.0.6::8080", page("rollcall route set"))
 	assertSecondNeverFailed := second.startLoad()
 	second.sh(withPorts(run, "-p 10.0.0.6::8080"))
 	first.awaitSite(2, start)
@@ -324,5 +324,7 @@ func foundByMistake(m *rentedMachine, found string) {
 	m.leavesUnchanged(undo) // Pasting the lines by mistake does no harm.
 	m.mentions("sysctl net.ipv4.ip_nonlocal_bind", "= 1")
 	m.sh(strings.ReplaceAll(undo, "# to undo: ", ""))
+	harness.AssertContains(m.fleet.T, undo, "move rollcall's files out of '/var/lib/rollcall'") // It is older than init.
+	m.sh("mkdir old-fleet; mv /var/lib/rollcall/* old-fleet")
 	m.mentions("sysctl net.ipv4.ip_nonlocal_bind", "= 0")
 }

@@ -20,7 +20,7 @@ type leftovers struct {
 	units       []string // The services that run, or that start at boot.
 	dataDir     string   // The EDS server's directory, or "" if it holds nothing.
 	hasSiteKeys bool
-	bind        bindSetting
+	bind        bindState
 }
 
 // PrintLeftovers lists the units, keys and kernel settings that remain after rollcall leave, with the commands that
@@ -35,7 +35,7 @@ func PrintLeftovers(ctx context.Context, out io.Writer) {
 
 // readLeftovers reads the files below root, which is "/" outside tests.
 func readLeftovers(root string, running []string) leftovers {
-	l := leftovers{hasSiteKeys: hasEntries(filepath.Join(root, envoyStateDir)), bind: readBindState(root).inFile}
+	l := leftovers{hasSiteKeys: hasEntries(filepath.Join(root, envoyStateDir)), bind: readBindState(root)}
 	enabled, _ := filepath.Glob(filepath.Join(root, `etc/systemd/system/*.wants/rollcall[\-@]*.service`))
 	for _, path := range slices.Concat(running, enabled) {
 		if unit := strings.TrimSuffix(filepath.Base(path), ".service"); unit != "rollcall-renew" { // It exits by itself.
@@ -63,20 +63,21 @@ func (l leftovers) print(out io.Writer) {
 		add("These units still run, or start at boot. An Envoy keeps serving old endpoints, so take the machine out of "+
 			"DNS, and then run:", "systemctl disable --now "+strings.ReplaceAll(strings.Join(l.units, " "), `\`, `\\`))
 	}
-	switch l.dataDir {
-	case "":
-	case defaultDataDir:
+	switch {
+	case l.dataDir == "":
+	case isPackagedStateDir(l.dataDir):
 		add("The fleet's keys and database remain. Unless this is the last copy of a fleet that you still need, run:",
 			"rm -rf "+l.dataDir)
-	default: // A directory that the user has chosen may hold other files too.
+	default:
 		advice = append(advice, "The fleet's keys and database remain in "+l.dataDir+". Delete them, unless they are "+
 			"the last copy of a fleet that you still need.")
 	}
 	if l.hasSiteKeys {
 		add("Envoy's copies of the sites' private keys remain. To delete them, run:", "rm -rf "+envoyStateDir)
 	}
-	if l.bind != "" {
-		add("rollcall init has changed a kernel setting. Unless other software needs it, run:", l.bind.undoCommands(false)...)
+	if l.bind.inFile != "" {
+		add("rollcall init has changed a kernel setting. Unless other software needs it, run:",
+			l.bind.inFile.undoCommands(l.bind.wasOn)...)
 	}
 	if len(advice) > 0 {
 		fmt.Fprintf(out, "\nIf you are retiring this machine, and not joining again:\n%s\n", strings.Join(advice, "\n"))

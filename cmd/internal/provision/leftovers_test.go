@@ -44,3 +44,15 @@ func TestUsersOwnDataDirectoryIsListedButNotOfferedForDeletion(t *testing.T) {
 		t.Errorf("got\n%s", out)
 	}
 }
+
+func TestLeaveTurnsOffOnlyAKernelSettingThatInitTurnedOn(t *testing.T) {
+	for before, wantReset := range map[string]bool{"0\n": true, "1\n": false} {
+		root := rootWith(t, map[string]string{bindIPv4.procPath(): before})
+		initOutput(t, root, Request{IP: private}, emptyMachine())
+		var out strings.Builder
+		readLeftovers(root, nil).print(&out)
+		if !strings.Contains(out.String(), "rm -f "+bindPath) || strings.Contains(out.String(), "sysctl -w") != wantReset {
+			t.Errorf("the value before init was %q, and leave prints\n%s", before, &out)
+		}
+	}
+}

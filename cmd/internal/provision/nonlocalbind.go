@@ -24,6 +24,9 @@ const (
 
 	// bindPath applies the setting at boot. Once the file exists, init leaves the setting alone, so the user can opt out.
 	bindPath = localaddr.NonlocalBindFile
+
+	// wasOnNote is a line of bindPath, which rollcall leave reads. Its text is stored, so it must not change.
+	wasOnNote = "# The setting was already on before rollcall init.\n"
 )
 
 func (s bindSetting) procPath() string { return "/proc/sys/" + strings.ReplaceAll(string(s), ".", "/") }
@@ -32,6 +35,7 @@ func (s bindSetting) procPath() string { return "/proc/sys/" + strings.ReplaceAl
 type bindState struct {
 	hasFile bool
 	inFile  bindSetting          // The setting that bindPath turns on, if any.
+	wasOn   bool                 // Whether that setting was on before init wrote the file.
 	isOn    map[bindSetting]bool // The running kernel's values.
 }
 
@@ -39,6 +43,7 @@ type bindState struct {
 func readBindState(root string) bindState {
 	text, err := os.ReadFile(filepath.Join(root, bindPath)) // #nosec G304 -- The path is a constant.
 	state := bindState{hasFile: !errors.Is(err, fs.ErrNotExist), isOn: make(map[bindSetting]bool)}
+	state.wasOn = strings.Contains(string(text), wasOnNote)
 	for _, s := range []bindSetting{bindIPv4, bindIPv6} {
 		value, _ := os.ReadFile(filepath.Join(root, s.procPath())) // #nosec G304 -- The path is a constant.
 		state.isOn[s] = strings.TrimSpace(string(value)) == "1"
@@ -63,6 +68,10 @@ func (b bindState) neededFor(address netip.Addr) bindSetting {
 
 // turnOn changes the running kernel before it writes the file, so that the next run completes an interrupted one.
 func (s bindSetting) turnOn(root string) error {
+	note := ""
+	if readBindState(root).isOn[s] {
+		note = wasOnNote
+	}
 	if err := os.WriteFile(filepath.Join(root, s.procPath()), []byte("1\n"), 0o600); err != nil {
 		return err
 	}
@@ -71,7 +80,7 @@ func (s bindSetting) turnOn(root string) error {
 		return err
 	}
 	return write{path, "# Written by rollcall init, so that containers start at boot even if their address comes late.\n" +
-		"# To opt out, change the value to 0. rollcall init never overwrites this file.\n" + string(s) + "=1\n"}.save()
+		"# To opt out, change the value to 0. rollcall init never overwrites this file.\n" + note + string(s) + "=1\n"}.save()
 }
 
 // applyBindSetting turns on the plan's setting, or removes it from the plan if that fails. A failure is only a warning,

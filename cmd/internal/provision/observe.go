@@ -42,6 +42,8 @@ type machine struct {
 	hasDatabase bool
 	engine      string // The container engine's socket, or "" if there is none.
 
+	// The packaged state directories that were there before this run.
+	existingDirs []string
 	// What an EDS server here holds that init did not set up, such as "has 2 endpoints". Empty if there is nothing to lose.
 	foreignData string
 	// The containers that are served now, but that the agent would refuse at the requested address.
@@ -104,6 +106,7 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	}
 	m.kernel = retransmit.Probe()
 	m.bind = readBindState("/")
+	m.existingDirs = existingStateDirs("/")
 	m.hasEnvoy = hasEnvoy(m.envoy.settings.get("envoy"))
 	if m.engine = cmp.Or(m.agent.settings.get("containers"), containers.FindSocket()); m.engine == "none" {
 		m.engine = ""

@@ -138,8 +138,8 @@ func printResult(out io.Writer, p plan, m machine) {
 			}
 		}
 		fmt.Fprintf(out, "Created a new fleet at %s. If you meant to join an existing one, undo this first:\n", p.address)
-		printUndo(out, "systemctl disable --now "+strings.Join(units, " "), "rollcall leave",
-			"rm -rf "+m.dataDir()+" "+envoyStateDir)
+		printUndo(out, "systemctl disable --now "+strings.Join(units, " "), "rollcall leave")
+		printUndoOfStateDirs(out, p, m)
 		printUndo(out, undoBind...)
 		fmt.Fprintln(out)
 	case p.isMoving:
@@ -163,7 +163,13 @@ func printNextCommand(out io.Writer, p plan, m machine) {
 	_, hasEnvoy := p.step(envoyUnit)
 	route := ""
 	if names := domains(p.setup); len(names) > 0 {
-		route = "shop." + names[0]
+		route = "shop." + names[len(names)-1] // The newest domain may be the correction of a typo.
+	}
+	// A later deploy can lose a route that a service claims, but not one that is set. A fleet on loopback keeps the
+	// README's single command, and a machine without an EDS server may lack the permission to set routes.
+	if route != "" && m.isServer() && !p.address.IsLoopback() {
+		fmt.Fprintf(out, "Route your site to its service, once for the whole fleet:\n    rollcall route set %s shop --ahead\n", route)
+		route = ""
 	}
 	switch {
 	case hasAgent && m.engine != "":
