@@ -4,33 +4,14 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"slices"
 
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/eds"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
-// missingAddresses returns the listeners' IP addresses that this machine lacks. With ip_nonlocal_bind, which rollcall init
-// sets, listening there succeeds, so nothing else would reveal a typo. Such an address is never refused, not even by
-// --check, because a floating address or that of a VPN may come later.
-func missingAddresses(listeners ...netip.AddrPort) (missing []netip.Addr) {
-	for _, listener := range listeners {
-		addr := listener.Addr().Unmap()
-		if addr.IsValid() && !addr.IsUnspecified() && !slices.Contains(missing, addr) && !localaddr.Has(addr) {
-			missing = append(missing, addr)
-		}
-	}
-	return missing
-}
-
-const missingAddressAdvice = "correct the address, unless it comes later, as that of a VPN can"
-
 func warnAboutMissingEDSAddresses(o eds.Options) {
-	for _, addr := range missingAddresses(o.HTTP, o.XDS, o.Gossip, o.ConsulHTTP, o.DNS.Address) {
-		o.Logger.Warn("this machine does not have an address to listen on, so nothing can connect there",
-			"address", addr, "do", missingAddressAdvice)
-	}
+	cli.WarnAboutMissingAddresses(o.Logger, o.HTTP, o.XDS, o.Gossip, o.ConsulHTTP, o.DNS.Address)
 }
 
 func warnAboutMissingEnvoyAddresses(o envoy.Options, out io.Writer) {
@@ -41,8 +22,8 @@ func warnAboutMissingEnvoyAddresses(o envoy.Options, out io.Writer) {
 	for _, l := range o.TCP {
 		listeners = append(listeners, l.Address)
 	}
-	for _, addr := range missingAddresses(listeners...) {
+	for _, addr := range cli.MissingAddresses(listeners...) {
 		fmt.Fprintf(out, "rollcall: this machine does not have the address %s, so nothing can connect to Envoy there: %s\n",
-			addr, missingAddressAdvice)
+			addr, cli.MissingAddressAdvice)
 	}
 }

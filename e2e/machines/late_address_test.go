@@ -21,6 +21,8 @@ func TestMissingAddressGetsAWarningAndWorksOnceItComes(t *testing.T) {
 	for _, command := range []string{
 		"rollcall eds --dns " + late + ":8600 --dns-allow-cidr 192.0.2.0/24",
 		"rollcall envoy run --dynamic --listen " + late + ":10000",
+		"rollcall upstream --insecure -p 9000 --address " + late,
+		"rollcall agent --insecure --containers none --address " + host + " --gossip " + late + ":0",
 	} {
 		p := j.StartOn(host, command)
 		must.NoError(t, p.Await(harness.Context(t), func(context.Context) error {

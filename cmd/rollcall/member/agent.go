@@ -141,6 +141,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	if err := a.pool.Check(bind); err != nil {
 		return o, nil, err
 	}
+	cli.WarnAboutMissingAddresses(logger, bind)
 	keys, err := a.pool.Keys()
 	if err != nil {
 		return o, nil, err

@@ -80,5 +80,6 @@ func (r *registrationFlags) checkGossip(logger *slog.Logger, addr netip.AddrPort
 	if err := r.pool.Check(addr); err != nil {
 		return nil, err
 	}
+	cli.WarnAboutMissingAddresses(logger, addr)
 	return r.insecure.Check(logger, GossipAddresses(&r.pool, addr.Addr())...)
 }
