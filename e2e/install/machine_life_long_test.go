@@ -46,9 +46,20 @@ func TestLongSiteReturnsIfThePrivateAddressComesLate(t *testing.T) {
 		systemctl start --no-block rollcall-eds rollcall-agent rollcall-envoy`)
 	m.awaitSuccess("journalctl -u rollcall-eds | grep 'does not have an address'")
 	m.awaitSuccess("journalctl -u rollcall-agent | grep 'cannot start without the address'")
+	m.assertMemberStartsAfterOptOut()
 
 	m.sh("ip address add " + vpnAddress + "/32 dev lo")
 	t.Log("the site was back", m.awaitSite(1, time.Now()), "after the address")
+}
+
+// assertMemberStartsAfterOptOut needs a machine that lacks its saved address, and whose kernel allows binding it.
+func (m *rentedMachine) assertMemberStartsAfterOptOut() {
+	// Only this upstream sees the empty file, so the agent keeps waiting for the address.
+	m.sh(`touch empty
+		systemd-run --quiet --unit opted-out -p BindReadOnlyPaths=/root/empty:/etc/sysctl.d/60-rollcall-bind.conf \
+			-p KillSignal=SIGKILL rollcall upstream --service opted-out -p 9000`)
+	m.awaitSuccess("journalctl -u opted-out; ss -Hltn | grep " + vpnAddress + ":9000")
+	m.sh("systemctl stop opted-out")
 }
 
 func TestLongRetiredMachineKeepsNoUnitOrKey(t *testing.T) {
