@@ -45,7 +45,7 @@ func TestMostSpecificHostGetsTheRequest(t *testing.T) {
 	} {
 		h.AwaitProxied(host, "/", http.StatusOK, want)
 	}
-	h.AwaitWords("--route-policy does not allow it *.example.net", "routes")
+	h.AwaitWords("--route-policy does not allow the host *.example.net", "routes")
 	unmatched := []string{"example.org", "a.example.net", "unknown", "127.0.0.1"}
 	for _, host := range unmatched {
 		h.AwaitProxied(host, "/", http.StatusNotFound, "")

@@ -46,7 +46,8 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 	case r.allowsAll():
 		return Member, ""
 	}
-	return "", fmt.Sprintf("--route-policy does not allow it %s; allow the host on every EDS server", host)
+	return "", fmt.Sprintf("--route-policy does not allow the host %s for this service; on every EDS server, "+
+		"add the host to that file or run `rollcall init --domain DOMAIN`", host)
 }
 
 // allowsAll reports whether claims need no permission.

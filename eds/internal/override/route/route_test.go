@@ -188,8 +188,9 @@ func TestRouteClaimsNeedPermission(t *testing.T) {
 	}
 	table := Resolve(in)
 	expect(t, "rules", rules(table), "any -> key", "free -> a", "x.y.example.org -> a")
-	expect(t, "conflicts", conflicts(table), "example.org of a: --route-policy does not allow it example.org; allow the host on every EDS server",
-		"free of b: a has free already", "x.example.org of b: --route-policy does not allow it x.example.org; allow the host on every EDS server")
+	const advice = " for this service; on every EDS server, add the host to that file or run `rollcall init --domain DOMAIN`"
+	expect(t, "conflicts", conflicts(table), "example.org of a: --route-policy does not allow the host example.org"+advice,
+		"free of b: a has free already", "x.example.org of b: --route-policy does not allow the host x.example.org"+advice)
 	in.Permissions.Hosts = nil
 	if n := len(Resolve(in).Rules); n != 9 {
 		t.Errorf("%d rules on one machine without a policy, want 9", n)
