@@ -11,17 +11,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// droppedRoutes holds the routes that old containers claim and their replacement does not, each with its service. Dropping
+// droppedRoutes holds the routes that old containers claim and their replacement does not. Dropping
 // a route is not an error, because scripts also do it on purpose.
-type droppedRoutes map[fleet.Route]string
+type droppedRoutes map[fleet.Route]droppedRoute
+
+type droppedRoute struct {
+	service string
+	added   []fleet.Route // The routes that only the replacement claims, which reveal a typo or its correction.
+}
 
 func findDroppedRoutes(old []containers.Info, fresh containers.Info) droppedRoutes {
-	dropped := make(droppedRoutes)
+	claimed := make(map[fleet.Route]string)
 	for _, c := range old {
-		maps.Copy(dropped, containers.RoutesOf(c.Labels))
+		maps.Copy(claimed, containers.RoutesOf(c.Labels))
 	}
+	var added []fleet.Route
 	for route := range containers.RoutesOf(fresh.Labels) {
-		delete(dropped, route)
+		if _, isKept := claimed[route]; !isKept {
+			added = append(added, route)
+		}
+		delete(claimed, route)
+	}
+	dropped := make(droppedRoutes)
+	for route, service := range claimed {
+		dropped[route] = droppedRoute{service, added}
 	}
 	return dropped
 }
@@ -29,17 +42,25 @@ func findDroppedRoutes(old []containers.Info, fresh containers.Info) droppedRout
 // describe returns the predicate of a sentence, which ends with the commands that restore the routes. The agent does not
 // know the operators' routes, so the text cannot say whether callers are affected.
 func (d droppedRoutes) describe() string {
-	var names, commands []string
+	var names, commands, added []string
 	for _, route := range slices.SortedFunc(maps.Keys(d), fleet.Route.Compare) {
 		names = append(names, route.String())
-		commands = append(commands, "rollcall route set "+shellWords([]string{route.String(), d[route]}))
+		commands = append(commands, "rollcall route set "+shellWords([]string{route.String(), d[route].service}))
+		for _, other := range d[route].added {
+			added = append(added, other.String())
+		}
+	}
+	change := strings.Join(names, ", ")
+	if len(added) > 0 {
+		slices.Sort(added)
+		change += " and claims " + strings.Join(slices.Compact(added), ", ") + " instead"
 	}
 	noun := "route"
 	if len(d) > 1 {
 		noun = "routes"
 	}
 	return fmt.Sprintf("drops the %s %s; unless you meant that or have set the %[1]s already, run this on an EDS server: %[3]s",
-		noun, strings.Join(names, ", "), strings.Join(commands, " && "))
+		noun, change, strings.Join(commands, " && "))
 }
 
 // warnOfDroppedRoutes includes the routes of the surplus containers, which have no step of their own.

@@ -50,3 +50,16 @@ func TestDroppedRouteEndsAnErrorUnlessItsStepWasUndone(t *testing.T) {
 		t.Errorf("after a completed step, the error is %v", err)
 	}
 }
+
+func TestDroppedRouteIsShownWithWhatIsClaimedInstead(t *testing.T) {
+	old := []containers.Info{shopWith("old", "route=a.test,wiki.test")}
+	for label, want := range map[string]string{
+		"route=a.test,wkii.test": "drops the route wiki.test and claims wkii.test instead;",
+		"route=b.test":           "drops the routes a.test, wiki.test and claims b.test instead;",
+		"route=a.test":           "drops the route wiki.test;",
+	} {
+		if got := findDroppedRoutes(old, shopWith("new", label)).describe(); !strings.HasPrefix(got, want) {
+			t.Errorf("with %s, got %q, want %q", label, got, want)
+		}
+	}
+}
