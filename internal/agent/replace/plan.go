@@ -51,6 +51,7 @@ func (r *replacer) makePlan(ctx context.Context) error {
 		r.printf("%s has no container to replace on this machine, so %s will be started", r.Service, countNew(len(r.plan.steps)))
 	} else {
 		r.printf("replacing %s of %s: %s", plural.Count(len(old), "container"), r.Service, namesOf(old, ", "))
+		r.warnOfUnrelated(old)
 	}
 	return nil
 }
