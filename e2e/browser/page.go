@@ -56,6 +56,7 @@ func Start(ctx context.Context, extra ...chromedp.ExecAllocatorOption) (*Browser
 	}
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.WSURLReadTimeout(startTimeout),
+		ResolveOnly(),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("disable-features", strings.Join(disabledFeatures, ",")))
 	b := &Browser{}

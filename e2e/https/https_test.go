@@ -214,7 +214,7 @@ func TestBrowserTrustsHTTPS(t *testing.T) {
 			t.Fatalf("certutil, of Debian's package libnss3-tools: %v: %s", err, out)
 		}
 	}
-	page, stop, err := browser.Open(harness.ContextFor(t, 3*harness.Timeout), chromedp.Env("HOME="+home), chromedp.Flag("host-resolver-rules", "MAP *.example.test 127.0.0.1"))
+	page, stop, err := browser.Open(harness.ContextFor(t, 3*harness.Timeout), chromedp.Env("HOME="+home), browser.ResolveOnly("*.example.test"))
 	must.NoError(t, err)
 	t.Cleanup(stop)
 	_, port, _ := net.SplitHostPort(h.Addresses.Listener)

@@ -62,7 +62,7 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 	origin, statuses := r.proxied()
 	ctx, cancel := context.WithTimeout(t.Context(), browserWithin)
 	defer cancel()
-	page, stop, err := browser.Open(ctx, chromedp.Flag("host-resolver-rules", "MAP ops.example 127.0.0.1"))
+	page, stop, err := browser.Open(ctx, browser.ResolveOnly("ops.example"))
 	if err != nil {
 		t.Fatal(err)
 	}
