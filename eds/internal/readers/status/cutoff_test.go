@@ -68,9 +68,9 @@ func TestCutOffClientIsAProblemAndThenANote(t *testing.T) {
 
 func TestDifferentFlagsAreANoteAndAfterFiveMinutesAProblem(t *testing.T) {
 	flags := []observed.ServerFlags{
-		{"10.0.0.1:7946", outageBegan.Add(time.Minute), map[string]string{"--near": "zone", "--guard": "0.5", "--new": "x"}},
-		{"10.0.0.2:7946", outageBegan, map[string]string{"--near": "zone", "--guard": "0.5"}},
-		{"10.0.0.3:7946", outageBegan.Add(-time.Hour), map[string]string{"--near": "off", "--guard": "0.5"}},
+		{Address: "10.0.0.1:7946", Started: outageBegan.Add(time.Minute), Values: map[string]string{"--near": "zone", "--guard": "0.5", "--new": "x"}},
+		{Address: "10.0.0.2:7946", Started: outageBegan, Values: map[string]string{"--near": "zone", "--guard": "0.5"}},
+		{Address: "10.0.0.3:7946", Started: outageBegan.Add(-time.Hour), Values: map[string]string{"--near": "off", "--guard": "0.5"}},
 	}
 	for age, want := range map[time.Duration]string{time.Minute: "note", 5*time.Minute - time.Second: "note", 5 * time.Minute: "problem"} {
 		got, f := severityOf(Input{Now: outageBegan.Add(age), Flags: flags}, finding.KindFlagsDiffer)

@@ -219,8 +219,8 @@ func partsOfAFleet() []part {
 		misconfigured: []fault{
 			{"its flags differ", inputIs(func(in *Input) {
 				in.Flags = []observed.ServerFlags{
-					{"10.0.0.5:7946", now.Add(-time.Hour), map[string]string{"--near": "zone"}},
-					{"10.0.0.6:7946", now.Add(-time.Hour), map[string]string{"--near": "off"}},
+					{Address: "10.0.0.5:7946", Started: now.Add(-time.Hour), Values: map[string]string{"--near": "zone"}},
+					{Address: "10.0.0.6:7946", Started: now.Add(-time.Hour), Values: map[string]string{"--near": "off"}},
 				}
 			}), "problem flags: --near"},
 			{"it was rebuilt and has founded a second fleet", inputIs(func(in *Input) {
