@@ -100,7 +100,7 @@ type findingGroup struct {
 	client.Seen
 	// The names of the affected services and other objects.
 	affected  []string
-	summaries []string // The texts of findings that are about sites, or that only count further affected objects.
+	summaries []string // The texts of findings that are about sites or callers, or that only count further affected objects.
 }
 
 // groupByCause merges each finding into the group of its cause, which the server lists directly before it. A finding
@@ -114,7 +114,7 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 		}
 		name := cmp.Or(f.Service, f.Name)
 		switch cause := &all[last]; {
-		case name == "", isAboutSite(f):
+		case name == "", isAboutSite(f), name == cause.Service && isAboutCallers(f):
 			cause.summaries = append(cause.summaries, f.Text)
 		case name != cause.Service && !slices.Contains(cause.affected, name):
 			cause.affected = append(cause.affected, name)
@@ -133,6 +133,11 @@ func findingKey(f client.Finding) string {
 // isAboutSite reports whether a finding says that callers cannot reach a site. Its text is shown even under its cause,
 // because only that text names the site and says how to end the problem.
 func isAboutSite(s client.Seen) bool { return s.Kind == "site_down" || s.Kind == "address_down" }
+
+// isAboutCallers reports whether a finding counts the requests that failed for callers, which its cause does not.
+func isAboutCallers(s client.Seen) bool {
+	return s.Dismiss.Kind == "failing" || s.Dismiss.Kind == "unanswered"
+}
 
 // isAboutDownEndpoints reports whether a note is about endpoints that are down.
 func isAboutDownEndpoints(s client.Seen) bool {

@@ -28,6 +28,10 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
 		{"a site is down because of a problem", client.Verdict{Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
 			"problem: b is wrong → rollcall hosts\n    and web a.test is wrong\n"},
+		{"callers suffer from a problem of their service", client.Verdict{Problems: []client.Seen{
+			finding("lying", "web", "", "", "", ""),
+			{Finding: client.Finding{Service: "web", Because: "lying web", Dismiss: client.Subject{Kind: "failing"}, Text: "53 of 60 fail"}},
+		}}, "problem: web is wrong\n    and 53 of 60 fail\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
 			finding("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),

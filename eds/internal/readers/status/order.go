@@ -31,7 +31,7 @@ type problemList[T any] struct {
 func (p problemList[T]) findingAt(i int) *client.Finding { return p.finding(&p.list[i]) }
 
 // sortByCause sets each problem's Because to its root cause, and returns the problems ordered so that each root cause
-// is followed by its effects.
+// is followed by its effects. A root cause ranks at least as high as what callers suffer from it.
 func (p problemList[T]) sortByCause() []T {
 	causes := p.rootCauses()
 	rank := func(i int) int { return finding.Rank(p.findingAt(i).Kind) }
@@ -44,11 +44,20 @@ func (p problemList[T]) sortByCause() []T {
 			f.Because = keyOf(p.findingAt(cause))
 		}
 	}
+	rootRanks := make([]int, len(p.list))
+	for i := range rootRanks {
+		rootRanks[i] = rank(i)
+	}
+	for i, root := range causes {
+		if isSeenByCallers(p.findingAt(i)) {
+			rootRanks[root] = min(rootRanks[root], rank(i))
+		}
+	}
 	// Sort by root cause. Among the problems with the same root, the root itself comes first.
 	slices.SortStableFunc(order, func(a, b int) int {
 		rootA, rootB := causes[a], causes[b]
 		if rootA != rootB {
-			return cmp.Or(rank(rootA)-rank(rootB), rootA-rootB)
+			return cmp.Or(rootRanks[rootA]-rootRanks[rootB], rank(rootA)-rank(rootB), rootA-rootB)
 		}
 		return cmp.Or(cmpx.TrueFirst(a == rootA, b == rootA), rank(a)-rank(b))
 	})
@@ -57,6 +66,13 @@ func (p problemList[T]) sortByCause() []T {
 		arranged[i] = p.list[index]
 	}
 	return arranged
+}
+
+// isSeenByCallers reports whether a problem describes what callers get. It tests the kind of the dismissal, which a
+// finding about failed attempts lacks, because retries may hide those from callers.
+func isSeenByCallers(f *client.Finding) bool {
+	symptoms := []finding.Kind{finding.KindSiteDown, finding.KindAddressDown, finding.KindFailing, finding.KindUnanswered}
+	return slices.Contains(symptoms, finding.Kind(f.Dismiss.Kind))
 }
 
 // linkNotes sets each note's Because to the problem or note that is its root cause. p must already be in sortByCause
