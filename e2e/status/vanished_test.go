@@ -137,7 +137,7 @@ func TestServiceWhoseLastEndpointDeregistersIsANoteOrCanBeRetired(t *testing.T) 
 
 	p.Rollcall("route", "set", "shop.example.org", p.Service, "--yes")
 	// The line says "0 of 1 endpoint" while the server still lists the endpoint, and "no endpoint" afterwards.
-	awaitFirstLine(p, 5, "problem: "+p.Service+": ", " endpoint in service; the last endpoint", "then rollcall retire "+p.Service)
+	awaitFirstLine(p, 5, "problem: "+p.Service+": ", " endpoint in service; the last endpoint", "run `rollcall retire "+p.Service)
 	p.Rollcall("retire", p.Service, "--reason", "replaced")
 	awaitAllIsWell(p)
 }

@@ -22,6 +22,9 @@ func (s *statusBuilder) checkCallers(in Input) {
 		}
 		if !o.Failing.Since.IsZero() {
 			f := dismissible(finding.KindFailing, s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response"))
+			if svc.HasShutDown() {
+				f.Then = "" // The text has the remedy, and a dismissal would only hide the outage.
+			}
 			s.failingCallers[o.Service] = f
 			s.Problems = append(s.Problems, f)
 		}
@@ -57,9 +60,8 @@ func (s *statusBuilder) describeSymptom(
 			svc.Name, result)
 	}
 	if svc.HasShutDown() {
-		f.Text += "; its last endpoint was stopped, so start it again, and retire it only if it is gone for good"
+		f.Text += "; its last endpoint was stopped" + restartAdvice(svc.Name)
 		f.Command = "rollcall history " + shellQuote(svc.Name)
-		f.Then = "rollcall retire " + shellQuote(svc.Name)
 	}
 	return f
 }

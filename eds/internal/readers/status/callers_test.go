@@ -76,7 +76,8 @@ func TestAStoppedServiceWithCallersIsAProblemUntilItIsRetired(t *testing.T) {
 	in := inputWithFailingCallers(1)
 	in.Traffic = nil
 	in.Snapshot = settled(registry.Service{Name: "web0", Last: endpoint("10.0.0.1:80", registry.StateLeft, false), OutSince: now})
-	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Then != "rollcall retire web0" {
+	const advice = "start the service again, or if it is gone for good, run `rollcall retire web0`"
+	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Then != "" || !strings.HasSuffix(problems[0].Text, advice) {
 		t.Fatalf("the problems are %+v", problems)
 	}
 	in.Dismissed = dismissal.Set{{Kind: "empty", Service: "web0", Through: now}}

@@ -192,7 +192,13 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 			f.Text = s.withClientsClause(f.Text,
 				"; no Envoy of this server asks for it by name", "; no Envoy asks for it by name")
 		default:
-			f.Text = s.withSubscribers(f.Text, n.total)
+			advice := ""
+			if svc.HasShutDown() {
+				advice = restartAdvice(svc.Name)
+				f.Command = "rollcall history " + shellQuote(svc.Name)
+				f.Then = ""
+			}
+			f.Text = s.withSubscribers(f.Text, n.total, advice)
 			f.Because = s.causes.keyForService(svc.Name)
 			s.addProblem(finding.KindEmpty, f)
 			continue

@@ -79,16 +79,15 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		}
 		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
 		if clients > 0 {
-			text = s.withSubscribers(text, clients)
+			text = s.withSubscribers(text, clients, restartAdvice(name))
 		} else {
-			text += "; a route leads to it"
+			text += "; a route leads to it" + restartAdvice(name)
 		}
 		s.addProblem(finding.KindEmpty, client.Finding{
 			Service: name,
 			Since:   e.Since,
 			Text:    text,
 			Command: "rollcall history " + shellQuote(name),
-			Then:    "rollcall retire " + shellQuote(name),
 			Dismiss: client.Subject{Kind: string(finding.KindEmpty), Service: name},
 		})
 	}

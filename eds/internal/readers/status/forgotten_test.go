@@ -23,7 +23,8 @@ func TestForgottenServiceIsAProblemWhileItIsAskedForByName(t *testing.T) {
 	p.setVerdict("web", probe.Dead, 1, 2, 3)
 	p.expectProblem(0, "empty")
 	p.forgetWeb()
-	s := p.expectProblem(0, "empty", "web: no endpoint in service for 1h0m0s; 1 Envoy asks for it", "then rollcall retire web")
+	s := p.expectProblem(0, "empty", "web: no endpoint in service for 1h0m0s; 1 Envoy asks for it",
+		"start the service again, or if it is gone for good, run `rollcall retire web`")
 	if len(s.AskedOnly) > 0 {
 		t.Errorf("%q is said never to have had a member", s.AskedOnly)
 	}

@@ -20,6 +20,12 @@ func retirable(svc *registry.Service, f client.Finding) client.Finding {
 	return f
 }
 
+// restartAdvice ends the text of a problem about a stopped service. The command to retire it does not belong in
+// Finding.Then, where it would look like the remedy for the outage that it hides.
+func restartAdvice(service string) string {
+	return "; start the service again, or if it is gone for good, run `rollcall retire " + shellQuote(service) + "`"
+}
+
 // isRetired reports whether an operator has retired a service since its last endpoint went out of service.
 func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
 	return !isServing(svc) && dismissed.Covers(string(finding.KindEmpty), svc.Name, "", retirableSince(svc))

@@ -60,9 +60,13 @@ func describeDownSite(now time.Time, site sitecheck.Report) client.Finding {
 	case isRetirable:
 		ending = "rollcall retire " + shellQuote(f.Service)
 	}
+	remedy := ""
+	if site.IsStopped {
+		remedy = "start its service again, or "
+	}
 	// The command is not in Then, where it would look like the remedy for an outage.
-	f.Text = fmt.Sprintf("%s has been down for %s: %s; if the site is gone for good, run `%s`",
-		site.Host, roundDuration(now.Sub(site.Since)), site.Reason, ending)
+	f.Text = fmt.Sprintf("%s has been down for %s: %s; %sif the site is gone for good, run `%s`",
+		site.Host, roundDuration(now.Sub(site.Since)), site.Reason, remedy, ending)
 	return f
 }
 

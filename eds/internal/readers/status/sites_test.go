@@ -39,7 +39,8 @@ func TestDownSiteNamesTheCommandThatEndsIt(t *testing.T) {
 	site := siteSince("a.test", client.SiteDown, time.Now().Add(-1000*time.Hour))
 	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall dismiss site_down a.test")
 	site.IsStopped = true
-	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall retire shop")
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems,
+		"start its service again, or if the site is gone for good, run `rollcall retire shop`")
 	_, retired := Dismiss([]Report{ReportOf(inputWithSites(site))}, dismissal.Dismissal{Kind: "empty", Service: "shop"})
 	requireOnlySiteFinding(t, retired, "a.test")
 	site.OperatorRoute = "a.test"

@@ -122,9 +122,9 @@ func (s *statusBuilder) withClientsClause(text, own, fleetWide string) string {
 	return text + own
 }
 
-// withSubscribers ends a text with the number of clients that ask for a service. Each server counts only its own
-// clients, so the text for the whole fleet has no number.
-func (s *statusBuilder) withSubscribers(text string, clients int) string {
+// withSubscribers ends a text with the number of clients that ask for a service, and then any advice. Each server
+// counts only its own clients, so the text for the whole fleet has no number.
+func (s *statusBuilder) withSubscribers(text string, clients int, advice string) string {
 	return s.withClientsClause(text,
-		"; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it", "; Envoys ask for it")
+		"; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it"+advice, "; Envoys ask for it"+advice)
 }

@@ -170,7 +170,8 @@ func TestServiceThatShutsDownIsANoteUnlessItIsAskedForByName(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPool(t)
 			p.shutDown(liveness, webMembers...)
-			p.expectProblem(time.Second, "empty", "shut down 1s ago", "then rollcall retire web")
+			p.expectProblem(time.Second, "empty", "shut down 1s ago",
+				"start the service again, or if it is gone for good, run `rollcall retire web`")
 			p.in.Envoys[0].All = true
 			if s := p.expectProblem(time.Second, ""); len(s.Notes) != 1 || s.Notes[0].Kind != "unused" {
 				t.Errorf("the notes are %+v", s.Notes)
