@@ -50,3 +50,11 @@ func TestUFWRulesOpenOnlyTheGuardedAddresses(t *testing.T) {
 		t.Errorf("the notes are:\n%s", notes)
 	}
 }
+
+func TestTurningCallsOffSuggestsNoNextStep(t *testing.T) {
+	var out strings.Builder
+	printResult(&out, plan{turnsOffCalls: true, steps: []step{{unit: envoyUnit}}}, machineForCalls())
+	if strings.Contains(out.String(), "Call a service") || strings.Contains(out.String(), "Next") {
+		t.Errorf("init prints\n%s", &out)
+	}
+}

@@ -153,7 +153,9 @@ func printResult(out io.Writer, p plan, m machine) {
 		fmt.Fprintln(out, "Run the same command, without --ip, on the other EDS servers:", strings.Join(m.otherServers, ", "))
 	}
 	printNotes(out, p)
-	if _, hasCalls := p.step(calls.Unit); !hasCalls || p.isFounding { // The notes on calls say what comes next.
+	_, hasCalls := p.step(calls.Unit)
+	isAboutCalls := hasCalls || p.turnsOffCalls
+	if !isAboutCalls || p.isFounding { // The notes on calls say what comes next, and nothing follows turning them off.
 		printNextCommand(out, p, m)
 	}
 }
