@@ -25,7 +25,14 @@ var schedule *scheduler
 // running tests applies to all topics together.
 func Parallel(t *testing.T) {
 	t.Helper()
-	schedule.parallel(t)
+	schedule.parallel(t, newTestsQueue)
+}
+
+// ParallelFirst is like [Parallel], but goes before the tests that wait for a slot. It is for a top-level test that
+// takes most of a run's time, which would prolong the run if it started late.
+func ParallelFirst(t *testing.T) {
+	t.Helper()
+	schedule.parallel(t, resourceQueue)
 }
 
 // Alone waits until no other end-to-end test runs or waits to run, which is usually at the end of the run. Call it
@@ -71,7 +78,7 @@ func newScheduler(dir string, limit int) *scheduler {
 	return &scheduler{dir: dir, limit: limit, slots: make(map[string]*os.File)}
 }
 
-func (s *scheduler) parallel(t *testing.T) {
+func (s *scheduler) parallel(t *testing.T, topLevelQueue string) {
 	t.Helper()
 	if isSubtest := strings.Contains(t.Name(), "/"); isSubtest {
 		t.Parallel()
@@ -82,7 +89,7 @@ func (s *scheduler) parallel(t *testing.T) {
 	}
 	s.lock(t, "machine", syscall.LOCK_SH)
 	t.Parallel()
-	s.takeSlot(t, newTestsQueue)
+	s.takeSlot(t, topLevelQueue)
 }
 
 func (s *scheduler) alone(t *testing.T) {

@@ -38,6 +38,10 @@ var sampleTopic = []testing.InternalTest{
 		Acquire(t, "sample")
 		recordWork(t, "resource")
 	}},
+	{Name: "First", F: func(t *testing.T) {
+		ParallelFirst(t)
+		recordWork(t, "first")
+	}},
 	{Name: "Build", F: func(t *testing.T) {
 		Parallel(t)
 		ReadFile(t, must.Get(BuildOnce("sample", func(dir string) (string, error) {
@@ -94,7 +98,7 @@ func TestTopicsShareTheLimitTheResourcesAndTheBuilds(t *testing.T) {
 			t.Errorf("these ran at the same time: %v", running)
 		}
 	}
-	if got, want := fmt.Sprint(started), "map[alone:3 build:1 resource:3 subtest:9]"; got != want {
+	if got, want := fmt.Sprint(started), "map[alone:3 build:1 first:3 resource:3 subtest:9]"; got != want {
 		t.Errorf("started %s, want %s", got, want)
 	}
 }
