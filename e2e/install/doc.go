@@ -1,3 +1,3 @@
-// Package install tests rollcall on machines with systemd: packages and their upgrades, units, rollcall init and the
-// examples.
+// Package install tests rollcall on machines with systemd: packages and their upgrades, units, rollcall init, the
+// examples, and what the status says during outages.
 package install

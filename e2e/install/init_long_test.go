@@ -42,7 +42,7 @@ type rentedMachine struct {
 	host  string
 }
 
-// rent boots a machine. The caller must have called systemd.Reserve. app is the binary for the images.
+// rent boots a machine. See systemd.Reserve for what to do first. app is the binary for the images.
 func rent(f *pebble.Fleet, host, name, app string) *rentedMachine {
 	t := f.T
 	t.Helper()

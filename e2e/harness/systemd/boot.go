@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// Reserve waits until no other test has a machine with systemd, because such machines share cgroups. Other tests wait
-// from then on, so build what you need first.
+// Reserve waits until no other test has reserved systemd. Other tests wait from then on, so build what you need first.
+// Each machine has its own cgroup, so a test that mostly waits, on a network of its own, may do without.
 func Reserve(t *testing.T) {
 	t.Helper()
 	prereq.Program(t, "systemctl", "systemd")
@@ -20,7 +20,7 @@ func Reserve(t *testing.T) {
 	harness.Acquire(t, "systemd")
 }
 
-// Boot starts a machine that has no rollcall. The test must have called [Reserve]. The options need no Dir.
+// Boot starts a machine that has no rollcall. Most tests call [Reserve] first. The options need no Dir.
 func Boot(t *testing.T, options systemdhost.Options) *systemdhost.Machine {
 	t.Helper()
 	options.Dir = t.TempDir()
