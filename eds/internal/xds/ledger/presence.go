@@ -151,8 +151,14 @@ func (l *Ledger) SetHostName(c *Account, reported string) {
 	}
 }
 
-// HostName returns the name of the machine of a connected client, or "".
+// HostName returns the name of the machine of a client, or "". A joined machine is known even if the client is not in this
+// ledger, as when an Envoy sends its load reports here and gets its endpoints from another server.
 func (l *Ledger) HostName(node string, machine netip.Addr) string {
+	if l.machineName != nil {
+		if name := l.machineName(machine); name != "" {
+			return name
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.streams {
