@@ -33,6 +33,7 @@ func (s *statusBuilder) checkCallers(in Input) {
 			f.Dismiss = client.Subject{Kind: f.Kind, Service: f.Service}
 			// The dismissal is not offered as the next step, because it would hide every later hang too.
 			f.Text += "; the application may be hung, so check its log or restart it; " +
+				"if other Envoys get answers, check the network instead; " +
 				"if these are only idle long polls, turn this off for good with `" + finding.DismissCommand(f.Dismiss) + "`"
 			s.Problems = append(s.Problems, f)
 		}
