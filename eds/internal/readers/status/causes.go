@@ -153,9 +153,10 @@ func addCauses[K comparable](
 			return
 		}
 		service := snap.Services[i].Name
-		for e := range snap.Services[i].EachServed() {
-			// One endpoint that is known to work rules out its group as a cause.
-			if !e.IsDown() && e.State != registry.StateLying && e.State != registry.StateUnprobed {
+		for _, e := range snap.Services[i].Endpoints {
+			// One endpoint that is known to work rules out its group as a cause, even if it is drained.
+			servesWell := e.Served && !e.IsDown() && e.State != registry.StateLying && e.State != registry.StateUnprobed
+			if servesWell || e.State == registry.StateHealthy {
 				delete(groups, groupBy(service, e))
 			}
 		}

@@ -46,3 +46,12 @@ func TestDrainedEndpointDoesNotMakeUpForAnotherOnItsMachine(t *testing.T) {
 	p.expectProblem(time.Second, "part", "web: 1 of 2 endpoints went down")
 	p.expectProblem(time.Minute, "part")
 }
+
+func TestMachineWithAHealthyDrainedEndpointIsNotReportedAsDown(t *testing.T) {
+	p := poolOf(t, "api", "cart", "web")
+	p.overrides = drainOf("api", "10.0.0.2:80")
+	p.expectProblem(time.Minute, "")
+	p.setVerdict("cart", probe.Dead, 2)
+	p.setVerdict("web", probe.Dead, 2)
+	p.expectProblem(time.Second, "part", "1 of 3 endpoints went down")
+}
