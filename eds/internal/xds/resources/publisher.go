@@ -217,7 +217,13 @@ func (p *Publisher) publish(touched []*serviceState) {
 	// Set this first, because a client may acknowledge the push before update returns.
 	p.hasDepartures.Store(len(p.leaving) > 0)
 	seq, notified := p.Cache.update(p.ready, changed, gone)
+	// The ledger comes first, because it can time only the acknowledgements of a push that it knows.
+	p.recordPush(seq, touched)
 	p.notify(notified)
+}
+
+// recordPush tells the ledger which endpoints a push has changed. The caller must hold mu.
+func (p *Publisher) recordPush(seq uint64, touched []*serviceState) {
 	if len(touched) == 0 {
 		return
 	}
