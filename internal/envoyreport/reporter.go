@@ -125,7 +125,7 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 	// This keeps its connection open, because an Envoy at its limit of files or connections could not accept a new one.
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
-	tick := time.NewTicker(client.EnvoyReportEvery)
+	tick := time.NewTimer(untilNextReport(time.Now()))
 	defer tick.Stop()
 	admin := ""
 	failures := 0
@@ -135,6 +135,7 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 			return
 		case admin = <-ready:
 		case <-tick.C:
+			tick.Reset(untilNextReport(time.Now()))
 		}
 		if len(r.Servers()) == 0 {
 			continue
@@ -150,6 +151,18 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 			r.Warn(err)
 		}
 	}
+}
+
+// untilNextReport returns the regular interval, or a shorter one that moves the reports away from the moments at which
+// the servers close their intervals, which are its multiples. Near those, jitter would put two reports into one interval
+// and none into the next, and an empty interval does not count towards an outage.
+func untilNextReport(now time.Time) time.Duration {
+	const clockSkew = time.Second
+	sinceClosing := now.Sub(now.Round(client.EnvoyReportEvery)) // Negative before it.
+	if sinceClosing >= -statsTimeout && sinceClosing < clockSkew {
+		return client.EnvoyReportEvery - statsTimeout - clockSkew
+	}
+	return client.EnvoyReportEvery
 }
 
 // takeSample adds a sample to the window. It repeats the previous counts if Envoy does not provide them, because the

@@ -40,7 +40,7 @@ func TestAServerThatHangsDelaysTheExitByASecond(t *testing.T) {
 				return ctx.Err()
 			},
 		}
-		const lifetime = client.EnvoyReportEvery + time.Second // A regular report is still under way by then.
+		lifetime := untilNextReport(time.Now()) + time.Second // A regular report is still under way by then.
 		failure := errors.New("envoy failed")
 		began := time.Now()
 		err := Run(t.Context(), o, envoy.RunOptions{}, runFor(t.Context(), lifetime, failure))
@@ -51,6 +51,34 @@ func TestAServerThatHangsDelaysTheExitByASecond(t *testing.T) {
 			t.Errorf("the working server got the exit %+v", exit)
 		}
 	})
+}
+
+func TestEachIntervalOfTheServerGetsOneReportDespiteJitter(t *testing.T) {
+	for phase := time.Duration(0); phase < client.EnvoyReportEvery; phase += 100 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(phase)
+			var intervals []time.Time
+			o := Options{
+				Servers: func() []string { return []string{"server"} },
+				Send: func(_ context.Context, _ string, r client.EnvoyReport) error {
+					if r.Exit == nil {
+						jitter := time.Duration(len(intervals)%2) * time.Second
+						intervals = append(intervals, time.Now().Add(jitter).Truncate(client.EnvoyReportEvery))
+					}
+					return nil
+				},
+			}
+			err := Run(t.Context(), o, envoy.RunOptions{}, runFor(t.Context(), 61*time.Second, nil))
+			if err != nil || len(intervals) != 6 {
+				t.Fatalf("Run returned %v after %d reports", err, len(intervals))
+			}
+			for i := 1; i < len(intervals); i++ {
+				if gap := intervals[i].Sub(intervals[i-1]); gap != client.EnvoyReportEvery {
+					t.Fatalf("after a start at %s, the intervals of two reports are %s apart", phase, gap)
+				}
+			}
+		})
+	}
 }
 
 func TestPersistentFailuresGetOneWarning(t *testing.T) {
