@@ -28,8 +28,9 @@ func Start(t *testing.T, c localfleet.Command) *localfleet.Process {
 	return p
 }
 
+// logIfFailed skips a process whose log the test has removed, as it may do for a command that it polls with.
 func logIfFailed(t *testing.T, p *localfleet.Process) {
-	if t.Failed() {
+	if _, err := os.Stat(p.LogFile); err == nil && t.Failed() {
 		t.Logf("the last lines of %s:\n%s", p.Name, p.Tail(25))
 	}
 }
