@@ -129,6 +129,19 @@ func (p *productionFleet) awaitWell() {
 	})
 }
 
+// awaitDelayedAlerts waits until Prometheus has caught up with the last problem. It evaluates its rules some time after a
+// scrape, so the alert for a brief problem can appear after the problem has ended.
+func (p *productionFleet) awaitDelayedAlerts() {
+	const scrapeAndEvaluation = 17 * time.Second
+	isNotWell := func(v operatorView) bool { return !v.isWell() }
+	p.await("all has been well for a while", func() error {
+		if view, found := p.monitor.firstSince(time.Now().Add(-scrapeAndEvaluation), isNotWell); found {
+			return errors.New(view.String())
+		}
+		return nil
+	})
+}
+
 // awaitEstablished waits until every site has worked for a while, because rollcall reports only what used to work.
 func (p *productionFleet) awaitEstablished() {
 	p.await("the sites have worked for a while", func() error {

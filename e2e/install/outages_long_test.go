@@ -300,6 +300,7 @@ func doRoutineWork(p *productionFleet) {
 		start := time.Now()
 		task.do()
 		p.awaitWell()
+		p.awaitDelayedAlerts()
 		p.assertNever(start, task.name, task.isFalseAlarm)
 	}
 	p.web1.mentions("rollcall status", "all is well")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
@@ -67,6 +68,7 @@ func TestEachServerCountsWhatCallersGotOnce(t *testing.T) {
 	awaitRequestsMetric(p, 0, "slow", 3+1)
 	awaitRequestsMetric(p, 0, p.Service, 30+7)
 	awaitRequestsMetric(p, 1, p.Service, 7)
+	must.NoError(t, oldGeneration.SetDeadline(time.Now().Add(harness.Timeout)))
 	must.NoError(t, oldGeneration.Ping())
 }
 

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 )
 
 const (
@@ -32,6 +33,9 @@ const (
 	workTime = 200 * time.Millisecond
 	pause    = 20 * time.Millisecond
 	timeout  = 20 * time.Second
+
+	// workHeader tells a call from the agent's health check, which uses the same method and must be answered at once.
+	workHeader = "work"
 )
 
 func main() {
@@ -49,7 +53,9 @@ func serve() error {
 		return err
 	}
 	slowly := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		time.Sleep(workTime)
+		if len(metadata.ValueFromIncomingContext(ctx, workHeader)) > 0 {
+			time.Sleep(workTime)
+		}
 		return handle(ctx, request)
 	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(slowly))
@@ -118,6 +124,7 @@ func post(transport *http.Transport, url string) error {
 func checkHealth(conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	ctx = metadata.AppendToOutgoingContext(ctx, workHeader, "yes")
 	_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
 	return err
 }
