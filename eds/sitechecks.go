@@ -41,6 +41,8 @@ func openSiteChecks(host hostos.OS, base *baseParts, cluster *clusterParts, read
 		Call:      sitecall.Caller{Dial: host.Dial}.Call,
 		Saved:     saved,
 		Save:      store.Update,
+
+		AwaitsCertificate: cluster.siteCerts.AwaitsCertificate,
 	})
 	s.publish()
 	return s, nil

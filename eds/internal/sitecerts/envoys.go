@@ -69,3 +69,14 @@ func (m *Manager) countEnvoys(e entry) (count client.Acked) {
 	}
 	return count
 }
+
+// AwaitsCertificate reports whether a host needs its first automatic certificate before any Envoy can serve it. m may be nil.
+func (m *Manager) AwaitsCertificate(host string) bool {
+	if m == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	stored := m.store.get(host)
+	return m.wanted[host] != nil && stored.Certificate == nil && m.countEnvoys(stored).Of == len(m.envoys)
+}

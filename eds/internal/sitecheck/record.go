@@ -17,6 +17,9 @@ const (
 	trialPeriod   = 10 * time.Minute
 	retryInterval = time.Hour
 
+	// For this long after DNS has dropped an address, the host's addresses may be rotating. After that, the host has moved.
+	rotationPeriod = time.Hour
+
 	maxAddresses = 16 // For each host. As many again are remembered after DNS has dropped them.
 )
 
@@ -51,6 +54,8 @@ type Address struct {
 	DownSince time.Time `json:"down_since,omitzero"`
 	// The earliest time for the next check. Zero unless the address has failed its trial.
 	RetryAt time.Time `json:"retry_at,omitzero"`
+	// When DNS dropped the address. Zero while it is listed.
+	UnlistedSince time.Time `json:"unlisted_since,omitzero"`
 }
 
 // Outcome classifies a check.
@@ -81,6 +86,10 @@ type round struct {
 
 func (a Address) isWatched() bool { return a.Passes >= passesToWatch }
 
+func (a Address) hasFailedTrial(now time.Time) bool {
+	return a.Passes == 0 && now.Sub(a.AddedAt) >= trialPeriod
+}
+
 // isRecovering reports whether an address is down although its last check passed.
 func (a Address) isRecovering() bool { return !a.DownSince.IsZero() && a.Failures&1 == 0 }
 
@@ -99,7 +108,7 @@ func (a Address) afterCheck(now time.Time, result Result) Address {
 	case Inconclusive:
 		a.Reason = result.Reason
 	}
-	if a.Passes == 0 && now.Sub(a.AddedAt) >= trialPeriod {
+	if a.hasFailedTrial(now) {
 		a.RetryAt = now.Add(retryInterval)
 	}
 	isDown := a.isWatched() && bits.OnesCount8(a.Failures) >= failuresToDown
@@ -130,11 +139,13 @@ func (r Record) afterLookup(now time.Time, found round) Record {
 		address := Address{IP: ip, AddedAt: now}
 		if i := slices.IndexFunc(known, func(a Address) bool { return a.IP == ip }); i >= 0 {
 			address = known[i]
+			address.UnlistedSince = time.Time{}
 		}
 		r.Addresses = append(r.Addresses, address)
 	}
 	for _, a := range known {
 		if !slices.Contains(found.listed, a.IP) && len(r.Unlisted) < maxAddresses {
+			a.UnlistedSince = sinceWhen(true, a.UnlistedSince, now)
 			r.Unlisted = append(r.Unlisted, a)
 		}
 	}
@@ -182,6 +193,12 @@ func (r Record) afterRound(now time.Time, found round) Record {
 	case seen[Inconclusive]:
 	case seen[Failed], found.isResolved && len(found.listed) == 0:
 		r.FailedRounds = min(r.FailedRounds+1, roundsToDown)
+		if r.IsWatched && r.FailedRounds == roundsToDown-1 {
+			// The deciding round includes the hourly addresses, because one of them may have been repaired.
+			for i := range r.Addresses {
+				r.Addresses[i].RetryAt = time.Time{}
+			}
+		}
 	}
 	r.FailingSince = sinceWhen(r.FailedRounds > 0, r.FailingSince, now)
 	if r.hasLoss() && found.isWildcard {
@@ -192,10 +209,11 @@ func (r Record) afterRound(now time.Time, found round) Record {
 
 // resolvesLike reports whether another name's sorted addresses come from the same DNS record as the host's. If those
 // rotate, two answers are rarely equal, so one common address is enough.
-func (r Record) resolvesLike(other []netip.Addr) bool {
-	if len(r.Unlisted) > 0 {
+func (r Record) resolvesLike(now time.Time, other []netip.Addr) bool {
+	isOld := func(a Address) bool { return now.Sub(a.UnlistedSince) >= rotationPeriod }
+	if recent := slices.DeleteFunc(slices.Clone(r.Unlisted), isOld); len(recent) > 0 {
 		isCommon := func(a Address) bool { return slices.Contains(other, a.IP) }
-		return slices.ContainsFunc(slices.Concat(r.Addresses, r.Unlisted), isCommon)
+		return slices.ContainsFunc(slices.Concat(r.Addresses, recent), isCommon)
 	}
 	return slices.EqualFunc(r.Addresses, other, func(a Address, ip netip.Addr) bool { return a.IP == ip })
 }

@@ -20,6 +20,8 @@ type Report struct {
 	IsStopped      bool      // None of the host's services has an endpoint in service.
 	UnwatchedSince time.Time // When the host's trial ended without a pass. Zero if it is watched or new.
 	NoEnvoySince   time.Time // When the fleet's last HTTPS Envoy left. Zero while there is one.
+	// The addresses of a watched host whose trial ended without a pass, and when it did.
+	UnwatchedAddresses map[netip.Addr]time.Time
 	// Maps a public address to the one by which the fleet knows its machine, if any.
 	MainAddresses map[netip.Addr]netip.Addr
 }
@@ -49,6 +51,7 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 		if r.hasFailedTrial(now) {
 			report.UnwatchedSince = r.AddedAt.Add(trialPeriod)
 		}
+		report.UnwatchedAddresses = r.unwatchedAddresses(now)
 		if r.Route.IsByOperator {
 			report.OperatorRoute = host + strings.TrimSuffix(r.Route.Prefix, "/")
 		}
@@ -104,6 +107,19 @@ func (r Record) describe(now time.Time, host string) client.Site {
 		site.Since = r.outageSince()
 	}
 	return site
+}
+
+func (r Record) unwatchedAddresses(now time.Time) map[netip.Addr]time.Time {
+	if !r.IsWatched || r.Loss.Kind == lostRoute { // Without a route, no address is checked.
+		return nil
+	}
+	since := make(map[netip.Addr]time.Time)
+	for _, a := range r.Addresses {
+		if a.hasFailedTrial(now) {
+			since[a.IP] = a.AddedAt.Add(trialPeriod)
+		}
+	}
+	return since
 }
 
 // outageSince returns when the host stopped working, for whichever reason came first.

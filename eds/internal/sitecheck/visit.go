@@ -75,5 +75,5 @@ func (w *Watcher) isUnderWildcard(ctx context.Context, host string, r Record) bo
 	if len(r.Addresses) == 0 || !strings.Contains(parent, ".") { // The siblings of example.org belong to other people.
 		return false
 	}
-	return r.resolvesLike(w.resolve(ctx, strings.ToLower(rand.Text())+"."+parent).listed)
+	return r.resolvesLike(time.Now(), w.resolve(ctx, strings.ToLower(rand.Text())+"."+parent).listed)
 }

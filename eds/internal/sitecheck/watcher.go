@@ -35,6 +35,8 @@ type Options struct {
 	Snapshot  func() *registry.Snapshot
 	Servers   func() Servers
 	Operators Operators
+	// AwaitsCertificate reports whether no Envoy can serve a host yet. It is called with the Watcher's lock held.
+	AwaitsCertificate func(host string) bool
 	// MachineAt returns the name and the main address of the machine that has an address, or zero values.
 	MachineAt func(netip.Addr) (name string, main netip.Addr)
 	Lookup    func(ctx context.Context, network, host string) ([]netip.Addr, error)
@@ -150,7 +152,7 @@ func (w *Watcher) routesOf(snap *registry.Snapshot) routeIndex {
 func (w *Watcher) followHosts(view fleetView) {
 	for host, before := range w.records {
 		switch r := view.follow(host, before); {
-		case view.shouldForget(host, r):
+		case view.shouldForget(host, r), !r.IsWatched && w.opts.AwaitsCertificate(host):
 			delete(w.records, host)
 			delete(w.lastRound, host)
 			w.isUnsaved = true
@@ -160,10 +162,11 @@ func (w *Watcher) followHosts(view fleetView) {
 	}
 }
 
-// addHosts adds the hosts that are being served. Requiring an endpoint keeps a retired host from coming back.
+// addHosts adds the hosts that are being served. Requiring an endpoint keeps a retired host from coming back, and
+// requiring a certificate keeps a host from using up its trial before it can pass.
 func (w *Watcher) addHosts(view fleetView) {
 	for host, r := range view.routes.public {
-		if w.records[host] == nil && len(w.records) < maxHosts && view.isServing(r) {
+		if w.records[host] == nil && len(w.records) < maxHosts && view.isServing(r) && !w.opts.AwaitsCertificate(host) {
 			w.put(host, &Record{Route: r, AddedAt: view.now, ServingSince: view.now})
 		}
 	}

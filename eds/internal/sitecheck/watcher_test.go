@@ -13,20 +13,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
 )
 
-func useWildcardDNS(w *world) { w.dns = map[string][]string{"*": {first, second}} }
-func stopShop(w *world)       { w.states["shop"] = registry.StateLeft }
-func crashShop(w *world)      { w.states["shop"] = registry.StateDead }
-func dropLabel(w *world)      { delete(w.claims, "shop") }
-func removeRoutes(w *world)   { w.operator = nil }
-func retireShop(w *world)     { w.retiredAt["shop"] = time.Now() }
-func dismissShop(w *world)    { w.retiredAt[shop] = time.Now() }
-func removeFromDNS(w *world)  { clear(w.dns) }
-func breakSecond(w *world)    { w.results[second] = refused }
-func breakBoth(w *world)      { w.results[shop] = refused }
-func repair(w *world)         { clear(w.results) }
-func waitAnHour(w *world)     { w.wait(time.Hour) }
-func waitAMinute(w *world)    { w.wait(time.Minute) }
-func ageShopOut(w *world)     { delete(w.states, "shop") }
+func useWildcardDNS(w *world)   { w.dns = map[string][]string{"*": {first, second}} }
+func stopShop(w *world)         { w.states["shop"] = registry.StateLeft }
+func crashShop(w *world)        { w.states["shop"] = registry.StateDead }
+func dropLabel(w *world)        { delete(w.claims, "shop") }
+func removeRoutes(w *world)     { w.operator = nil }
+func retireShop(w *world)       { w.retiredAt["shop"] = time.Now() }
+func dismissShop(w *world)      { w.retiredAt[shop] = time.Now() }
+func removeFromDNS(w *world)    { clear(w.dns) }
+func breakSecond(w *world)      { w.results[second] = refused }
+func breakBoth(w *world)        { w.results[shop] = refused }
+func repair(w *world)           { clear(w.results) }
+func awaitCertificate(w *world) { w.awaitsCertificate = true }
+func waitAnHour(w *world)       { w.wait(time.Hour) }
+func waitAMinute(w *world)      { w.wait(time.Minute) }
+func ageShopOut(w *world)       { delete(w.states, "shop") }
 
 func routeByOperator(w *world) {
 	w.setRoute(shop)
@@ -111,16 +112,17 @@ func TestRoutineEventsRaiseNoAlarm(t *testing.T) {
 		event steps
 		state string
 	}{
-		"an operator removes the route": {steps{routeByOperator, removeRoutes}, forgotten},
-		"the service is retired":        {steps{stopShop, retireShop}, forgotten},
-		"a preview stops":               {steps{useWildcardDNS, waitAnHour, stopShop}, forgotten},
-		"a mistyped host is corrected":  {steps{useWildcardDNS, dropLabel}, forgotten},
-		"the service becomes internal":  {steps{func(w *world) { w.settings.Internal = "true" }}, forgotten},
-		"a wildcard route takes over":   {steps{func(w *world) { w.claims["shop"] = []string{"*.example.org"} }}, forgotten},
-		"another path stops":            {steps{addAPI, func(w *world) { delete(w.states, "api") }}, client.SiteUp},
-		"DNS times out":                 {steps{func(w *world) { w.dnsError = &net.DNSError{IsTimeout: true} }}, client.SiteUp},
-		"a CDN blocks the check":        {steps{func(w *world) { w.results[shop] = sitecheck.Result{} }}, client.SiteUp},
-		"one check fails":               {steps{breakBoth, func(w *world) { w.expectQuiet(15 * time.Second) }, repair}, client.SiteUp},
+		"an operator removes the route":  {steps{routeByOperator, removeRoutes}, forgotten},
+		"the service is retired":         {steps{stopShop, retireShop}, forgotten},
+		"a preview stops":                {steps{useWildcardDNS, waitAnHour, stopShop}, forgotten},
+		"a mistyped host is corrected":   {steps{useWildcardDNS, dropLabel}, forgotten},
+		"the service becomes internal":   {steps{func(w *world) { w.settings.Internal = "true" }}, forgotten},
+		"a wildcard route takes over":    {steps{func(w *world) { w.claims["shop"] = []string{"*.example.org"} }}, forgotten},
+		"another path stops":             {steps{addAPI, func(w *world) { delete(w.states, "api") }}, client.SiteUp},
+		"a watched host awaits an order": {steps{awaitCertificate}, client.SiteUp},
+		"DNS times out":                  {steps{func(w *world) { w.dnsError = &net.DNSError{IsTimeout: true} }}, client.SiteUp},
+		"a CDN blocks the check":         {steps{func(w *world) { w.results[shop] = sitecheck.Result{} }}, client.SiteUp},
+		"one check fails":                {steps{breakBoth, func(w *world) { w.expectQuiet(15 * time.Second) }, repair}, client.SiteUp},
 		"a preview behind rotating addresses stops": {steps{func(w *world) {
 			w.dns = map[string][]string{shop: {first}, "*": {second}}
 		}, stopShop}, forgotten},
@@ -179,11 +181,31 @@ func TestAddressThatNeverPassedIsTriedHourly(t *testing.T) {
 	})
 }
 
+func TestSiteThatLeftTheWildcardRecordIsNoPreview(t *testing.T) {
+	for _, own := range []string{first, "192.0.2.9"} {
+		inWorld(t, func(w *world) {
+			steps{useWildcardDNS, waitAMinute}.apply(w)
+			w.dns[shop] = []string{own}
+			waitAMinute(w)
+			w.saves = 0
+			w.wait(30 * time.Minute)
+			w.restart()
+			w.wait(30 * time.Minute)
+			if w.saves > 0 {
+				w.Errorf("the records were saved %d times", w.saves)
+			}
+			stopShop(w)
+			w.expectAfter(time.Minute, client.SiteDown)
+		})
+	}
+}
+
 func TestNothingIsResolvedUnlessChecksApply(t *testing.T) {
 	for name, setUp := range map[string]func(*world){
 		"no HTTPS Envoy":    func(w *world) { w.servers.States[0].HasEnvoy = false },
 		"an older server":   func(w *world) { w.servers.HasOlder = true },
 		"an unknown server": func(w *world) { w.servers.HasUnknown = true },
+		"no certificate":    awaitCertificate,
 		"no endpoint":       stopShop,
 		"turned off": func(w *world) {
 			w.isOff = true

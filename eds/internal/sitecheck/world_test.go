@@ -44,6 +44,8 @@ type world struct {
 	snapshot  *registry.Snapshot
 	retiredAt map[string]time.Time // By service, or by host for a dismissal.
 
+	awaitsCertificate bool
+
 	dns      map[string][]string
 	dnsError error
 	results  map[string]sitecheck.Result // By address, or by host. The default is to pass.
@@ -105,6 +107,8 @@ func (w *world) restart() {
 		Lookup:    w.lookup,
 		Call:      w.call,
 		Save:      w.save,
+
+		AwaitsCertificate: func(string) bool { defer w.lock()(); return w.awaitsCertificate },
 	}
 	if err := json.Unmarshal(w.disk, &opts.Saved); err != nil {
 		w.Fatal(err)

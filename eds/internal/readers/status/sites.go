@@ -137,11 +137,11 @@ func (s *statusBuilder) checkLastHTTPSEnvoy(in Input) {
 	}))
 }
 
-// checkUnwatchedSites adds one note for the hosts whose outage this server would miss.
+// checkUnwatchedSites adds one note for the hosts and addresses whose outage this server would miss.
 func (s *statusBuilder) checkUnwatchedSites(in Input) {
+	addresses, reasons, latest := unwatchedAddresses(in.Sites)
 	var hosts []string
 	var first sitecheck.Report
-	var latest time.Time
 	for _, site := range in.Sites {
 		if site.UnwatchedSince.IsZero() {
 			continue
@@ -154,18 +154,42 @@ func (s *statusBuilder) checkUnwatchedSites(in Input) {
 		}
 		hosts = append(hosts, site.Host)
 	}
-	if len(hosts) == 0 {
+	names := slices.Concat(hosts, addresses)
+	if len(names) == 0 {
 		return
 	}
-	reason := first.Reason
-	if len(hosts) > 1 {
-		reason = first.Host + ": " + reason
+	if len(hosts) > 0 {
+		reason := first.Reason
+		if len(names) > 1 {
+			reason = first.Host + ": " + reason
+		}
+		reasons = slices.Insert(reasons, 0, reason)
 	}
 	s.addNote(alwaysListed, finding.KindNotWatched, dismissible(finding.KindNotWatched, client.Finding{
 		Since: latest,
 		Text: fmt.Sprintf("%s: not watched by the EDS server %s, because no check from there has ever passed (%s)",
-			listHosts(hosts), in.GossipAddr, reason),
+			listHosts(names), in.GossipAddr, strings.Join(reasons, "; ")),
 	}))
+}
+
+// unwatchedAddresses returns the addresses at which a watched host has failed its trial, the reasons for the first few,
+// and the end of the latest trial. Each address appears once, however many hosts it fails for.
+func unwatchedAddresses(sites []sitecheck.Report) (addresses, reasons []string, latest time.Time) {
+	seen := make(map[netip.Addr]bool)
+	for _, site := range sites {
+		for _, a := range site.Addresses {
+			since, isUnwatched := site.UnwatchedAddresses[a.Address]
+			if since.After(latest) {
+				latest = since
+			}
+			if isUnwatched && !seen[a.Address] {
+				seen[a.Address] = true
+				addresses = append(addresses, a.Address.String())
+				reasons = append(reasons, fmt.Sprintf("%s at %s: %s", site.Host, a.Address, a.Reason))
+			}
+		}
+	}
+	return addresses, reasons[:min(len(reasons), maxListedPerKind)], latest
 }
 
 func listHosts(hosts []string) string {

@@ -67,3 +67,24 @@ func TestUnwatchedSiteIsOnlyANoteUntilTheLastEnvoyStaysAway(t *testing.T) {
 	in.Now = in.Now.Add(time.Minute)
 	requireOnlySiteFinding(t, Evaluate(in).Problems, "no HTTPS Envoy is connected to serve a.test")
 }
+
+func TestAddressThatNeverPassedIsNamedOnceInTheNote(t *testing.T) {
+	ip, earlier := netip.MustParseAddr("192.0.2.2"), time.Now().Add(-time.Hour)
+	in := inputWithSites(siteSince("b.test", client.SiteUp, time.Time{}), siteSince("c.test", client.SiteUp, time.Time{}))
+	for i := range in.Sites {
+		in.Sites[i].Addresses = []client.SiteAddress{{Address: ip, State: client.SiteNotWatched, Reason: "refused"}}
+		in.Sites[i].UnwatchedAddresses = map[netip.Addr]time.Time{ip: in.Now}
+	}
+	in.Dismissed = dismissal.Set{{Kind: "not_watched", Through: earlier}}
+	got := Evaluate(in)
+	requireOnlySiteFinding(t, got.Notes, "192.0.2.2: not watched")
+	requireOnlySiteFinding(t, got.Notes, "(b.test at 192.0.2.2: refused)")
+	if len(got.Problems) > 0 {
+		t.Errorf("the problems are %+v", got.Problems)
+	}
+
+	typo := sitecheck.Report{Site: client.Site{Host: "a.test", Reason: "not in DNS"}, UnwatchedSince: earlier}
+	in.Sites = append(in.Sites, typo)
+	requireOnlySiteFinding(t, Evaluate(in).Notes, "a.test, 192.0.2.2: not watched")
+	requireOnlySiteFinding(t, Evaluate(in).Notes, "(a.test: not in DNS; b.test at 192.0.2.2: refused)")
+}
