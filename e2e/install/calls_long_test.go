@@ -247,7 +247,10 @@ func (f callsFleet) reportStoppedEnvoy() {
 }
 
 func (f callsFleet) turnOffAndRemove() {
+	f.server.sh("systemctl disable --now rollcall-envoy")
+	f.server.leavesUnchanged("rollcall init --calls=false --dry-run", "Would turn off rollcall-calls")
 	f.server.mentions("rollcall init --calls=false", "Turned off rollcall-calls")
+	f.server.mentions("systemctl is-enabled rollcall-envoy || true", "disabled")
 	f.server.assertCallsAreOff()
 	f.server.awaitSuccess("! rollcall status | grep 'Envoy calls on web-1'")
 	f.server.leavesUnchanged("rollcall init --calls=false", "Nothing needed to be changed")
@@ -260,4 +263,8 @@ func (f callsFleet) turnOffAndRemove() {
 	f.joinWorker("--role envoy --https")
 	m.mentions("rollcall init --calls", "Started rollcall-envoy", "Started rollcall-calls")
 	m.sh(callCartFromContainer)
+
+	f.server.sh("systemctl stop rollcall-eds")
+	m.mentions("rollcall init --calls=false", "Turned off rollcall-calls")
+	m.assertCallsAreOff()
 }

@@ -172,6 +172,26 @@ func (m machine) hasCalls() bool {
 	return m.units[calls.Unit].IsEnabled || m.units[calls.Unit].IsRunning || m.units[calls.NetworkUnit].IsRunning
 }
 
+// runCallsOff turns calls off without the rest of init, so it needs no EDS server and leaves the other units as they are.
+func runCallsOff(ctx context.Context, isDryRun bool, out io.Writer) (err error) {
+	var m machine
+	if m.units, err = readUnits(ctx); err != nil {
+		return err
+	}
+	if err := m.readCalls(ctx, false); err != nil {
+		return err
+	}
+	switch {
+	case !m.hasCalls():
+		fmt.Fprintln(out, nothingChanged)
+	case isDryRun:
+		printDryRun(out, plan{turnsOffCalls: true})
+	default:
+		return turnOffCalls(ctx, out)
+	}
+	return nil
+}
+
 // turnOffCalls stops Envoy first, because the calls in flight need the addresses.
 func turnOffCalls(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, unitTimeout)

@@ -36,8 +36,16 @@ type Request struct {
 	DryRun        bool
 }
 
+func (r Request) onlyTurnsOffCalls() bool {
+	hasOtherSettings := r.IP.IsValid() || len(r.Domains) > 0 || r.ACMEDirectory != "" || r.ACMERoots != ""
+	return r.Calls != nil && !*r.Calls && !hasOtherSettings
+}
+
 // Run sets up this machine, whose credentials are in dir, and describes the result on out.
 func Run(ctx context.Context, request Request, dir joinclient.Dir, out io.Writer) error {
+	if request.onlyTurnsOffCalls() && dir.IsSystem() && dir.Joined() {
+		return runCallsOff(ctx, request.DryRun, out)
+	}
 	m, err := observe(ctx, request, dir)
 	if err != nil {
 		return err

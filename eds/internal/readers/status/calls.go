@@ -16,13 +16,14 @@ func (s *statusBuilder) checkCalls(in Input) {
 		if a.CallsOutage.Since.IsZero() {
 			continue
 		}
-		f := dismissible(finding.KindCallsDown, client.Finding{
+		// No command is suggested. A remedy would be pasted on the wrong machine, and a dismissal would look like the remedy.
+		f := client.Finding{
 			Name:  a.Name,
 			Since: a.CallsOutage.Since,
 			Text: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name; on that machine, "+
-				"turn calls off with rollcall init --calls=false, or start %s again", a.Name, a.IP, calls.Unit),
-			Command: "rollcall init --calls",
-		})
+				"run `systemctl restart %s`, or turn calls off with `rollcall init --calls=false`", a.Name, a.IP, calls.Unit),
+			Dismiss: client.Subject{Kind: string(finding.KindCallsDown), Name: a.Name},
+		}
 		if a.CallsOutage.Overdue {
 			s.addProblem(finding.KindCallsDown, f)
 			continue

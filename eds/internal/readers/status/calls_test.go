@@ -39,6 +39,19 @@ func TestCallsOutageIsAProblemOnceOverdue(t *testing.T) {
 	}
 }
 
+// The status is usually read on another machine, where a pasted command would change the wrong Envoy.
+func TestCallsOutageSuggestsNoCommandToPaste(t *testing.T) {
+	var agent observed.AgentReport
+	agent.CallsOutage = agentproto.CallsOutage{Since: time.Now(), Overdue: true}
+	got := status.Evaluate(status.Input{Now: time.Now(), Snapshot: new(registry.Snapshot), Agents: []observed.AgentReport{agent}})
+	isWanted := func(f client.Finding) bool {
+		return f.Command == "" && f.Then == "" && strings.Contains(f.Text, "systemctl restart rollcall-calls")
+	}
+	if !slices.ContainsFunc(got.Problems, isWanted) {
+		t.Errorf("the problems are %+v", got.Problems)
+	}
+}
+
 func TestFindingsTellAMachinesEnvoysApart(t *testing.T) {
 	for _, c := range []struct{ node, name, text string }{
 		{"envoy", "Envoy envoy", "Envoy on web-1 rejected"},
