@@ -116,7 +116,9 @@ func (s *stream) watchConfig(
 		s.warnIfGRPCServer(sel.names)
 	case routing.ClusterURL:
 		s.client.AllClusters.Store(sel.all)
-		s.config.setTCPServices(tcpServicesOf(node))
+		tcpServices := tcpServicesOf(node)
+		s.client.TCPServices.Store(&tcpServices)
+		s.config.setTCPServices(tcpServices)
 	case routing.RoutesURL:
 		s.warnUnknownRoutes(sel.names)
 		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {

@@ -21,4 +21,6 @@ type EmptyService struct {
 	Since time.Time `json:"Since"`
 	// The service is retired if an operator ran `rollcall retire` at this time or later.
 	RetirableSince time.Time `json:"RetirableSince"`
+	// HasFailed is true if the service neither shut down normally nor had its list of endpoints removed.
+	HasFailed bool `json:"HasFailed,omitempty"`
 }

@@ -23,7 +23,16 @@ type subscriberCount struct{ total, byName int }
 func countSubscribers(envoys []ledger.Envoy) map[string]subscriberCount {
 	counts := make(map[string]subscriberCount)
 	for _, e := range envoys {
+		for _, name := range e.TCPServices { // The listener remains after the service's cluster is gone.
+			n := counts[name]
+			n.total++
+			n.byName++
+			counts[name] = n
+		}
 		for _, s := range e.Services {
+			if slices.Contains(e.TCPServices, s.Name) {
+				continue
+			}
 			n := counts[s.Name]
 			n.total++
 			if !e.All {

@@ -10,6 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 )
 
 // maxEmptyServices limits EmptyServices. The service that has been empty for longest is dropped first.
@@ -25,7 +27,8 @@ func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot)
 	next := old
 	isCopy := false                                     // The map is copied before the first change, because readers may still hold it.
 	set := func(name string, e observed.EmptyService) { // The zero value removes the service.
-		if prev := next[name]; prev.Since.Equal(e.Since) && prev.RetirableSince.Equal(e.RetirableSince) {
+		prev := next[name]
+		if prev.Since.Equal(e.Since) && prev.RetirableSince.Equal(e.RetirableSince) && prev.HasFailed == e.HasFailed {
 			return
 		}
 		if !isCopy {
@@ -43,7 +46,9 @@ func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot)
 		case isServing(svc):
 			set(svc.Name, observed.EmptyService{})
 		case svc != nil && svc.Last != nil:
-			set(svc.Name, observed.EmptyService{Since: svc.OutSince, RetirableSince: retirableSince(svc)})
+			set(svc.Name, observed.EmptyService{
+				Since: svc.OutSince, RetirableSince: retirableSince(svc), HasFailed: !svc.HasShutDown(),
+			})
 		case isServing(before): // Its endpoints have disappeared at once, as when an operator removes their list.
 			set(before.Name, observed.EmptyService{Since: now, RetirableSince: now})
 		}
@@ -63,8 +68,9 @@ func isServing(svc *registry.Service) bool {
 }
 
 // checkForgottenServices reports the services that the Snapshot no longer lists, but that a client or a route still
-// asks for by name.
+// asks for by name. An Envoy for calls does not say which services its callers use, so any that has failed may be needed.
 func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]subscriberCount) {
+	hasCalls := slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.Node == calls.NodeID })
 	for _, name := range slices.Sorted(maps.Keys(in.EmptyServices)) {
 		if _, known := in.Snapshot.Find(name); known {
 			continue
@@ -72,16 +78,19 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		// AskedOnly is only for services that have never had a member.
 		s.AskedOnly = slices.DeleteFunc(s.AskedOnly, func(asked string) bool { return asked == name })
 		e := in.EmptyServices[name]
-		clients := subscribers[name].byName
-		isNeeded := clients > 0 || (len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name))
-		if !isNeeded || in.Dismissed.Covers(string(finding.KindEmpty), name, "", e.RetirableSince) {
+		if in.Dismissed.Covers(string(finding.KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}
 		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
-		if clients > 0 {
+		switch clients := subscribers[name].byName; {
+		case clients > 0:
 			text = s.withSubscribers(text, clients, restartAdvice(name))
-		} else {
+		case len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name):
 			text += "; a route leads to it" + restartAdvice(name)
+		case hasCalls && e.HasFailed:
+			text += "; it did not shut down normally, and applications may still call it" + restartAdvice(name)
+		default:
+			continue
 		}
 		s.addProblem(finding.KindEmpty, client.Finding{
 			Service: name,

@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 )
 
 // forgetWeb lets an hour pass, after which gossip has forgotten the members of web.
@@ -55,4 +56,35 @@ func TestOnlyTheLatestEmptyServicesAreRemembered(t *testing.T) {
 	if _, hasOldest := empty["0"]; hasOldest || len(empty) != maxEmptyServices {
 		t.Errorf("%d services are remembered, including the oldest: %t", len(empty), hasOldest)
 	}
+}
+
+func TestCrashedServiceStaysAProblemWithCallsUntilItIsRetired(t *testing.T) {
+	p := newPool(t)
+	p.in.Envoys[0].All, p.in.Envoys[0].Node = true, calls.NodeID
+	p.setVerdict("web", probe.Dead, 1, 2, 3)
+	p.expectProblem(0, "empty")
+	p.forgetWeb()
+	p.in.Envoys[0].Services = nil
+	p.expectProblem(0, "empty", "did not shut down normally", "rollcall retire web")
+	p.in.Dismissed, _ = Dismiss([]Report{ReportOf(p.in)}, dismissal.Dismissal{Kind: "empty", Service: "web", Through: p.in.Now})
+	p.expectProblem(0, "")
+}
+
+func TestStoppedServiceIsNoProblemWithCalls(t *testing.T) {
+	p := newPool(t)
+	p.in.Envoys[0].All, p.in.Envoys[0].Node = true, calls.NodeID
+	p.shutDown(fleet.Left, webMembers...)
+	p.expectProblem(time.Second, "")
+	p.forgetWeb()
+	p.expectProblem(0, "")
+}
+
+func TestTCPListenerAsksForItsServiceByName(t *testing.T) {
+	p := newPool(t)
+	p.in.Envoys[0].All, p.in.Envoys[0].TCPServices = true, []string{"web"}
+	p.shutDown(fleet.Left, webMembers...)
+	p.expectProblem(time.Second, "empty", "1 Envoy asks for it")
+	p.forgetWeb()
+	p.in.Envoys[0].Services = nil
+	p.expectProblem(0, "empty", "1 Envoy asks for it")
 }

@@ -40,6 +40,9 @@ type Client struct {
 	Kinds []TypeProgress // Kinds holds the client's progress with clusters, listeners and routes.
 	NACK  *NACK          // NACK is the latest NACK on this stream, or nil.
 
+	// TCPServices lists the services to which the client forwards TCP connections. It must not be modified.
+	TCPServices []string
+
 	// PollInterval is a generous estimate of the time between two polls. It is zero for a stream.
 	PollInterval time.Duration
 

@@ -61,6 +61,9 @@ func (e *Envoy) merge(c Client) {
 		e.NACK = c.NACK
 	}
 	e.All = e.All && c.All
+	if len(e.TCPServices) == 0 { // Only the stream for clusters has them.
+		e.TCPServices = c.TCPServices
+	}
 	e.PollInterval = max(e.PollInterval, c.PollInterval)
 	e.Public, e.UnknownCallers = e.Public || c.Public, e.UnknownCallers || c.UnknownCallers
 	e.Streams, e.Refusing = e.Streams+1, e.Refusing || refusing

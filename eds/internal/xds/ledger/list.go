@@ -62,6 +62,10 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 	defer l.mu.Unlock()
 	l.sweep(now)
 	add := func(c *Account) {
+		var tcpServices []string
+		if names := c.TCPServices.Load(); names != nil {
+			tcpServices = *names
+		}
 		list = append(list, Client{
 			Node:         c.node,
 			Host:         c.host,
@@ -72,6 +76,7 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 			Connected:    c.connectedAt,
 			Seen:         c.lastSeen,
 			All:          c.AllClusters.Load(),
+			TCPServices:  tcpServices,
 			CertExpired:  c.certExpiredAt,
 
 			Public:         c.Public.Load(),
