@@ -95,6 +95,7 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	}
 	if l.LimitHops {
 		b.limitHops(manager)
+		omitProbesFromLog(manager) // Only the Envoy for calls limits hops.
 	}
 	if l.HSTS > 0 {
 		b.addHSTS(manager, l.HSTS)
@@ -142,6 +143,17 @@ func acceptOrdinaryCallers(manager *hcmv3.HttpConnectionManager) {
 	manager.StripTrailingHostDot = true
 	manager.UpgradeConfigs = []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: websocket}}
 	manager.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{unsupportedUpgradeReply()}}
+}
+
+// omitProbesFromLog leaves out the agent's OPTIONS * requests, which arrive every few seconds and reach no service.
+func omitProbesFromLog(manager *hcmv3.HttpConnectionManager) {
+	otherPath := HeaderMatcher(":path", &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: "*"}})
+	otherPath.InvertMatch, otherPath.TreatMissingHeaderAsEmpty = true, true
+	for _, log := range manager.AccessLog {
+		log.Filter = &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_HeaderFilter{
+			HeaderFilter: &accesslogv3.HeaderFilter{Header: otherPath},
+		}}
+	}
 }
 
 // accessLog returns a log to standard output. An empty format selects Envoy's default.
