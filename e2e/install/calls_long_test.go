@@ -247,13 +247,15 @@ func (f callsFleet) reportStoppedEnvoy() {
 }
 
 func (f callsFleet) turnOffAndRemove() {
+	// The test machines set these variables, which would be further requests to init.
+	const turnOff = "unset ROLLCALL_ACME_DIRECTORY ROLLCALL_ACME_CA; rollcall init --calls=false"
 	f.server.sh("systemctl disable --now rollcall-envoy")
-	f.server.leavesUnchanged("rollcall init --calls=false --dry-run", "Would turn off rollcall-calls")
-	f.server.mentions("rollcall init --calls=false", "Turned off rollcall-calls")
+	f.server.leavesUnchanged(turnOff+" --dry-run", "Would turn off rollcall-calls")
+	f.server.mentions(turnOff, "Turned off rollcall-calls")
 	f.server.mentions("systemctl is-enabled rollcall-envoy || true", "disabled")
 	f.server.assertCallsAreOff()
 	f.server.awaitSuccess("! rollcall status | grep 'Envoy calls on web-1'")
-	f.server.leavesUnchanged("rollcall init --calls=false", "Nothing needed to be changed")
+	f.server.leavesUnchanged(turnOff, "Nothing needed to be changed")
 
 	m := f.worker
 	m.sh("dpkg --remove rollcall")
@@ -265,6 +267,6 @@ func (f callsFleet) turnOffAndRemove() {
 	m.sh(callCartFromContainer)
 
 	f.server.sh("systemctl stop rollcall-eds")
-	m.mentions("rollcall init --calls=false", "Turned off rollcall-calls")
+	m.mentions(turnOff, "Turned off rollcall-calls")
 	m.assertCallsAreOff()
 }
