@@ -2,6 +2,7 @@ package probe
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -11,7 +12,7 @@ import (
 // loses its power or network, so their timeouts are one observation and not many. The prober's event loop owns it.
 type machine struct {
 	addr     netip.Addr
-	watchers int           // The number of watchers that refer to it.
+	watchers []*watcher    // The watchers that refer to it.
 	timeouts timeoutCounts // The sum over those watchers.
 	counts   machineCounts // This machine's contribution to loop.machineCounts.
 
@@ -60,19 +61,22 @@ func (t *Target) machineAddr() netip.Addr {
 	return t.Addr.Addr()
 }
 
-// acquireMachine returns the machine at addr for a new watcher, which must later pass it to releaseMachine.
-func (l *loop) acquireMachine(addr netip.Addr) *machine {
+// joinMachine links a new watcher and its machine. The watcher must later be passed to leaveMachine.
+func (l *loop) joinMachine(w *watcher) {
+	addr := w.target.machineAddr()
 	m := l.machines[addr]
 	if m == nil {
 		m = &machine{addr: addr}
 		l.machines[addr] = m
 	}
-	m.watchers++
-	return m
+	m.watchers = append(m.watchers, w)
+	w.machine = m
 }
 
-func (l *loop) releaseMachine(m *machine) {
-	if m.watchers--; m.watchers == 0 {
+func (l *loop) leaveMachine(w *watcher) {
+	m := w.machine
+	m.watchers = slices.DeleteFunc(m.watchers, func(other *watcher) bool { return other == w })
+	if len(m.watchers) == 0 {
 		delete(l.machines, m.addr)
 	}
 }

@@ -3,9 +3,11 @@
 package probe
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -160,6 +162,31 @@ func TestMachineThatOtherMembersReachKeepsItsEndpoints(t *testing.T) {
 		}
 		s.want(0, Contradicted)
 	}, onMachines(3, 3))
+}
+
+// A process that has exited answers nobody, which says nothing about its machine.
+func TestExitAtTheStartOfAPartitionDoesNotTakeTheNeighbourAlong(t *testing.T) {
+	for name, change := range map[string]func(*testbed){
+		"member": func(*testbed) {},
+		"registered": func(s *testbed) {
+			s.targets[1].Registered, s.targets[1].Gossip = true, netip.AddrPort{}
+			synctest.Wait()
+			s.p.opts.ReachedByPeer = func(context.Context, Target) bool { return true }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOnQuietFleet(t, 0, func(s *testbed) {
+				s.do(0, "others")
+				s.doFirst(2, "dark")
+				s.do(0, "freeze") // Its kernel's resets would be lost, so an exit looks like this.
+				for range 100 {
+					s.pass(50 * time.Millisecond)
+					s.want(1, Good)
+				}
+				s.want(0, Silent)
+			}, onMachines(2, 10), change, func(s *testbed) { s.targets[1].ThirdParty, s.targets[1].Interval = true, time.Minute })
+		})
+	}
 }
 
 // When the network returns, one machine answers first. That must not count against those that have not answered yet.

@@ -30,6 +30,8 @@ const (
 	// maxOverdue disables the search once this many other machines are overdue at the same time. Garbage collection
 	// pauses are common, and each search costs packets.
 	maxOverdue = 8
+
+	maxNeighbours = 3 // How many of a machine's other endpoints a search asks about.
 )
 
 // silence is the period since the first probe that is still unanswered.
@@ -81,20 +83,29 @@ func decayingMax(slowest, took time.Duration) time.Duration { return max(took, s
 // searchHost looks for any sign of life from the endpoint's machine, at the given interval and for at most d.
 func (w *watcher) searchHost(d, interval time.Duration) {
 	w.startInquiry(eventHostResult)
+	neighbours := w.neighbours()
 	w.askWitness(witnessHost, func(ctx context.Context) witnessResult {
 		ctx, cancel := context.WithTimeout(ctx, d)
 		defer cancel()
 		signs := make(chan struct{}, 1)
+		try := func(check func(context.Context, Target) bool, t *Target) {
+			w.loop.wg.Go(func() {
+				if check(ctx, *t) {
+					select {
+					case signs <- struct{}{}:
+					default:
+					}
+				}
+			})
+		}
 		for isRetry := false; ; isRetry = true {
 			for _, check := range w.hostChecks(isRetry) {
-				w.loop.wg.Go(func() {
-					if check(ctx, *w.target) {
-						select {
-						case signs <- struct{}{}:
-						default:
-						}
-					}
-				})
+				try(check, w.target)
+			}
+			if isRetry {
+				for _, neighbour := range neighbours {
+					try(w.loop.isReachedByOthers, neighbour)
+				}
 			}
 			select {
 			case <-signs:
@@ -117,6 +128,29 @@ func (w *watcher) hostChecks(isRetry bool) []func(context.Context, Target) bool 
 		checks = append(checks, w.loop.challengeIndirectly)
 	}
 	return checks
+}
+
+// neighbours returns a few other endpoints in service on w's machine. Other members get no answer from w's own process if
+// that has exited or hangs, which says nothing about the machine.
+func (w *watcher) neighbours() (targets []*Target) {
+	for _, other := range w.machine.watchers {
+		canBeAskedAbout := other.target.Registered || other.target.Gossip.IsValid()
+		if other != w && other.detector.verdict == Good && canBeAskedAbout {
+			targets = append(targets, other.target)
+		}
+		if len(targets) == maxNeighbours {
+			break
+		}
+	}
+	return targets
+}
+
+// isReachedByOthers reports whether another EDS server or member gets an answer from an endpoint.
+func (l *loop) isReachedByOthers(ctx context.Context, t Target) bool {
+	if t.Registered {
+		return l.opts.ReachedByPeer != nil && l.opts.ReachedByPeer(ctx, t)
+	}
+	return l.challengeIndirectly(ctx, t)
 }
 
 // kernelResponds reports whether the gossip port accepts or refuses a connection, either of which shows that the host
@@ -166,11 +200,9 @@ func (w *watcher) onHostResult(result witnessResult) {
 }
 
 // probeMachine sends a probe to each endpoint of m that is in service and not being probed, and returns the watchers of
-// all those in service. It visits every watcher of the loop, which is affordable because few searches fail.
+// all those in service.
 func (l *loop) probeMachine(m *machine, now time.Time) []*watcher {
-	inService := slices.DeleteFunc(slices.Clone(l.schedule), func(w *watcher) bool {
-		return w.machine != m || w.detector.verdict != Good
-	})
+	inService := slices.DeleteFunc(slices.Clone(m.watchers), func(w *watcher) bool { return w.detector.verdict != Good })
 	for _, w := range inService {
 		if !w.waiting {
 			w.probe(now)

@@ -88,7 +88,6 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 	w := &watcher{
 		loop:        l,
 		target:      t,
-		machine:     l.acquireMachine(t.machineAddr()),
 		wrapperGone: known.WrapperGone,
 		detector:    detector{expectedID: expect, sendsID: known.SendsID, verdict: known.Verdict},
 		probed:      known.Probed,
@@ -97,6 +96,7 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 		nextTick:    firstProbeAt,
 		index:       -1,
 	}
+	l.joinMachine(w)
 	// Losing another EDS server changes the turns, which replaces the watchers. They keep their timeouts, because
 	// otherwise a server that is cut off would seem to reach these endpoints again.
 	w.detector.timedOut = known.TimedOut
@@ -124,7 +124,7 @@ func (w *watcher) stop() {
 	w.dropAllConns()
 	w.cancelInquiry()
 	w.setTimeoutStatus(timeoutStatus{})
-	w.loop.releaseMachine(w.machine)
+	w.loop.leaveMachine(w)
 }
 
 // nextDue returns when onTimer must be called next.
