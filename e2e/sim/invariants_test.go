@@ -290,7 +290,7 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 		return
 	}
 	w.count("requests that reached another service")
-	previous := w.latestAppAt(c.target)
+	previous := w.registeredAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
 	// A restored server hands out no container's port before the agent has confirmed it (docs/reference/backup.md).
 	isFromBackup := w.round.has("restore") && w.backup.containers[c.target] &&
@@ -319,6 +319,30 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 			text: fmt.Sprintf("%s has sent a request for %s to %s", c.envoy, previous, receiver),
 		})
 	}
+}
+
+// registeredAppAt returns the application whose registration led to t. That is the latest one, unless the HTTP lease of its
+// predecessor could keep that container from registering for its whole life (docs/limits.md).
+func (w *world) registeredAppAt(t target) *app {
+	apps := filter(w.apps, func(a *app) bool { return a.target() == t })
+	latest := apps[len(apps)-1]
+	if len(apps) == 1 || latest.kind != inContainer || latest.isRunning() {
+		return latest
+	}
+	before := apps[len(apps)-2]
+	leftLease := before.kind.usesHTTP() && !before.registeredAt.IsZero() && !before.isDeregistered
+	leaseStart := before.process.endedAt
+	// A server that starts gives each stored registration a full lease.
+	for _, s := range w.servers {
+		if s.startedAt.Before(latest.process.endedAt) {
+			leaseStart = latestOf(leaseStart, s.startedAt)
+		}
+	}
+	isShortLived := latest.process.endedAt.Sub(latest.startedAt) < leaseTime
+	if leftLease && isShortLived && latest.process.endedAt.Sub(leaseStart) < leaseTime {
+		return before
+	}
+	return latest
 }
 
 // takeoverNoticeableAt returns when rollcall could first know that the next application has the previous one's port.
