@@ -1,3 +1,5 @@
+//go:build !race || long
+
 package sitecerts_test
 
 import (
