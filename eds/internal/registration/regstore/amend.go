@@ -41,7 +41,7 @@ func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease, parts
 	}
 	stamp := s.amendmentStamp(now, e)
 	r.Parts = r.partsAfterObservation(parts, stamp)
-	return s.putAmended(now, e, r, stamp)
+	return s.write(now, r, writeOptions{replicate: true, amendmentStamp: stamp})
 }
 
 // withContents returns a copy of the registration of e with the given metadata and lease. The copy keeps the ID,
@@ -68,15 +68,4 @@ func (s *Store) amendmentStamp(now time.Time, e *entry) replica.Stamp {
 	s.clock.Observe(stamp)
 	stamp.Server = e.Stamp.Server
 	return stamp
-}
-
-// putAmended stores and replicates r in place of e, whose lease keeps running. The caller holds mu.
-func (s *Store) putAmended(now time.Time, e *entry, r Registration, stamp replica.Stamp) error {
-	r.Stamp = stamp
-	if err := s.put(now, r); err != nil {
-		return err
-	}
-	s.entries.Get(r.Addr).leaseClock = e.leaseClock
-	s.outbox.Add(r)
-	return nil
 }

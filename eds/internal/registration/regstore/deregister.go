@@ -73,7 +73,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 	}
 	s.recordEnd(now, e, d)
 	if next, ok := s.handOver(now, e.Registration, d.Service); ok {
-		s.republish(now, next)
+		_ = s.write(now, next, writeOptions{replicate: true})
 		return next, Kept, nil
 	}
 	s.apply(now, e, deregistered)

@@ -47,10 +47,9 @@ func (s *Store) apply(now time.Time, e *entry, o Observation) {
 		r.State = next.state
 		r.Since = next.since
 		r.Vanished = next.vanished
-		s.update(now, r)
+		_ = s.write(now, r, writeOptions{replicate: true, restartLease: true})
 	case changesMember:
-		_ = s.put(now, e.Registration) // The record was valid before, so this cannot fail.
-		s.entries.Get(e.Addr).leaseClock = e.leaseClock
+		_ = s.write(now, e.Registration, writeOptions{})
 	}
 }
 

@@ -123,7 +123,7 @@ func (s *Store) mergeParts(now time.Time, loser version) {
 			s.markUnsaved(e.Addr)
 			return
 		}
-		err = s.putAmended(now, e, r, s.amendmentStamp(now, e))
+		err = s.write(now, r, writeOptions{replicate: true, amendmentStamp: s.amendmentStamp(now, e)})
 	}
 	if err != nil {
 		s.opts.Logger.Warn("cannot combine the changes that two EDS servers have made to a registration; keeping the "+

@@ -87,7 +87,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 			return false, nil
 		}
 		s.advanceClock(r)
-		return true, s.put(now, r)
+		return true, s.write(now, r, writeOptions{restartLease: true})
 	}
 	if prev.Stamp == r.Stamp {
 		return false, nil
@@ -107,7 +107,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	won = winner.Stamp == r.Stamp
 	if won {
 		loser = version{ours, prev.member.Service}
-		err = s.put(now, winner.Registration)
+		err = s.write(now, winner.Registration, writeOptions{restartLease: true})
 	} else if !slices.Equal(prev.Ends, winner.Ends) || prev.Claimed != winner.Claimed || prev.Stated != winner.Stated {
 		prev.History = winner.History
 		s.markUnsaved(r.Addr)
@@ -121,21 +121,22 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	switch e := s.entries.Get(r.Addr); {
 	case e.isRegistered() && winner.isDeleted():
 		if next, ok := s.handOver(now, e.Registration, winner.service); ok {
-			s.republish(now, next)
+			_ = s.write(now, next, writeOptions{replicate: true})
 		} else {
 			s.apply(now, e, deregistered)
 		}
 	case e.isRegistered() && (ours.retiresID(e.ID) || r.retiresID(e.ID)):
 		next := e.Registration
 		next.ID = uuid.New()
-		s.update(now, next)
+		_ = s.write(now, next, writeOptions{replicate: true, restartLease: true})
 	case replacesSameProcess && saysNotRenewed && s.receivesRenewals(prev):
 		s.apply(now, e, renewedHere)
+		// The other server's version is undone, so the lease from before that version continues.
 		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
 	case replacesSameProcess && r.State == Lost && s.serves(prev):
 		s.apply(now, e, servedHere)
 	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.defersToReceiver(now, e):
-		s.republish(now, e.Registration)
+		_ = s.write(now, e.Registration, writeOptions{replicate: true})
 	}
 	return won, nil
 }
