@@ -142,7 +142,7 @@ func (s *Store) DrainRefusals() []probe.Key {
 
 // queueRefusal queues r for DrainRefusals if it is held and presumed dead. The caller holds mu.
 func (s *Store) queueRefusal(r Registration) {
-	if endpoint := (probe.Key{ID: r.ID, Addr: r.Addr}); r.State.isPresumedDead() && s.openRequests[endpoint] > 0 {
+	if endpoint := (probe.Key{ID: r.ID, Addr: r.Addr}); r.State.isPresumedDead() && s.holds[endpoint].requests > 0 {
 		s.refused = append(s.refused, endpoint)
 		s.refusalsReady.Set()
 	}
@@ -174,5 +174,5 @@ func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 // isHeldByLatestSession is like isHeld, but ignores the request of an agent's earlier session. That request stays open
 // here if the agent has moved because it cannot reach this server. The caller holds mu.
 func (s *Store) isHeldByLatestSession(e *entry) bool {
-	return s.isHeld(e) && s.heldSessions[probe.Key{ID: e.ID, Addr: e.Addr}] >= e.Session
+	return s.isHeld(e) && s.holds[probe.Key{ID: e.ID, Addr: e.Addr}].session >= e.Session
 }

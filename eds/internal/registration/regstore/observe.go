@@ -92,7 +92,7 @@ func (s *Store) writerOf(e *entry) writer {
 }
 
 // isHeld reports whether the application or agent of e keeps a request open to this server. The caller holds mu.
-func (s *Store) isHeld(e *entry) bool { return s.openRequests[probe.Key{ID: e.ID, Addr: e.Addr}] > 0 }
+func (s *Store) isHeld(e *entry) bool { return s.holds[probe.Key{ID: e.ID, Addr: e.Addr}].requests > 0 }
 
 // Suspects returns the suspected endpoints, and the Store's revision. The caller should ask the other servers about them
 // every second, and pass their opinions to Observe.
