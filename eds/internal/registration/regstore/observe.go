@@ -39,6 +39,9 @@ func (s *Store) apply(now time.Time, e *entry, o Observation) {
 		viaAgent:  e.ViaAgent,
 	})
 	e.refusedAt = next.refusedAt
+	if e.refusedSinceRenewal() {
+		s.unpark(e)
+	}
 	e.doubts = next.doubts
 	changesMember := next.isSuspected() != prev.isSuspected() || next.outage != prev.outage
 	switch {

@@ -43,6 +43,9 @@ func (s *Store) write(now time.Time, r Registration, opts writeOptions) error {
 	if err != nil {
 		return err
 	}
+	if prev != nil {
+		s.unpark(prev) // This brings its lease up to date.
+	}
 	if opts.restartLease {
 		e.leaseClock = leaseClock{leaseStart: now, lastRequest: lastRequest, grantedTTL: s.leaseTerms().TTL}
 	} else {
@@ -137,9 +140,14 @@ func (s *Store) setListed(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// updateTotals adds e to the counters and the indexes of agent sessions, suspects and drains if delta is 1, and
-// removes it if delta is -1. The caller holds mu.
+// updateTotals adds e to the counters and the indexes of timed entries, suspects, drains and agent sessions if delta is
+// 1, and removes it if delta is -1. The caller holds mu.
 func (s *Store) updateTotals(e *entry, delta int) {
+	if delta > 0 {
+		s.timed[e] = true
+	} else {
+		delete(s.timed, e)
+	}
 	if delta > 0 && e.isSuspected() {
 		s.suspects[e] = true
 	} else {
