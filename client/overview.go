@@ -28,6 +28,8 @@ type ServiceOverview struct {
 	Done     []uint32 `json:"done,omitempty"`     // Completed requests per data point, oldest first. Nil if none.
 	Failures []uint32 `json:"failures,omitempty"` // Failed requests per data point.
 
+	Callers *CallerSeries `json:"callers,omitempty"` // Nil if no Envoy has reported a request.
+
 	// Bar shows the last 30 minutes as 60 letters, oldest first:
 	//   - u: all endpoints that should have been in service were
 	//   - p: only some of them were
@@ -36,6 +38,15 @@ type ServiceOverview struct {
 	//   - a hyphen: unknown
 	Bar string   `json:"bar"`
 	Set []string `json:"set,omitempty"` // Short descriptions of up to three overrides.
+}
+
+// CallerSeries has the figures of [Callers] for each data point, oldest first. Its slices have the same length.
+type CallerSeries struct {
+	Requests     []uint32  `json:"requests"`
+	ServerErrors []uint32  `json:"server_errors"`
+	Unanswered   []uint32  `json:"unanswered"`
+	MedianMillis []float32 `json:"median_ms"` // Zero where no endpoint completed a response.
+	P95Millis    []float32 `json:"p95_ms"`
 }
 
 // ZoneOverview summarizes a service's endpoints in one zone.

@@ -81,7 +81,7 @@ paths:
       summary: Get an overview of all services
       description: >-
         For each service, returns the number of served endpoints per zone, the request counts across the fleet, the
-        availability over the last 30 minutes, and the overrides. There is one data point every 10 s. Request counts
+        endpoints in service over the last 30 minutes, and the overrides. There is one data point every 10 s. Request counts
         come from the load reports of xDS clients, and omit the clients of EDS servers whose release does not share
         these reports.
       parameters:
@@ -3286,11 +3286,25 @@ components:
                 type: array
                 description: The number of requests in each data point that got a 5xx response or failed to connect.
                 items: { type: integer, minimum: 0 }
+              callers:
+                type: object
+                additionalProperties: false
+                required: [requests, server_errors, unanswered, median_ms, p95_ms]
+                description: >-
+                  The figures of Callers for each data point, oldest first. Absent if no Envoy has reported a request.
+                  The latency is 0 where no endpoint completed a response.
+                properties:
+                  requests: { type: array, items: { type: integer, minimum: 0 } }
+                  server_errors: { type: array, items: { type: integer, minimum: 0 } }
+                  unanswered: { type: array, items: { type: integer, minimum: 0 } }
+                  median_ms: { type: array, items: { type: number, minimum: 0 } }
+                  p95_ms: { type: array, items: { type: number, minimum: 0 } }
               bar:
                 type: string
                 description: >-
-                  Availability over the last 30 minutes, oldest first, with one character for the worst state in each 30
-                  s. `u` means that all expected endpoints were served, `p` some, and `d` none. `o` means that none was
+                  The endpoints in service over the last 30 minutes, oldest first, with one character for the worst
+                  state in each 30 s.
+                  `u` means that all expected endpoints were served, `p` some, and `d` none. `o` means that none was
                   served on purpose (operators removed them, or all shut down normally), and `-` means unknown.
                 pattern: "^[-uopd]{60}$"
               set:

@@ -63,6 +63,7 @@ func (a *apiHandler) overview(
 			Zones:    make([]client.ZoneOverview, len(availability.Zones)),
 			Done:     past.Done,
 			Failures: past.Failed,
+			Callers:  viewCallerSeries(past.Callers),
 			Bar:      past.Bar,
 			Set:      truncateSummaries(summaries[s.Name]),
 		}
@@ -83,6 +84,27 @@ func (a *apiHandler) overview(
 			}
 		}
 		v.Services[i] = row
+	}
+	return v
+}
+
+func viewCallerSeries(points []timeseries.CallerPoint) *client.CallerSeries {
+	if points == nil {
+		return nil
+	}
+	v := &client.CallerSeries{
+		Requests:     make([]uint32, len(points)),
+		ServerErrors: make([]uint32, len(points)),
+		Unanswered:   make([]uint32, len(points)),
+		MedianMillis: make([]float32, len(points)),
+		P95Millis:    make([]float32, len(points)),
+	}
+	for i, p := range points {
+		v.Requests[i] = p.Requests
+		v.ServerErrors[i] = p.ServerErrors
+		v.Unanswered[i] = p.Unanswered
+		v.MedianMillis[i] = p.MedianMillis
+		v.P95Millis[i] = p.P95Millis
 	}
 	return v
 }

@@ -31,6 +31,28 @@ func (r *rig) overview(query string) (v client.Overview) {
 	return v
 }
 
+func TestOverviewHasWhatCallersGotInEachPoint(t *testing.T) {
+	r := newRig(t)
+	if got := r.overview("").Services[0].Callers; got != nil {
+		t.Errorf("before the first report, the series is %+v", got)
+	}
+	r.opts.TimeSeries.TakeCallers = func(time.Time) map[string]client.Callers {
+		return map[string]client.Callers{
+			"myservice": {Requests: 90, ServerErrors: 7, Unanswered: 2, MedianMillis: 3.1, P95Millis: 40},
+		}
+	}
+	r.opts.TimeSeries.Observe(r.registry.Snapshot(), time.Now())
+	r.opts.TimeSeries.AddPoint(t.Context())
+
+	for query, points := range map[string]int{"": 60, "?service=myservice": 360} {
+		c, last := r.overview(query).Services[0].Callers, points-1
+		got := fmt.Sprint(c.Requests[last:], c.ServerErrors[last:], c.Unanswered[last:], c.MedianMillis[last:], c.P95Millis[last:])
+		if want := "[90] [7] [2] [3.1] [40]"; got != want {
+			t.Errorf("GET /overview%s ends with %s, want %s", query, got, want)
+		}
+	}
+}
+
 func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 	r := newRig(t)
 	first := r.overview("").Services[0]
