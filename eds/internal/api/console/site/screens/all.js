@@ -19,8 +19,12 @@ export { keys } from './keys.js'
 export { login } from './login.js'
 
 // screenOf finds the screen of an address; undefined: there is none.
-export function screenOf({ path: [first, second, third] }) {
+export function screenOf({ path }) {
+  const [first, second, third] = path
   if (first === 'services') return third ? endpoint : second ? service : services
   if (first === 'envoys') return second ? envoy : envoys
-  return { routes, pool, places, overrides, timeline, audit, events }[first]
+  if (first === 'machines' || first === 'places') return places
+  if (first === 'sites') return routes
+  if (first === 'activity' || first === 'timeline') return timeline
+  return { routes, pool, overrides, audit, events }[first]
 }

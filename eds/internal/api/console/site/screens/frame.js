@@ -1,81 +1,103 @@
-// What surrounds each screen: navigation, the verdict, whether what is shown is true right now, dialogs, keys.
+// What surrounds every screen: the navigation, warnings that the page is out of date, dialogs and keyboard shortcuts.
 
 import { h } from '../lib/dom.js'
-import { link } from '../lib/route.js'
-import { verdictOf } from '../lib/verdict.js'
 import { age } from '../lib/words.js'
+import { addressOfPage, pages, sidebar, subpageTabs } from './navigation.js'
 import { overview } from './overview.js'
 
-const tabs = [
-  ['', 'Overview', 'o'], ['services', 'Services', 's'], ['places', 'Machines', 'm'], ['routes', 'Routes', 'r'], ['envoys', 'Envoys', 'e'], ['pool', 'Pool', 'p'],
-  ['overrides', 'Overrides', 'v'], ['timeline', 'Timeline', 'l'], ['audit', 'Audit', 'a'], ['events', 'Events', 't'],
-]
+/** @typedef {import('../lib/types.js').App} App */
+/** @typedef {import('../lib/types.js').Content} Content */
 
-const none = () => h('p', { class: 'empty' }, 'This page does not exist.')
-const loading = () => h('p', { class: 'empty' }, 'Loading…')
-
-const screenOf = (app) => (app.route.path.length === 0 ? overview : app.screens ? (app.screens.screenOf(app.route) ?? none) : loading)
-
-// show scrolls to the current tab, which a narrow window hides, once it is on the page. It is one
-// function for all: a ref that differs each time would take the reader back at each drawing.
-const show = (tab) => requestAnimationFrame(() => tab.scrollIntoView({ block: 'nearest', inline: 'nearest' }))
-
-// frame draws the whole page.
+/**
+ * frame draws the whole page.
+ * @param {App} app
+ */
 export function frame(app) {
-  const first = app.route.path[0] ?? ''
-  const read = app.need('status', 1500)
-  const verdict = verdictOf(app.state)
+  const verdictAnswer = app.need('status', 1500)
   return [
-    h('header', { class: 'top' },
-      h('a', { class: 'brand', href: link([]) }, 'rollcall'),
-      first && ['bad', 'old'].includes(verdict.kind) && h('a', { class: 'pill ' + verdict.kind, href: link([]) }, `${verdict.mark} ${verdict.text}`),
-      h('nav', { 'aria-label': 'Screens' },
-        tabs.map(([path, title]) => h('a', { key: title, href: link(path ? [path] : []), 'aria-current': path === first ? 'page' : undefined, ref: path === first ? show : undefined }, title)),
-        h('a', { key: 'api', href: 'api' }, 'API')),
-      h('button', { class: 'quiet', title: 'Keyboard shortcuts (?)', 'aria-label': 'Keyboard shortcuts', onclick: () => app.screens && app.open(app.screens.keys) }, '?')),
-    truth(app, read),
+    sidebar(app),
+    freshnessWarnings(app, verdictAnswer),
+    subpageTabs(app),
     h('p', { key: 'news', class: 'unseen', role: 'status' }, app.state.news),
     app.problem && h('p', { class: 'banner bad', role: 'alert' }, app.problem),
-    h('main', { key: app.route.path.join('/') || 'overview', id: 'main', tabindex: '-1' }, screenOf(app)(app)),
+    h('main', { key: app.route.path.join('/') || 'overview', id: 'main', tabindex: '-1' }, currentScreen(app)),
     app.dialog && app.dialog(app),
   ]
 }
 
-// truth says in which way what is shown may be out of date or incomplete. It is empty when all is well.
-function truth({ state, now }, read) {
+/** @param {App} app */
+function currentScreen(app) {
+  if (app.route.path.length === 0) return overview(app)
+  if (!app.screens) return h('p', { class: 'empty' }, 'Loading…')
+  const screen = app.screens.screenOf(app.route)
+  return screen ? screen(app) : h('p', { class: 'empty' }, 'This page does not exist.')
+}
+
+/**
+ * freshnessWarnings says why the page may be out of date or incomplete. The element is there even if it is empty,
+ * because screen readers announce only changes to an existing live region.
+ * @param {App} app
+ * @param {import('../lib/types.js').Answer<unknown>} verdictAnswer
+ */
+function freshnessWarnings({ state, now }, verdictAnswer) {
   const { link, status } = state
-  const said = []
+  /** @type {(kind: string, ...content: Content[]) => object} */
+  const banner = (kind, ...content) => h('p', { key: kind, class: `banner ${kind}` }, content)
+  const banners = []
   if (!link.live && link.why) {
-    said.push(['stale', `Connection lost: ${link.why}. This page shows data from ${age(now, new Date(link.since))} ago, and is reconnecting.`, elsewhere(status)])
-  } else if (state.unread && read.problem) {
-    said.push(['stale', `Cannot refresh the status: ${read.problem}. The problems shown are from ${age(now, new Date(read.known))} ago.`])
+    const dataAge = age(now, new Date(link.since))
+    banners.push(banner('stale',
+      `Connection lost: ${link.why}. This page shows data from ${dataAge} ago, and is reconnecting.`,
+      linksToOtherServers(status)))
+  } else if (state.unread && verdictAnswer.problem) {
+    const dataAge = age(now, new Date(verdictAnswer.known ?? now))
+    banners.push(banner('stale',
+      `Cannot refresh the status: ${verdictAnswer.problem}. The problems shown are from ${dataAge} ago.`))
   }
-  if (status && !status.settled) said.push(['unsettled', 'This EDS server has just started and is still discovering the fleet. Envoys keep their current endpoints.'])
-  if (status?.isolated) said.push(['isolated', 'This EDS server cannot reach any endpoint and may be cut off from the network. It is keeping all endpoints in service.'])
-  return h('div', { class: 'truth', role: 'status', 'aria-live': 'polite' }, said.map(([kind, text, more]) => h('p', { key: kind, class: 'banner ' + kind }, text, more)))
+  if (status && !status.settled) {
+    banners.push(banner('unsettled',
+      'This EDS server has just started and is still discovering the fleet. Envoys keep their current endpoints.'))
+  }
+  if (status?.isolated) {
+    banners.push(banner('isolated',
+      'This EDS server cannot reach any endpoint and may be cut off from the network. ',
+      'It is keeping all endpoints in service.'))
+  }
+  return h('div', { key: 'truth', class: 'truth', role: 'status', 'aria-live': 'polite' }, banners)
 }
 
-// elsewhere links to the same screen at the other EDS servers, which know the fleet while this one is away.
-function elsewhere(status) {
-  const others = (status?.servers ?? []).filter((s) => s.api)
-  return others.length > 0 && [' Open this page on another EDS server: ', others.map((s, i) => [i > 0 && ', ', h('a', { href: `${location.protocol}//${s.api}/${location.hash}` }, s.api)]), '.']
+/** @param {import('../lib/types.js').Status | null} status */
+function linksToOtherServers(status) {
+  const links = (status?.servers ?? [])
+    .filter((server) => server.api)
+    .map(({ api }, i) => [i > 0 && ', ', h('a', { href: `${location.protocol}//${api}/${location.hash}` }, api)])
+  return links.length > 0 && [' Open this page on another EDS server: ', links, '.']
 }
 
-// Keys work wherever no text is being written.
-addEventListener('keydown', (e) => {
-  if (e.target.closest('input, select, textarea, dialog') || e.ctrlKey || e.metaKey || e.altKey) return
-  const tab = tabs.find(([, , key]) => key === e.key)
-  if (tab) location.hash = link(tab[0] ? [tab[0]] : [])
-  else if (e.key === '/') document.querySelector('input[type=search]')?.focus()
-  else if (e.key === '?') document.querySelector('header button')?.click()
-  else if (e.key === 'j' || e.key === 'k') step(e.key === 'j' ? 1 : -1)
-  else return
-  e.preventDefault()
+/** @param {string} selector */
+const findElements = (selector) => /** @type {HTMLElement[]} */ ([...document.querySelectorAll(selector)])
+
+/** @param {number} step - 1 for the next row, or -1 for the previous row */
+function focusRow(step) {
+  const rows = findElements('main tbody a[data-row]')
+  const focused = rows.findIndex((row) => row === document.activeElement)
+  rows[Math.min(Math.max(focused + step, 0), rows.length - 1)]?.focus()
+}
+
+/** @type {Map<string, () => void>} */
+const shortcuts = new Map([
+  ['/', () => findElements('input[type=search]')[0]?.focus()],
+  ['?', () => findElements('#shortcuts')[0]?.click()],
+  ['j', () => focusRow(1)],
+  ['k', () => focusRow(-1)],
+])
+for (const page of pages) shortcuts.set(page.key, () => location.assign(addressOfPage(page)))
+
+addEventListener('keydown', (event) => {
+  const isTyping = event.target instanceof Element && event.target.closest('input, select, textarea, dialog')
+  const hasModifier = event.ctrlKey || event.metaKey || event.altKey
+  const run = shortcuts.get(event.key)
+  if (isTyping || hasModifier || !run) return
+  event.preventDefault()
+  run()
 })
-
-// step moves the focus from row to row.
-function step(by) {
-  const rows = [...document.querySelectorAll('main tbody a[data-row]')]
-  const at = rows.indexOf(document.activeElement)
-  rows[Math.min(Math.max(at + by, 0), rows.length - 1)]?.focus()
-}

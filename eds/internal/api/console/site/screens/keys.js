@@ -1,8 +1,9 @@
 import { h } from '../lib/dom.js'
 import { dialog } from './dialog.js'
+import { pages } from './navigation.js'
 
 const all = [
-  ['o s m r e p v l a t', 'Overview, Services, Machines, Routes, Envoys, Pool, Overrides, Timeline, Audit, Events'], ['/', 'Search'],
+  ...pages.map(({ key, title }) => [key, title]), ['/', 'Search'],
   ['j k', 'Move to the next or previous row'], ['Enter', 'Open the selected row'], ['Esc', 'Close the dialog'], ['?', 'Show these shortcuts'],
 ]
 

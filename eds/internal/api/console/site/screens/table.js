@@ -2,7 +2,7 @@
 
 import { h } from '../lib/dom.js'
 
-const rowHeight = 36 // px, as in style.css
+const rowHeight = 44 // px, as in style.css
 const most = 200 // rows that are drawn anyway
 const beyond = 20 // rows drawn above and below what is seen
 const mostStacked = 500 // rows
