@@ -21,6 +21,11 @@ type StateChange struct {
 	Cause    string         `json:"cause"`
 	Exposure *Exposure      `json:"exposure,omitempty"` // Set for a host that was removed.
 	Envoy    string         `json:"envoy,omitempty"`    // Set only for an Envoy, as in edge@10.0.0.7:443.
+
+	// These fields are set only for an endpoint, and not in entries that a release before 0.5.0 recorded.
+	CauseCode string `json:"cause_code,omitempty"` // See [CauseState].
+	Version   string `json:"version,omitempty"`    // The endpoint's version tag.
+	Machine   string `json:"machine,omitempty"`    // The endpoint's machine tag, which an agent sets.
 }
 
 // Exposure describes how long xDS clients could still use a host after its removal, until they acknowledged it.

@@ -63,11 +63,12 @@ type Service struct {
 
 // Last is the endpoint that most recently went out of service.
 type Last struct {
-	Host  netip.AddrPort `json:"host"`
-	ID    string         `json:"id,omitempty"` // The member's UUID. Empty for a manually listed host.
-	State string         `json:"state"`
-	Since time.Time      `json:"since"` // When it went out of service.
-	Cause string         `json:"cause"`
+	Host      netip.AddrPort `json:"host"`
+	ID        string         `json:"id,omitempty"` // The member's UUID. Empty for a manually listed host.
+	State     string         `json:"state"`
+	Since     time.Time      `json:"since"` // When it went out of service.
+	Cause     string         `json:"cause"`
+	CauseCode string         `json:"cause_code,omitempty"` // See [CauseState].
 }
 
 // Refused counts the members whose registration for a service was rejected.
@@ -106,13 +107,14 @@ type Host struct {
 	Held      bool       `json:"held,omitzero"` // The guard keeps it in service.
 	// Until is when a host is served again if it is damped (it failed repeatedly) or lying (its requests fail although
 	// its health check passes).
-	Until    time.Time `json:"until,omitzero"`
-	Since    time.Time `json:"since"`            // When State last changed.
-	Started  time.Time `json:"started,omitzero"` // When the member's process started.
-	Cause    string    `json:"cause"`            // The reason for State and Served.
-	Acked    Acked     `json:"acked"`
-	Load     *Load     `json:"load,omitempty"`     // Nil while no xDS client reports load.
-	Override *Override `json:"override,omitempty"` // The active override, if any.
+	Until     time.Time `json:"until,omitzero"`
+	Since     time.Time `json:"since"`                // When State last changed.
+	Started   time.Time `json:"started,omitzero"`     // When the member's process started.
+	Cause     string    `json:"cause"`                // The reason for State and Served.
+	CauseCode string    `json:"cause_code,omitempty"` // See [CauseState].
+	Acked     Acked     `json:"acked"`
+	Load      *Load     `json:"load,omitempty"`     // Nil while no xDS client reports load.
+	Override  *Override `json:"override,omitempty"` // The active override, if any.
 
 	Registered *Registered `json:"registered,omitempty"` // Nil unless it was registered over HTTP.
 }

@@ -99,15 +99,16 @@ type InForce struct {
 
 // Why explains why an endpoint is served or not.
 type Why struct {
-	Service string         `json:"service"`
-	Host    netip.AddrPort `json:"host"`
-	ID      string         `json:"id,omitempty"`
-	Tags    Tags           `json:"tags,omitzero"`
-	Served  bool           `json:"served"`
-	State   string         `json:"state"`
-	Cause   string         `json:"cause"`
-	Probe   *Probe         `json:"probe,omitempty"`  // Nil if this server does not probe it.
-	Gossip  *Gossip        `json:"gossip,omitempty"` // Nil if no member has the address.
+	Service   string         `json:"service"`
+	Host      netip.AddrPort `json:"host"`
+	ID        string         `json:"id,omitempty"`
+	Tags      Tags           `json:"tags,omitzero"`
+	Served    bool           `json:"served"`
+	State     string         `json:"state"`
+	Cause     string         `json:"cause"`
+	CauseCode string         `json:"cause_code,omitempty"` // See [CauseState].
+	Probe     *Probe         `json:"probe,omitempty"`      // Nil if this server does not probe it.
+	Gossip    *Gossip        `json:"gossip,omitempty"`     // Nil if no member has the address.
 
 	Registered *Registered `json:"registered,omitempty"` // Nil unless it was registered over HTTP.
 

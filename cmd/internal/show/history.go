@@ -19,7 +19,7 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		subject, served, state := "("+c.Kind+")", "no", c.State
 		if c.Host.IsValid() {
 			subject = c.Host.String()
-			state, _ = DisplayStatus(client.Host{State: c.State, Served: c.Served, Cause: c.Cause})
+			state, _ = DisplayStatus(client.Host{State: c.State, Served: c.Served, Cause: c.Cause, CauseCode: c.CauseCode})
 		}
 		if c.Envoy != "" {
 			subject = "(Envoy " + c.Envoy + ")"

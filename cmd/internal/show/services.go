@@ -54,7 +54,7 @@ func serviceColour(s client.Service) colour {
 func serviceRemarks(now time.Time, s client.Service) string {
 	var text []string
 	if l := s.Last; l != nil {
-		status, detail := DisplayStatus(client.Host{State: l.State, Cause: l.Cause})
+		status, detail := DisplayStatus(client.Host{State: l.State, Cause: l.Cause, CauseCode: l.CauseCode})
 		switch {
 		case l.State == "left":
 			detail = fmt.Sprintf("left %s ago", age(now, l.Since))
@@ -218,7 +218,7 @@ func statusSince(s client.Service, h client.Host, status string) time.Time {
 	switch {
 	case status == statusOut && o != nil && o.State != "":
 		return o.Since
-	case status == statusOut && strings.HasPrefix(h.Cause, causeNotInList) && s.Override != nil:
+	case status == statusOut && causeCodeOf(h) == client.CauseNotInList && s.Override != nil:
 		return s.Override.Since
 	case status == statusFailing && (h.State == "healthy" || h.State == "unprobed"):
 		// The API does not report when its requests started to fail.

@@ -16,10 +16,11 @@ import (
 // rules that applied.
 func Why(w io.Writer, now time.Time, why client.Why) error {
 	status, reason := DisplayStatus(client.Host{
-		State:  why.State,
-		Served: why.Served,
-		Cause:  why.Cause,
-		Load:   why.Load,
+		State:     why.State,
+		Served:    why.Served,
+		Cause:     why.Cause,
+		Load:      why.Load,
+		CauseCode: why.CauseCode,
 	})
 	var b bytes.Buffer
 	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", why.Service, why.Host, status, reason)))

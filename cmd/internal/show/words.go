@@ -2,7 +2,6 @@ package show
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -33,11 +32,27 @@ var stateDescriptions = map[string]string{
 	"damped":       "it has failed and recovered too often",
 }
 
-// operatorCausePrefixes are how the API's causes start when an operator keeps an endpoint out of service, whatever its
-// health.
-var operatorCausePrefixes = []string{"drained", "excluded", "in maintenance", causeNotInList}
+// operatorCauses has the cause codes with which an operator keeps an endpoint out of service, whatever its health. Servers
+// before 0.5.0 send no code, so each code maps to the words with which their sentence starts.
+var operatorCauses = map[string]string{
+	client.CauseDrained:     "drained",
+	client.CauseExcluded:    "excluded",
+	client.CauseMaintenance: "in maintenance",
+	client.CauseNotInList:   "not in the list",
+}
 
-const causeNotInList = "not in the list" // The endpoint is not in the service's pinned list.
+// causeCodeOf returns an endpoint's cause code. If the server sent none, it recognises only those in operatorCauses.
+func causeCodeOf(h client.Host) string {
+	if h.CauseCode != "" {
+		return h.CauseCode
+	}
+	for code, prefix := range operatorCauses {
+		if strings.HasPrefix(h.Cause, prefix) {
+			return code
+		}
+	}
+	return ""
+}
 
 const causeRestarted = "has restarted it" // The endpoint's application has crashed recently.
 
@@ -55,6 +70,7 @@ func DisplayStatus(h client.Host) (status, reason string) {
 	healthy := h.State == "healthy" || h.State == "unprobed"
 	l := h.Load
 	failsRequests := l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests
+	_, isKeptOut := operatorCauses[causeCodeOf(h)]
 	switch {
 	case h.Served && !healthy:
 		return statusFailing, reason
@@ -65,10 +81,7 @@ func DisplayStatus(h client.Host) (status, reason string) {
 	case healthy:
 		return statusOut, h.Cause // Its health is not the reason.
 	// The history uses "unknown" for an endpoint that no longer exists.
-	case h.State == "draining", h.State == "left", h.State == "unknown",
-		slices.ContainsFunc(operatorCausePrefixes, func(prefix string) bool {
-			return strings.HasPrefix(h.Cause, prefix)
-		}):
+	case h.State == "draining", h.State == "left", h.State == "unknown", isKeptOut:
 		return statusOut, reason
 	default:
 		return statusDown, reason

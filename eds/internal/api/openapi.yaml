@@ -3407,6 +3407,7 @@ components:
         served: { type: boolean }
         state: { type: string, description: "The host's state (see HostState), or `refused` if its member is not allowed to register an endpoint." }
         cause: { type: string }
+        cause_code: { $ref: "#/components/schemas/CauseCode" }
         probe:
           type: object
           additionalProperties: false
@@ -3529,6 +3530,7 @@ components:
             state: { $ref: "#/components/schemas/HostState" }
             since: { type: string, format: date-time, description: When the host was removed. }
             cause: { type: string }
+            cause_code: { $ref: "#/components/schemas/CauseCode" }
         refused:
           type: object
           additionalProperties: false
@@ -3603,6 +3605,7 @@ components:
             A sentence that gives the evidence for the state, and any override, guard or other process that determines
             whether the host is served.
           example: "drained by ann until 2026-01-02 15:04:05 UTC: disk errors"
+        cause_code: { $ref: "#/components/schemas/CauseCode" }
         acked:
           type: object
           additionalProperties: false
@@ -3630,6 +3633,15 @@ components:
         requests_per_second: { type: number, minimum: 0, description: Completed requests per second. }
         failed_per_second: { type: number, minimum: 0, description: Requests per second that got a 5xx response or failed to connect. }
         in_flight: { type: integer, minimum: 0 }
+
+    CauseCode:
+      type: string
+      description: >-
+        What decided whether an endpoint is served. Test this code instead of the sentence in `cause`. It is `drained`,
+        `excluded` or `forced` for an override, `pinned`, `added` or `not_in_list` for a manual list, `no_share` for a
+        traffic split, `maintenance` for Consul's maintenance mode, `guarded` while a guard keeps the endpoint, and
+        `address_taken` if another endpoint has its address. Otherwise it is `state`. Later releases may add codes.
+      example: drained
 
     Callers:
       type: object
@@ -4251,6 +4263,9 @@ components:
             or `released`. An Envoy has `exited` unexpectedly, is `failing`, or is `up` again.
         served: { type: boolean, description: "For an endpoint, whether it is served after the change. For an Envoy, whether it works again. For other entries, whether any endpoint is served." }
         cause: { type: string, example: its ports refuse connections }
+        cause_code: { $ref: "#/components/schemas/CauseCode" }
+        version: { type: string, description: "The endpoint's `version` tag, if it has one." }
+        machine: { type: string, description: "The endpoint's `machine` tag, which an agent sets." }
         exposure:
           type: object
           description: >-

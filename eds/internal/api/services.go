@@ -47,11 +47,12 @@ func (a *apiHandler) viewService(
 	}
 	if last := s.Last; last != nil {
 		v.Last = &client.Last{
-			Host:  last.Addr,
-			ID:    last.IDText(),
-			State: last.State,
-			Since: s.OutSince,
-			Cause: s.Cause(last),
+			Host:      last.Addr,
+			ID:        last.IDText(),
+			State:     last.State,
+			Since:     s.OutSince,
+			Cause:     s.Cause(last),
+			CauseCode: s.CauseCode(last),
 		}
 	}
 	if r := refusals[s.Name]; r.Members > 0 {
@@ -92,6 +93,7 @@ func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fle
 		Since:     h.Since,
 		Started:   h.Started,
 		Cause:     s.Cause(h),
+		CauseCode: s.CauseCode(h),
 		Acked:     client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total, Unconfirmed: len(acks.gaps.Blocking)},
 
 		Registered: a.registeredBy(probe.Key{ID: h.ID, Addr: h.Addr}),

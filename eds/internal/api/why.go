@@ -35,6 +35,8 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		ID:      ref.endpoint.IDText(),
 		Served:  ref.endpoint.Served,
 		State:   ref.endpoint.State,
+
+		CauseCode: client.CauseState,
 	}
 	id, endpoint := ref.endpoint.ID, ref.endpoint.Endpoint
 	m := memberOf(snap, ref)
@@ -46,6 +48,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	// The service lists the endpoint.
 	case v.Host.IsValid():
 		v.Cause, v.Rules = s.Cause(&ref.endpoint), s.Rules(&ref.endpoint)
+		v.CauseCode = s.CauseCode(&ref.endpoint)
 		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: ref.endpoint.Locality}).DescribeSpread(
 			s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})

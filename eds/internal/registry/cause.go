@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -26,34 +27,63 @@ const (
 	basisTooManyOutliers                     // Lying: kept in service because too many of the service's endpoints fail.
 )
 
-// Cause explains in one sentence why an endpoint of the service is in its state, and why it is or is not served. It
-// reports whatever decided: an operator's override or manual list, a probe result, another process at the same address,
-// or the guard (see Guard). The result depends only on the Snapshot.
-func (s Service) Cause(ep *Endpoint) string {
+// CauseCode reports what decided whether an endpoint of the service is served: an operator's override or manual list, its
+// own state, another process at the same address, or the guard (see Guard). The result depends only on the Snapshot.
+func (s Service) CauseCode(ep *Endpoint) string {
 	o := ep.Override
 	switch {
-	case !s.ownsAddress(ep) && s.EndpointsAt(ep.Addr)[0].Source == Manual:
+	case !s.ownsAddress(ep):
+		return client.CauseAddressTaken
+	case o != nil && o.State == override.Drain:
+		return client.CauseDrained
+	case o != nil && o.State == override.Exclude:
+		return client.CauseExcluded
+	case ep.IsInMaintenance():
+		return client.CauseMaintenance
+	case s.isExcludedBySplit(ep) && !ep.IsDown():
+		return client.CauseNoShare
+	case o != nil && o.State == override.Force:
+		return client.CauseForced
+	case s.Mode == override.Pin && ep.Source == Gossip:
+		return client.CauseNotInList
+	case s.Mode == override.Pin:
+		return client.CausePinned
+	case ep.Source == Manual:
+		return client.CauseAdded
+	case ep.Held && ep.State != StateContradicted:
+		return client.CauseGuarded
+	default:
+		return client.CauseState
+	}
+}
+
+// Cause explains CauseCode and the endpoint's state in one sentence. Commands before 0.5.0 recognise the first words for a
+// drain, an exclusion, maintenance and a pinned list, so those must not change.
+func (s Service) Cause(ep *Endpoint) string {
+	switch s.CauseCode(ep) {
+	case client.CauseAddressTaken:
+		if s.EndpointsAt(ep.Addr)[0].Source != Manual {
+			return "another process has its address"
+		}
 		return "its address is in the list " +
 			map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
-	case !s.ownsAddress(ep):
-		return "another process has its address"
-	case o != nil && o.State == override.Drain:
-		return "drained" + attribution(o)
-	case o != nil && o.State == override.Exclude:
-		return "excluded" + attribution(o)
-	case ep.IsInMaintenance():
+	case client.CauseDrained:
+		return "drained" + attribution(ep.Override)
+	case client.CauseExcluded:
+		return "excluded" + attribution(ep.Override)
+	case client.CauseMaintenance:
 		return ep.describeMaintenance()
-	case s.isExcludedBySplit(ep) && !ep.IsDown():
+	case client.CauseNoShare:
 		return s.describeShare(ep)
-	case o != nil && o.State == override.Force:
-		return "forced into service" + attribution(o) + "; " + ep.describeState()
-	case s.Mode == override.Pin && ep.Source == Gossip:
+	case client.CauseForced:
+		return "forced into service" + attribution(ep.Override) + "; " + ep.describeState()
+	case client.CauseNotInList:
 		return "not in the list pinned" + attribution(s.List)
-	case s.Mode == override.Pin:
+	case client.CausePinned:
 		return "pinned" + attribution(s.List) + "; " + ep.describeState()
-	case ep.Source == Manual:
+	case client.CauseAdded:
 		return "added" + attribution(s.List) + "; " + ep.describeState()
-	case ep.Held && ep.State != StateContradicted:
+	case client.CauseGuarded:
 		return ep.describeState() + "; kept in service by the guard"
 	default:
 		return ep.describeState()

@@ -108,6 +108,31 @@ func TestCauseNamesWhatDecided(t *testing.T) {
 	}
 }
 
+func TestCauseCodeDoesNotDependOnTheState(t *testing.T) {
+	pinned := Service{Mode: override.Pin}
+	for want, tt := range map[string]struct {
+		s Service
+		h Endpoint
+	}{
+		"state":         {},
+		"drained":       {h: Endpoint{Override: &override.Override{State: override.Drain}}},
+		"excluded":      {h: Endpoint{Override: &override.Override{State: override.Exclude}}},
+		"forced":        {h: Endpoint{Override: &override.Override{State: override.Force}}},
+		"maintenance":   {h: Endpoint{maintenanceReason: new("new disk")}},
+		"not_in_list":   {pinned, Endpoint{Source: Gossip}},
+		"pinned":        {pinned, Endpoint{Source: Manual}},
+		"added":         {h: Endpoint{Source: Manual}},
+		"guarded":       {h: Endpoint{Held: true}},
+		"address_taken": {s: Service{Endpoints: []*Endpoint{{ID: uuid.UUID{1}}}}},
+	} {
+		for _, tt.h.State = range []string{StateHealthy, StateDead} {
+			if got := tt.s.CauseCode(&tt.h); got != want {
+				t.Errorf("the code of a %s endpoint is %q, want %q", tt.h.State, got, want)
+			}
+		}
+	}
+}
+
 func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
 	m := upstream(1)
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{m}, Overrides: []override.Override{

@@ -27,7 +27,7 @@ func (ep *Endpoint) MaintenanceReason() string {
 	return sanitize.Clean(*ep.maintenanceReason)
 }
 
-// describeMaintenance returns the cause of an endpoint in maintenance. The CLI and the console recognise its first words.
+// describeMaintenance returns the cause of an endpoint in maintenance.
 func (ep *Endpoint) describeMaintenance() string {
 	if reason := ep.MaintenanceReason(); reason != "" {
 		return "in maintenance: " + reason

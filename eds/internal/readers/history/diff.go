@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
@@ -39,50 +40,54 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 		// Record a process that is new at this address, or whose state has changed.
 		if b != nil {
 			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
-				list = append(list, client.StateChange{
-					Service: current.Name,
-					Host:    b.Addr,
-					ID:      b.IDText(),
-					Kind:    KindEndpoint,
-					State:   b.State,
-					Served:  b.Served,
-					Cause:   current.Cause(b),
-				})
+				list = append(list, endpointEntry(current, b))
 			}
 		}
 		// Record a process that was in service and is no longer listed.
 		if a != nil && a.Served && findSameProcess(current, a) == nil {
-			state, cause := snap.CurrentState(current.Name, a)
-			list = append(list, client.StateChange{
-				Service: current.Name,
-				Host:    a.Addr,
-				ID:      a.IDText(),
-				Kind:    KindEndpoint,
-				State:   state,
-				Cause:   cause,
-			})
+			list = append(list, departureEntry(snap, current, a))
 		}
 	})
-	return append(list, lateStops(was, current)...)
+	return append(list, lateStops(snap, was, current)...)
+}
+
+func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange {
+	return client.StateChange{
+		Service:   s.Name,
+		Host:      e.Addr,
+		ID:        e.IDText(),
+		Kind:      KindEndpoint,
+		State:     e.State,
+		Served:    e.Served,
+		Cause:     s.Cause(e),
+		CauseCode: s.CauseCode(e),
+		Version:   e.Tags["version"],
+		Machine:   e.Tags[agentproto.TagMachine],
+	}
+}
+
+// departureEntry returns the entry for a process that s no longer lists.
+func departureEntry(snap *registry.Snapshot, s *registry.Service, gone *registry.Endpoint) client.StateChange {
+	entry := endpointEntry(s, gone)
+	entry.Served = false
+	entry.State, entry.Cause = snap.CurrentState(s.Name, gone)
+	entry.CauseCode = client.CauseState
+	if departed := s.FindCurrent(gone); departed != nil {
+		entry.CauseCode = s.CauseCode(departed)
+	}
+	return entry
 }
 
 // lateStops returns an entry for each process that was recorded as dead but had in fact shut down normally. An agent
 // may learn only after an exit that the container was stopped on purpose.
-func lateStops(was, current *registry.Service) (list []client.StateChange) {
+func lateStops(snap *registry.Snapshot, was, current *registry.Service) (list []client.StateChange) {
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
 	slicediff.SortedPointers(was.Departed, current.Departed, byAddr, func(_, b *registry.Endpoint) {
 		if b == nil || b.State != registry.StateLeft {
 			return
 		}
 		if before := was.FindCurrent(b); before != nil && before.State == registry.StateDead {
-			list = append(list, client.StateChange{
-				Service: current.Name,
-				Host:    b.Addr,
-				ID:      b.IDText(),
-				Kind:    KindEndpoint,
-				State:   b.State,
-				Cause:   current.Cause(b),
-			})
+			list = append(list, departureEntry(snap, current, b))
 		}
 	})
 	return list

@@ -86,6 +86,20 @@ func want(t *testing.T, h *History, lined ...string) {
 	}
 }
 
+func TestEntriesHaveTheVersionTheMachineAndTheCauseCode(t *testing.T) {
+	held := endpoint(1, 1, registry.StateSilent, true)
+	held.Held, held.Tags = true, map[string]string{"version": "2", "machine": "web-1"}
+	var got []string
+	for _, e := range append(diffSnapshots(web(), web(held)), diffSnapshots(web(held), web())...) {
+		if e.Kind == KindEndpoint {
+			got = append(got, strings.Join([]string{e.State, e.CauseCode, e.Version, e.Machine}, " "))
+		}
+	}
+	if want := []string{"silent guarded 2 web-1", "unknown state 2 web-1"}; !slices.Equal(got, want) {
+		t.Errorf("the entries are %q, want %q", got, want)
+	}
+}
+
 func TestChangesOfStateAreKept(t *testing.T) {
 	heavier := healthy(1, 1)
 	heavier.Weight = 5

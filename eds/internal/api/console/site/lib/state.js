@@ -92,7 +92,7 @@ function onEndpoint(state, e, now) {
     const was = at < 0 ? { tags: {}, acked: { have: 0, of: 0 }, source: e.id ? 'gossip' : 'manual' } : service.hosts[at]
     const host = {
       ...was, ip_address: e.ip_address, port: e.port, id: e.id, state: e.state, served: e.served, held: e.held ?? false,
-      since: was.state === e.state ? was.since : new Date(now).toISOString(), cause: e.cause, tags: { ...was.tags, load_balancing_weight: e.load_balancing_weight },
+      since: was.state === e.state ? was.since : new Date(now).toISOString(), cause: e.cause, cause_code: e.cause_code, tags: { ...was.tags, load_balancing_weight: e.load_balancing_weight },
     }
     hosts = at < 0 ? [...service.hosts, host].sort((a, b) => byName(addressOf(a), addressOf(b))) : service.hosts.with(at, host)
   }

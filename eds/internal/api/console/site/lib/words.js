@@ -79,7 +79,10 @@ export function causeOf(host) {
 const marks = { up: '●', failing: '◐', down: '✕', out: '⊘' }
 const answering = ['healthy', 'unprobed']
 const leaving = ['draining', 'left', 'unknown'] // unknown: in the history, of one that no longer exists
-const ordered = /^(drained|excluded|in maintenance|not in the list)/ // causes by which operators keep an endpoint out, whether it answers or not
+// The cause codes with which an operator keeps an endpoint out of service, whatever its health. Servers before 0.5.0
+// send no code, so each code maps to the words with which their sentence starts.
+const operatorCauses = { drained: 'drained', excluded: 'excluded', maintenance: 'in maintenance', not_in_list: 'not in the list' }
+const causeCodeOf = (host) => host.cause_code ?? Object.keys(operatorCauses).find((code) => host.cause?.startsWith(operatorCauses[code]))
 const failingFrom = { share: 0.1, rate: 5 } // requests a second
 
 // conditionOf says how an endpoint, or what its history has of it, is: up, failing (it gets requests, and something is
@@ -93,7 +96,7 @@ export function conditionOf(host) {
   }
   if (served) return said('up')
   if (answering.includes(state)) return said('out', host.cause ?? '') // what it answers is not the reason
-  return said(leaving.includes(state) || ['drain', 'exclude'].includes(override?.state) || ordered.test(host.cause) ? 'out' : 'down')
+  return said(leaving.includes(state) || ['drain', 'exclude'].includes(override?.state) || causeCodeOf(host) in operatorCauses ? 'out' : 'down')
 }
 
 const kinds = { up: 'good', failing: 'held', down: 'bad', out: 'out' }
@@ -114,7 +117,7 @@ export function lookOf(host) {
 export function sinceOf(host, service) {
   const { word } = conditionOf(host)
   if (word === 'out' && host.override?.state) return host.override.since
-  if (word === 'out' && host.cause?.startsWith('not in the list') && service.override) return service.override.since
+  if (word === 'out' && causeCodeOf(host) === 'not_in_list' && service.override) return service.override.since
   return word === 'failing' && answering.includes(host.state) ? undefined : host.since
 }
 
