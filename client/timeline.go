@@ -14,6 +14,33 @@ type Timeline struct {
 
 	// Envoys has the history's entries about Envoys, whose failures affect all services. Newest first, and at most 300.
 	Envoys []StateChange `json:"envoys,omitempty"`
+
+	Deploys []Deploy `json:"deploys,omitempty"` // Newest first, and at most 300.
+	Reboots []Reboot `json:"reboots,omitempty"` // Newest first, and at most 300.
+}
+
+// Deploy is a period in which new processes replaced endpoints of a service. It is inferred from the history.
+type Deploy struct {
+	Service  string    `json:"service"`
+	Begin    time.Time `json:"begin"`
+	End      time.Time `json:"end"`
+	Replaced int       `json:"replaced"`       // The number of endpoints.
+	From     []string  `json:"from,omitempty"` // The version tags of the old endpoints, sorted.
+	To       string    `json:"to,omitempty"`   // The version tag of the new endpoints.
+	// AfterFailure is true if the old endpoints did not shut down normally, and the version stayed the same.
+	AfterFailure bool `json:"after_failure,omitzero"`
+}
+
+// Reboot is a period in which all endpoints of a machine went and then returned. It is inferred from the history.
+type Reboot struct {
+	Machine  string    `json:"machine"` // The machine's name, or else its IP address.
+	Begin    time.Time `json:"begin"`
+	End      time.Time `json:"end"`
+	Went     int       `json:"went"`     // The number of endpoints that went.
+	Returned int       `json:"returned"` // How many of them returned, possibly on other ports.
+	Services []string  `json:"services"` // Sorted.
+	// SameProcesses is true if no process was restarted, so the machine was only unreachable.
+	SameProcesses bool `json:"same_processes,omitzero"`
 }
 
 // Outage is a period in which a service had no endpoint in service, or many attempts to reach it failed.

@@ -1430,11 +1430,12 @@ paths:
     get:
       tags: [fleet]
       operationId: getTimeline
-      summary: List the outages and operator changes of the last day
+      summary: List the outages, deploys, reboots and operator changes of the last day
       description: >-
         Returns the outages that this EDS server observed, including those from before a restart. A service has an
         outage while none of its endpoints is served, or while at least 10% of its attempts fail (given at least 50
         attempts in 10 s), which is marked as `partial` if some succeed. A failure that recurs within 30 s belongs to the same outage.
+        Deploys and reboots are inferred from this EDS server's history.
       parameters:
         - name: service
           in: query
@@ -4334,6 +4335,38 @@ components:
           maxItems: 300
           description: The history's entries about Envoys, newest first. Absent if there are none.
           items: { $ref: "#/components/schemas/StateChange" }
+        deploys:
+          type: array
+          maxItems: 300
+          description: The periods in which new processes replaced endpoints, newest first. Absent if there are none.
+          items:
+            type: object
+            additionalProperties: false
+            required: [service, begin, end, replaced]
+            properties:
+              service: { type: string }
+              begin: { type: string, format: date-time }
+              end: { type: string, format: date-time }
+              replaced: { type: integer, minimum: 1, description: The number of endpoints that were replaced. }
+              from: { type: array, items: { type: string }, description: The `version` tags of the old endpoints. }
+              to: { type: string, description: The `version` tag of the new endpoints. }
+              after_failure: { type: boolean, description: "Whether the old endpoints did not shut down normally, and the version stayed the same." }
+        reboots:
+          type: array
+          maxItems: 300
+          description: The periods in which all endpoints of a machine went and returned, newest first. Absent if there are none.
+          items:
+            type: object
+            additionalProperties: false
+            required: [machine, begin, end, went, returned, services]
+            properties:
+              machine: { type: string, description: "The machine's name, or else its IP address." }
+              begin: { type: string, format: date-time }
+              end: { type: string, format: date-time }
+              went: { type: integer, minimum: 1, description: The number of endpoints that went. }
+              returned: { type: integer, minimum: 1, description: "How many of them returned, possibly on other ports." }
+              services: { type: array, items: { type: string } }
+              same_processes: { type: boolean, description: "Whether no process was restarted, so that the machine was only unreachable." }
 
     Duration:
       type: string

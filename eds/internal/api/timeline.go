@@ -2,10 +2,14 @@ package api
 
 import (
 	"net/http"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/activity"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
@@ -17,8 +21,8 @@ const (
 	maxTimelineEndpoints = 50_000 // Reading stops once the entries have contained this many endpoints.
 )
 
-// getTimeline handles GET /timeline. It returns the outages, the Envoys' failures and the operators' changes of at most
-// the last 24 hours, so that the console can show them side by side.
+// getTimeline handles GET /timeline. It returns the outages, deploys, reboots, failures of Envoys and changes by
+// operators of at most the last 24 hours, so that the console can show them side by side.
 func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service", "since")
 	if err != nil {
@@ -36,12 +40,30 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// The whole history is needed, because only older entries show whether a process is new, and only those of other
+	// services show whether a whole machine went.
+	found := activity.Find(a.History(history.Query{}), a.Registry.Snapshot(), a.machineNames()).Only(query.Get("service"), since)
 	return writeJSON(w, http.StatusOK, client.Timeline{
 		Since:   since.UTC().Truncate(time.Second),
 		Outages: a.TimeSeries.Outages(query.Get("service"), since),
 		Marks:   marks,
 		Envoys:  a.History(history.Query{OnlyEnvoys: true, Since: since, Limit: maxMarks}),
+		Deploys: found.Deploys[:min(len(found.Deploys), maxMarks)],
+		Reboots: found.Reboots[:min(len(found.Reboots), maxMarks)],
 	})
+}
+
+// machineNames returns the names of the joined machines by address. Addresses are reused, so the latest to join wins.
+func (a *apiHandler) machineNames() map[netip.Addr]string {
+	if a.JoinServer == nil {
+		return nil
+	}
+	byJoinTime := func(a, b joinserver.Machine) int { return a.JoinedAt.Compare(b.JoinedAt) }
+	names := make(map[netip.Addr]string)
+	for _, m := range slices.SortedFunc(slices.Values(a.JoinServer.Store.Machines()), byJoinTime) {
+		names[m.Address] = m.Name
+	}
+	return names
 }
 
 // timelineMarks returns the changes that operators have made since the given time, newest first. The console shows them

@@ -2,11 +2,15 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
@@ -51,5 +55,47 @@ func TestTimelineHasOutagesAndTheChangesOfOperators(t *testing.T) {
 	}
 	if other := timeline("?service=other"); len(other.Outages) != 0 || len(other.Marks) != 2 {
 		t.Errorf("of another service there are %+v", other)
+	}
+}
+
+func TestTimelineHasTheDeploysAndRebootsOfAService(t *testing.T) {
+	now := time.Now()
+	entry := func(minutesAgo int, id, version, state string) client.StateChange {
+		return client.StateChange{
+			At: now.Add(-time.Duration(minutesAgo) * time.Minute), Kind: "endpoint", Service: "shop", Machine: "web-1",
+			Host: netip.MustParseAddrPort("10.0.0.1:80"), ID: id, Version: version, State: state,
+		}
+	}
+	r := newRig(t)
+	r.opts.History = func(q history.Query) []client.StateChange {
+		if q.OnlyEnvoys {
+			return nil
+		}
+		return []client.StateChange{
+			entry(10, "c", "2", "healthy"), entry(11, "b", "2", "silent"),
+			entry(29, "a", "1", "left"), entry(30, "b", "2", "healthy"), entry(90, "a", "1", "healthy"),
+		}
+	}
+	server := httptest.NewServer(New(r.opts))
+	t.Cleanup(server.Close)
+	r.url = server.URL
+
+	for query, want := range map[string]string{
+		"?service=shop&since=1h": "[shop 2] [web-1]", "?since=20m": "[] [web-1]", "?service=other": "[] []",
+	} {
+		var v client.Timeline
+		if err := json.Unmarshal([]byte(r.must(200, "GET", "/timeline"+query, "").body), &v); err != nil {
+			t.Fatal(err)
+		}
+		var deploys, machines []string
+		for _, d := range v.Deploys {
+			deploys = append(deploys, d.Service, d.To)
+		}
+		for _, reboot := range v.Reboots {
+			machines = append(machines, reboot.Machine)
+		}
+		if got := fmt.Sprint(deploys, machines); got != want {
+			t.Errorf("GET /timeline%s has %s, want %s", query, got, want)
+		}
 	}
 }

@@ -1,0 +1,109 @@
+package activity
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// run is a period in which one process was present as an endpoint. Overrides and failing health checks do not end it. A
+// process that goes and returns has several runs.
+type run struct {
+	service, version, machineTag string
+	ip                           netip.Addr
+
+	came time.Time // Zero if the run began before the oldest entry.
+	went time.Time // Zero while the run lasts.
+
+	isReturn bool // An earlier run was of the same process.
+	returns  bool // A later run is of the same process.
+	stopped  bool // The process shut down normally.
+	silent   bool // Its machine stopped answering.
+
+	cameInReboot, wentInReboot bool // Set by findReboots.
+}
+
+func (r *run) hasEnded() bool { return !r.went.IsZero() }
+
+type processKey struct {
+	service, id string
+	address     netip.AddrPort
+}
+
+// runsOf converts entries, newest first, to runs in the order of their beginning. It ignores endpoints from manual lists,
+// which have no process.
+func runsOf(entries []client.StateChange) []*run {
+	var runs []*run
+	latest := make(map[processKey]*run)
+	starting := make(map[processKey]bool) // Processes that were first seen before they passed their check.
+	for _, e := range slices.Backward(entries) {
+		if e.Kind != history.KindEndpoint || e.ID == "" {
+			continue
+		}
+		key := processKey{e.Service, e.ID, e.Host}
+		r := latest[key]
+		switch {
+		case isPresent(e.State) && (r == nil || r.hasEnded()):
+			r = beginRun(e, r)
+		case r == nil && (e.State == registry.StateUnhealthy || e.State == registry.StateRefusing):
+			starting[key] = true
+			continue
+		case r == nil && isGone(e.State) && !starting[key]:
+			r = newRun(e)
+		case r == nil:
+			continue
+		}
+		if r != latest[key] {
+			latest[key] = r
+			runs = append(runs, r)
+		}
+		if isGone(e.State) {
+			r.end(e)
+		}
+	}
+	slices.SortStableFunc(runs, func(a, b *run) int { return a.came.Compare(b.came) })
+	return runs
+}
+
+func newRun(e client.StateChange) *run {
+	return &run{service: e.Service, version: e.Version, machineTag: e.Machine, ip: e.Host.Addr()}
+}
+
+// beginRun returns the run that begins with e. previous is the last run with the same process ID, or nil.
+func beginRun(e client.StateChange, previous *run) *run {
+	r := newRun(e)
+	r.came = e.At
+	// An application can register under the same ID after a restart, which a shutdown or another version reveals.
+	if previous != nil && !previous.stopped && previous.version == r.version {
+		previous.returns, r.isReturn = true, true
+	}
+	return r
+}
+
+// end records an entry that says that the process is gone. Several can follow each other, such as dead and then left.
+func (r *run) end(e client.StateChange) {
+	if !r.hasEnded() {
+		r.went = e.At
+	}
+	r.version = cmp.Or(r.version, e.Version)
+	r.stopped = r.stopped || e.State == registry.StateDraining || e.State == registry.StateLeft
+	r.silent = r.silent || e.State == registry.StateSilent
+}
+
+func isPresent(state string) bool {
+	return state == registry.StateHealthy || state == registry.StateUnprobed || state == registry.StateDamped
+}
+
+func isGone(state string) bool {
+	switch state {
+	case registry.StateDraining, registry.StateLeft, registry.StateDead, registry.StateRefusing, registry.StateSilent:
+		return true
+	default:
+		return state == "unknown" // The server has forgotten the process.
+	}
+}
