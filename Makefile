@@ -136,6 +136,6 @@ DURATION ?= 5m
 sim:
 	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./e2e/sim -duration $(DURATION) $(ARGS)
 
-# Regenerates the console's screenshots from a real fleet, which runs for half an hour to fill the charts.
+# Regenerates the console's screenshots from a real fleet, which runs for an hour to fill the charts.
 screenshots: setup envoy
 	go run ./e2e/screenshots

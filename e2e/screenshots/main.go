@@ -1,7 +1,7 @@
 // Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet on loopback, sends
 // it a small load until the console's charts are full, and then photographs the console in a real browser.
 //
-// Run it with `make screenshots`, which takes half an hour. To try out a change, run it with `-history 30s`.
+// Run it with `make screenshots`, which takes an hour. To try out a change, run it with `-history 3m`.
 package main
 
 import (
@@ -38,7 +38,7 @@ var pictures = []struct{ name, address, shows string }{
 }
 
 func main() {
-	history := flag.Duration("history", 30*time.Minute, "how long the fleet runs before the pictures are taken")
+	history := flag.Duration("history", time.Hour, "how long the fleet runs before the pictures are taken")
 	out := flag.String("out", "docs/images", "directory for the pictures")
 	flag.Parse()
 	if err := run(*history, *out); err != nil {
