@@ -240,6 +240,9 @@ type FollowerList struct {
 	// The Envoys of the whole fleet on which `rollcall envoy run` reports, whether or not they are connected. It is empty
 	// with FollowerQuery.Service.
 	Envoys []ReportedEnvoy `json:"envoys,omitempty"`
+	// The Envoys that have stopped in the last 10 minutes. Unlike Envoys, it includes those that were told to stop. It is
+	// empty with FollowerQuery.Service or FollowerQuery.Node.
+	StoppedEnvoys []ReportedEnvoy `json:"stopped_envoys,omitempty"`
 	// Without FollowerQuery.All: the number of clients of the other EDS servers, regardless of the query.
 	Elsewhere int `json:"elsewhere,omitzero"`
 	// With FollowerQuery.All: the gossip addresses of the EDS servers whose clients are missing from the list.

@@ -11,6 +11,9 @@ type Overview struct {
 	At       time.Time         `json:"at"`       // The end of the latest data point.
 	Every    int               `json:"every_s"`  // Seconds between data points.
 	Services []ServiceOverview `json:"services"` // Sorted by name.
+
+	LastMinute    *Callers        `json:"last_minute,omitempty"`    // For all services. Nil if no request was reported.
+	StoppedEnvoys []ReportedEnvoy `json:"stopped_envoys,omitempty"` // As in FollowerList.
 }
 
 // ServiceOverview summarizes one service.
@@ -28,7 +31,8 @@ type ServiceOverview struct {
 	Done     []uint32 `json:"done,omitempty"`     // Completed requests per data point, oldest first. Nil if none.
 	Failures []uint32 `json:"failures,omitempty"` // Failed requests per data point.
 
-	Callers *CallerSeries `json:"callers,omitempty"` // Nil if no Envoy has reported a request.
+	Callers    *CallerSeries `json:"callers,omitempty"`     // Nil if no Envoy has reported a request.
+	LastMinute *Callers      `json:"last_minute,omitempty"` // The same as Service.Callers.
 
 	// Bar shows the last 30 minutes as 60 letters, oldest first:
 	//   - u: all endpoints that should have been in service were

@@ -94,6 +94,9 @@ func (c *fleetClients) EnvoyReports() *envoyreports.Table { return c.reports }
 // Callers implements api.FleetClients.
 func (c *fleetClients) Callers(service string) *client.Callers { return c.outcomes.LastMinute(service) }
 
+// AllCallers implements api.FleetClients.
+func (c *fleetClients) AllCallers() *client.Callers { return c.outcomes.LastMinuteOfAll() }
+
 // allFlags returns the flags of all EDS servers, starting with this one.
 func (c *fleetClients) allFlags() []observed.ServerFlags {
 	return append([]observed.ServerFlags{c.ownFlags}, c.Flags()...)

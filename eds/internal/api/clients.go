@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
@@ -30,6 +31,8 @@ type FleetClients interface {
 	EnvoyReports() *envoyreports.Table
 	// Callers returns what those Envoys gave the callers of a service in the last minute, or nil if it had none.
 	Callers(service string) *client.Callers
+	// AllCallers is like Callers, for all services together.
+	AllCallers() *client.Callers
 }
 
 func viewClient(c ledger.Envoy) client.Follower {
@@ -99,6 +102,10 @@ func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 		views = append(views, viewClient(e))
 	}
 	list := client.FollowerList{Clients: views, Envoys: a.reportedEnvoys(query)}
+	isFiltered := query.Has("node") || query.Has("service")
+	if a.FleetClients != nil && !isFiltered {
+		list.StoppedEnvoys = a.FleetClients.EnvoyReports().ListStopped(time.Now())
+	}
 	switch {
 	case a.FleetClients == nil:
 	case all:

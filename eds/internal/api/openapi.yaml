@@ -1960,6 +1960,7 @@ paths:
                       The Envoys of the whole fleet on which `rollcall envoy run` reports, whether or not they are
                       connected. Absent if there are none, and with `service`, because the figures cover all services.
                     items: { $ref: "#/components/schemas/ReportedEnvoy" }
+                  stopped_envoys: { $ref: "#/components/schemas/StoppedEnvoys" }
                   elsewhere:
                     type: integer
                     description: Without `all`, the number of clients of the other EDS servers. Absent if it is zero.
@@ -3251,6 +3252,10 @@ components:
       properties:
         at: { type: string, format: date-time, description: The end time of the latest data point. }
         every_s: { type: integer, description: The number of seconds between data points., example: 10 }
+        last_minute:
+          description: What the callers of all services together got.
+          allOf: [{ $ref: "#/components/schemas/Callers" }]
+        stopped_envoys: { $ref: "#/components/schemas/StoppedEnvoys" }
         services:
           type: array
           items:
@@ -3300,6 +3305,7 @@ components:
                   unanswered: { type: array, items: { type: integer, minimum: 0 } }
                   median_ms: { type: array, items: { type: number, minimum: 0 } }
                   p95_ms: { type: array, items: { type: number, minimum: 0 } }
+              last_minute: { $ref: "#/components/schemas/Callers" }
               bar:
                 type: string
                 description: >-
@@ -4473,6 +4479,13 @@ components:
     Transport:
       type: string
       enum: [eds, delta-eds, ads, delta-ads, cds, delta-cds, lds, delta-lds, rds, delta-rds, rest, rest-v2, consul]
+
+    StoppedEnvoys:
+      type: array
+      description: >-
+        The Envoys under `rollcall envoy run` that have stopped in the last 10 minutes, including those that were told
+        to. Absent if there are none, and if `GET /clients` is given `node` or `service`.
+      items: { $ref: "#/components/schemas/ReportedEnvoy" }
 
     ReportedEnvoy:
       type: object

@@ -53,6 +53,10 @@ func (a *apiHandler) overview(
 		Every:    int(timeseries.Interval.Seconds()),
 		Services: make([]client.ServiceOverview, len(list)),
 	}
+	if a.FleetClients != nil {
+		v.LastMinute = a.FleetClients.AllCallers()
+		v.StoppedEnvoys = a.FleetClients.EnvoyReports().ListStopped(now)
+	}
 	for i, s := range list {
 		availability, past := timeseries.AvailabilityOf(s, now), series[i]
 		row := client.ServiceOverview{
@@ -66,6 +70,9 @@ func (a *apiHandler) overview(
 			Callers:  viewCallerSeries(past.Callers),
 			Bar:      past.Bar,
 			Set:      truncateSummaries(summaries[s.Name]),
+		}
+		if a.FleetClients != nil {
+			row.LastMinute = a.FleetClients.Callers(s.Name)
 		}
 		// row.Each is the number of requests per second in the latest interval, and row.Failed is the fraction of them
 		// that failed.

@@ -185,12 +185,21 @@ func (t *Table) expire(now time.Time) {
 
 // List returns the Envoys that have reported recently, sorted by node ID. It leaves out those that were told to stop,
 // unless they have also exited unexpectedly.
-func (t *Table) List(now time.Time) (list []client.ReportedEnvoy) {
+func (t *Table) List(now time.Time) []client.ReportedEnvoy {
+	return t.listMatching(now, func(e *envoy, view client.ReportedEnvoy) bool { return view.Exits > 0 || !e.wasStopped() })
+}
+
+// ListStopped returns the Envoys that have reported recently and no longer run, for whatever reason, sorted by node ID.
+func (t *Table) ListStopped(now time.Time) []client.ReportedEnvoy {
+	return t.listMatching(now, func(_ *envoy, view client.ReportedEnvoy) bool { return !view.Running })
+}
+
+func (t *Table) listMatching(now time.Time, matches func(*envoy, client.ReportedEnvoy) bool) (list []client.ReportedEnvoy) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expire(now)
 	for _, e := range t.envoys {
-		if view := e.view(now); view.Exits > 0 || !e.wasStopped() {
+		if view := e.view(now); matches(e, view) {
 			list = append(list, view)
 		}
 	}

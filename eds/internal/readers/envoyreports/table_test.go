@@ -133,6 +133,24 @@ func TestRequestedRestartsLeaveNoTrace(t *testing.T) {
 	f.wantHistory("")
 }
 
+func TestAStoppedEnvoyIsListedUntilItRestartsOrIsForgotten(t *testing.T) {
+	f := newFixture(t)
+	wantStopped := func(when string, at time.Time, want int) {
+		t.Helper()
+		if got := f.ListStopped(at); len(got) != want {
+			t.Errorf("%s, the stopped Envoys are %+v, want %d", when, got, want)
+		}
+	}
+	f.send(0, reportOf("first"))
+	wantStopped("while it runs", f.now, 0)
+	f.send(time.Minute, exitOf("first", true))
+	wantStopped("after a requested stop", f.now, 1)
+	f.send(time.Minute, reportOf("second"))
+	wantStopped("after a restart", f.now, 0)
+	wantStopped("once its reports have stopped", f.now.Add(silentAfter), 1)
+	wantStopped("much later", f.now.Add(exitWindow), 0)
+}
+
 func TestARepeatedExitCountsOnce(t *testing.T) {
 	f := newFixture(t)
 	for range crashLoopExits {

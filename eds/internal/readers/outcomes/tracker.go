@@ -123,3 +123,18 @@ func (t *Tracker) LastMinute(name string) *client.Callers {
 	}
 	return nil
 }
+
+// LastMinuteOfAll is like LastMinute, for all services together. It merges their histograms, because percentiles cannot
+// be added up.
+func (t *Tracker) LastMinuteOfAll() *client.Callers {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var total counts
+	for _, s := range t.services {
+		total.add(s.window().sum())
+	}
+	if callers := total.view(); callers.Requests > 0 {
+		return &callers
+	}
+	return nil
+}

@@ -224,6 +224,23 @@ func TestFiguresAreSummedOverTheEnvoysForAMinute(t *testing.T) {
 	}
 }
 
+func TestTheFleetsLatencyWeighsServicesByTheirRequests(t *testing.T) {
+	f := newFixture(0.1)
+	f.setServices("shop", "reports")
+	if minute := f.LastMinuteOfAll(); minute != nil {
+		t.Errorf("an idle fleet has %+v", minute)
+	}
+	fast, slow := got(80, 0, 3), got(15, 5, 0)
+	fast.Latency = []uint32{2: 80} // From 1 to 5 ms.
+	slow.Latency = []uint32{9: 20} // From 500 to 1000 ms.
+	f.Add("edge", map[string]client.OutcomeCounts{"shop": fast, "reports": slow})
+	f.CloseInterval(f.now)
+	want := client.Callers{Requests: 103, ServerErrors: 5, Unanswered: 3, MedianMillis: 3.5, P95Millis: 875}
+	if minute := f.LastMinuteOfAll(); minute == nil || *minute != want {
+		t.Errorf("the minute has %+v, want %+v", minute, want)
+	}
+}
+
 func TestMemoryDependsOnlyOnTheFleetsServices(t *testing.T) {
 	f := newFixture(0.1)
 	fails := got(0, 1, 0)
