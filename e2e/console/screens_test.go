@@ -40,7 +40,8 @@ func marked(t *testing.T) (c webconsole.Tab, screens []screen) {
 	h.RequestWithHeaders(200, "PUT", "/routes/shop.example.org?expires_in=1h&reason="+url.QueryEscape(markup), `{"service":"myservice"}`, "X-Rollcall-Actor", markup)
 	return webconsole.Open(h), []screen{
 		{"#/", markup + " no zone"},
-		{"#/services", markup + " (1)"},
+		{"#/services", "in " + markup + " note=" + markup},
+		{"#/sites", "shop.example.org ○ Not watched"},
 		{"#/services/myservice", "drained by " + markup},
 		{"#/services/myservice?tab=topology", "● " + localfleet.LoopbackAddr(a.Port)},
 		{"#/services/myservice?tab=history", "drained by " + markup},
@@ -50,6 +51,8 @@ func marked(t *testing.T) (c webconsole.Tab, screens []screen) {
 		{"#/services/nosuch", "This service has no endpoints or overrides"},
 		{"#/routes", markup + " (operator)"},
 		{"#/places", "zone " + markup},
+		{"#/machines/127.0.0.1", "Envoys ● Running " + markup},
+		{"#/machines/nosuch", "No machine of this fleet"},
 		{"#/envoys", markup + " on " + must.Get(os.Hostname())(t) + " ✓ all"},
 		{"#/envoys/" + "%3Cimg%20src%3Dx%20onerror%3Dalert(1)%3E", "✓ acknowledged"},
 		{"#/pool?keys=1", "Gossip is not encrypted"},

@@ -21,10 +21,13 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 	t.Parallel()
 	c := newCanned(t, read(t, "incident.json"))
 	c.open("")
-	c.shows("✕ 3 problems 95 requests/s, 9.8% failed attempts · 2 Envoys, 2 EDS servers · 1 override zone eu-1c: none of its 21 endpoints is up")
-	c.shows("13 related findings billing: 44 % of the requests fail")
+	c.shows("✕ 3 problems 2 Envoys, 2 EDS servers · 1 override zone eu-1c: none of its 21 endpoints is up")
+	c.shows("Requests 95 per second")
+	c.shows("Failed attempts 9.8%")
+	c.shows("13 related findings View billing: 44 % of the requests fail")
 	c.until("document.title === '✕ 3 problems · 95/s, 9.8% failed attempts · rollcall'")
-	c.until("says(document.querySelector('tbody tr')).startsWith('orders 0 of 6 0/2')")
+	c.until("says(document.querySelector('tbody tr')).startsWith('billing ✕ Failing 2 of 3 1/1 1/1 0/1')")
+	c.until("says(document.querySelector('tbody tr + tr')).startsWith('orders ✕ Down 0 of 6 0/2')")
 
 	for _, width := range []int64{390, 1440} {
 		if err := c.page.Do(chromedp.EmulateViewport(width, 800)); err != nil {
@@ -48,7 +51,8 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 	c := newCanned(t, answers)
 	c.open("")
 	c.shows("✓ All is well")
-	c.until("!document.querySelector('.cell.bad, .count.bad, b.bad')") // nothing is red below a green line
+	c.shows("orders ◐ Down")
+	c.until("!document.querySelector('.cell.bad, .count.bad, b.bad, .badge.bad, .figure .bad')") // nothing is red below a green line
 	c.set("verdict", verdict)
 	c.until("says(document.querySelector('[role=status].unseen')).startsWith('New: zone eu-1c: none')")
 	c.set("verdict", well)

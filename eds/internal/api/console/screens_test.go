@@ -52,7 +52,8 @@ func TestServiceShowsVersionsAndTheStartOfADrain(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "#/services", nil,
 		shopHost("10.0.0.7", "1"), shopHost("10.0.0.8", "1"), shopHost("10.0.0.9", "2"), drainedHost("10.0.0.10", "2"))
-	c.shows("version=1 (2 endpoints), version=2 (1 endpoint)")
+	c.shows("1 in a 2 in a")
+	c.until("[...document.querySelectorAll('.lines [title]')].map((e) => e.title).join() === 'version=1,2 endpoints,version=2,1 endpoint'")
 	c.open("#/services/shop")
 	c.shows("State Version Since")
 	c.shows("10.0.0.10:80 ⊘ out drained by ann 2 2h")
@@ -110,8 +111,8 @@ func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
 	machines := object{"machines": []object{{"name": "web-1", "ip_address": "10.0.0.7"}, {"name": "web-2", "ip_address": "10.0.0.8"}}}
 	c := openShop(t, "#/places", object{"machines": machines},
 		dead("10.0.0.7"), dead("10.0.0.8"), withField(shopHost("10.0.0.8", "1"), "port", 81))
-	c.shows("machine web-1 10.0.0.7 ✕ 0 of 1")
-	c.shows("machine web-2 10.0.0.8 ◐ 1 of 2")
+	c.shows("web-1 10.0.0.7 ✕ Down ✕ 0 of 1")
+	c.shows("web-2 10.0.0.8 ◐ Degraded ◐ 1 of 2")
 	c.until("getComputedStyle(document.querySelector('.count.bad')).color !== getComputedStyle(document.querySelector('.count.held')).color")
 	c.until("click('web-2', 'Drain')")
 	c.wrote("PATCH /hosts?ip=10.0.0.8")
@@ -125,8 +126,8 @@ func TestMachinesScreenOffersNoDrainOfAReplacedMachine(t *testing.T) {
 	}}
 	dead := withField(withField(shopHost("10.0.0.7", "1"), "served", false), "state", "dead")
 	c := openShop(t, "#/places", object{"machines": machines}, dead, shopHost("10.0.0.8", "1"))
-	c.shows("machine web-1 10.0.0.7 ✕ 0 of 1 replaced by web-1-0123abcd shop")
-	c.shows("machine web-1-0123abcd 10.0.0.8 ● 1 of 1 Drain")
+	c.shows("web-1 10.0.0.7 ✕ Down ✕ 0 of 1 shop replaced by web-1-0123abcd")
+	c.shows("web-1-0123abcd 10.0.0.8 ● Healthy ● 1 of 1 shop Drain")
 }
 
 func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
@@ -201,7 +202,7 @@ func TestMachinesScreenListsAMachineWithoutEndpoints(t *testing.T) {
 	t.Parallel()
 	edge := object{"name": "edge", "ip_address": "10.0.0.2", "role": "envoy", "until": ago(-73 * time.Hour)}
 	c := openShop(t, "#/places", object{"machines": object{"machines": []object{edge}}}, shopHost("10.0.0.7", "1"))
-	c.shows("machine edge 10.0.0.2 no endpoints envoy expires in 3d")
+	c.shows("edge 10.0.0.2 ◐ Degraded ◐ Not running no endpoints envoy certificate expires in 3d")
 }
 
 func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
@@ -210,7 +211,7 @@ func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
 		{"name": "shop", "served": 1, "of": 1, "zones": []object{{"zone": "", "served": 1, "of": 1}}, "bar": "uuuu"},
 	}}
 	c := openShop(t, "", object{"overview": overview}, withField(shopHost("10.0.0.7", "1"), "tags", object{}))
-	for screen, header := range map[string]string{"#/": "In service Availability", "#/services": "Problem Tags", "#/services/shop": "Weight Acknowledged"} {
+	for screen, header := range map[string]string{"#/": "In service Endpoints in service", "#/services": "In service Envoys", "#/services/shop": "Weight Acknowledged"} {
 		c.open(screen)
 		c.shows(header)
 	}

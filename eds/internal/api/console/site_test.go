@@ -25,7 +25,7 @@ func TestModulesInABrowser(t *testing.T) {
 	if err := page.Do(chromedp.Navigate(server.URL + "/testdata/")); err != nil {
 		t.Fatal(err)
 	}
-	for _, module := range []string{"state", "verdict", "machines"} {
+	for _, module := range []string{"state", "verdict", "machines", "health"} {
 		failed, err := browser.Eval[[]string](page, "import('/testdata/"+module+".js').then((m) => m.run())")
 		if err != nil {
 			t.Fatal(err)

@@ -33,7 +33,7 @@
  * @property {number} [p95_ms]
  */
 
-/** @typedef {import('./machines.js').Host & { since: string, cause?: string }} Host */
+/** @typedef {import('./machines.js').Host & { since: string, cause?: string, override?: Override }} Host */
 
 /**
  * The response to GET /edsservice/NAME, with the name added.
@@ -63,6 +63,51 @@
 
 /** @typedef {{ id: string, role?: string, liveness: string, since: string, started?: string, gossip?: string }} Member */
 
+/** @typedef {{ node: string, peer: string, machine?: string, server?: string }} Client */
+
+/**
+ * What `rollcall envoy run` reports about its Envoy.
+ * @typedef {object} EnvoyReport
+ * @property {string} node
+ * @property {string} address
+ * @property {string} [machine]
+ * @property {boolean} running
+ * @property {string} reported
+ * @property {string} [problem]
+ */
+
+/** @typedef {{ address: string, machine?: string, state: string, reason?: string, since?: string }} SiteAddress */
+/** @typedef {{ host: string, services: string[], state: string, reason?: string, addresses: SiteAddress[] }} Site */
+
+/** @typedef {{ region?: string, zone: string, served: number, of: number, out?: number, unproven?: number }} Zone */
+
+/**
+ * @typedef {object} ServiceOverview
+ * @property {string} name
+ * @property {number} served
+ * @property {number} of
+ * @property {number} [out]
+ * @property {Zone[]} zones
+ * @property {number} [per_s]
+ * @property {number} [failed]
+ * @property {number[]} [done]
+ * @property {number[]} [failures]
+ * @property {Record<keyof Callers, number[]>} [callers]
+ * @property {Callers} [last_minute]
+ * @property {string} bar
+ * @property {string[]} [set]
+ */
+
+/**
+ * The response to GET /overview.
+ * @typedef {object} Overview
+ * @property {string} at
+ * @property {number} every_s
+ * @property {ServiceOverview[]} services
+ * @property {Callers} [last_minute]
+ * @property {EnvoyReport[]} [stopped_envoys]
+ */
+
 /**
  * See empty in state.js.
  * @typedef {object} State
@@ -86,6 +131,12 @@
 /** @typedef {{ path: string[], query: Record<string, string> }} Route */
 
 /** @typedef {unknown} Content - anything that h accepts as a child */
+
+/**
+ * A column of a table: its title, the content of its cells, and their CSS classes.
+ * @template Row
+ * @typedef {[string, (row: Row) => Content, string?]} Column
+ */
 
 /** @typedef {'good' | 'held' | 'bad' | 'out' | 'unproven'} Kind - a state's CSS class, as described in style.css */
 

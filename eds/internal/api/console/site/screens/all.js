@@ -1,15 +1,17 @@
-// Every screen but the overview, which comes first on a slow line.
+// Every screen but the top of the overview, which comes first on a slow line.
 
 import { audit } from './audit.js'
 import { endpoint } from './endpoint.js'
 import { envoy, envoys } from './envoys.js'
 import { events } from './events.js'
+import { machine } from './machine.js'
+import { machines } from './machines.js'
 import { overrides } from './overrides.js'
-import { places } from './places.js'
 import { pool } from './pool.js'
 import { routes } from './routes.js'
 import { service } from './service.js'
 import { services } from './services.js'
+import { sites } from './sites.js'
 import { timeline } from './timeline.js'
 
 export { release, unpin } from './actions.js'
@@ -17,14 +19,14 @@ export { dismiss } from './dismiss.js'
 export { revoke } from './overrides.js'
 export { keys } from './keys.js'
 export { login } from './login.js'
+export { fleetSummary } from './summary.js'
 
 // screenOf finds the screen of an address; undefined: there is none.
 export function screenOf({ path }) {
   const [first, second, third] = path
   if (first === 'services') return third ? endpoint : second ? service : services
   if (first === 'envoys') return second ? envoy : envoys
-  if (first === 'machines' || first === 'places') return places
-  if (first === 'sites') return routes
+  if (first === 'machines' || first === 'places') return second ? machine : machines
   if (first === 'activity' || first === 'timeline') return timeline
-  return { routes, pool, overrides, audit, events }[first]
+  return { sites, routes, pool, overrides, audit, events }[first]
 }

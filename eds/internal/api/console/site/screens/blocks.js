@@ -56,6 +56,21 @@ export function figures(label, list) {
   return cards.some(Boolean) && h('ul', { class: 'figures', 'aria-label': label }, cards)
 }
 
+const meanings = { good: 'working', unproven: 'not checked', out: 'taken out', held: 'impaired', bad: 'failing' }
+
+/**
+ * countFigure returns a card that says how many of some things are in a good state, or false if there are none at all.
+ * @param {string} label
+ * @param {Kind[]} kinds - the state of each thing
+ * @returns {Figure | false}
+ */
+export function countFigure(label, kinds) {
+  /** @param {string} wanted */
+  const countOf = (wanted) => kinds.filter((kind) => kind === wanted).length
+  const groups = Object.entries(meanings).map(([kind, meaning]) => ({ kind, size: countOf(kind), meaning }))
+  return kinds.length > 0 && { label, value: countOf('good'), unit: `of ${kinds.length}`, chart: proportions(groups) }
+}
+
 /** @param {Figure} figure */
 function figureCard({ label, value, unit, kind, detail, chart }) {
   return h('li', { key: label, class: 'figure' },
@@ -72,6 +87,17 @@ function figureCard({ label, value, unit, kind, detail, chart }) {
  */
 export function badge(kind, text) {
   return h('span', { class: `badge ${kind}` }, h('span', { 'aria-hidden': 'true' }, marks[kind]), ' ', text)
+}
+
+/**
+ * proportions draws groups of things as the parts of one bar.
+ * @param {{ kind: string, size: number, meaning: string }[]} groups - each with a Kind
+ */
+export function proportions(groups) {
+  const present = groups.filter(({ size }) => size > 0)
+  const label = present.map(({ size, meaning }) => `${size} ${meaning}`).join(', ') || 'no endpoints'
+  return h('span', { class: 'bar', role: 'img', 'aria-label': label, title: label },
+    present.map(({ kind, size }) => h('i', { key: kind, class: kind, style: { 'flex-grow': String(size) } })))
 }
 
 /**

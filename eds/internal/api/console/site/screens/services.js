@@ -1,84 +1,199 @@
+// The list of services: what their callers get, which versions run where, and what operators have overridden.
+
 import { h } from '../lib/dom.js'
+import { healthOfService, needsAttention, rowClassOf, worstFirst } from '../lib/health.js'
 import { choose, link } from '../lib/route.js'
-import { rank, tally } from '../lib/state.js'
-import { age, byName, conditionOf, count } from '../lib/words.js'
+import { tally } from '../lib/state.js'
+import { age, byName, conditionOf, count, overrideOf } from '../lib/words.js'
+import { badge, pageHeading, proportions } from './blocks.js'
+import { firstSteps } from './firststeps.js'
+import { found } from './search.js'
 import { table } from './table.js'
+import { trafficColumns, trafficOf } from './traffic.js'
 
-// services lists every service, worst first.
+export { found }
+
+/** @typedef {import('../lib/types.js').App} App */
+/** @typedef {import('../lib/types.js').Host} Host */
+/** @typedef {import('../lib/types.js').Service} Service */
+/** @typedef {ReturnType<typeof rowsOf>[number]} Row */
+
+/** @type {{ id: string, title: string, includes: (row: Row) => boolean }[]} */
+const filters = [
+  { id: '', title: 'All', includes: () => true },
+  { id: 'attention', title: 'Need attention', includes: needsAttention },
+  { id: 'overridden', title: 'Overridden', includes: (row) => row.overrides.length > 0 },
+]
+
+/** @param {App} app */
 export function services(app) {
-  const read = app.need('services')
-  const all = [...app.state.services.values()]
-  const [list, search] = found(app, all, 'service, tag or zone', (s) => [s.name, ...s.hosts.flatMap((host) => Object.entries(host.tags).map(([name, value]) => `${name}=${value}`))].join('\n'))
-  list.sort((a, b) => rank(b) - rank(a) || byName(a.name, b.name))
+  const { problem } = app.need('services')
+  app.need('overrides')
+  const rows = rowsOf(app)
+  const chosen = filters.find(({ id }) => id === app.route.query.show) ?? filters[0]
+  const [matches, searchField] = found(app, rows.filter(chosen.includes), 'service, tag or zone', searchText)
+  const filterButtons = filters.map(({ id, title, includes }) =>
+    h('button', { 'aria-pressed': String(id === chosen.id), onclick: () => choose(app.route, { show: id }) },
+      title, ' ', h('span', { class: 'tally' }, rows.filter(includes).length)))
   return [
-    h('h1', {}, 'Services'),
-    search(),
-    read.problem && h('p', { class: 'banner bad' }, read.problem),
-    all.length === 0 && app.state.loaded ? h('div', { class: 'empty' }, h('p', {}, 'No service has registered yet. Start one:'), h('pre', {}, 'rollcall upstream -p 8081 --service web'))
-      : table(columns(app), list, { key: (s) => s.name, label: 'Services', rowClass: (s) => ['', 'held', 'held', 'bad'][rank(s)] }),
+    pageHeading('Services', 'What callers got in the last minute, and what runs where. The worst come first.'),
+    problem && h('p', { class: 'banner bad' }, problem),
+    rows.length === 0 && app.state.loaded && firstSteps(app.state.status),
+    rows.length > 0 && [
+      searchField(h('div', { class: 'buttons' }, filterButtons)),
+      table(columns(app, rows), matches, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf }),
+    ],
   ]
 }
 
-// found returns those of a list whose text has what is searched for, and what draws the field for that, which keeps it in the address.
-export function found(app, all, hint, textOf) {
-  const { q = '' } = app.route.query
-  const list = all.filter((one) => !q || textOf(one).toLowerCase().includes(q.toLowerCase()))
-  return [list, (more) => h('div', { class: 'tools' },
-    h('input', { type: 'search', placeholder: `Search by ${hint}`, 'aria-label': `Search by ${hint}`, value: q, oninput: (e) => choose(app.route, { q: e.target.value }) }),
-    h('span', { class: 'quiet' }, `Showing ${list.length} of ${all.length}`), more)]
-}
-
-function columns(app) {
-  const hasZones = [...app.state.services.values()].some((s) => s.hosts.some((host) => host.tags.az))
-  return [
-    ['Service', (s) => h('a', { href: link(['services', s.name]), 'data-row': true }, s.name)],
-    ['In service', (s) => [bar(s), ` ${tally(s).served} of ${tally(s).of}`]],
-    ['Problem', (s) => troubleOf(app, s), 'text'],
-    ...(hasZones ? [['Endpoints per zone', (s) => phrases([...tally(s).zones].sort(([a], [b]) => byName(a, b)).map(([zone, n]) => `${zone || 'no zone'} (${n})`)), 'wide text']] : []),
-    ['Tags', (s) => versions(s), 'wide text'],
-    ['Acknowledged', (s) => acknowledged(app, s), 'wide'],
-    ...([...app.state.services.values()].some((s) => s.mode !== 'auto') ? [['Manual list', (s) => ({ pin: 'pinned', merge: 'merged' })[s.mode], 'wide']] : []),
-    ['Envoys', (s) => s.clients ?? '', 'wide number'],
-  ]
-}
-
-// versions counts the endpoints in service by the tags that operators add, such as version=2.
-function versions(service) {
-  const counts = new Map()
-  for (const host of service.hosts.filter((one) => one.served)) {
-    for (const [name, value] of Object.entries(host.tags)) {
-      if (!['az', 'region', 'canary', 'load_balancing_weight', 'machine', 'container'].includes(name)) counts.set(`${name}=${value}`, (counts.get(`${name}=${value}`) ?? 0) + 1)
+/** @param {App} app */
+function rowsOf({ state }) {
+  /** @type {Map<string | undefined, import('../lib/types.js').Override[]>} */
+  const overrides = new Map()
+  for (const override of state.overrides.values()) {
+    if (!overrides.has(override.service)) overrides.set(override.service, [])
+    overrides.get(override.service)?.push(override)
+  }
+  const rows = [...state.services.values()].map((service) => {
+    const { name, callers, load } = service
+    const perSecond = load?.requests_per_second ?? 0
+    const attempts = { perSecond, failed: load && perSecond > 0 ? load.failed_per_second / perSecond : 0 }
+    // The drain of a zone or a machine belongs to no service, but the endpoints that it covers refer to it.
+    const placeDrains = service.hosts.flatMap(({ override }) => (override?.selector ? [override] : []))
+    return {
+      name,
+      service,
+      health: healthOfService(state.status, name, tally(service), callers),
+      traffic: trafficOf(state.status, name, callers, attempts),
+      overrides: [...(overrides.get(name) ?? []), ...placeDrains],
     }
+  })
+  return rows.sort(worstFirst)
+}
+
+/** @param {Row} row */
+function searchText({ name, service }) {
+  const tags = service.hosts.flatMap((host) => Object.entries(host.tags).map(([tag, value]) => `${tag}=${value}`))
+  return [name, ...tags].join('\n')
+}
+
+/**
+ * columns leaves out the columns that would be empty.
+ * @param {App} app
+ * @param {Row[]} rows
+ */
+function columns(app, rows) {
+  /** @param {(host: Host) => unknown} test */
+  const anyHost = (test) => rows.some((row) => row.service.hosts.some(test))
+  /** @type {import('../lib/types.js').Column<Row>[]} */
+  const list = [
+    ['Service', ({ name }) => h('a', { href: link(['services', name]), 'data-row': true }, name)],
+    ['Status', (row) => statusCell(app, row), 'text'],
+    ['In service', ({ service }) => [bar(service), ` ${tally(service).served} of ${tally(service).of}`], 'wide'],
+    ...trafficColumns(rows),
+  ]
+  const hasVersions = anyHost((host) => host.tags.version)
+  if (hasVersions || anyHost(placeOfHost)) {
+    list.push([hasVersions ? 'Versions' : 'Location', ({ service }) => versionList(service), 'wide text'])
   }
-  return phrases([...counts].sort(([a], [b]) => byName(a, b)).slice(0, 4).map(([tag, n]) => `${tag} (${count(n, 'endpoint')})`))
+  if (anyHost((host) => customTags(host).length > 0)) list.push(['Tags', ({ service }) => tagList(service), 'wide text'])
+  if (rows.some((row) => row.overrides.length > 0)) list.push(['Overrides', overrideList, 'wide text'])
+  if (rows.some((row) => row.service.clients)) list.push(['Envoys', (row) => subscribers(app, row.service), 'wide number'])
+  return list
 }
 
-/** phrases separates texts with commas, and lets a line break only between them. @param {string[]} texts */
-const phrases = (texts) => texts.map((text, i) => [i > 0 && ', ', h('span', { class: 'phrase' }, text)])
-
-// acknowledged says how many Envoys have the last change of a service.
-function acknowledged({ state }, service) {
-  const p = state.progress.get(service.name)
-  if (p && p.have < p.of) return `◐ ${p.have} of ${p.of}`
-  return service.clients ? '✓ all' : ''
+/**
+ * @param {App} app
+ * @param {Row} row
+ */
+function statusCell(app, { service, health }) {
+  const trouble = troubleOf(app, service)
+  return [badge(health.kind, health.word), trouble && h('div', { class: 'detail' }, trouble)]
 }
 
-// bar draws the states of a service's endpoints as parts of a whole.
+/** @param {Host} host */
+const placeOfHost = ({ tags }) => tags.machine || tags.az
+
+/**
+ * firstFew lists the first three of some texts, and counts the rest.
+ * @param {Iterable<string>} texts
+ */
+function firstFew(texts) {
+  const all = [...new Set(texts)].sort(byName)
+  return all.slice(0, 3).join(', ') + (all.length > 3 ? ` +${all.length - 3}` : '')
+}
+
+/**
+ * versionList says on which machines, or else in which zones, each version is in service.
+ * @param {Service} service
+ */
+function versionList(service) {
+  const served = service.hosts.filter((host) => host.served)
+  const versions = [...new Set(served.map((host) => host.tags.version ?? ''))].sort(byName)
+  return h('ul', { class: 'lines' }, versions.slice(0, 4).map((version) => {
+    const hosts = served.filter((host) => (host.tags.version ?? '') === version)
+    const places = firstFew(hosts.map(placeOfHost).filter(Boolean))
+    const preposition = hosts.some((host) => host.tags.machine) ? 'on' : 'in'
+    const endpoints = count(hosts.length, 'endpoint')
+    return h('li', { key: version },
+      version && [h('span', { class: 'tag', title: `version=${version}` }, version), ' '],
+      h('span', { class: 'quiet', title: endpoints }, places ? `${preposition} ${places}` : endpoints))
+  }), versions.length > 4 && h('li', { class: 'quiet' }, `and ${versions.length - 4} more`))
+}
+
+const builtInTags = ['az', 'region', 'canary', 'load_balancing_weight', 'machine', 'container', 'version']
+
+/** @param {Host} host */
+const customTags = (host) => Object.keys(host.tags).filter((tag) => !builtInTags.includes(tag))
+
+/** @param {Service} service */
+function tagList({ hosts }) {
+  const served = hosts.filter((host) => host.served)
+  return firstFew(served.flatMap((host) => customTags(host).map((tag) => `${tag}=${host.tags[tag]}`)))
+}
+
+/** @param {Row} row */
+const overrideList = ({ overrides }) => h('span', { class: 'count out' }, firstFew(overrides.map(overrideOf)))
+
+/**
+ * subscribers counts the Envoys that subscribe to a service, and says if some have yet to acknowledge its last change.
+ * @param {App} app
+ * @param {Service} service
+ */
+function subscribers({ state }, service) {
+  const progress = state.progress.get(service.name)
+  if (!progress || progress.have >= progress.of) return service.clients
+  return h('span', { class: 'behind' }, `◐ ${progress.have} of ${progress.of} up to date`)
+}
+
+/**
+ * bar draws the states of a service's endpoints as parts of a whole.
+ * @param {Service} service
+ */
 export function bar(service) {
-  const t = tally(service)
-  const parts = [['good', t.served - t.held - t.unproven], ['unproven', t.unproven], ['held', t.held], ['out', t.out], ['bad', Math.max(t.missing - t.out, 0)]].filter(([, n]) => n > 0)
-  const said = parts.map(([kind, n]) => `${n} ${{ good: 'in service', unproven: 'in service without a health check', held: 'unreachable but kept in service', out: 'leaving or taken out by operators', bad: 'not in service' }[kind]}`).join(', ')
-  return h('span', { class: 'bar', role: 'img', 'aria-label': said || 'no endpoints', title: said }, parts.map(([kind, n]) => h('i', { key: kind, class: kind, style: { 'flex-grow': String(n) } })))
+  const { served, held, unproven, out, missing } = tally(service)
+  return proportions([
+    { kind: 'good', size: served - held - unproven, meaning: 'in service' },
+    { kind: 'unproven', size: unproven, meaning: 'in service without a health check' },
+    { kind: 'held', size: held, meaning: 'unreachable but kept in service' },
+    { kind: 'out', size: out, meaning: 'leaving or taken out by operators' },
+    { kind: 'bad', size: missing - out, meaning: 'not in service' },
+  ])
 }
 
-// troubleOf says in a few words why a service is not as it should be.
-export function troubleOf({ now }, s) {
-  const t = tally(s)
-  if (s.guard) return `The guard has kept ${count(s.guard.held, 'unreachable endpoint')} in service for ${age(now, s.guard.since)}`
-  if (s.last && t.served === 0) {
-    const { word, reason } = conditionOf(s.last)
-    return `The last endpoint, ${s.last.host}, has been ${word} for ${age(now, s.last.since)}: ${reason}`
+/**
+ * troubleOf says in a few words what is wrong with a service's endpoints, or returns ''.
+ * @param {{ now: number }} app
+ * @param {Service} service
+ */
+export function troubleOf({ now }, service) {
+  const { guard, last, refused } = service
+  const { served, missing, out } = tally(service)
+  if (guard) return `The guard has kept ${count(guard.held, 'unreachable endpoint')} in service for ${age(now, guard.since)}`
+  if (last && served === 0) {
+    const { word, reason } = conditionOf(last)
+    return `The last endpoint, ${last.host}, has been ${word} for ${age(now, last.since)}: ${reason}`
   }
-  if (s.refused) return `${count(s.refused.members, 'member')} rejected: ${s.refused.reason}`
-  return t.missing > t.out ? `${count(t.missing - t.out, 'endpoint')} down` : ''
+  if (refused) return `${count(refused.members, 'member')} rejected: ${refused.reason}`
+  return missing > out ? `${count(missing - out, 'endpoint')} down` : ''
 }

@@ -9,6 +9,12 @@ const mostStacked = 500 // rows
 
 // table draws rows. columns are [title, cell(row), class]; key names a row.
 // With stack, a phone shows each row as a list of labelled values. Such rows differ in height, so all of them are drawn.
+/**
+ * @template Row
+ * @param {import('../lib/types.js').Column<Row>[]} columns
+ * @param {Row[]} rows
+ * @param {{ key: (row: Row) => string, label: string, rowClass?: (row: Row) => string, stack?: boolean }} options
+ */
 export function table(columns, rows, { key, label, rowClass, stack }) {
   const stacked = stack && rows.length <= mostStacked
   const [from, to] = rows.length > most && !stacked ? seen(label, rows.length) : [0, rows.length]

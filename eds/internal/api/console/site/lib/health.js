@@ -1,0 +1,155 @@
+// Judges services and sites by what their callers get. The verdict decides what is a problem, so nothing here is red
+// unless the verdict has one.
+
+import { byName } from './words.js'
+
+/** @typedef {import('./types.js').Callers} Callers */
+/** @typedef {import('./types.js').Finding} Finding */
+/** @typedef {import('./types.js').Kind} Kind */
+/** @typedef {import('./types.js').Site} Site */
+/** @typedef {import('./types.js').Status} Status */
+/** @typedef {{ kind: Kind, word: string, reason?: string }} Health */
+/** @typedef {{ served: number, of: number, out?: number, unproven?: number }} Counts - of endpoints */
+
+// A service is marked once this share of at least this many requests fails, even before the verdict has a problem.
+const noticeableErrors = { share: 0.1, requests: 20 }
+
+/** @type {WeakMap<Status, Map<string, Finding[]>>} */
+const problemsByService = new WeakMap()
+
+/**
+ * problemsOfService leaves out the problems of a service's sites, because a site can be down while its service works.
+ * @param {Status | null} status
+ * @param {string} name
+ * @returns {Finding[]}
+ */
+export function problemsOfService(status, name) {
+  if (!status) return []
+  let index = problemsByService.get(status)
+  if (!index) {
+    index = new Map()
+    for (const problem of status.problems) {
+      if (!problem.service || problem.kind === 'site_down') continue
+      index.set(problem.service, [...(index.get(problem.service) ?? []), problem])
+    }
+    problemsByService.set(status, index)
+  }
+  return index.get(name) ?? []
+}
+
+/** @type {(status: Status | null, name: string) => boolean} */
+export const isHanging = (status, name) => problemsOfService(status, name).some(({ kind }) => kind === 'unanswered')
+
+/**
+ * failedRequests counts the requests that failed for a service's callers. Requests without an answer count only once the
+ * verdict says that the service hangs, because long polls look the same.
+ * @param {Status | null} status
+ * @param {string} name
+ * @param {Callers} callers
+ */
+export function failedRequests(status, name, callers) {
+  return callers.server_errors + (isHanging(status, name) ? callers.unanswered : 0)
+}
+
+/**
+ * kindOfCounts chooses the colour for a group of endpoints.
+ * @param {Status | null} status
+ * @param {Counts} counts
+ * @returns {Kind}
+ */
+export function kindOfCounts(status, { served, of, out = 0, unproven = 0 }) {
+  if (of === 0) return 'unproven'
+  if (served + out < of) return served === 0 && status?.problems.length ? 'bad' : 'held'
+  if (out > 0) return 'out'
+  return unproven >= served ? 'unproven' : 'good'
+}
+
+/**
+ * healthOfService returns the first case that fits:
+ *
+ *   No endpoints     It has none at all.
+ *   Taken out        Operators have taken all of its endpoints out of service.
+ *   Down             No endpoint is in service for another reason.
+ *   Not answering    The verdict says that its callers get no answer.
+ *   Failing          The verdict says that its requests fail.
+ *   Errors           A noticeable share of its callers gets a 5xx response.
+ *   Degraded         The verdict has another problem with it, or some endpoints are down.
+ *   Unchecked        Nothing checks its endpoints, and no caller has been seen.
+ *   Healthy          None of the above.
+ *
+ * @param {Status | null} status
+ * @param {string} name
+ * @param {Counts} counts
+ * @param {Callers} [callers]
+ * @returns {Health}
+ */
+export function healthOfService(status, name, counts, callers) {
+  const { served, of, out = 0, unproven = 0 } = counts
+  const problems = problemsOfService(status, name)
+  const hasProblem = problems.length > 0
+
+  if (of === 0) return { kind: hasProblem ? 'bad' : 'unproven', word: 'No endpoints' }
+  if (served === 0 && out >= of) return { kind: hasProblem ? 'bad' : 'out', word: 'Taken out' }
+  if (served === 0) return { kind: kindOfCounts(status, counts), word: 'Down' }
+  if (isHanging(status, name)) return { kind: 'bad', word: 'Not answering' }
+  if (problems.some(({ kind }) => kind === 'failing')) return { kind: 'bad', word: 'Failing' }
+  if (callers && hasNoticeableErrors(callers)) return { kind: 'held', word: 'Errors' }
+  if (hasProblem || served + out < of) return { kind: 'held', word: 'Degraded' }
+  if (unproven >= served && !callers) return { kind: 'unproven', word: 'Unchecked' }
+  return { kind: 'good', word: 'Healthy' }
+}
+
+/** @param {Callers} callers */
+function hasNoticeableErrors({ requests, server_errors: errors }) {
+  return requests >= noticeableErrors.requests && errors >= noticeableErrors.share * requests
+}
+
+// The kinds of problem with a service that its callers feel, and what they make of a site that leads to the service.
+const siteSymptoms = new Map([['unanswered', 'Not answering'], ['failing', 'Failing'], ['empty', 'Down'], ['pin', 'Down']])
+
+/** @param {Finding} finding - its advice follows the first semicolon */
+const withoutAdvice = ({ text }) => text.split('; ')[0]
+
+/**
+ * healthOfSite combines the checks of a host with the problems of its services. A check proves only that an Envoy
+ * serves the host, so it passes while the application answers every request with 500.
+ * @param {Status | null} status
+ * @param {Site} site
+ * @returns {Health}
+ */
+export function healthOfSite(status, site) {
+  const problems = status?.problems ?? []
+  const outageKind = problems.length > 0 ? 'bad' : 'held' // An operator may have dismissed the outage.
+  if (site.state === 'down') return { kind: outageKind, word: 'Down', reason: site.reason }
+
+  const downElsewhere = problems.find((problem) => problem.kind === 'site_down' && problem.name === site.host)
+  if (downElsewhere) return { kind: 'bad', word: 'Down', reason: withoutAdvice(downElsewhere) }
+
+  for (const problem of site.services.flatMap((name) => problemsOfService(status, name))) {
+    const word = siteSymptoms.get(problem.kind)
+    if (word) return { kind: 'bad', word, reason: withoutAdvice(problem) }
+  }
+
+  if (site.state === 'degraded') return { kind: 'held', word: 'Partly down' }
+  if (site.state === 'up') return { kind: 'good', word: 'Up' }
+  return { kind: 'unproven', word: 'Not watched', reason: site.reason }
+}
+
+const ranks = { bad: 0, held: 1, out: 2, unproven: 3, good: 3 }
+
+/**
+ * worstFirst orders rows by their health, and then by name. It ignores figures, because rows that keep changing places
+ * cannot be clicked.
+ * @param {{ name: string, health: Health }} a
+ * @param {{ name: string, health: Health }} b
+ */
+export const worstFirst = (a, b) => ranks[a.health.kind] - ranks[b.health.kind] || byName(a.name, b.name)
+
+/** @param {{ health: Health }} row */
+export const needsAttention = ({ health }) => health.kind === 'bad' || health.kind === 'held'
+
+/**
+ * rowClassOf returns the class that marks the edge of a table's row.
+ * @param {{ health: Health }} row
+ */
+export const rowClassOf = (row) => (needsAttention(row) ? row.health.kind : '')
