@@ -23,6 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -115,7 +116,8 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 		return conn.Close()
 	}
 	agentServer := agentserver.New(agentserver.Options{
-		Store: s.programs, MaxEndpoints: agentEndpoints, Logger: slog.New(slog.DiscardHandler), CheckNow: func(probe.Key) {}, WasPaused: func(time.Time) bool { return false },
+		Store: s.programs, MaxEndpoints: agentEndpoints, Logger: slog.New(slog.DiscardHandler), CheckNow: func(probe.Key) {},
+		KnowledgeSince: func(time.Time) registry.Knowledge { return s.Snapshot().Knowledge },
 		RegistrationService: &registration.Service{
 			Store: s.programs,
 			Probe: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },

@@ -61,7 +61,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	}
 	controllers := newControllers(base, cluster, stores, evidence)
 	acks := newAcks(base, cluster, evidence, readers)
-	registrars := newRegistration(base, cluster, stores, evidence, acks)
+	registrars := newRegistration(base, cluster, stores, evidence, acks, loop.KnowledgeSince)
 	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
 	revocation := newRevocation(base, cluster, stores)
 	sites, err := openSiteChecks(stops.host, base, cluster, readers)

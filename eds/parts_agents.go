@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
@@ -39,6 +40,7 @@ func newOutageWatcher(
 	cluster *clusterParts,
 	stores *storeParts,
 	evidence *evidenceParts,
+	knowledgeSince registry.KnowledgeFunc,
 ) *agentserver.OutageWatcher {
 	return agentserver.NewOutageWatcher(agentserver.OutageOptions{
 		Store:          stores.registrations,
@@ -47,8 +49,8 @@ func newOutageWatcher(
 		AgentAnswers: func(ctx context.Context, machine string, runningAt time.Time) bool {
 			return agentserver.AgentAnswers(ctx, cluster.pool, machine, runningAt)
 		},
-		PeerReached: cluster.otherServers.AnyReachedThroughout,
-		WasPaused:   evidence.prober.PausedSince,
-		Logger:      base.opts.Logger,
+		PeerReached:    cluster.otherServers.AnyReachedThroughout,
+		KnowledgeSince: knowledgeSince,
+		Logger:         base.opts.Logger,
 	})
 }

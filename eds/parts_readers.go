@@ -96,7 +96,7 @@ func newXDSServer(
 		Ledger:          evidence.clients,
 		Loads:           evidence.loadReports,
 		HasReadyPeer:    cluster.otherServers.AnySettled,
-		WasPaused:       loop.PausedSinceSnapshot,
+		KnowledgeNow:    loop.KnowledgeNow,
 		MaxClients:      base.opts.Access.Clients,
 		MaxStreams:      base.opts.Access.Streams,
 		MaxNames:        base.opts.Access.Names,

@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
@@ -34,6 +35,7 @@ func newRegistration(
 	stores *storeParts,
 	evidence *evidenceParts,
 	acks *ackParts,
+	knowledgeSince registry.KnowledgeFunc,
 ) *registrationParts {
 	apps := lifecycle.New(lifecycle.Options{
 		Store:         stores.registrations,
@@ -73,7 +75,7 @@ func newRegistration(
 			Dial:                base.fdBudget.Dial,
 			LookupHost:          net.DefaultResolver.LookupNetIP,
 			Evidence:            evidence.prober.Evidence,
-			WasPaused:           evidence.prober.PausedSince,
+			KnowledgeSince:      knowledgeSince,
 			DenyReason:          evidence.admission.RefusalReason,
 			Allow:               base.opts.Trust.AllowAddresses,
 			LocalAddr:           cluster.pool.Self().Gossip.Addr(),
@@ -100,7 +102,7 @@ func newRegistration(
 		CheckNow:            func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
 		CheckOwnNetwork:     agentserver.OwnNetworkCheck(cluster.pool),
 		MachineReachable:    evidence.machines.IsUp,
-		WasPaused:           evidence.prober.PausedSince,
+		KnowledgeSince:      knowledgeSince,
 		Barrier:             acks.barrier,
 		LocalAcks:           acks.xdsAcks,
 		AckAt:               cluster.otherServers.AckAt,
@@ -116,7 +118,7 @@ func newRegistration(
 		consulAgent:         consulAgent,
 		catalog:             catalog,
 		agents:              agents,
-		outages:             newOutageWatcher(base, cluster, stores, evidence),
+		outages:             newOutageWatcher(base, cluster, stores, evidence, knowledgeSince),
 		renames:             newRenameTracker(stores.overrides),
 	}
 }

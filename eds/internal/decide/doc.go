@@ -12,8 +12,8 @@
 //
 // A server whose process was paused, for example by SIGSTOP, also answers no client until it has caught up on what it
 // missed (see resume.go and Snapshot.Paused). Everything else keeps running. A request that waited in a socket during
-// the pause may be read before the loop has published the paused Snapshot, so the xDS streams also check
-// Loop.PausedSinceSnapshot.
+// the pause may be read before the loop has published the paused Snapshot, so the xDS streams ask
+// Loop.KnowledgeNow.
 //
 // # A preview uses the real decision logic
 //

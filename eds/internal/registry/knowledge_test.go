@@ -20,3 +20,16 @@ func TestWhatAServerMayConcludeUnderEachCondition(t *testing.T) {
 		}
 	}
 }
+
+func TestAPauseInThePeriodForbidsOnlyConclusionsThatDependOnTime(t *testing.T) {
+	k := Conditions{Settled: true}.Knowledge().Interrupted()
+	if k.MayServe() || k.MayConcludeDeath() || k.MayTrustTiming() {
+		t.Errorf("%+v may serve, conclude a death or trust its timing", k)
+	}
+	if !k.MayDenyExistence() || !k.MayForget() {
+		t.Errorf("%+v may not deny existence or forget", k)
+	}
+	if k := (Conditions{Paused: true, Isolated: true}).Knowledge(); !k.MayTrustTiming() {
+		t.Errorf("%+v may not trust its timing, although there was no pause in the period", k)
+	}
+}

@@ -41,7 +41,7 @@ type configFeed struct {
 	// so run has to release them only once.
 	honoursPriors func(now time.Time) bool
 
-	wasPaused func() bool // See Options.WasPaused.
+	knowledgeNow func() registry.Knowledge // See Options.KnowledgeNow.
 	// True while the table may be outdated, for example after a pause. It is not sent to any stream then.
 	suspended atomic.Bool
 	table     atomic.Pointer[routing.Table] // Nil until the server has finished discovering the gossip pool.
@@ -77,7 +77,7 @@ func newConfigFeed(opts Options, honoursPriors func(time.Time) bool, onProgress 
 		policyChanged:  latest.NewSignal(),
 		priorsEnd:      opts.PriorsEnd,
 		honoursPriors:  honoursPriors,
-		wasPaused:      opts.WasPaused,
+		knowledgeNow:   opts.KnowledgeNow,
 		policy:         opts.Policy,
 		streams:        make(map[*configSubscriber]struct{}),
 		publicStreams:  make(map[*configSubscriber]struct{}),
@@ -229,7 +229,7 @@ func (f *configFeed) offer(s *configSubscriber) {
 	if table == nil || f.suspended.Load() {
 		return
 	}
-	if f.wasPaused != nil && f.wasPaused() {
+	if f.knowledgeNow != nil && !f.knowledgeNow().MayServe() {
 		return
 	}
 	for i := range s.subscriptions {

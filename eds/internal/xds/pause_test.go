@@ -21,7 +21,12 @@ func paused(services ...registry.Service) *registry.Snapshot {
 func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		var slept atomic.Bool
-		s.cache.WasPaused = slept.Load
+		s.cache.KnowledgeNow = func() registry.Knowledge {
+			if slept.Load() {
+				return settled().Knowledge.Interrupted()
+			}
+			return settled().Knowledge
+		}
 		s.Update(settled(service("web", hostA)))
 		unavailable := func(when string) {
 			t.Helper()

@@ -79,8 +79,7 @@ type Options struct {
 	MachineReachable func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
 	// Checks this server's own network by contacting anyone who is not on the agent's machine.
 	CheckOwnNetwork func(ctx context.Context, machine netip.Addr) NetworkState
-	// Reports whether this process has been paused since the given time.
-	WasPaused func(since time.Time) bool
+	KnowledgeSince  registry.KnowledgeFunc
 	// Signaled after a gossip key was removed. Agents that do not reconnect with a remaining key lose their
 	// registrations.
 	KeyRemoved <-chan struct{}

@@ -42,6 +42,8 @@ type fixture struct {
 	sessions int64 // of all agents
 }
 
+func neverPaused(time.Time) registry.Knowledge { return registry.Conditions{Settled: true}.Knowledge() }
+
 func withFixture(t *testing.T, f func(r *fixture)) {
 	t.Helper()
 	db := databasetest.New(t)
@@ -63,7 +65,7 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},
 			RegistrationService: &registration.Service{Store: store, Probe: func(context.Context, fleet.Member) error { return nil }},
 			CheckOwnNetwork:     func(context.Context, netip.Addr) NetworkState { return NetworkWorks },
-			WasPaused:           func(time.Time) bool { return false },
+			KnowledgeSince:      neverPaused,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
@@ -74,13 +73,11 @@ func (s *Server) Run(ctx context.Context) {
 	defer expel.Stop()
 	var probing sync.WaitGroup
 	defer probing.Wait()
-	var knowledge registry.Knowledge
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.updated:
-			knowledge = s.current.Load().Knowledge
 			s.forEachAgent((*agent).reportDecisions)
 		case <-s.Store.Refusals():
 			for _, endpoint := range s.Store.DrainRefusals() {
@@ -91,7 +88,7 @@ func (s *Server) Run(ctx context.Context) {
 		case <-expel.C:
 			s.Store.ExpelUnreachableAgents()
 		case now := <-tick.C:
-			for _, a := range s.markTimedOut(now, knowledge) {
+			for _, a := range s.markTimedOut(now) {
 				probing.Go(func() { a.handleTimeout(ctx) })
 			}
 		}
@@ -110,7 +107,7 @@ func (s *Server) forEachAgent(do func(*agent)) {
 // markTimedOut marks the agents that have just timed out as unreachable and returns them. It also restores those that
 // respond again. If many agents are quiet at once, or this server may not conclude that anything has died, the fault is
 // probably here, so the longer timeout applies.
-func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (timedOut []*agent) {
+func (s *Server) markTimedOut(now time.Time) (timedOut []*agent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// quiet counts the agents that have sent nothing for agentTimeout. Many means more than one, and more than a
@@ -133,7 +130,7 @@ func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (time
 		}
 	}
 	manyAreQuiet := quiet > max(1, len(s.agents)/4)
-	if manyAreQuiet || !knowledge.MayConcludeDeath() || s.WasPaused(now.Add(-agentTimeout)) {
+	if manyAreQuiet || !s.KnowledgeSince(now.Add(-agentTimeout)).MayConcludeDeath() {
 		kept := timedOut[:0]
 		for _, a := range timedOut {
 			if now.Sub(a.lastReceived()) > extendedAgentTimeout {

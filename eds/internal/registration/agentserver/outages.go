@@ -46,9 +46,9 @@ type OutageOptions struct {
 	AgentAnswers func(ctx context.Context, machine string, runningAt time.Time) bool
 	// Asks whether another EDS server has reached the endpoint without interruption for the given time. complete is
 	// false if some server could not be asked.
-	PeerReached func(ctx context.Context, endpoint probe.Key, period time.Duration) (reached, complete bool)
-	WasPaused   func(since time.Time) bool
-	Logger      *slog.Logger
+	PeerReached    func(ctx context.Context, endpoint probe.Key, period time.Duration) (reached, complete bool)
+	KnowledgeSince registry.KnowledgeFunc
+	Logger         *slog.Logger
 }
 
 // OutageWatcher keeps requests away from a machine that may have rebooted while its agent is not connected. A container
@@ -168,8 +168,8 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	began := time.Now()
 	keys, session := w.overdue(id)
 	for range outageConfirmations {
-		if len(keys) == 0 || w.machineAnswers(ctx, keys) || w.WasPaused(began) { // There is no proven outage.
-			_ = backoff.Sleep(ctx, time.Second)
+		if len(keys) == 0 || w.machineAnswers(ctx, keys) || !w.KnowledgeSince(began).MayTrustTiming() {
+			_ = backoff.Sleep(ctx, time.Second) // There is no proven outage.
 			return
 		}
 	}
@@ -301,7 +301,7 @@ func (w *OutageWatcher) hasNotRebooted(
 		switch {
 		case proven:
 			return true
-		case w.WasPaused(attempt): // A server that was paused may have missed the answers.
+		case !w.KnowledgeSince(attempt).MayTrustTiming(): // A server that was paused may have missed the answers.
 		case complete, !withdraw():
 			return false
 		}

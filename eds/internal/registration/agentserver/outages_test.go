@@ -52,10 +52,10 @@ func TestAnyProbedEndpointCanProveThatItsMachineHasNotRebooted(t *testing.T) {
 	unhealthy, probed, unprobed := key(1), key(2), key(3)
 	for healthy, want := range map[probe.Key]bool{probed: true, unprobed: false} {
 		w := NewOutageWatcher(OutageOptions{
-			Evidence:     func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{probed: {Probed: true}} },
-			AgentAnswers: func(context.Context, string, time.Time) bool { return false },
-			PeerReached:  func(_ context.Context, k probe.Key, _ time.Duration) (bool, bool) { return k == healthy, true },
-			WasPaused:    func(time.Time) bool { return false },
+			Evidence:       func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{probed: {Probed: true}} },
+			AgentAnswers:   func(context.Context, string, time.Time) bool { return false },
+			PeerReached:    func(_ context.Context, k probe.Key, _ time.Duration) (bool, bool) { return k == healthy, true },
+			KnowledgeSince: neverPaused,
 		})
 		witnesses := w.sampleEndpoints(unhealthy, map[probe.Key]bool{unhealthy: true, probed: true, unprobed: true})
 		if got := w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, witnesses, time.Now(), nil); got != want {
@@ -69,7 +69,12 @@ func TestAgentIsPingedAgainIfTheServerWasPausedDuringThePing(t *testing.T) {
 	w := NewOutageWatcher(OutageOptions{
 		AgentAnswers: func(context.Context, string, time.Time) bool { pings++; return pings > 1 },
 		PeerReached:  func(context.Context, probe.Key, time.Duration) (bool, bool) { return false, true },
-		WasPaused:    func(time.Time) bool { return pings == 1 },
+		KnowledgeSince: func(since time.Time) registry.Knowledge {
+			if pings == 1 {
+				return neverPaused(since).Interrupted()
+			}
+			return neverPaused(since)
+		},
 	})
 	if !w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, []probe.Key{{Addr: address}}, time.Now(), nil) {
 		t.Error("the machine counts as rebooted")
@@ -103,8 +108,8 @@ func (s outageScenario) run(r *fixture) {
 			complete = time.Since(evidence.Load().Since) >= s.peersAnswerAfter
 			return complete && s.peerReached, complete
 		},
-		WasPaused: func(time.Time) bool { return false },
-		Logger:    slog.New(slog.DiscardHandler),
+		KnowledgeSince: neverPaused,
+		Logger:         slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(r.Context())
 	var running sync.WaitGroup

@@ -17,7 +17,7 @@ const backlogTime = time.Second
 //
 // The agent closes the connection when it gives up, which cancels the request once the server has read that far.
 func (a *Agent) isAbandoned(r *http.Request) bool {
-	if !isRelayed(r) || !a.opts.WasPaused(time.Now().Add(-backlogTime)) {
+	if !isRelayed(r) || a.opts.KnowledgeSince(time.Now().Add(-backlogTime)).MayTrustTiming() {
 		return false
 	}
 	return backoff.Sleep(r.Context(), backlogTime) != nil

@@ -70,11 +70,10 @@ type Options struct {
 	LocalAddr netip.Addr
 	Dial      healthcheck.DialFunc // Opens the connections of checks.
 	// Resolves a host name, like net.Resolver.LookupNetIP.
-	LookupHost func(ctx context.Context, network, host string) ([]netip.Addr, error)
-	Evidence   probe.EvidenceFunc // Returns the prober's results.
-	// Reports whether this process has been paused since the given time.
-	WasPaused func(since time.Time) bool
-	Logger    *slog.Logger
+	LookupHost     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	Evidence       probe.EvidenceFunc // Returns the prober's results.
+	KnowledgeSince registry.KnowledgeFunc
+	Logger         *slog.Logger
 }
 
 // Agent serves the HTTP routes of a Consul agent, and is unrelated to rollcall's own agents. It is safe for concurrent

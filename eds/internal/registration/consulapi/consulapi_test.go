@@ -99,7 +99,7 @@ func startFixture(t *testing.T, self uuid.UUID, db database.Transactor, members 
 	r.Agent = New(Options{
 		Roster:              roster.New(roster.Options{Self: self, Members: func() []*fleet.Member { return members }}),
 		RegistrationService: service, Self: self, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
-		Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, WasPaused: func(time.Time) bool { return r.paused.Load() },
+		Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, KnowledgeSince: r.knowledgeSince,
 		Incidents: registration.NewIncidents(logger), Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -421,4 +421,12 @@ func TestARegistrationBelongsToItsToken(t *testing.T) {
 			t.Errorf("in the audit is %+v, want %+v", r.noted, want)
 		}
 	})
+}
+
+func (r *fixture) knowledgeSince(time.Time) registry.Knowledge {
+	knowledge := r.decide().Knowledge
+	if r.paused.Load() {
+		return knowledge.Interrupted()
+	}
+	return knowledge
 }

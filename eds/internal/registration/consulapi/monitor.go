@@ -135,7 +135,7 @@ func (r *checkRunner) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if attempt.Outcome != healthcheck.Passed && r.agent.opts.WasPaused(began) {
+		if attempt.Outcome != healthcheck.Passed && !r.agent.opts.KnowledgeSince(began).MayTrustTiming() {
 			attempt.Outcome = healthcheck.Skipped
 		}
 		if status := r.record(attempt); status != critical && r.history.failures == 0 {

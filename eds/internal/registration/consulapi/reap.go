@@ -29,10 +29,11 @@ type downtime struct {
 // reap deregisters the services that have been down for too long, which Consul calls reaping. It takes and returns the
 // downtime of each endpoint.
 func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]downtime {
+	// The Snapshot is read second, so that it is at least as new as the knowledge that permits a judgement.
+	cannotJudge := !a.opts.KnowledgeSince(now.Add(-reapInterval)).MayConcludeDeath()
 	snap := a.opts.Snapshot()
 	evidence := a.opts.Evidence()
 	next := make(map[probe.Key]downtime)
-	cannotJudge := !snap.Knowledge.MayConcludeDeath() || a.opts.WasPaused(now.Add(-reapInterval))
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
 			key := ep.Key()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 )
 
@@ -121,7 +122,7 @@ func (t *ttlTable) isRunning(machine netip.Addr, checkID string) bool {
 func (t *ttlTable) recordContact(
 	machine netip.Addr,
 	now time.Time,
-	wasPaused func(since time.Time) bool,
+	knowledgeSince registry.KnowledgeFunc,
 ) (expired map[string]*countdown) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +147,7 @@ func (t *ttlTable) recordContact(
 			c.updated = now
 			c.start = now
 		case now.Sub(c.start) <= c.ttl:
-		case mayHaveBeenCutOff || wasPaused(c.start):
+		case mayHaveBeenCutOff || !knowledgeSince(c.start).MayTrustTiming():
 			c.start = now
 		default:
 			expired[id] = c
@@ -205,7 +206,7 @@ func lacksReceiver(reg regstore.Registration, self uuid.UUID, servers roster.Lis
 
 // expireTTLs records that something has arrived from a machine, and makes its expired TTL checks critical.
 func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
-	for id, c := range a.ttls.recordContact(machine, heardAt, a.opts.WasPaused) {
+	for id, c := range a.ttls.recordContact(machine, heardAt, a.opts.KnowledgeSince) {
 		reg, _, known := a.opts.Store.Find(checkLeaseName(machine, id))
 		key := probe.Key{ID: reg.ID, Addr: reg.Addr}
 		isResponsible := a.receivesUpdates(key) || (c.isAdopted() && lacksReceiver(reg, a.opts.Self, a.opts.Roster.Servers()))

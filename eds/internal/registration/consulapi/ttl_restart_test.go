@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -47,7 +48,7 @@ func TestCountdownStartsAgainWhenASecondServerStops(t *testing.T) {
 	table := ttlTable{machines: make(map[netip.Addr]*machineTTLs)}
 	machine, start := netip.MustParseAddr("10.0.0.7"), time.Unix(1000, 0)
 	hasExpired := func(seconds time.Duration) bool {
-		return len(table.recordContact(machine, start.Add(seconds*time.Second), func(time.Time) bool { return false })) > 0
+		return len(table.recordContact(machine, start.Add(seconds*time.Second), func(time.Time) registry.Knowledge { return registry.Knowledge{} })) > 0
 	}
 	table.adopt(machine, "web", 10*time.Second, uuid.UUID{2})
 	hasExpired(0)

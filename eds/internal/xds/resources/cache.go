@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -23,8 +24,9 @@ import (
 // Cache replaces go-control-plane's cachev3.Cache, whose implementations either resend rejected content forever or
 // encode it again for each stream.
 type Cache struct {
-	// WasPaused reports whether this process has been paused since the latest snapshot. It may be nil.
-	WasPaused func() bool
+	// KnowledgeNow returns what this server may conclude at this moment, which a pause may have changed since the latest
+	// snapshot. It may be nil.
+	KnowledgeNow func() registry.Knowledge
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
 	mu sync.Mutex
@@ -198,7 +200,9 @@ func (c *Cache) Watch(w *Watcher, change WatchRequest, notify func()) (cancel fu
 }
 
 // isReady reports whether the cache's content may be sent to clients.
-func (c *Cache) isReady() bool { return c.settled && (c.WasPaused == nil || !c.WasPaused()) }
+func (c *Cache) isReady() bool {
+	return c.settled && (c.KnowledgeNow == nil || c.KnowledgeNow().MayServe())
+}
 
 // IsWithholding reports whether w's client is waiting for a response because this server may still know less than other
 // servers do.
