@@ -114,7 +114,7 @@ func (s *Server) configAckStatus(
 	// An Envoy whose stream has just broken is in no group, but may still be routing requests, so it is counted too.
 	for _, c := range s.ledger.BrokenEnvoys(typeName) {
 		status.Total++
-		if tableIsCurrent && hasWholeTable(c, s.feed.latestTable()) {
+		if tableIsCurrent && hasWholeTable(c, s.feed.currentTable()) {
 			status.NumAcked++
 		} else {
 			behind = append(behind, c)
@@ -154,14 +154,14 @@ func (s *Server) ServiceAcks(service string) ledger.ServiceAcks {
 func (f *configFeed) clientGroups() []*clientGroup {
 	f.groups.mu.Lock()
 	defer f.groups.mu.Unlock()
-	if generation := f.generation.Load(); f.groups.generation != generation || f.groups.list == nil {
+	if generation := f.groupsVersion.Load(); f.groups.generation != generation || f.groups.list == nil {
 		f.groups.generation, f.groups.list = generation, f.computeGroups()
 	}
 	return f.groups.list
 }
 
 func (f *configFeed) computeGroups() []*clientGroup {
-	table, list := f.latestTable(), []*clientGroup{}
+	table, list := f.currentTable(), []*clientGroup{}
 	byKey := make(map[[2]typeKey]*clientGroup)
 	for _, s := range f.subscribers() {
 		clusters, virtualHosts := s.wildcardStates(table)

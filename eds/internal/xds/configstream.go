@@ -129,7 +129,7 @@ func (s *stream) watchConfig(
 		}
 		s.client.UnknownCallers.Store(slices.Contains(sel.names, routing.RoutesName) && !declaresCallers(node))
 	}
-	storePrepared := s.config.prepare(sel, s.server.feed.latestTable())
+	storePrepared := s.config.prepare(sel, s.server.feed.currentTable())
 	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
 		storePrepared(config)
 		applyRequest(config)

@@ -285,7 +285,7 @@ func TestClientThatReconnectsIsSentWhatItLacks(t *testing.T) {
 	first.ask(routing.ClusterURL)
 	expectResponse(t, first, routing.ClusterURL, "a b")
 	versions := make(map[string]string)
-	for _, r := range s.feed.latestTable().Clusters.Resources {
+	for _, r := range s.feed.currentTable().Clusters.Resources {
 		versions[r.Name] = r.Version
 	}
 	again := deltaRouter{openDeltaADS(t, s.conn)}
@@ -382,7 +382,7 @@ func TestNoClustersAreMadeForClientsOfEndpointsAlone(t *testing.T) {
 	c.subscribe("web")
 	c.ack(next(t, c, "1", "web: "+hostA))
 	s.eventually(t, "acknowledged", acked("web"))
-	if len(s.feed.snapshots) == 0 {
+	if len(s.feed.pendingSnapshot) == 0 {
 		t.Error("the snapshot was taken to make clusters of")
 	}
 }

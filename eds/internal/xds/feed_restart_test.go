@@ -17,8 +17,8 @@ func tableOf(t *testing.T, names ...string) *routing.Table {
 	s := New(Options{})
 	defer s.publisher.Close()
 	updates(s, names...)
-	s.feed.applySnapshot(<-s.feed.snapshots)
-	return s.feed.latestTable()
+	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
+	return s.feed.currentTable()
 }
 
 // reconnect subscribes to one resource type as a client that already has the given version.
@@ -78,7 +78,7 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 
 	// The test takes the steps of configFeed.run itself, so that a query can come between them and be cached.
 	updates(s, "a")
-	s.feed.applySnapshot(<-s.feed.snapshots)
+	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	s.ClusterAckStatus("a")
 	s.feed.lockAndOffer(e.configSubscriber)
 

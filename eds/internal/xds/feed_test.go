@@ -329,16 +329,16 @@ func BenchmarkRouteStanding(b *testing.B) {
 		list = append(list, service("s"+string(rune('a'+i%26))+time.Duration(i).String(), hostA))
 	}
 	s.feed.update(settled(list...))
-	s.feed.applySnapshot(<-s.feed.snapshots)
+	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	for range 1000 {
 		e := follows(s)
 		s.feed.watch(e.configSubscriber, routing.RoutesURL, func(i *configSubscription) { i.setSelection(selection{typeURL: routing.RoutesURL, all: true}) }, func(next routing.Set) {})
-		e.buildResponse(routing.RoutesURL, s.feed.latestTable().Hosts)
+		e.buildResponse(routing.RoutesURL, s.feed.currentTable().Hosts)
 		e.recordVerdict(routing.RoutesURL, false, "")
 	}
 	b.Run("all routes", func(b *testing.B) {
 		for b.Loop() {
-			s.feed.generation.Add(1)
+			s.feed.groupsVersion.Add(1)
 			for i := range list {
 				if st := s.RouteAckStatus(fleet.Route{Host: list[i].Name, Prefix: "/"}); !st.Acked() {
 					b.Fatal(st)

@@ -200,7 +200,7 @@ func (s *Server) admitReporter(ctx context.Context) (id string, done func(), err
 // filterReport removes the services that are unknown or that the client may not read, and the endpoints and localities
 // that a service does not have. A client reports on all its clusters, including those that do not come from rollcall.
 func (s *Server) filterReport(id string, report []loadstats.ServiceReport) []loadstats.ServiceReport {
-	snap := s.feed.newest.Load()
+	snap := s.feed.newestSnapshot.Load()
 	if snap == nil {
 		return nil
 	}

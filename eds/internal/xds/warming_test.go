@@ -30,7 +30,7 @@ func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
 
 	again := deltaRouter{openDeltaADS(t, s.conn)} // with what it received of the cluster first
 	versions := make(map[string]string)
-	for _, r := range s.feed.latestTable().Clusters.Resources {
+	for _, r := range s.feed.currentTable().Clusters.Resources {
 		versions[r.Name] = r.Version
 	}
 	versions["cart"], versions["shop"] = "1-1-0000000000000000", "1-1-0000000000000000"
