@@ -12,53 +12,94 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// OnStreamRequest records the ACK or NACK in a state-of-the-world request. It also moves the resource names out of the
-// request into s.staged, so that go-control-plane does not store them. go-control-plane then calls CreateWatch, which
-// applies the staged names. It calls OnStreamRequest even for stale nonces, which ledger.Acks recognizes.
+// This file adapts go-control-plane's loop for state-of-the-world streams. That loop calls the stream in this order, and
+// always from the same goroutine:
+//
+//	Call                  When                              Takes         Leaves
+//	OnStreamRequest       for every request                               s.staged
+//	CreateWatch           next, unless the nonce is stale   s.staged      an open watch
+//	GetDiscoveryResponse  once the watch has fired                        s.collected
+//	OnStreamResponse      next, with the response's nonce   s.collected   a pending response in the ledger
+//
+// OnStreamRequest edits a request in two ways before go-control-plane acts on it:
+//
+//   - It moves the names of endpoint resources into s.staged, because go-control-plane would keep its own copy of them
+//     for each stream.
+//   - It replaces a stale nonce with that of the pending response. go-control-plane would otherwise ignore a request
+//     that the client sent before it received that response. The request must not be lost, because it may be the
+//     client's last: gRPC clients do not answer a response of a type that they no longer subscribe to.
+
+// OnStreamRequest records the ACK or NACK in a state-of-the-world request, and stages its names for CreateWatch.
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
 	if isConfigType(req.GetTypeUrl()) {
-		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
-			requestInfo{names: req.GetResourceNames(), version: req.GetVersionInfo()}.withErrorDetail(
-				req.GetErrorDetail()))
-		if err == nil {
-			s.adoptPendingNonce(req, s.config.nonces[req.GetTypeUrl()])
-		}
-		return err
+		return s.onSotwConfigRequest(req)
 	}
-	staged := stagedRequest{names: req.GetResourceNames()}
+	names := req.GetResourceNames()
 	req.ResourceNames = nil
 	if !isServed(req.GetTypeUrl()) {
-		return s.onUnservedType(req.GetTypeUrl(), req.GetNode(), staged.names, false)
+		return s.onUnservedType(req.GetTypeUrl(), req.GetNode(), names, false)
 	}
 	node, err := s.identifyNode(req.GetNode())
 	if err != nil {
 		return err
 	}
-	if err := s.stageSubscription(staged); err != nil {
+	if err := s.stageSubscription(stagedRequest{names: names}); err != nil {
 		return err
 	}
-	r := requestInfo{
+	s.onSotwEndpointRequest(req, requestInfo{
 		node:    node,
-		names:   staged.names,
+		names:   names,
 		version: req.GetVersionInfo(),
 		verdict: verdictSubscribe,
-	}
-	if e := req.GetErrorDetail(); e != nil {
-		reason := s.nackReason(req.GetResponseNonce(), e.GetMessage())
-		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
-		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
-	} else if !s.client.Acks.IsPending(req.GetResponseNonce()) {
-		// The request is neither an ACK nor a NACK. It needs a response, unless one is already on its way.
-		s.staged.mustRespond = !s.adoptPendingNonce(req, s.client.Acks.LatestPendingNonce())
-		if s.staged.mustRespond && s.endpointsRequested && s.mayFollowClusterUpdate(len(staged.names)) {
-			s.client.Acks.RecordUnknownClusterUpdate(time.Now())
-		}
-	} else if sent, ok := s.client.Acks.AckVersion(req.GetResponseNonce(), req.GetVersionInfo()); ok {
-		r.verdict = verdictACK
-		s.afterAck(sent)
-	}
-	s.recordRequest(r)
+	})
 	return nil
+}
+
+// onSotwConfigRequest handles a request for clusters, routes or listeners, which keeps its names.
+func (s *stream) onSotwConfigRequest(req *discoveryv3.DiscoveryRequest) error {
+	info := requestInfo{names: req.GetResourceNames(), version: req.GetVersionInfo()}.withErrorDetail(req.GetErrorDetail())
+	if err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(), info); err != nil {
+		return err
+	}
+	if latestNonce := s.config.nonces[req.GetTypeUrl()]; latestNonce != "" {
+		req.ResponseNonce = latestNonce
+	}
+	return nil
+}
+
+// onSotwEndpointRequest decides what a request for endpoints means, once its names are staged. A response is pending
+// until the client has accepted or rejected it. The first row that matches applies:
+//
+//	The request                                         Meaning                Answered
+//	has an error                                        NACK                   when there is something new
+//	has the nonce and version of a pending response     ACK                    when there is something new
+//	has only the nonce of a pending response            a subscription change  when there is something new
+//	has another nonce while a response is pending       it crossed a response  when there is something new
+//	has another nonce, or none                          it asks for endpoints  at once (see CreateWatch)
+func (s *stream) onSotwEndpointRequest(req *discoveryv3.DiscoveryRequest, info requestInfo) {
+	acks, nonce := &s.client.Acks, req.GetResponseNonce()
+	pendingNonce := acks.LatestPendingNonce()
+	switch {
+	case req.GetErrorDetail() != nil:
+		info.verdict = verdictNACK
+		info.reason = s.nackReason(nonce, req.GetErrorDetail().GetMessage())
+		rejected, wasPending := acks.Nack(nonce, info.reason, time.Now())
+		info.version = rejected.Version
+		info.repeated = !wasPending
+	case acks.IsPending(nonce):
+		if accepted, isACK := acks.AckVersion(nonce, req.GetVersionInfo()); isACK {
+			info.verdict = verdictACK
+			s.afterAck(accepted)
+		}
+	case pendingNonce != "":
+		req.ResponseNonce = pendingNonce
+	default:
+		s.staged.mustRespond = true
+		if s.endpointsRequested && s.mayFollowClusterUpdate(len(info.names)) {
+			acks.RecordUnknownClusterUpdate(time.Now())
+		}
+	}
+	s.recordRequest(info)
 }
 
 // mayFollowClusterUpdate reports whether a request that is neither an ACK nor a NACK may have been caused by a cluster
@@ -67,21 +108,6 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 // may arrive together.
 func (s *stream) mayFollowClusterUpdate(nameCount int) bool {
 	return nameCount == len(s.subscribed.names) || s.config == nil || !s.config.hasSubscribed(routing.ClusterURL)
-}
-
-// adoptPendingNonce handles a request that the client sent before it received the latest response. pendingNonce is that
-// response's nonce, or "" if the response has been answered, in which case adoptPendingNonce does nothing and returns
-// false.
-//
-// go-control-plane would ignore such a request as stale, so its nonce is replaced with pendingNonce. The request must
-// not be lost, because it may be the client's last: gRPC clients do not answer a response of a type that they no longer
-// subscribe to.
-func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, pendingNonce string) bool {
-	if pendingNonce == "" {
-		return false
-	}
-	req.ResponseNonce = pendingNonce
-	return true
 }
 
 // CreateWatch opens a state-of-the-world watch. go-control-plane creates a channel of capacity one for each watch, and
@@ -100,10 +126,10 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 		return nil, nil
 	}
 	s.subscribed.set(s.staged.names)
-	names, before := s.subscribed.names, s.watcher.Names
+	wanted, watched := s.subscribed.names, s.watcher.Names
 	change := resources.WatchRequest{
-		Add:            names.Minus(before),
-		Remove:         before.Minus(names),
+		Add:            wanted.Minus(watched),
+		Remove:         watched.Minus(wanted),
 		Resend:         s.subscribed.filter(s.staged.resend),
 		All:            s.subscribed.all,
 		DiscardsQueued: true,
