@@ -151,7 +151,7 @@ func (p *parts) components() []component {
 			membersync.Remind(ctx, p.feed.Snapshot, p.pool.TellMissing, p.opts.Logger)
 		}},
 		{name: "acknowledgements", run: func(ctx context.Context) {
-			latest.FanOut(ctx, p.clients.Acked(), p.ackedForOperators, p.ackedForMembers, p.ackedForApps)
+			latest.FanOut(ctx, p.clients.Progressed(), p.ackedForOperators, p.ackedForMembers, p.ackedForApps)
 		}},
 		{name: "removed keys", run: func(ctx context.Context) {
 			latest.FanOut(ctx, p.pool.KeyRemoved(), p.keyRemovedForMembers, p.keyRemovedForAgents)

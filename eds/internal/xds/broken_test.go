@@ -112,10 +112,10 @@ func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
 				expect("it has reconnected", "b", 1, 1)
 				return
 			}
-			<-s.ledger.Acked()
+			<-s.ledger.Progressed()
 			time.Sleep(comeBack)
 			expect("it has not returned", "b", 0, 0)
-			if len(s.ledger.Acked()) == 0 {
+			if len(s.ledger.Progressed()) == 0 {
 				t.Error("nothing wakes a wait when the Envoy no longer counts")
 			}
 		})

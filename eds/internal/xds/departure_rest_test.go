@@ -142,7 +142,7 @@ func TestAcknowledgingPollIsSignaledAtOnce(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		heard := func() bool {
 			select {
-			case <-s.ledger.Acked():
+			case <-s.ledger.Progressed():
 				return true
 			default:
 				return false

@@ -22,7 +22,7 @@ func TestManyThatLeaveAtOnceDoNotWaitForTheirReceipts(t *testing.T) {
 		}
 		var sent atomic.Int32
 		l := ledger.New(10, 10)
-		r := NewReceipts(l.ServiceAcks, l.Acked(), func(*fleet.Member, fleet.Receipt) error {
+		r := NewReceipts(l.ServiceAcks, l.Progressed(), func(*fleet.Member, fleet.Receipt) error {
 			time.Sleep(5 * time.Millisecond)
 			sent.Add(1)
 			return nil

@@ -58,7 +58,7 @@ func newReceiptFixture(t *testing.T) *receiptFixture {
 		o.sent <- sentReceipt{m.ID, r}
 		return nil
 	}
-	o.receipts = NewReceipts(clients.ServiceAcks, clients.Acked(), send, nothingInFlight, func(kind string, _ time.Duration) { o.observed <- kind }, slog.New(slog.DiscardHandler))
+	o.receipts = NewReceipts(clients.ServiceAcks, clients.Progressed(), send, nothingInFlight, func(kind string, _ time.Duration) { o.observed <- kind }, slog.New(slog.DiscardHandler))
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

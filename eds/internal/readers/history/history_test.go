@@ -259,7 +259,7 @@ func TestRemovalHasItsExposure(t *testing.T) {
 	h.finishWrite(<-h.writeDone)
 	h.Removals = func(time.Time) []ledger.Removal {
 		return []ledger.Removal{{
-			Service: "web", At: removed, Endpoints: []ledger.Removed{{Addr: healthy(1, 1).Addr, ID: uuid.UUID{1}}, {Addr: healthy(9, 9).Addr}},
+			Service: "web", At: removed, Endpoints: []ledger.AffectedEndpoint{{Addr: healthy(1, 1).Addr, ID: uuid.UUID{1}}, {Addr: healthy(9, 9).Addr}},
 			Clients: 41, Median: 3 * time.Millisecond, Worst: []ledger.SlowClient{{Node: "edge-7", Took: 796 * time.Millisecond}},
 		}}
 	}

@@ -113,7 +113,7 @@ func intAttribute(key string, n int) attribute {
 	return attribute{key, map[string]string{"intValue": strconv.Itoa(n)}}
 }
 
-func formatAddresses(endpoints []ledger.Removed) string {
+func formatAddresses(endpoints []ledger.AffectedEndpoint) string {
 	var b strings.Builder
 	for i, e := range endpoints {
 		if i == maxAddresses {

@@ -29,7 +29,7 @@ var epoch = time.Unix(1_700_000_000, 0)
 // change was sent 40 ms after epoch, and acknowledged by two clients.
 func change() ledger.Removal {
 	return ledger.Removal{
-		Service: "web", Endpoints: []ledger.Removed{{Addr: netip.MustParseAddrPort("10.0.0.7:80"), ID: uuid.UUID{7}}}, At: epoch.Add(40 * time.Millisecond),
+		Service: "web", Endpoints: []ledger.AffectedEndpoint{{Addr: netip.MustParseAddrPort("10.0.0.7:80"), ID: uuid.UUID{7}}}, At: epoch.Add(40 * time.Millisecond),
 		Clients: 2, Median: 3 * time.Millisecond, Worst: []ledger.SlowClient{{Node: "edge-2", Took: 50 * time.Millisecond}, {Node: "edge-1", Took: 3 * time.Millisecond}},
 	}
 }

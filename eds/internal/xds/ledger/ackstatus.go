@@ -1,133 +1,14 @@
 package ledger
 
 import (
+	"cmp"
 	"iter"
-	"maps"
 	"net/netip"
 	"slices"
 	"sort"
 
 	"github.com/google/uuid"
 )
-
-// maxRemovedAddresses limits how many removed addresses are remembered for each service.
-const maxRemovedAddresses = 10_000
-
-// Change describes the new state of the endpoint at an address after a push, which is one numbered update that this
-// server publishes to its clients. If neither InService nor Removed is set, the endpoint is leaving: it is still in the
-// assignment, but marked unhealthy.
-type Change struct {
-	Addr netip.AddrPort
-	// ID identifies the process at Addr. It is uuid.Nil if there is none, or if the endpoint was added manually.
-	ID        uuid.UUID
-	InService bool // InService is true if the endpoint is in the assignment and not leaving.
-	Removed   bool // Removed is true if the endpoint is not in the assignment at all.
-}
-
-// Publication lists what a push changed in one service.
-type Publication struct {
-	Service string
-	Changes []Change
-	Gone    bool // Gone is true if the service no longer exists.
-}
-
-// pushedChange is a change together with the sequence number of its push.
-type pushedChange struct {
-	Change
-	seq uint64
-}
-
-// pushHistory holds the latest pushed change for each address of one service. It covers the addresses in the assignment
-// and those that were removed recently.
-type pushHistory struct {
-	byAddr       map[netip.AddrPort]pushedChange
-	removedCount int    // Number of addresses in byAddr that are out of the assignment.
-	lastPush     uint64 // The latest push that changed any address.
-
-	shared bool // True if a ServiceAcks refers to byAddr, which must then be copied before the next write.
-}
-
-func newPushHistory() *pushHistory {
-	return &pushHistory{byAddr: make(map[netip.AddrPort]pushedChange)}
-}
-
-// apply records the changes of a push, and returns the endpoints that it took out of service.
-func (h *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
-	if len(changes) > 0 && h.shared {
-		h.byAddr = maps.Clone(h.byAddr)
-		h.shared = false
-	}
-	for _, c := range changes {
-		if was := h.byAddr[c.Addr]; was.InService && !c.InService {
-			removed = append(removed, Removed{c.Addr, was.ID})
-		}
-		if h.byAddr[c.Addr].Removed {
-			h.removedCount--
-		}
-		if c.Removed {
-			h.removedCount++
-		}
-		h.byAddr[c.Addr] = pushedChange{c, seq}
-		h.lastPush = seq
-	}
-	if h.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
-		maps.DeleteFunc(h.byAddr, func(_ netip.AddrPort, p pushedChange) bool { return p.Removed })
-		h.removedCount = 0
-	}
-	return removed
-}
-
-// affectedEndpoints returns the changed endpoints that are in service either before or after the changes.
-func (h *pushHistory) affectedEndpoints(changes []Change) (list []Removed) {
-	for _, c := range changes {
-		if was := h.byAddr[c.Addr]; c.InService {
-			list = append(list, Removed{c.Addr, c.ID})
-		} else if was.InService {
-			list = append(list, Removed{c.Addr, was.ID})
-		}
-	}
-	return list
-}
-
-// RecordPush records a push. The list must contain exactly the addresses that changed.
-func (l *Ledger) RecordPush(seq uint64, list []Publication) {
-	l.pushMu.Lock()
-	defer l.pushMu.Unlock()
-	l.lastPush = seq
-	for _, p := range list {
-		history := l.services[p.Service]
-		if history == nil {
-			history = newPushHistory()
-			l.services[p.Service] = history
-		}
-		if l.changes != nil {
-			l.changes.begin(p.Service, seq, history.affectedEndpoints(p.Changes))
-		}
-		l.removals.begin(p.Service, seq, history.apply(seq, p.Changes))
-		if p.Gone {
-			l.removed[p.Service] = history
-		} else {
-			delete(l.removed, p.Service)
-		}
-	}
-	l.pruneRemovedServices()
-	l.Signal()
-}
-
-// pruneRemovedServices forgets deleted services once all streams have acknowledged the deletion. The caller must hold
-// pushMu.
-func (l *Ledger) pruneRemovedServices() {
-	if len(l.removed) == 0 {
-		return
-	}
-	acked := l.AckedByAll(slices.Collect(maps.Keys(l.removed)))
-	for name, history := range l.removed {
-		if acked[name] >= history.lastPush {
-			delete(l.removed, name)
-			delete(l.services, name)
-		}
-	}
-}
 
 // AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. InService, Removed
 // and ID apply only to endpoints.
@@ -163,11 +44,11 @@ const maxBehind = 10
 // address with the push that each client has acknowledged. For example, if push 7 removed an endpoint and three clients
 // have acknowledged pushes 6, 7 and 9, then two of the three have acknowledged the removal.
 type ServiceAcks struct {
-	byAddr    map[netip.AddrPort]pushedChange
-	acked     []clientProgress // Sorted by seq.
-	unrouted  []unroutedClient
-	proxyless ProxylessClients
-	hasParts  bool // True if any client has only a part of the service.
+	byAddr      map[netip.AddrPort]pushedChange
+	subscribers []clientProgress // Sorted by seq, so those that lack a push come first.
+	unrouted    []unroutedClient
+	proxyless   ProxylessClients
+	hasParts    bool // True if any client has only a part of the service.
 	// Counts readers other than xDS clients. See WithOtherReaders.
 	otherReaders func(netip.AddrPort) (have int, behind []string)
 }
@@ -178,6 +59,11 @@ type clientProgress struct {
 	node, host string
 	proxyless  *Account // Nil for an Envoy.
 	parts      *partState
+}
+
+// hasChange reports whether the client has what push seq changed at addr, or does not need it.
+func (c clientProgress) hasChange(addr netip.AddrPort, seq uint64) bool {
+	return c.seq >= seq || c.parts.isUnaffected(addr, seq)
 }
 
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
@@ -194,7 +80,8 @@ func proxylessClientsOf(clients []clientProgress) (p ProxylessClients) {
 		if c.proxyless == nil {
 			continue
 		}
-		if p.Count++; p.Count <= maxBehind {
+		p.Count++
+		if p.Count <= maxBehind {
 			p.Names = append(p.Names, c.node+" at "+c.proxyless.machine.String())
 		}
 	}
@@ -223,14 +110,14 @@ func (l *Ledger) ServiceAcksWithUnrouted(service string, unrouted []*Account) Se
 		history.shared = true
 	}
 	l.pushMu.Unlock()
-	acked := l.subscriberProgress(service)
-	slices.SortFunc(acked, func(a, b clientProgress) int { return int(min(max(int64(a.seq)-int64(b.seq), -1), 1)) })
+	subscribers := l.subscriberProgress(service)
+	slices.SortFunc(subscribers, func(a, b clientProgress) int { return cmp.Compare(a.seq, b.seq) })
 	return ServiceAcks{
-		byAddr:    byAddr,
-		acked:     acked,
-		unrouted:  l.unroutedProgress(service, unrouted),
-		proxyless: proxylessClientsOf(acked),
-		hasParts:  slices.ContainsFunc(acked, func(c clientProgress) bool { return c.parts != nil }),
+		byAddr:      byAddr,
+		subscribers: subscribers,
+		unrouted:    l.unroutedProgress(service, unrouted),
+		proxyless:   proxylessClientsOf(subscribers),
+		hasParts:    slices.ContainsFunc(subscribers, func(c clientProgress) bool { return c.parts != nil }),
 	}
 }
 
@@ -243,56 +130,97 @@ func (s ServiceAcks) WithOtherReaders(otherReaders func(netip.AddrPort) (have in
 }
 
 // Clients returns the number of clients that subscribe to the service.
-func (s ServiceAcks) Clients() int { return len(s.acked) }
+func (s ServiceAcks) Clients() int { return len(s.subscribers) }
 
 // StatusAt returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment,
 // and needs no further acknowledgement.
+//
+// A client has the change if it has acknowledged the push or a later one, or if its part of the service does not contain
+// the endpoint. Each reader is counted at most once in Total, and at most once as behind:
+//
+//	The reader                                        The endpoint is   Counted   Behind
+//	subscribes, and lacks the change                  in any state      yes       yes
+//	subscribes and has the change, but is unrouted    in service        yes       yes
+//	subscribes, and has the change                    in any state      yes       no
+//	does not subscribe, and is unrouted               in service        yes       yes
+//	is no xDS client (see WithOtherReaders)           out of service    yes       if it lacks the change
+//	is any other                                                        no        no
 func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
-	p, ok := s.byAddr[addr]
-	if !ok {
-		p.Removed = true
-	}
+	change, wasPushed := s.byAddr[addr]
 	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
-	seq := max(p.seq, 1)
-	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
-	status := AckStatus{
-		InService: p.InService,
-		Removed:   p.Removed,
-		ID:        p.ID,
-		Total:     len(s.acked),
-		NumAcked:  len(s.acked) - behind,
-		Proxyless: s.proxyless,
+	seq := max(change.seq, 1)
+	var t tally
+	s.countSubscribers(&t, addr, seq)
+	if change.InService {
+		s.countUnrouted(&t, addr, seq)
+	} else {
+		s.countOtherReaders(&t, addr)
 	}
-	// The clients before the index behind have not acknowledged the push. If some clients have only a subset of the
-	// service, each must be checked, because the change may not affect it. Otherwise only a few names are needed.
-	if !s.hasParts {
-		behind = min(behind, maxBehind)
+	slices.Sort(t.nodes)
+	slices.Sort(t.labels)
+	return AckStatus{
+		InService:    change.InService,
+		Removed:      change.Removed || !wasPushed,
+		ID:           change.ID,
+		NumAcked:     t.total - t.behind,
+		Total:        t.total,
+		Behind:       t.nodes,
+		BehindLabels: t.labels,
+		Proxyless:    s.proxyless,
 	}
-	for _, c := range s.acked[:behind] {
-		if c.parts.isUnaffected(addr, seq) {
-			status.NumAcked++
-		} else {
-			status.addBehind(c.node, c.host)
-		}
-	}
-	if p.InService {
-		s.addUnrouted(&status, addr, seq)
-	} else if s.otherReaders != nil {
-		othersAcked, othersBehind := s.otherReaders(addr)
-		status.NumAcked += othersAcked
-		status.Total += othersAcked + len(othersBehind)
-		for _, name := range othersBehind {
-			status.addBehind(name, "")
-		}
-	}
-	slices.Sort(status.Behind)
-	slices.Sort(status.BehindLabels)
-	return status
 }
 
-func (s *AckStatus) addBehind(node, host string) {
-	if len(s.Behind) < maxBehind {
-		s.Behind, s.BehindLabels = append(s.Behind, node), append(s.BehindLabels, Label(node, host))
+// tally counts the readers of one change. Its counts only grow.
+type tally struct {
+	total, behind int
+	nodes, labels []string // The first maxBehind readers that are behind.
+}
+
+func (t *tally) addBehind(node, host string) {
+	t.behind++
+	if len(t.nodes) < maxBehind {
+		t.nodes = append(t.nodes, node)
+		t.labels = append(t.labels, Label(node, host))
+	}
+}
+
+func (s ServiceAcks) countSubscribers(t *tally, addr netip.AddrPort, seq uint64) {
+	t.total += len(s.subscribers)
+	firstWithPush := sort.Search(len(s.subscribers), func(i int) bool { return s.subscribers[i].seq >= seq })
+	lackingPush := s.subscribers[:firstWithPush]
+	if !s.hasParts && len(lackingPush) > maxBehind {
+		// The change affects all of them, so only those whose names are listed have to be visited.
+		t.behind += len(lackingPush) - maxBehind
+		lackingPush = lackingPush[:maxBehind]
+	}
+	for _, c := range lackingPush {
+		if !c.hasChange(addr, seq) {
+			t.addBehind(c.node, c.host)
+		}
+	}
+}
+
+// countUnrouted adds the unrouted clients that countSubscribers has not found to be behind.
+func (s ServiceAcks) countUnrouted(t *tally, addr netip.AddrPort, seq uint64) {
+	for _, c := range s.unrouted {
+		switch {
+		case !c.subscribed:
+			t.total++
+			t.addBehind(c.node, c.host)
+		case c.hasChange(addr, seq):
+			t.addBehind(c.node, c.host)
+		}
+	}
+}
+
+func (s ServiceAcks) countOtherReaders(t *tally, addr netip.AddrPort) {
+	if s.otherReaders == nil {
+		return
+	}
+	have, behind := s.otherReaders(addr)
+	t.total += have + len(behind)
+	for _, name := range behind {
+		t.addBehind(name, "")
 	}
 }
 
@@ -349,26 +277,9 @@ func (l *Ledger) unroutedProgress(service string, clients []*Account) []unrouted
 	return list
 }
 
-// addUnrouted counts the clients that cannot route to the service as behind.
-func (s ServiceAcks) addUnrouted(status *AckStatus, addr netip.AddrPort, seq uint64) {
-	for _, c := range s.unrouted {
-		switch {
-		case !c.subscribed:
-			// The client has not been counted at all.
-			status.Total++
-		case c.seq >= seq || c.parts.isUnaffected(addr, seq):
-			// The client has been counted as having acknowledged.
-			status.NumAcked--
-		default: // The client is already counted as behind.
-			continue
-		}
-		status.addBehind(c.node, c.host)
-	}
-}
+// Progressed returns a channel that is signalled when a client acknowledges an update, is sent one, connects or
+// disconnects. Signals are coalesced.
+func (l *Ledger) Progressed() <-chan struct{} { return l.progressed }
 
-// Acked returns a channel that is signalled when a client acknowledges an update, is sent one, connects or disconnects.
-// Signals are coalesced.
-func (l *Ledger) Acked() <-chan struct{} { return l.progressed }
-
-// Signal announces on the Acked channel that the result of ServiceAcks may have changed.
+// Signal announces on the Progressed channel that the result of ServiceAcks may have changed.
 func (l *Ledger) Signal() { l.progressed.Set() }

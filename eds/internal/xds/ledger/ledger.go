@@ -61,13 +61,13 @@ type Ledger struct {
 
 	pushMu   sync.Mutex              // Guards the next three fields. It must be locked before mu.
 	services map[string]*pushHistory // What has been pushed, by service.
-	removed  map[string]*pushHistory // The entries of services that no longer exist.
+	deleted  map[string]*pushHistory // The entries of services that no longer exist.
 	lastPush uint64                  // Sequence number of the latest push.
 
 	removals latencyTracker
 	changes  *latencyTracker // Nil unless MeasureChanges was called.
 
-	progressed latest.Signal // Backs the channel that Acked returns.
+	progressed latest.Signal // Backs the channel that Progressed returns.
 }
 
 // Count holds the number of clients.
@@ -94,7 +94,7 @@ func New(maxClients, maxNames int) *Ledger {
 		processes:        make(map[process]int),
 		count:            Count{Transports: make(map[string]int)},
 		services:         make(map[string]*pushHistory),
-		removed:          make(map[string]*pushHistory),
+		deleted:          make(map[string]*pushHistory),
 		progressed:       latest.NewSignal(),
 	}
 }

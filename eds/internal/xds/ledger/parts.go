@@ -125,7 +125,7 @@ func (l *Ledger) Streams(service string) (list Streams) {
 
 // AllAcked reports whether push seq has been acknowledged by every stream that the endpoint at addr affects.
 func (s Streams) AllAcked(addr netip.AddrPort, seq uint64) bool {
-	return !slices.ContainsFunc(s, func(c clientProgress) bool { return c.seq < seq && !c.parts.isUnaffected(addr, seq) })
+	return !slices.ContainsFunc(s, func(c clientProgress) bool { return !c.hasChange(addr, seq) })
 }
 
 // Holders describes the clients that have an endpoint.
@@ -144,8 +144,8 @@ const maxHolders = 100
 
 // Holders returns the clients that have the endpoint at addr. No client has an endpoint that is out of service.
 func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
-	h := Holders{Total: len(s.acked)}
-	for _, c := range s.acked {
+	h := Holders{Total: len(s.subscribers)}
+	for _, c := range s.subscribers {
 		if s.byAddr[addr].InService && !c.parts.excludes(addr) {
 			h.Count, h.Nodes = h.Count+1, append(h.Nodes, c.node)
 			h.Labels = append(h.Labels, Label(c.node, c.host))

@@ -22,9 +22,9 @@ const (
 	maxSlowClients     = 5
 )
 
-// Removed identifies an endpoint that a push (a numbered update that this server publishes) took out of service. In the
-// results of Ledger.TakeChanges, it may also be an endpoint that was added or changed.
-type Removed struct {
+// AffectedEndpoint identifies an endpoint that a push (a numbered update that this server publishes) took out of service.
+// In the results of Ledger.TakeChanges, it may also be an endpoint that was added or changed.
+type AffectedEndpoint struct {
 	Addr netip.AddrPort
 	ID   uuid.UUID // ID identifies the process that was at Addr.
 }
@@ -39,7 +39,7 @@ type SlowClient struct {
 // Ledger.TakeChanges uses the same type for pushes that added or changed endpoints.
 type Removal struct {
 	Service   string
-	Endpoints []Removed
+	Endpoints []AffectedEndpoint
 	// At is when the push was published. All durations are measured from then.
 	At      time.Time
 	Clients int
@@ -74,7 +74,7 @@ type latencyTracker struct {
 	count int
 }
 
-func (r *latencyTracker) begin(service string, seq uint64, endpoints []Removed) {
+func (r *latencyTracker) begin(service string, seq uint64, endpoints []AffectedEndpoint) {
 	if len(endpoints) == 0 {
 		return
 	}

@@ -50,7 +50,7 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 				acknowledge(clients[0], 3)
 			}
 			got := l.TakeRemovals(time.Now())
-			if len(got) != 1 || got[0].Endpoints[0] != (Removed{addr, id}) || got[0].Clients != 41 || got[0].Median != 3*time.Millisecond ||
+			if len(got) != 1 || got[0].Endpoints[0] != (AffectedEndpoint{addr, id}) || got[0].Clients != 41 || got[0].Median != 3*time.Millisecond ||
 				got[0].Worst[0] != (SlowClient{"edge-0", slowest}) || len(got[0].Worst) != 5 {
 				t.Errorf("it is %+v", got)
 			}
@@ -87,7 +87,7 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 				}
 				continue
 			}
-			if len(got) != 1 || got[0].Endpoints[0] != (Removed{addr, id}) || got[0].Clients != seq+1 || got[0].Median != 5*time.Millisecond {
+			if len(got) != 1 || got[0].Endpoints[0] != (AffectedEndpoint{addr, id}) || got[0].Clients != seq+1 || got[0].Median != 5*time.Millisecond {
 				t.Errorf("%d: %+v", seq, got)
 			}
 		}
