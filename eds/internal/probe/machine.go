@@ -8,13 +8,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
+// This file tracks how widespread a silence is, which decides how much one endpoint's timeouts prove. It uses four terms:
+//
+//	Term      Applies to   Meaning
+//	overdue   an endpoint  The pending response is taking longer than usual. A machine is overdue if an endpoint is.
+//	slow      an endpoint  It is overdue, or a probe timed out recently.
+//	quiet     a machine    A response became overdue, and the machine has given no sign of life since.
+//	vanished  a machine    It is quiet, and a search (see vanish.go) has found no sign of life either.
+//
+// A machine is in one of three states, and a vanished machine also counts as quiet:
+//
+//	From              Event                                     To          Function
+//	responding        an overdue response without sign of life  quiet       markQuiet
+//	quiet             the search finds nothing                  vanished    onMachineVanished
+//	quiet, vanished   any sign of life                          responding  markAlive
+//
+// Every probe reads the sums below, so they are updated by difference and never recomputed. These invariants hold
+// between two events of the loop:
+//
+//	Sum                    Equals                                     Kept by
+//	machine.timeouts       the timeoutStatus of its watchers          setTimeoutStatus
+//	loop.timeouts          the timeoutStatus of all watchers          setTimeoutStatus
+//	machine.contribution   what machine.counts returns                updateContribution
+//	loop.machineCounts     the contribution of all machines           updateContribution
+
 // machine is the state that all watchers of one IP address share. The endpoints of a machine fail together when it
 // loses its power or network, so their timeouts are one observation and not many. The prober's event loop owns it.
 type machine struct {
-	addr     netip.Addr
-	watchers []*watcher    // The watchers that refer to it.
-	timeouts timeoutCounts // The sum over those watchers.
-	counts   machineCounts // This machine's contribution to loop.machineCounts.
+	addr         netip.Addr
+	watchers     []*watcher    // The watchers that refer to it.
+	timeouts     timeoutCounts // The sum over those watchers.
+	contribution machineCounts // What loop.machineCounts currently includes for this machine.
 
 	lastSignOfLife time.Time // The last sign of life, which may have come from the kernel and not from a process.
 	quietSince     time.Time // Since when a response is overdue without any sign of life. Zero if none is.
@@ -35,20 +59,42 @@ type machineCounts struct {
 	total   int
 	overdue int // Machines from which a response is overdue.
 	quiet   int // Machines that have given no sign of life since a response became overdue.
-	slow    int // The sum of the machines' shares of slow endpoints, in units of 1/wholeMachine.
+	// The sum of the machines' shares of slow endpoints, in thousandths. It is an integer so that rounding errors do not
+	// accumulate.
+	slowPermille int
 }
 
-// wholeMachine is a machine's part of machineCounts.slow if all its endpoints are slow. The sum is an integer so that
-// rounding errors do not accumulate.
-const wholeMachine = 1000
+// permille is a machine's part of machineCounts.slowPermille if all its endpoints are slow.
+const permille = 1000
 
-// plus returns c with n times other added to it.
-func (c machineCounts) plus(n int, other machineCounts) machineCounts {
+func (c machineCounts) plus(other machineCounts) machineCounts {
 	return machineCounts{
-		total:   c.total + n*other.total,
-		overdue: c.overdue + n*other.overdue,
-		quiet:   c.quiet + n*other.quiet,
-		slow:    c.slow + n*other.slow,
+		total:        c.total + other.total,
+		overdue:      c.overdue + other.overdue,
+		quiet:        c.quiet + other.quiet,
+		slowPermille: c.slowPermille + other.slowPermille,
+	}
+}
+
+func (c machineCounts) minus(other machineCounts) machineCounts {
+	return machineCounts{
+		total:        c.total - other.total,
+		overdue:      c.overdue - other.overdue,
+		quiet:        c.quiet - other.quiet,
+		slowPermille: c.slowPermille - other.slowPermille,
+	}
+}
+
+// counts returns the machineCounts of m alone. They are zero if none of its endpoints is expected to answer.
+func (m *machine) counts() machineCounts {
+	if m.timeouts.total == 0 {
+		return machineCounts{}
+	}
+	return machineCounts{
+		total:        1,
+		overdue:      boolToInt(m.timeouts.overdue > 0),
+		quiet:        boolToInt(m.isQuiet()),
+		slowPermille: permille * m.timeouts.slow / m.timeouts.total,
 	}
 }
 
@@ -73,6 +119,8 @@ func (l *loop) joinMachine(w *watcher) {
 	w.machine = m
 }
 
+// leaveMachine unlinks a watcher, whose timeoutStatus must be zero by now. A machine therefore contributes nothing when
+// it is deleted with its last watcher.
 func (l *loop) leaveMachine(w *watcher) {
 	m := w.machine
 	m.watchers = slices.DeleteFunc(m.watchers, func(other *watcher) bool { return other == w })
@@ -81,25 +129,18 @@ func (l *loop) leaveMachine(w *watcher) {
 	}
 }
 
-// recount updates m's contribution to l.machineCounts.
-func (l *loop) recount(m *machine) {
-	var counts machineCounts
-	if m.timeouts.total > 0 {
-		counts = machineCounts{
-			total:   1,
-			overdue: boolToInt(m.timeouts.overdue > 0),
-			quiet:   boolToInt(m.isQuiet()),
-			slow:    wholeMachine * m.timeouts.slow / m.timeouts.total,
-		}
-	}
-	l.machineCounts, m.counts = l.machineCounts.plus(-1, m.counts).plus(1, counts), counts
+// updateContribution must be called after every change to m.timeouts or m.quietSince.
+func (l *loop) updateContribution(m *machine) {
+	counts := m.counts()
+	l.machineCounts = l.machineCounts.minus(m.contribution).plus(counts)
+	m.contribution = counts
 }
 
 // markQuiet records that a response from m is overdue, and that there is no other sign of life from it.
 func (l *loop) markQuiet(m *machine, now time.Time) {
 	if !m.isQuiet() {
 		m.quietSince = now
-		l.recount(m)
+		l.updateContribution(m)
 	}
 }
 
@@ -109,14 +150,17 @@ func (l *loop) markAlive(m *machine, now time.Time) {
 	if !m.isQuiet() {
 		return
 	}
-	if m.counts.quiet > 0 && now.Sub(m.quietSince) >= minRetransmitTimeout {
-		l.outageAt = now
+	wasExpectedToAnswer := m.contribution.total > 0
+	if wasExpectedToAnswer && now.Sub(m.quietSince) >= minRetransmitTimeout {
+		l.outageAt = now // Other silences that began before now may have the same cause. See onHostResult.
 	}
 	if m.isBeingSearched() {
 		m.searcher.cancelInquiry()
 	}
-	m.quietSince, m.vanished, m.searcher = time.Time{}, false, nil
-	l.recount(m)
+	m.quietSince = time.Time{}
+	m.vanished = false
+	m.searcher = nil
+	l.updateContribution(m)
 }
 
 // isSignOfLife reports whether an event of this kind shows that a packet has arrived from the endpoint's machine.
@@ -138,21 +182,22 @@ func (w *watcher) setTimeoutStatus(status timeoutStatus) {
 	w.loop.timeouts.update(w.timeoutStatus, status)
 	w.machine.timeouts.update(w.timeoutStatus, status)
 	w.timeoutStatus = status
-	w.loop.recount(w.machine)
+	w.loop.updateContribution(w.machine)
 }
 
 // otherMachines returns the counts of all machines except w's.
 func (w *watcher) otherMachines() machineCounts {
-	return w.loop.machineCounts.plus(-1, w.machine.counts)
+	return w.loop.machineCounts.minus(w.machine.contribution)
 }
 
 // slowShare returns a fraction that says how widespread timeouts are. The larger it is, the less w's own timeouts prove.
 //
-// While w's machine gives signs of life, all other endpoints count, because slow neighbours show that the machine is
-// busy. Once it is quiet, the neighbours' timeouts have the same cause as w's, so only the other machines count.
+//	w's machine                     The share of slow endpoints among   Because
+//	is quiet, and there are others  the other machines, on average      its neighbours' timeouts have the same cause
+//	otherwise                       all other endpoints                 slow neighbours show that the machine is busy
 func (w *watcher) slowShare() float64 {
 	if others := w.otherMachines(); w.machine.isQuiet() && others.total > 0 {
-		return float64(others.slow) / float64(wholeMachine*others.total)
+		return float64(others.slowPermille) / float64(permille*others.total)
 	}
 	return w.loop.timeouts.slowShare(w.timeoutStatus)
 }
