@@ -44,6 +44,7 @@ if [ "${1:-}" = peers ]; then
 	need haproxy haproxy
 	need caddy caddy
 	need wrk wrk
+	need h2load nghttp2-client
 fi
 if [ "${1:-}" = dns ]; then
 	need dnsperf dnsperf

@@ -52,7 +52,8 @@ type deployment struct {
 	endpoints []*endpoint
 	processes []*localfleet.Process
 	client    *localfleet.Client // Sends requests through the proxy.
-	trusted   *x509.CertPool     // Verifies the certificate in tlsDir. Nil if the proxy serves plain HTTP.
+	hosts     []string           // The hosts for which the proxy terminates TLS. Empty if it serves plain HTTP.
+	trusted   *x509.CertPool     // Verifies the certificates of the hosts.
 
 	isReloadable bool                // The proxy is started with whatever it needs to reload.
 	proxy        *localfleet.Process // Set by startWithConfig.

@@ -26,12 +26,13 @@ const (
 
 // row is a scenario. It fills one or two columns of the table.
 type row struct {
-	name         string // The name for -rows.
-	once         bool   // One trial is enough, because it already covers many requests or many restarts.
-	noisy        bool   // Single trials vary by more than the differences of interest, so many are needed.
-	slowEndpoint bool   // The first endpoint is 60 times slower than the others.
-	https        bool   // The proxy terminates TLS. Only the stacks in httpsStacks are measured.
-	reloads      bool   // The proxy is started with whatever it needs to reload.
+	name         string   // The name for -rows.
+	once         bool     // One trial is enough, because it already covers many requests or many restarts.
+	noisy        bool     // Single trials vary by more than the differences of interest, so many are needed.
+	slowEndpoint bool     // The first endpoint is 60 times slower than the others.
+	httpsHosts   int      // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
+	onlyStacks   []string // If set, only these stacks are measured.
+	reloads      bool     // The proxy is started with whatever it needs to reload.
 	trial        func(ctx context.Context, d *deployment, results samples) error
 }
 
@@ -48,6 +49,9 @@ func (r row) trialCount(requested int) int {
 }
 
 func allRows() []row {
+	// Each proxy is measured over HTTPS with its default policy only, because TLS costs the same with every policy.
+	transferStacks := []string{"rollcall", "traefik"}
+	httpsStacks := []string{"rollcall", "traefik", "caddy"}
 	return []row{
 		{name: "crash", trial: crashAndRestart},
 		{name: "rolling", once: true, trial: restartInTurn},
@@ -55,9 +59,14 @@ func allRows() []row {
 		{name: "slow", once: true, slowEndpoint: true, trial: measureSlowShare},
 		{name: "machine", trial: loseMachine},
 		{name: "reload", reloads: true, trial: reloadRepeatedly},
-		{name: "upload", once: true, https: true, trial: measureUpload},
-		{name: "download", once: true, https: true, trial: measureDownload},
+		{name: "upload", once: true, httpsHosts: 1, onlyStacks: transferStacks, trial: measureUpload},
+		{name: "download", once: true, httpsHosts: 1, onlyStacks: transferStacks, trial: measureDownload},
 		{name: "throughput", noisy: true, trial: measureThroughput},
+		{name: "https-1", httpsHosts: 1, onlyStacks: httpsStacks, trial: httpsThroughput(columnHTTP2, columnHTTP1)},
+		{
+			name: "https-200", httpsHosts: manyHosts, onlyStacks: httpsStacks,
+			trial: httpsThroughput(columnHTTP2ManyHosts, columnHTTP1ManyHosts),
+		},
 	}
 }
 

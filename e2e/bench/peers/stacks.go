@@ -22,12 +22,9 @@ type stack struct {
 	onlyRow       string // If set, the stack is measured in this row only.
 }
 
-// httpsStacks lists the stacks that are measured over HTTPS. A balancing policy does not affect a single transfer.
-var httpsStacks = []string{"rollcall", "traefik"}
-
 func (s stack) isMeasuredIn(r row) bool {
-	if r.https {
-		return slices.Contains(httpsStacks, s.name)
+	if r.onlyStacks != nil {
+		return slices.Contains(r.onlyStacks, s.name)
 	}
 	return s.onlyRow == "" || s.onlyRow == r.name
 }
@@ -82,8 +79,14 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 	if err := eds.Await(ctx, d.api(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
 		return err
 	}
+	for _, host := range d.hosts {
+		if _, err := d.api(localfleet.DefaultAddresses().HTTP).Expect(ctx, http.StatusOK, http.MethodPut,
+			"/routes/"+host+"?ahead=true", fmt.Sprintf(`{"services": {%q: 1}}`, service)); err != nil {
+			return err
+		}
+	}
 	args = []string{"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"]}
-	if d.trusted != nil {
+	if d.servesHTTPS() {
 		args = append(args, "--tls-dir", tlsDir)
 	}
 	if d.isReloadable {
@@ -146,9 +149,9 @@ func (consulTraefik) start(ctx context.Context, d *deployment) error {
 		"--serversTransport.forwardingTimeouts.dialTimeout=500ms", "--providers.providersThrottleDuration=100ms",
 		"--providers.consulCatalog.watch=true", "--providers.consulCatalog.refreshInterval=1s",
 	}
-	if d.trusted != nil {
+	if d.servesHTTPS() {
 		args = append(args, "--entrypoints.web.http.tls=true", "--providers.file.filename=tls.yaml")
-		return startWithConfig(d, "tls.yaml", traefikCertificate, "traefik", args...)
+		return startWithConfig(d, "tls.yaml", traefikHTTPSConfig(d), "traefik", args...)
 	}
 	if d.isReloadable {
 		args = append(args, "--entrypoints.web.http.middlewares=revision@file", "--providers.file.filename="+traefikFile)
@@ -158,7 +161,16 @@ func (consulTraefik) start(ctx context.Context, d *deployment) error {
 	return err
 }
 
-const traefikCertificate = "tls: {certificates: [{certFile: " + certificateFile + ", keyFile: " + keyFile + "}]}"
+// traefikHTTPSConfig gives each host its certificate, and a router to the service in Consul's catalog.
+func traefikHTTPSConfig(d *deployment) string {
+	const router = "    site-%03d: {rule: Host(`%s`), service: %s@consulcatalog, middlewares: [retry@consulcatalog]}\n"
+	var certificates, routers strings.Builder
+	for i, host := range d.hosts {
+		fmt.Fprintf(&certificates, "  - {certFile: %[1]s.crt, keyFile: %[1]s.key}\n", filepath.Join(tlsDir, host))
+		fmt.Fprintf(&routers, router, i, host, service)
+	}
+	return "tls:\n  certificates:\n" + certificates.String() + "http:\n  routers:\n" + routers.String()
+}
 
 const consulRegistration = `{
 	"Name": %[1]q, "ID": "%[3]d", "Address": %[2]q, "Port": %[3]d,
@@ -195,8 +207,12 @@ type caddy struct {
 const caddyConfig = `{
 	admin %s
 	auto_https off
+	ocsp_stapling off
+	servers {
+		protocols h1 h2
+	}
 }
-http://shop:10000 {
+%s {
 	bind 127.0.0.1
 	%s
 	reverse_proxy {
@@ -218,11 +234,17 @@ func (c caddy) start(_ context.Context, d *deployment) error {
 }
 
 func (c caddy) config(d *deployment, revision string) string {
-	admin, header := "off", ""
+	admin, directive := "off", ""
 	if d.isReloadable {
-		admin, header = "127.0.0.1:2019", "header "+revisionHeader+" "+revision
+		admin, directive = "127.0.0.1:2019", "header "+revisionHeader+" "+revision
 	}
-	return fmt.Sprintf(caddyConfig, admin, header, linesPerEndpoint(d, "\t\tto %s:%d"), c.policy)
+	addresses := "http://" + service + ":10000"
+	if d.servesHTTPS() {
+		// All hosts share one site, because each further site would check the endpoints again.
+		addresses = "https://" + strings.Join(d.hosts, ":10000, https://") + ":10000"
+		directive = "tls {\n\t\tload " + bundleDir + "\n\t}"
+	}
+	return fmt.Sprintf(caddyConfig, admin, addresses, directive, linesPerEndpoint(d, "\t\tto %s:%d"), c.policy)
 }
 
 type haproxy struct {

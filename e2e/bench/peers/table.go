@@ -20,6 +20,10 @@ const (
 	columnMachine
 	columnReload
 	columnThroughput
+	columnHTTP2
+	columnHTTP1
+	columnHTTP2ManyHosts
+	columnHTTP1ManyHosts
 	columnUpload
 	columnDownload
 	columnStallReport // Only one stack has this figure, so it is printed below the table.
@@ -44,6 +48,14 @@ func (c column) describe() (heading, format string) {
 		return "Lost in ten reloads", "%.0f"
 	case columnThroughput:
 		return "Requests/s", "%.0f"
+	case columnHTTP2:
+		return "HTTP/2, one host", "%.0f/s"
+	case columnHTTP1:
+		return "HTTP/1.1, one host", "%.0f/s"
+	case columnHTTP2ManyHosts:
+		return fmt.Sprintf("HTTP/2, %d hosts", manyHosts), "%.0f/s"
+	case columnHTTP1ManyHosts:
+		return fmt.Sprintf("HTTP/1.1, %d hosts", manyHosts), "%.0f/s"
 	case columnUpload:
 		return "HTTPS upload", "%.1f MB/s"
 	case columnDownload:
@@ -55,7 +67,9 @@ func (c column) describe() (heading, format string) {
 
 // isSpeed reports whether higher values are better.
 func (c column) isSpeed() bool {
-	return c == columnThroughput || c == columnUpload || c == columnDownload
+	return slices.Contains([]column{
+		columnThroughput, columnHTTP2, columnHTTP1, columnHTTP2ManyHosts, columnHTTP1ManyHosts, columnUpload, columnDownload,
+	}, c)
 }
 
 // samples holds the results of a stack's trials.

@@ -4,60 +4,25 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"time"
-
-	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
 	roundTrip    = 50 * time.Millisecond
 	transferSize = 64 << 20
 	transferRuns = 3
-
-	// These paths are relative to the deployment's directory.
-	tlsDir          = "tls"
-	certificateFile = tlsDir + "/shop.crt"
-	keyFile         = tlsDir + "/shop.key"
 )
-
-// useHTTPS writes a certificate, which makes the proxy terminate TLS. Call it before startAll.
-func (d *deployment) useHTTPS() error {
-	ca, err := certs.NewCA("authority for the benchmark", 0)
-	if err != nil {
-		return err
-	}
-	chain, key, err := ca.Issue(certs.Leaf{Hosts: []string{service}})
-	if err != nil {
-		return err
-	}
-	d.trusted = x509.NewCertPool()
-	d.trusted.AddCert(ca.Certificate())
-	d.client.Close()
-	d.client = localfleet.NewSecureClient(service, true, d.trusted, d.dialProxy)
-	return errors.Join(os.Mkdir(filepath.Join(d.dir, tlsDir), 0o700),
-		os.WriteFile(filepath.Join(d.dir, certificateFile), chain, 0o600),
-		os.WriteFile(filepath.Join(d.dir, keyFile), key, 0o600))
-}
-
-func (d *deployment) dialProxy(ctx context.Context, network, _ string) (net.Conn, error) {
-	return d.network.Dialer(proxyMachine)(ctx, network, proxyAddr)
-}
 
 func measureUpload(ctx context.Context, d *deployment, results samples) error {
 	content := make([]byte, transferSize)
 	return measureTransfers(ctx, d, results, columnUpload, func(client *http.Client) (int64, error) {
 		var received bytes.Buffer
-		if _, err := exchange(ctx, client, "/upload", content, &received); err != nil {
+		if _, err := exchange(ctx, client, d.url("/upload"), content, &received); err != nil {
 			return 0, err
 		}
 		return strconv.ParseInt(received.String(), 10, 64)
@@ -66,7 +31,7 @@ func measureUpload(ctx context.Context, d *deployment, results samples) error {
 
 func measureDownload(ctx context.Context, d *deployment, results samples) error {
 	return measureTransfers(ctx, d, results, columnDownload, func(client *http.Client) (int64, error) {
-		return exchange(ctx, client, fmt.Sprint("/download?size=", transferSize), nil, io.Discard)
+		return exchange(ctx, client, d.url(fmt.Sprint("/download?size=", transferSize)), nil, io.Discard)
 	})
 }
 
@@ -92,7 +57,7 @@ func measureTransfers(
 		},
 	}}
 	// This request opens the connection, so that the handshake is not measured.
-	if _, err := exchange(ctx, client, "/", nil, io.Discard); err != nil {
+	if _, err := exchange(ctx, client, d.url("/"), nil, io.Discard); err != nil {
 		return err
 	}
 	for range transferRuns {
@@ -110,8 +75,8 @@ func measureTransfers(
 }
 
 // exchange posts content over HTTP/2, copies the response's body to w, and returns the size of that body.
-func exchange(ctx context.Context, client *http.Client, path string, content []byte, w io.Writer) (int64, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+service+path, bytes.NewReader(content))
+func exchange(ctx context.Context, client *http.Client, url string, content []byte, w io.Writer) (int64, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(content))
 	if err != nil {
 		return 0, err
 	}
@@ -121,7 +86,7 @@ func exchange(ctx context.Context, client *http.Client, path string, content []b
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || resp.ProtoMajor != 2 {
-		return 0, fmt.Errorf("%s is answered with %s over %s: want 200 over HTTP/2", path, resp.Status, resp.Proto)
+		return 0, fmt.Errorf("%s is answered with %s over %s: want 200 over HTTP/2", url, resp.Status, resp.Proto)
 	}
 	return io.Copy(w, resp.Body)
 }
