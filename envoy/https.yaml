@@ -204,6 +204,45 @@ static_resources:
                     header:
                       key: x-real-ip
                       value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
+          # Routes turn this filter on for services that compress their responses.
+          - disabled: true
+            name: envoy.filters.http.compressor
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.compressor.v3.Compressor
+              compressor_library:
+                name: gzip
+                typed_config:
+                  '@type': type.googleapis.com/envoy.extensions.compression.gzip.compressor.v3.Gzip
+                  # With Envoy's smaller defaults, text stays about a quarter larger.
+                  memory_level: 8
+                  window_bits: 15
+              response_direction_config:
+                common_config:
+                  # Envoy's default list includes gRPC-Web.
+                  content_type:
+                  - text/html
+                  - text/css
+                  - text/plain
+                  - text/javascript
+                  - text/xml
+                  - text/csv
+                  - text/markdown
+                  - application/javascript
+                  - application/x-javascript
+                  - application/wasm
+                  - image/svg+xml
+                  - application/json
+                  - application/ld+json
+                  - application/manifest+json
+                  - application/problem+json
+                  - application/xml
+                  - application/xhtml+xml
+                  - application/rss+xml
+                  - application/atom+xml
+                  min_content_length: 1024
+                # The Content-Range of a partial response refers to the uncompressed bytes.
+                uncompressible_response_codes:
+                - 206
           # Routes turn this filter on for services that have sticky sessions.
           - name: envoy.filters.http.stateful_session
             typed_config:
@@ -414,6 +453,42 @@ static_resources:
                     header:
                       key: x-real-ip
                       value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
+          # Routes turn this filter on for services that compress their responses.
+          - disabled: true
+            name: envoy.filters.http.compressor
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.compressor.v3.Compressor
+              compressor_library:
+                name: gzip
+                typed_config:
+                  '@type': type.googleapis.com/envoy.extensions.compression.gzip.compressor.v3.Gzip
+                  memory_level: 8
+                  window_bits: 15
+              response_direction_config:
+                common_config:
+                  content_type:
+                  - text/html
+                  - text/css
+                  - text/plain
+                  - text/javascript
+                  - text/xml
+                  - text/csv
+                  - text/markdown
+                  - application/javascript
+                  - application/x-javascript
+                  - application/wasm
+                  - image/svg+xml
+                  - application/json
+                  - application/ld+json
+                  - application/manifest+json
+                  - application/problem+json
+                  - application/xml
+                  - application/xhtml+xml
+                  - application/rss+xml
+                  - application/atom+xml
+                  min_content_length: 1024
+                uncompressible_response_codes:
+                - 206
           # Routes turn this filter on for services that have sticky sessions.
           - name: envoy.filters.http.stateful_session
             typed_config:

@@ -17,13 +17,26 @@ import (
 // panics on larger metadata, so this package enforces the limit.
 const MaxMeta = 512
 
+// MetaSizeError is the error for metadata that exceeds [MaxMeta].
+type MetaSizeError struct {
+	Size int // In bytes.
+}
+
+func (e *MetaSizeError) Error() string {
+	return fmt.Sprintf("metadata takes %d bytes, at most %d are allowed", e.Size, MaxMeta)
+}
+
 // FormatVersion is the version of the metadata format that [Encode] writes. [Decode] rejects every other version, and
 // tolerates unknown fields within this one.
 const FormatVersion = 1
 
 // wireMember is the encoded form of a Member. It is a JSON object with short keys, which saves space but stays
-// readable in a packet capture. docs/internals/wire.md lists the size of each field. Add new fields at the end, before
-// the signature, and do not choose a key that differs from another only in case (see Member.Unknown).
+// readable in a packet capture. docs/internals/wire.md lists the size of each field. Do not choose a key that differs
+// from another only in case (see Member.Unknown).
+//
+// Every release must encode a member to the same bytes, or it could not verify the signature. A release writes the
+// fields that it does not know last, so the order of all fields is that in which they were introduced: the fields of
+// this struct, the extra settings, and then any that are added later. Only top-level fields are retained in that way.
 type wireMember struct {
 	Version  uint64            `json:"v"`
 	Role     Role              `json:"r"`
@@ -63,7 +76,7 @@ func Encode(m Member) ([]byte, error) {
 	}
 	b, err := m.encode()
 	if err == nil && len(b) > MaxMeta {
-		err = fmt.Errorf("metadata takes %d bytes, at most %d are allowed", len(b), MaxMeta)
+		err = &MetaSizeError{Size: len(b)}
 	}
 	if err != nil {
 		return nil, err
@@ -88,7 +101,7 @@ func (m Member) encode() ([]byte, error) {
 		w.Probe = omitDefault(m.Probe.Kind, ProbeHTTP)
 		w.Path = omitDefault(m.Probe.Path, DefaultHealthPath)
 		w.Interval, w.Timeout = m.Probe.Interval.Milliseconds(), m.Probe.Timeout.Milliseconds()
-		w.Protocol, w.wireSettings = m.Protocol, wireSettings(m.Settings)
+		w.Protocol, w.wireSettings = m.Protocol, toWireSettings(m.Settings)
 		w.setRoutes(m.Routes)
 	} else if m.Endpoint.Health == Draining {
 		w.Health = Draining
@@ -96,14 +109,17 @@ func (m Member) encode() ([]byte, error) {
 	if m.Role == RoleAgent && CheckTags(m.Endpoint.Tags) == nil { // An invalid name must not stop an agent.
 		w.Tags = m.Endpoint.Tags
 	}
-	var buf bytes.Buffer
-	enc := json.NewEncoder(&buf)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(w); err != nil {
-		return nil, fmt.Errorf("encode metadata: %w", err)
+	b, err := marshalUnescaped(w)
+	if err != nil {
+		return nil, err
 	}
-	// Reopen the object to append the unknown fields and the signature, which must come last.
-	b := bytes.TrimSuffix(buf.Bytes(), []byte("}\n"))
+	// Reopen the object to append the extra settings, the unknown fields and the signature, which must come last.
+	b = bytes.TrimSuffix(b, []byte("}"))
+	if m.Role == RoleUpstream && m.Settings != (HTTPSettings{}) {
+		if b, err = appendExtraSettings(b, m.Settings); err != nil {
+			return nil, err
+		}
+	}
 	if m.Unknown != "" {
 		b = append(append(b, ','), m.Unknown...)
 	}
@@ -117,7 +133,7 @@ func (m Member) encode() ([]byte, error) {
 // if the version could be read.
 func Decode(b []byte) (Member, error) {
 	if len(b) > MaxMeta {
-		return Member{}, fmt.Errorf("metadata takes %d bytes, at most %d are allowed", len(b), MaxMeta)
+		return Member{}, &MetaSizeError{Size: len(b)}
 	}
 	// The JSON decoder would replace invalid bytes, and the re-encoded result could exceed MaxMeta.
 	if !utf8.Valid(b) {
@@ -133,7 +149,7 @@ func Decode(b []byte) (Member, error) {
 	if m.Version != FormatVersion {
 		return m, fmt.Errorf("metadata has format version %d, this server reads %d", m.Version, FormatVersion)
 	}
-	unknown, err := unknownFields(b)
+	extras, unknown, err := otherFields(b)
 	if err != nil {
 		return m, fmt.Errorf("metadata does not follow format version %d: %w", FormatVersion, err)
 	}
@@ -141,12 +157,12 @@ func Decode(b []byte) (Member, error) {
 	if err := json.Unmarshal(b, &w); err != nil {
 		return m, fmt.Errorf("metadata does not follow format version %d: %w", FormatVersion, err)
 	}
-	m, err = w.toMember()
+	m, err = w.toMember(extras)
 	m.Unknown = unknown
 	return m, err
 }
 
-func (w wireMember) toMember() (Member, error) {
+func (w wireMember) toMember(extras HTTPSettings) (Member, error) {
 	m := Member{
 		Version:   w.Version,
 		Role:      w.Role,
@@ -190,7 +206,7 @@ func (w wireMember) toMember() (Member, error) {
 		if m.Probe.Kind == ProbeHTTP {
 			m.Probe.Path = cmp.Or(w.Path, DefaultHealthPath)
 		}
-		m.Protocol, m.Settings = w.Protocol, HTTPSettings(w.wireSettings)
+		m.Protocol, m.Settings = w.Protocol, w.withExtras(extras)
 		if m.Routes, err = w.routes(); err != nil {
 			return m, err
 		}

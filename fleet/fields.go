@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// knownFields lists the JSON keys of wireMember.
+// knownFields lists the JSON keys of wireMember and of the extra settings.
 var knownFields = func() []string {
 	var names []string
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[wireMember]()) {
@@ -17,17 +17,22 @@ var knownFields = func() []string {
 			names = append(names, name)
 		}
 	}
+	for _, setting := range httpSettings {
+		if setting.Extra {
+			names = append(names, setting.key)
+		}
+	}
 	return names
 }()
 
-// unknownFields returns the raw text of the fields of a valid JSON object that wireMember does not have. They come from
-// a later version, and are kept because the member's signature covers them.
+// otherFields returns the fields of a valid JSON object that wireMember does not have: the extra settings, and the raw
+// text of the unknown fields. Those come from a later version, and are kept because the member's signature covers them.
 //
 // It rejects input that two decoders could interpret differently: a duplicate key (encoding/json uses the last value),
 // or a known key in a different case (encoding/json matches keys case-insensitively).
-func unknownFields(object []byte) (string, error) {
+func otherFields(object []byte) (extras HTTPSettings, unknownText string, err error) {
 	var unknown []string
-	err := eachField(object, func(name string, field, value []byte) error {
+	err = eachField(object, func(name string, field, value []byte) error {
 		if !slices.Contains(knownFields, name) {
 			unknown = append(unknown, string(field))
 			i := slices.IndexFunc(knownFields, func(known string) bool { return strings.EqualFold(known, name) })
@@ -40,9 +45,9 @@ func unknownFields(object []byte) (string, error) {
 		if name == "k" && value[0] == '{' {
 			return eachField(value, func(string, []byte, []byte) error { return nil })
 		}
-		return nil
+		return decodeExtraSetting(&extras, name, value)
 	})
-	return strings.Join(unknown, ","), err
+	return extras, strings.Join(unknown, ","), err
 }
 
 const jsonSpace = " \t\r\n"

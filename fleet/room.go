@@ -26,7 +26,8 @@ func CheckRoom(m Member, signed bool) error {
 	}
 	if size > available {
 		return fmt.Errorf("metadata takes %d bytes, %d more than are left (of %d, %s): shorten the service name, "+
-			"the locality, the health path, the tags or the routes", size, size-available, MaxMeta, reserved)
+			"the locality, the health path, the tags or the routes, or move headers to rollcall set",
+			size, size-available, MaxMeta, reserved)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,17 +19,9 @@ type HTTPSettings struct {
 	Sticky         string `json:"sticky,omitempty"`          // "true" or "false".
 	RequestTimeout string `json:"request_timeout,omitempty"` // A duration such as "2m0s", or "off".
 	RetryOn        string `json:"retry_on,omitempty"`        // Status codes such as "502,503", or "off".
-}
-
-// wireSettings is HTTPSettings with the keys that it has in a member's metadata. Each setting is a top-level field of
-// the metadata, because older releases retain unknown fields only at the top level, and need them to verify the
-// signature.
-type wireSettings struct {
-	StripPrefix    string `json:"sp,omitempty"`
-	Internal       string `json:"in,omitempty"`
-	Sticky         string `json:"st,omitempty"`
-	RequestTimeout string `json:"rt,omitempty"`
-	RetryOn        string `json:"ro,omitempty"`
+	Headers        string `json:"headers,omitempty"`         // One "Name: value" on each line, or "off".
+	Compress       string `json:"compress,omitempty"`        // "true" or "false".
+	CanonicalHost  string `json:"canonical_host,omitempty"`  // A host name, or "off".
 }
 
 // SettingKind is the type of a setting's value.
@@ -39,47 +32,77 @@ const (
 	SettingSwitch   SettingKind = iota // "true" or "false".
 	SettingDuration                    // A duration, or "off".
 	SettingStatuses                    // A comma-separated list of HTTP status codes, or "off".
+	SettingHeaders                     // One "Name: value" on each line, or "off".
+	SettingHost                        // A host name, or "off".
 )
 
-// HTTPSetting defines one field of [HTTPSettings]. Flags, container labels, Consul metadata, JSON fields, validation
-// and the table in the manual all derive from these definitions.
+// HTTPSetting defines one field of [HTTPSettings]. Flags, container labels, Consul metadata, a member's metadata, JSON
+// fields and validation derive from these definitions. The OpenAPI document, the console's list and the tables in the
+// manual are generated from them: see TestSettingListsAreCurrent.
 type HTTPSetting struct {
 	Name string // The name in JSON and in override files, such as "strip_prefix".
 	Kind SettingKind
 	Help string // What the setting does, worded as the help text of a flag.
 
+	// Extra is set for every setting that 0.4.0 does not know. Extra settings are stored and sent apart from the others,
+	// in a form that lets each release retain the ones that it does not know.
+	Extra bool
+
+	key   string // The name of an extra setting in a member's metadata.
 	field func(*HTTPSettings) *string
 }
 
 // AllHTTPSettings returns the definitions of all settings, in the order of the fields of [HTTPSettings].
-func AllHTTPSettings() []HTTPSetting {
-	return []HTTPSetting{
-		{
-			"strip_prefix", SettingSwitch, "remove the route's path prefix from requests, and send it in X-Forwarded-Prefix",
-			func(s *HTTPSettings) *string { return &s.StripPrefix },
-		},
-		{
-			"internal", SettingSwitch, "leave the service's routes out of HTTPS listeners",
-			func(s *HTTPSettings) *string { return &s.Internal },
-		},
-		{
-			"sticky", SettingSwitch, "keep each caller on one endpoint, with a cookie",
-			func(s *HTTPSettings) *string { return &s.Sticky },
-		},
-		{
-			"request_timeout", SettingDuration, "limit the time from the end of a request to the end of its response",
-			func(s *HTTPSettings) *string { return &s.RequestTimeout },
-		},
-		{
-			"retry_on", SettingStatuses, "retry idempotent requests on another endpoint after these status codes",
-			func(s *HTTPSettings) *string { return &s.RetryOn },
-		},
-	}
+func AllHTTPSettings() []HTTPSetting { return slices.Clone(httpSettings) }
+
+// httpSettings is the only list of the settings. Add a new one at the end, with Extra set, because a member's signature
+// covers the order of its metadata.
+var httpSettings = []HTTPSetting{
+	{
+		Name: "strip_prefix", Kind: SettingSwitch,
+		Help:  "remove the route's path prefix from requests, and send it in X-Forwarded-Prefix",
+		field: func(s *HTTPSettings) *string { return &s.StripPrefix },
+	},
+	{
+		Name: "internal", Kind: SettingSwitch,
+		Help:  "leave the service's routes out of HTTPS listeners",
+		field: func(s *HTTPSettings) *string { return &s.Internal },
+	},
+	{
+		Name: "sticky", Kind: SettingSwitch,
+		Help:  "keep each caller on one endpoint, with a cookie",
+		field: func(s *HTTPSettings) *string { return &s.Sticky },
+	},
+	{
+		Name: "request_timeout", Kind: SettingDuration,
+		Help:  "limit the time from the end of a request to the end of its response",
+		field: func(s *HTTPSettings) *string { return &s.RequestTimeout },
+	},
+	{
+		Name: "retry_on", Kind: SettingStatuses,
+		Help:  "retry idempotent requests on another endpoint after these status codes",
+		field: func(s *HTTPSettings) *string { return &s.RetryOn },
+	},
+	{
+		Name: "headers", Kind: SettingHeaders, key: "hd", Extra: true,
+		Help:  "set these response headers, and remove those whose value is empty",
+		field: func(s *HTTPSettings) *string { return &s.Headers },
+	},
+	{
+		Name: "compress", Kind: SettingSwitch, key: "cz", Extra: true,
+		Help:  "compress text responses with gzip, on HTTPS listeners",
+		field: func(s *HTTPSettings) *string { return &s.Compress },
+	},
+	{
+		Name: "canonical_host", Kind: SettingHost, key: "ch", Extra: true,
+		Help:  "redirect the service's other public hosts to this one",
+		field: func(s *HTTPSettings) *string { return &s.CanonicalHost },
+	},
 }
 
 // FindHTTPSetting returns the setting whose Name or [HTTPSetting.Flag] is name.
 func FindHTTPSetting(name string) (HTTPSetting, bool) {
-	for _, setting := range AllHTTPSettings() {
+	for _, setting := range httpSettings {
 		if setting.Name == name || setting.Flag() == name {
 			return setting, true
 		}
@@ -89,6 +112,30 @@ func FindHTTPSetting(name string) (HTTPSetting, bool) {
 
 // Flag returns the setting's name in flags, container labels and Consul metadata, such as "strip-prefix".
 func (d HTTPSetting) Flag() string { return strings.ReplaceAll(d.Name, "_", "-") }
+
+// Separator returns the text between the items of a value that is a list. Header values can contain commas.
+func (d HTTPSetting) Separator() string {
+	if d.Kind == SettingHeaders {
+		return "\n"
+	}
+	return ","
+}
+
+// Describe returns a short phrase for the setting with a value, such as "sticky" or "request-timeout 2m0s". Headers are
+// given only by name, because their values can be long.
+func (d HTTPSetting) Describe(value string) string {
+	switch {
+	case d.Kind == SettingSwitch && value == settingTrue:
+		return d.Flag()
+	case d.Kind == SettingHeaders && value != settingOff:
+		var names []string
+		for name := range (HTTPSettings{Headers: value}).ResponseHeaders() {
+			names = append(names, name)
+		}
+		value = strings.Join(names, " ")
+	}
+	return d.Flag() + " " + value
+}
 
 const (
 	settingTrue = "true"
@@ -135,6 +182,10 @@ func (d HTTPSetting) Parse(text string) (value string, err error) {
 		value, err = parseRequestTimeout(lower)
 	case d.Kind == SettingStatuses:
 		value, err = parseStatuses(lower)
+	case d.Kind == SettingHost:
+		value, err = parseCanonicalHost(lower)
+	case d.Kind == SettingHeaders:
+		value, err = parseHeaders(text)
 	case lower == settingTrue || lower == "on":
 		value = settingTrue
 	default:
@@ -168,12 +219,21 @@ func parseStatuses(text string) (string, error) {
 	return strings.Join(slices.Compact(codes), ","), nil
 }
 
+func parseCanonicalHost(text string) (string, error) {
+	host := strings.TrimSuffix(text, ".")
+	_, notIP := netip.ParseAddr(host)
+	if !IsHostName(host) || !strings.Contains(host, ".") || notIP == nil {
+		return "", errors.New("want a host name such as example.org, without a scheme, port or path, or off")
+	}
+	return host, nil
+}
+
 // Check returns an error if a value is invalid or not in canonical form.
 func (s HTTPSettings) Check() error {
 	if s == (HTTPSettings{}) {
 		return nil
 	}
-	for _, setting := range AllHTTPSettings() {
+	for _, setting := range httpSettings {
 		value := setting.Get(s)
 		if value == "" {
 			continue
@@ -197,6 +257,9 @@ func (s HTTPSettings) IsInternal() bool { return s.Internal == settingTrue }
 
 // IsSticky reports whether a cookie keeps each caller on one endpoint.
 func (s HTTPSettings) IsSticky() bool { return s.Sticky == settingTrue }
+
+// Compresses reports whether HTTPS listeners compress the service's responses.
+func (s HTTPSettings) Compresses() bool { return s.Compress == settingTrue }
 
 // Timeout returns the request timeout, or zero if there is none.
 func (s HTTPSettings) Timeout() time.Duration {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -47,6 +48,9 @@ func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
 	}
 	for _, name := range knownFields {
 		want := "the rest"
+		if slices.ContainsFunc(httpSettings, func(s HTTPSetting) bool { return s.key == name && s.Kind == SettingSwitch }) {
+			want = fmt.Sprint(len(`,"":"true"`) + len(name))
+		}
 		if w, bounded := longestFields[name]; bounded {
 			want = fmt.Sprint(len(`,`) + fieldSize(t, w, name))
 		}

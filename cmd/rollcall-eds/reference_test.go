@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
@@ -37,8 +38,15 @@ var flagGroups = []flagGroup{
 	{"Process flags", "run", "check insecure log-format log-level strict-files"},
 	{"Gossip flags", "run", "advertise allow-cidr eds-pub fleet gossip-key-file join max-gossip-bytes " +
 		"max-gossip-connections max-members max-members-per-address profile public-ip"},
-	{"Endpoint flags", "run", "az canary drain-timeout internal protocol region request-timeout retry-on route " +
-		"service-key sticky strip-prefix tag weight zone"},
+	{"Endpoint flags", "run", "az canary drain-timeout protocol region route service-key tag weight zone " + settingFlags()},
+}
+
+func settingFlags() string {
+	var names []string
+	for _, setting := range fleet.AllHTTPSettings() {
+		names = append(names, setting.Flag())
+	}
+	return strings.Join(names, " ")
 }
 
 // flags returns the group's flags, as its model command defines them.

@@ -34,5 +34,14 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.AwaitText("1 of 1 endpoint will be in service")
 	c.Submit("Save")
 	h.AwaitWords("request-timeout off default", "set", h.Service)
+
+	c.Click("", "Settings")
+	c.Fill("headers", "Content-Length: 0")
+	c.AwaitText("the header Content-Length cannot be set or removed")
+	c.Fill("headers", "Cache-Control: public, max-age=60\nServer:")
+	c.AwaitText("1 of 1 endpoint will be in service")
+	c.Submit("Save")
+	c.AwaitText("headers Cache-Control Server")
+	h.AwaitWords("Headers: Cache-Control: public, max-age=60 Server:", "set", h.Service)
 	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
 }

@@ -81,7 +81,8 @@ func TestGRPCClientsAcceptAServiceWithSettings(t *testing.T) {
 	h.AddEDS()
 	first, second := grpcapps.StartBackend(h), grpcapps.StartBackend(h)
 	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/payments", harness.WeightedHosts(map[string]int{first: 1}))
-	h.Rollcall("set", "payments", "--strip-prefix", "--internal", "--sticky", "--request-timeout", "1m", "--retry-on", "503")
+	h.Rollcall("set", "payments", "--strip-prefix", "--internal", "--sticky", "--request-timeout", "1m", "--retry-on", "503",
+		"--headers", "X-Frame-Options: DENY", "--compress", "--canonical-host", "example.org")
 	caller := grpcapps.StartCaller(h, grpcapps.CallerOptions(h, built.Callers[callers.Go]))
 	caller.AwaitBackends(first)
 

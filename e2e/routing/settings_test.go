@@ -102,6 +102,12 @@ func TestRoutingPageCommandsAreCovered(t *testing.T) {
 		"rollcall route set shop.example.org shop":                   "TestServiceAndMachineAreRetired",
 		"rollcall set admin --internal --wait":                       "TestInternalServiceIsNotServedOverHTTPS",
 
+		"rollcall set shop --headers 'X-Frame-Options: DENY' --headers 'Server:'": "TestResponseHeadersArriveAsWritten",
+		"rollcall set shop --compress":                                            "TestCompressionLeavesStreamsAndRangesIntact",
+		"rollcall route set example.org shop":                                     "TestOtherHostsRedirectToTheCanonicalHost",
+		"rollcall route set www.example.org shop":                                 "TestOtherHostsRedirectToTheCanonicalHost",
+		"rollcall set shop --canonical-host example.org":                          "TestOtherHostsRedirectToTheCanonicalHost",
+
 		"rollcall run --service docs --port 9000 --route example.org/docs --strip-prefix --health /intro -- flask run --port 9000": apps,
 		"rollcall run --service chat --port 3000 --sticky --health / -- node server.js 3000":                                       apps,
 

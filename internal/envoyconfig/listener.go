@@ -40,6 +40,9 @@ type Listener struct {
 
 	// EnvoyLogFormat selects Envoy's default format for the access log, instead of rollcall's.
 	EnvoyLogFormat bool
+	// InWatchedFile means that Envoy reads the listener from a watched file. There it only warns about a field that it does
+	// not know, whereas it refuses such a bootstrap.
+	InWatchedFile bool
 }
 
 // Site is the part of a TLS listener that presents one set of certificates. Each site has its own filter chains, so

@@ -8,6 +8,7 @@ import (
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
 	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	streamv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stream/v3"
 	grpcwebv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/grpc_web/v3"
 	headersv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3"
@@ -15,6 +16,7 @@ import (
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
@@ -87,6 +89,9 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	// Each of these steps puts its filter in front, so requests pass the filters in the opposite order.
 	if l.Routes == nil {
 		b.allowStickySessions(manager)
+	}
+	if l.Routes == nil && l.Public {
+		b.allowCompression(manager, l.InWatchedFile)
 	}
 	b.handleForwardingHeaders(manager, l, fromTrustedProxy)
 	b.selectByHeader(manager, l.Subsets)
@@ -185,6 +190,17 @@ func (b *Builder) prependFilter(manager *hcmv3.HttpConnectionManager, name strin
 		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)},
 	})
 }
+
+// configureFilter adds one filter's settings to those of a virtual host, a route or a share of a route.
+func (b *Builder) configureFilter(byFilter *map[string]*anypb.Any, name string, config proto.Message) {
+	if *byFilter == nil {
+		*byFilter = make(map[string]*anypb.Any)
+	}
+	(*byFilter)[name] = b.Any(config)
+}
+
+// filterOn returns the settings that turn on a disabled filter. Envoy takes an empty configuration to mean that.
+func filterOn() *routev3.FilterConfig { return &routev3.FilterConfig{Config: &anypb.Any{}} }
 
 func inlineString(text string) *corev3.DataSource {
 	return &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: text}}

@@ -6,7 +6,6 @@ import (
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	sessionv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/stateful_session/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	cookiev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/stateful_session/cookie/v3"
@@ -18,7 +17,7 @@ import (
 
 const sessionFilter = "envoy.filters.http.stateful_session"
 
-// allowStickySessions adds the filter that StickySession configures. The filter has no effect on other routes. It is
+// allowStickySessions adds the filter that AddStickySession configures. The filter has no effect on other routes. It is
 // added even if no service is sticky, because adding it later would make Envoy drain the listener's connections.
 func (b *Builder) allowStickySessions(manager *hcmv3.HttpConnectionManager) {
 	b.prependFilter(manager, sessionFilter, &sessionv3.StatefulSession{})
@@ -31,33 +30,18 @@ func SessionCookie(service string) string {
 	return "rollcall-" + hex.EncodeToString(sum[:4])
 }
 
-// StickySession returns the filter settings with which a route keeps each caller on one endpoint of a service. Envoy
-// ignores a cookie unless its address is that of a healthy endpoint in the route's cluster.
-func (b *Builder) StickySession(service string) map[string]*anypb.Any {
+// AddStickySession adds the filter settings with which a route, or a share of one, keeps each caller on one endpoint of
+// a service. Envoy ignores a cookie unless its address is that of a healthy endpoint in the route's cluster.
+func (b *Builder) AddStickySession(byFilter *map[string]*anypb.Any, service string) {
 	cookie := &cookiev3.CookieBasedSessionState{Cookie: &httptypev3.Cookie{Name: SessionCookie(service), Path: "/"}}
-	return map[string]*anypb.Any{sessionFilter: b.Any(&sessionv3.StatefulSessionPerRoute{
+	b.configureFilter(byFilter, sessionFilter, &sessionv3.StatefulSessionPerRoute{
 		Override: &sessionv3.StatefulSessionPerRoute_StatefulSession{StatefulSession: &sessionv3.StatefulSession{
 			SessionState: &corev3.TypedExtensionConfig{
 				Name:        "envoy.http.stateful_session.cookie",
 				TypedConfig: b.Any(cookie),
 			},
 		}},
-	})}
-}
-
-// RoutesRetryingOn is like Routes, but also retries idempotent requests whose response has one of the given statuses.
-func (b *Builder) RoutesRetryingOn(cluster string, statuses []uint32) []*routev3.Route {
-	routes := b.Routes(cluster)
-	if len(statuses) == 0 {
-		return routes
-	}
-	safe, idempotent, others := routes[0], b.Routes(cluster)[1], routes[1]
-	idempotent.Match.Headers = []*routev3.HeaderMatcher{HeaderMatcher(":method", RegexMatcher("PUT|DELETE"))}
-	for _, route := range []*routev3.Route{safe, idempotent} {
-		policy := route.GetRoute().GetRetryPolicy()
-		policy.RetryOn, policy.RetriableStatusCodes = policy.GetRetryOn()+",retriable-status-codes", statuses
-	}
-	return []*routev3.Route{safe, idempotent, others}
+	})
 }
 
 // The retry budget. It also covers connection failures, so the minimum must leave room to retry all the requests that

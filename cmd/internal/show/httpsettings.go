@@ -13,6 +13,7 @@ import (
 // Settings writes a row for each setting of a service, with its value and where that comes from.
 func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 	t := newTable("SETTING", "VALUE", "FROM")
+	var headers []string
 	for _, setting := range s.Settings {
 		source := setting.Source
 		switch {
@@ -22,7 +23,7 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 				source += ", " + describeExpiry(now, *s.Override)
 			}
 			if setting.Declared != "" && setting.Declared != setting.Value {
-				source += " (the endpoints declare " + setting.Declared + ")"
+				source += " (the endpoints declare " + oneLine(setting.Declared) + ")"
 			}
 			if setting.Name == "lb_policy" && s.Override.Policy != setting.Value {
 				source += " (replaces " + s.Override.Policy + " because of a request timeout)"
@@ -32,17 +33,34 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 		case source == client.SourceServer:
 			source = "EDS server"
 		}
-		t.addRow(strings.ReplaceAll(setting.Name, "_", "-"), setting.Value, source)
+		value := setting.Value
+		if setting.Name == headersSetting && value != "off" {
+			headers, value = strings.Split(value, "\n"), "see below"
+		}
+		t.addRow(strings.ReplaceAll(setting.Name, "_", "-"), value, source)
 	}
-	_, err := t.WriteTo(w)
+	if _, err := t.WriteTo(w); err != nil || len(headers) == 0 {
+		return err
+	}
+	// A header can be too long for a column.
+	text := "\nHeaders:\n"
+	for _, header := range headers {
+		text += "  " + client.Printable(header) + "\n"
+	}
+	_, err := io.WriteString(w, text)
 	return err
 }
+
+const headersSetting = "headers"
+
+// oneLine returns a setting's value with a bar between its lines.
+func oneLine(value string) string { return strings.ReplaceAll(value, "\n", " | ") }
 
 // describeHTTPSettings returns a phrase for each setting that is set, such as "sticky" or "request-timeout 2m0s".
 func describeHTTPSettings(s fleet.HTTPSettings) (phrases []string) {
 	for _, setting := range fleet.AllHTTPSettings() {
 		if value := setting.Get(s); value != "" {
-			phrases = append(phrases, strings.TrimSuffix(setting.Flag()+" "+value, " true"))
+			phrases = append(phrases, setting.Describe(value))
 		}
 	}
 	return phrases

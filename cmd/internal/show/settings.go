@@ -37,7 +37,8 @@ func writeSettingChanges(w io.Writer, p client.Preview) error {
 	for _, setting := range fleet.AllHTTPSettings() {
 		if change, changes := p.HTTPSettings[setting.Name]; changes {
 			// These are the effective values, so an empty one is the default whether or not an operator has set it.
-			change.Before, change.After = cmp.Or(change.Before, setting.Default()), cmp.Or(change.After, setting.Default())
+			change.Before = oneLine(cmp.Or(change.Before, setting.Default()))
+			change.After = oneLine(cmp.Or(change.After, setting.Default()))
 			err = errors.Join(err, writeSettingChange(w, setting.Name, &change))
 		}
 	}

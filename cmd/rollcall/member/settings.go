@@ -27,7 +27,13 @@ func addSettingFlags(fs *pflag.FlagSet) settingFlags {
 			flags[setting.Name] = func() string { return *text }
 		case fleet.SettingStatuses:
 			list := fs.StringSlice(setting.Flag(), nil, setting.Help+", such as 502,503")
-			flags[setting.Name] = func() string { return strings.Join(*list, ",") }
+			flags[setting.Name] = func() string { return strings.Join(*list, setting.Separator()) }
+		case fleet.SettingHeaders:
+			list := fs.StringArray(setting.Flag(), nil, setting.Help+"; repeat the flag for each `header`, such as 'X-Frame-Options: DENY'")
+			flags[setting.Name] = func() string { return strings.Join(*list, setting.Separator()) }
+		case fleet.SettingHost:
+			text := fs.String(setting.Flag(), "", setting.Help+", a `host` such as example.org")
+			flags[setting.Name] = func() string { return *text }
 		}
 	}
 	return flags

@@ -35,6 +35,7 @@ The settings are taken only from the command line, never from ROLLCALL_
 variables or the --config file.`,
 		Example: `  rollcall set reports
   rollcall set reports --request-timeout 2m --retry-on 502,503
+  rollcall set shop --compress --headers 'X-Frame-Options: DENY' --headers 'Server:'
   rollcall set admin --internal --wait`,
 		// This runs before the environment is read. Variables such as ROLLCALL_NEAR configure other commands on the same
 		// machine, and must not turn a query into a write.
@@ -72,10 +73,11 @@ variables or the --config file.`,
 
 func settingFlag(name string) string { return strings.ReplaceAll(name, "_", "-") }
 
-// flagText returns the value of a flag. The items of a list are separated by commas.
+// flagText returns the value of a setting's flag. Only HTTP settings are lists.
 func flagText(f *pflag.Flag) string {
 	if list, isList := f.Value.(pflag.SliceValue); isList {
-		return strings.Join(list.GetSlice(), ",")
+		setting, _ := fleet.FindHTTPSetting(f.Name)
+		return strings.Join(list.GetSlice(), setting.Separator())
 	}
 	return f.Value.String()
 }
@@ -84,13 +86,16 @@ func flagText(f *pflag.Flag) string {
 func addSetFlags(c *cobra.Command) {
 	fs := c.Flags()
 	for _, setting := range fleet.AllHTTPSettings() {
-		if setting.Kind == fleet.SettingStatuses {
+		switch setting.Kind {
+		case fleet.SettingStatuses:
 			fs.StringSlice(setting.Flag(), nil, setting.Help)
-			continue
-		}
-		fs.String(setting.Flag(), "", setting.Help)
-		if setting.Kind == fleet.SettingSwitch {
+		case fleet.SettingHeaders: // An array is not split at commas.
+			fs.StringArray(setting.Flag(), nil, setting.Help+"; repeat the flag for each `header`, which replaces the whole list")
+		case fleet.SettingSwitch:
+			fs.String(setting.Flag(), "", setting.Help)
 			fs.Lookup(setting.Flag()).NoOptDefVal = "true"
+		default:
+			fs.String(setting.Flag(), "", setting.Help)
 		}
 	}
 	fs.String("protocol", "", "protocol that Envoy uses to connect to the endpoints: http1, h2 or https")

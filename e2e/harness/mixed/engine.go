@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -40,11 +41,16 @@ func StartFakeEngine(t *testing.T) *FakeEngine {
 	return e
 }
 
-// Add reports a running application as a new container of the service, and returns the container's ID.
-func (e *FakeEngine) Add(service string, app *localfleet.Upstream) string {
+// Add reports a running application as a new container of the service, and returns the container's ID. moreLabels
+// alternates between names and values.
+func (e *FakeEngine) Add(service string, app *localfleet.Upstream, moreLabels ...string) string {
 	id, port := uuid.NewString(), strconv.Itoa(app.Port)
+	labels := map[string]string{"rollcall.service": service, "rollcall.port": port}
+	for label := range slices.Chunk(moreLabels, 2) {
+		labels[label[0]] = label[1]
+	}
 	e.docker.Add(id, "app-"+port, app.PID(), fakedocker.Object{
-		"Config":     fakedocker.Object{"Labels": map[string]string{"rollcall.service": service, "rollcall.port": port}},
+		"Config":     fakedocker.Object{"Labels": labels},
 		"HostConfig": fakedocker.Object{"NetworkMode": "host"},
 	})
 	e.docker.Publish("container", "start", id, nil)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -28,6 +29,8 @@ type declaredMeta struct {
 
 type declaredService struct {
 	override.SettingsJSON
+	// HeaderList replaces the field of the same JSON name in SettingsJSON, because a list is easier to edit.
+	HeaderList []string `json:"headers,omitempty"`
 	declaredMeta
 
 	Split *declaredSplit          `json:"split,omitempty"`
@@ -135,6 +138,9 @@ func (s *declaredService) add(o override.Override, v client.Override, host decla
 	switch {
 	case o.Kind() == override.KindSettings:
 		s.SettingsJSON, s.declaredMeta = o.JSON(), meta
+		if o.Headers != "" {
+			s.HeaderList = strings.Split(o.Headers, "\n")
+		}
 	case o.Kind() == override.KindSplit:
 		s.Split = &declaredSplit{*o.Split.JSON(), meta}
 	case o.Mode == override.Pin:

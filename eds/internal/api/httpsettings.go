@@ -17,8 +17,8 @@ import (
 )
 
 // settingText returns the JSON value of an HTTP setting as text. The API responds with strings, but also accepts true,
-// 503 and [502, 503].
-func settingText(v jsontext.Value) string {
+// 503, and lists such as [502, 503].
+func settingText(setting fleet.HTTPSetting, v jsontext.Value) string {
 	var items []jsontext.Value
 	if v.Kind() != '[' || json.Unmarshal(v, &items) != nil {
 		items = []jsontext.Value{v}
@@ -32,14 +32,14 @@ func settingText(v jsontext.Value) string {
 			texts[i] = string(item)
 		}
 	}
-	return strings.Join(texts, ",")
+	return strings.Join(texts, setting.Separator())
 }
 
 // patchHTTPSetting sets an operator's value for one HTTP setting, or removes it if v is null.
 func patchHTTPSetting(s *fleet.HTTPSettings, setting fleet.HTTPSetting, v jsontext.Value) (err error) {
 	var value string
 	if !isNull(v) {
-		if value, err = setting.Parse(settingText(v)); err != nil {
+		if value, err = setting.Parse(settingText(setting, v)); err != nil {
 			return fmt.Errorf("%s %w", setting.Name, err)
 		}
 	}
@@ -56,7 +56,7 @@ func takeHTTPSettings(body []byte) (declared fleet.HTTPSettings, rest []byte, er
 	before := len(fields)
 	for _, setting := range fleet.AllHTTPSettings() {
 		if v := fields[setting.Name]; v != nil && !isNull(v) {
-			if err := setting.Declare(&declared, settingText(v)); err != nil {
+			if err := setting.Declare(&declared, settingText(setting, v)); err != nil {
 				return declared, nil, fmt.Errorf("%s %w", setting.Name, err)
 			}
 		}

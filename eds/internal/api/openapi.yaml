@@ -2691,6 +2691,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingInput" }
         request_timeout: { $ref: "#/components/schemas/SettingInput" }
         retry_on: { $ref: "#/components/schemas/SettingInput" }
+        headers: { $ref: "#/components/schemas/SettingInput" }
+        compress: { $ref: "#/components/schemas/SettingInput" }
+        canonical_host: { $ref: "#/components/schemas/SettingInput" }
         instance: { type: string, maxLength: 200, description: Any string that changes each time the application starts. It prevents a delayed renewal from undoing a deregistration. Several instances of one service may share an address. }
     Registered:
       type: object
@@ -2900,6 +2903,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingValue" }
         request_timeout: { $ref: "#/components/schemas/SettingValue" }
         retry_on: { $ref: "#/components/schemas/SettingValue" }
+        headers: { $ref: "#/components/schemas/SettingValue" }
+        compress: { $ref: "#/components/schemas/SettingValue" }
+        canonical_host: { $ref: "#/components/schemas/SettingValue" }
         route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
@@ -3749,13 +3755,13 @@ components:
     SettingValue:
       type: string
       description: >-
-        The value of an HTTP setting. `strip_prefix`, `internal` and `sticky` are `true` or `false`. `request_timeout` is
-        a duration from 1ms to 24h, or `off`. `retry_on` lists up to 10 status codes from 400 to 599, as in `502,503`, or
-        is `off`.
+        The value of an HTTP setting. A switch such as `sticky` is `true` or `false`. The other settings can be `off`.
+        `request_timeout` is a duration from 1ms to 24h. `retry_on` lists up to 10 status codes from 400 to 599, as in
+        `502,503`. `headers` has one `Name: value` on each line. `canonical_host` is a host name.
 
     SettingInput:
       nullable: true
-      description: The value of an HTTP setting, as in SettingValue, or as a boolean, a number or a list of status codes.
+      description: The value of an HTTP setting, as in SettingValue, or as a boolean, a number, or a list of status codes or headers.
       anyOf: [{ type: string }, { type: boolean }, { type: integer }, { type: array, items: {} }]
 
     ServiceSettings:
@@ -3817,6 +3823,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingInput" }
         request_timeout: { $ref: "#/components/schemas/SettingInput" }
         retry_on: { $ref: "#/components/schemas/SettingInput" }
+        headers: { $ref: "#/components/schemas/SettingInput" }
+        compress: { $ref: "#/components/schemas/SettingInput" }
+        canonical_host: { $ref: "#/components/schemas/SettingInput" }
         expires_in:
           nullable: true
           allOf: [{ $ref: "#/components/schemas/Duration" }]
@@ -4028,6 +4037,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingValue" }
         request_timeout: { $ref: "#/components/schemas/SettingValue" }
         retry_on: { $ref: "#/components/schemas/SettingValue" }
+        headers: { $ref: "#/components/schemas/SettingValue" }
+        compress: { $ref: "#/components/schemas/SettingValue" }
+        canonical_host: { $ref: "#/components/schemas/SettingValue" }
         settings_note:
           type: string
           description: How the HTTP settings apply, if the route is split between services whose settings differ.
@@ -4108,6 +4120,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingValue" }
         request_timeout: { $ref: "#/components/schemas/SettingValue" }
         retry_on: { $ref: "#/components/schemas/SettingValue" }
+        headers: { $ref: "#/components/schemas/SettingValue" }
+        compress: { $ref: "#/components/schemas/SettingValue" }
+        canonical_host: { $ref: "#/components/schemas/SettingValue" }
         route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
@@ -4150,6 +4165,9 @@ components:
         sticky: { $ref: "#/components/schemas/SettingInput" }
         request_timeout: { $ref: "#/components/schemas/SettingInput" }
         retry_on: { $ref: "#/components/schemas/SettingInput" }
+        headers: { $ref: "#/components/schemas/SettingInput" }
+        compress: { $ref: "#/components/schemas/SettingInput" }
+        canonical_host: { $ref: "#/components/schemas/SettingInput" }
         reason: { type: string, description: The reason for the service's settings. }
         until: { type: string, format: date-time, description: When the override expires. An override that has already expired is skipped. }
         split:

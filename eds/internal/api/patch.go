@@ -121,6 +121,11 @@ func (p mergePatch) changesServing() bool {
 	return changesEndpoint || slices.ContainsFunc(override.SettingNames, isSet)
 }
 
+// changesExtraSetting reports whether p sets or removes a setting that a server of 0.4.0 does not know.
+func (p mergePatch) changesExtraSetting() bool {
+	return slices.ContainsFunc(fleet.AllHTTPSettings(), func(s fleet.HTTPSetting) bool { return s.Extra && p[s.Name] != nil })
+}
+
 // hasExpiry reports whether p sets or removes the override's expiry.
 func (p mergePatch) hasExpiry() bool { return p["expires_in"] != nil }
 

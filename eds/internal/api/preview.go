@@ -125,7 +125,7 @@ func findReplacedOverride(actor string, edits []override.Edit, before, after ove
 	for _, e := range edits {
 		was, next := before.effectiveOverride(e.Key), after.effectiveOverride(e.Key)
 		isByOther := was != nil && was.Actor != actor
-		if isByOther && (next == nil || next.Stamp != was.Stamp) {
+		if isByOther && (next == nil || next.ETag() != was.ETag()) {
 			return new(viewOverride(*was))
 		}
 	}

@@ -33,7 +33,13 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written, before: before})
+	acked := a.waitAcked(w, r, opts, committedWrite{
+		keys:    []override.Key{k},
+		written: written,
+		before:  before,
+
+		ignoresExtraSettings: !p.changesExtraSetting(),
+	})
 	a.setServiceETag(w, r, name)
 	return a.writeService(w, r, name, acked)
 }

@@ -57,6 +57,8 @@ type committedWrite struct {
 	// The service as it was before the write.
 	before  registry.Service
 	removes bool // Wait for the endpoints to leave service, even if the Snapshot still serves them.
+	// The write concerns none of the service's extra settings, so it does not wait for an EDS server that lacks them.
+	ignoresExtraSettings bool
 }
 
 // maxConcurrentWaits limits how many services and routes one write waits for in parallel.
@@ -112,12 +114,17 @@ func (a *apiHandler) waitAcked(
 func (a *apiHandler) stampsOf(write committedWrite) (stamps map[string]replica.Stamp, replaced bool) {
 	stamps = make(map[string]replica.Stamp)
 	for i, k := range write.keys {
-		stamp, _ := a.Overrides.StampOf(k.ID())
-		if written := write.written[i].Stamp; !written.IsZero() && stamp != written {
+		if written := write.written[i]; !written.Stamp.IsZero() && a.Overrides.Newest(k).ETag() != written.ETag() {
 			return nil, true
 		}
-		if !stamp.IsZero() {
-			stamps[k.ID()] = stamp
+		records := k.RecordKeys()
+		if write.ignoresExtraSettings {
+			records = []override.Key{k}
+		}
+		for _, record := range records {
+			if stamp, _ := a.Overrides.StampOf(record.ID()); !stamp.IsZero() {
+				stamps[record.ID()] = stamp
+			}
 		}
 	}
 	return stamps, false

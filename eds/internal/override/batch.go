@@ -63,7 +63,7 @@ func (b *batch) etag(service string) etag {
 
 // create stamps, validates and stores an override that is made at this server.
 func (b *batch) create(o Override) (Override, error) {
-	o.Stamp = b.clock.Next(b.now)
+	o.Stamp, o.extraStamp = b.clock.Next(b.now), replica.Stamp{}
 	if o.Since.IsZero() {
 		o.Since = WallTime(b.now)
 	}
@@ -152,7 +152,7 @@ func (b *batch) save() error {
 				}
 				continue
 			}
-			change.Override = change.withPortableReason()
+			change.Override = change.withPortableReason().withExtrasInMap()
 			v, err := json.Marshal(change.record)
 			if err != nil {
 				return err

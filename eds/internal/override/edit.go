@@ -82,7 +82,7 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 //	a revocation     yes               A tombstone
 //	an override      either            That override
 func (b *batch) edit(e Edit) (Override, error) {
-	prev := b.get(e.Key)
+	prev := lookup(b.get, e.Key)
 	if err := e.checkPrecondition(b, prev); err != nil {
 		return Override{}, err
 	}
@@ -93,7 +93,11 @@ func (b *batch) edit(e Edit) (Override, error) {
 	o, err := e.Change(current, prev.active)
 	switch {
 	case errors.Is(err, ErrUnchanged) && prev.active:
-		b.recordRepetition(prev, e.Actor)
+		for _, k := range e.Key.RecordKeys() {
+			if r := b.get(k); r.active {
+				b.recordRepetition(r, e.Actor)
+			}
+		}
 		return Override{}, err
 	case err != nil:
 		return Override{}, err
@@ -112,6 +116,9 @@ func (b *batch) edit(e Edit) (Override, error) {
 	o.Reason = cmp.Or(e.Reason, o.Reason)
 	if e.SetOwner {
 		o.Owner = e.Actor
+	}
+	if o.Kind() == KindSettings {
+		return b.createSettings(o)
 	}
 	return b.create(o)
 }

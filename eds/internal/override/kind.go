@@ -46,7 +46,7 @@ func (k Key) Kind() Kind {
 		return KindList
 	case k.Service == "":
 		return KindSelection
-	case k.Endpoint == SettingsKey:
+	case k.Endpoint == SettingsKey, k.Endpoint == extraSettingsKey:
 		return KindSettings
 	case k.Endpoint == SplitKey:
 		return KindSplit
@@ -66,7 +66,7 @@ func (o Override) usedFields() fieldGroups {
 	return fieldGroups{
 		endpoint: o.State != "" || o.Weight != 0 || len(o.Tags) > 0,
 		list:     o.Mode != "" || len(o.Endpoints) > 0,
-		settings: o.ServiceSettings != ServiceSettings{},
+		settings: o.ServiceSettings != ServiceSettings{} || len(o.Extra) > 0,
 		split:    o.Split != nil,
 		route:    len(o.To) > 0,
 	}
@@ -89,7 +89,7 @@ func (k Kind) check(o Override) error {
 		err = o.checkList()
 	case KindSettings:
 		has.settings = false
-		err = o.ServiceSettings.check()
+		err = o.checkSettings()
 	case KindSplit:
 		has.split = false
 		err = o.checkSplit()

@@ -121,14 +121,15 @@ func (o Override) Version() (id string, stamp replica.Stamp) { return o.ID, o.St
 // Length implements antientropy.Record. It estimates the size of o's JSON in bytes, from typical sizes of the fixed
 // fields, of an endpoint, and of a tag or target.
 func (o Override) Length() int {
-	return 300 + len(o.Reason) + 160*len(o.Endpoints) + 64*(len(o.Tags)+len(o.To))
+	textBytes := len(o.Reason) + len(o.Headers) + o.unknownSettingsBytes()
+	return 300 + textBytes + 160*len(o.Endpoints) + 64*(len(o.Tags)+len(o.To))
 }
 
 // Encode encodes overrides for another server.
 func Encode(list []Override) ([]byte, error) {
 	sent := make([]Override, len(list))
 	for i, o := range list {
-		sent[i] = o.withPortableReason().withSettingsMarker()
+		sent[i] = o.withPortableReason().withExtrasInMap().withSettingsMarker()
 	}
 	return json.Marshal(sent)
 }
@@ -160,6 +161,8 @@ func decode(b []byte) (o Override, err error) {
 	if o.Stamp.Wall <= 0 {
 		return o, errors.New("it has no stamp")
 	}
-	o = o.withExactReason().withoutSettingsMarker()
+	if o, err = o.withExactReason().withoutSettingsMarker().withExtrasInFields(); err != nil {
+		return o, err
+	}
 	return o, o.Check()
 }

@@ -85,7 +85,7 @@ func (k Key) Name() string {
 	case KindEndpoint:
 		return fmt.Sprintf("host %s of service %q", k.Endpoint, k.Service)
 	default:
-		return fmt.Sprintf("%s of service %q", k.Endpoint, k.Service)
+		return fmt.Sprintf("%s of service %q", k.Visible().Endpoint, k.Service)
 	}
 }
 
@@ -99,7 +99,7 @@ func (k Key) Attr() slog.Attr {
 	case KindList:
 		return slog.String("service", k.Service)
 	default:
-		return slog.GroupAttrs("", slog.String("service", k.Service), slog.String("endpoint", k.Endpoint))
+		return slog.GroupAttrs("", slog.String("service", k.Service), slog.String("endpoint", k.Visible().Endpoint))
 	}
 }
 
@@ -108,7 +108,7 @@ func (k Key) Attr() slog.Attr {
 func (k Key) NeedsExtendedFormat() bool { return k.Kind() != KindEndpoint && k.Kind() != KindList }
 
 // Override is an operator's instruction that takes precedence over what rollcall observes. Its Kind determines which
-// fields are used. Do not modify Endpoints, Tags, To or Split once the override is in a Store.
+// fields are used. Do not modify Endpoints, Tags, Extra, To or Split once the override is in a Store.
 type Override struct {
 	Key
 	ID      string        `json:"-"`                 // Key.ID, filled in by the Store.
@@ -126,6 +126,8 @@ type Override struct {
 	Tags map[string]string `json:"Tags,omitempty"`
 
 	ServiceSettings // For KindSettings. At least one setting is set.
+	// The extra settings by name (see extra.go). In memory, it holds only those that this release does not know.
+	Extra map[string]string `json:"Extra,omitempty"`
 
 	To []Target `json:"To,omitempty"` // The targets of a route, sorted by service.
 
@@ -152,6 +154,9 @@ type Override struct {
 
 	deadline  time.Time // The end of For on the monotonic clock. See startClocks.
 	rampStart time.Time // When the ramp was created, on the monotonic clock.
+
+	// The stamp of the extra settings, if they were joined with the service's other settings. Otherwise zero.
+	extraStamp replica.Stamp
 }
 
 // Endpoint is an endpoint in a manual list.
@@ -182,7 +187,18 @@ func TargetWeights(to []Target) map[string]uint32 {
 func (o Override) IsDeclared() bool { return o.Owner != "" && o.Owner == o.Actor && !o.Revoked }
 
 // ETag returns the strong ETag of o.
-func (o Override) ETag() string { return o.Stamp.String() }
+func (o Override) ETag() string {
+	if !o.extraStamp.IsZero() {
+		return o.Stamp.String() + "-" + o.extraStamp.String()
+	}
+	return o.Stamp.String()
+}
+
+// IsSameVersion reports whether o and other, which have the same key, result from the same writes and are at the same
+// step of a ramp.
+func (o Override) IsSameVersion(other Override) bool {
+	return o.Stamp == other.Stamp && o.extraStamp == other.extraStamp && o.Step == other.Step
+}
 
 // HasEffect reports whether o sets an endpoint's state, weight or tags, a service setting, or a split. It ignores
 // manual lists and routes.

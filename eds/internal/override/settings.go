@@ -17,7 +17,7 @@ import (
 
 // ServiceSettings are the settings that an operator can apply to a whole service. A zero field is not set.
 //
-// An HTTP setting needs only its definition in package fleet, its effect, and entries in openapi.yaml.
+// An HTTP setting needs only its definition in package fleet, and its effect in package routing.
 //
 // To add another kind of setting, extend each type and most functions in this file. TestEachSettingIsKnownEverywhere
 // reports the ones that you missed. Outside the server, a setting also needs:
@@ -204,8 +204,7 @@ func (s ServiceSettings) Describe() string {
 	}
 	for _, setting := range fleet.AllHTTPSettings() {
 		if value := setting.Get(s.HTTPSettings); value != "" {
-			// A boolean setting that is on is shown as only its name.
-			parts = append(parts, strings.TrimSuffix(setting.Flag()+" "+value, " true"))
+			parts = append(parts, setting.Describe(value))
 		}
 	}
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
@@ -244,8 +243,6 @@ func (s ServiceSettings) check() error {
 	isWarmupInRange := s.Warmup >= time.Second && s.Warmup <= MaxWarmup
 	isApertureInRange := s.Aperture >= MinAperture && s.Aperture <= MaxAperture
 	switch {
-	case s == ServiceSettings{}:
-		return fmt.Errorf("nothing is set: want %s", joinSettingNames("or"))
 	case s.Protocol != "" && !isKnownProtocol:
 		return fmt.Errorf("protocol is %.100q: want %s, %s or %s", s.Protocol, HTTP1, HTTP2, HTTPS)
 	case s.Policy != "" && !slices.Contains(policies, s.Policy):

@@ -216,7 +216,10 @@ func readRecord(k, v []byte, self uuid.UUID) (record, error) {
 	if r.Stamp.IsZero() { // The record was written by a version without stamps.
 		r.Stamp = replica.Stamp{Wall: max(r.Since.UnixMilli(), 1), Server: self}
 	}
-	r.Override = r.withExactReason()
+	var err error
+	if r.Override, err = r.withExactReason().withExtrasInFields(); err != nil {
+		return r, err
+	}
 	return r, r.Check()
 }
 
@@ -247,6 +250,9 @@ func (s *Store) put(r record) {
 	s.remove(r.Key)
 	s.records.Put(r.Key, r)
 	s.byID[r.ID] = r.Key
+	if r.isExtra() {
+		s.byID[r.Visible().ID()] = r.Visible()
+	}
 	if r.active && r.hasRamp() {
 		s.ramps[r.Key] = true
 	}
@@ -266,6 +272,13 @@ func (s *Store) remove(k Key) {
 		s.updateTotals(r, -1)
 		delete(s.byID, r.ID)
 		delete(s.ramps, k)
+	}
+	if k.Kind() == KindSettings { // The ID that users know is valid while either record exists.
+		visible := k.Visible()
+		s.byID[visible.ID()] = visible
+		if lookup(s.records.Get, visible).Stamp.IsZero() {
+			delete(s.byID, visible.ID())
+		}
 	}
 }
 
@@ -309,10 +322,15 @@ func (s *Store) sort() {
 	}
 }
 
-// applyChanges returns a copy of sorted in which each changed key has its current override from lookup, or is left out
-// if that is not active.
-func applyChanges(sorted []Override, changed iter.Seq[Key], lookup func(Key) record) []Override {
-	keys := slices.SortedFunc(changed, Key.Compare)
+// applyChanges returns a copy of sorted in which each changed key has its current override, or is left out if that is
+// not active. get returns the record for a key.
+func applyChanges(sorted []Override, changed iter.Seq[Key], get func(Key) record) []Override {
+	var keys []Key
+	for k := range changed {
+		keys = append(keys, k.Visible())
+	}
+	slices.SortFunc(keys, Key.Compare)
+	keys = slices.Compact(keys)
 	list := make([]Override, 0, len(sorted)+len(keys))
 	for _, k := range keys {
 		i, found := slices.BinarySearchFunc(sorted, k, func(o Override, k Key) int { return o.Compare(k) })
@@ -321,7 +339,7 @@ func applyChanges(sorted []Override, changed iter.Seq[Key], lookup func(Key) rec
 		if found {
 			sorted = sorted[1:]
 		}
-		if r := lookup(k); r.active {
+		if r := lookup(get, k); r.active {
 			list = append(list, r.Override)
 		}
 	}
@@ -333,11 +351,11 @@ func (s *Store) Get(id string) (Override, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	k, ok := s.byID[id]
-	r := s.records.Get(k)
-	return r.Override, ok && r.active
+	r := lookup(s.records.Get, k)
+	return r.Override, ok && r.active && !k.isExtra()
 }
 
-// StampOf returns the stamp of the latest override with the given ID, active or not, and a revision that includes it.
+// StampOf returns the stamp of the record with the given ID, active or not, and a revision that includes it.
 // The stamp is zero if the ID is unknown.
 func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 	s.mu.RLock()
@@ -349,7 +367,7 @@ func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 func (s *Store) Newest(k Key) Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.records.Get(k).Override
+	return lookup(s.records.Get, k).Override
 }
 
 // Changed is signaled when the result of Active has changed. Signals are coalesced.

@@ -158,8 +158,7 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 	if so.byID == nil {
 		so.byID, so.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
 	}
-	// Walk the old and the new list together. The Endpoint field names an override's target, Stamp identifies the
-	// write that made it, and Step changes as a gradual traffic shift advances.
+	// Walk the old and the new list together. The Endpoint field names an override's target.
 	old := so.indexed
 	for i := range overrides {
 		o := &overrides[i]
@@ -168,7 +167,7 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 			old = old[1:]
 		}
 		if len(old) > 0 && old[0].Endpoint == o.Endpoint {
-			kept := old[0].Stamp == o.Stamp && old[0].Step == o.Step
+			kept := old[0].IsSameVersion(*o)
 			old = old[1:]
 			if kept {
 				continue
@@ -257,7 +256,7 @@ func (so *serviceOverrides) isBuiltFrom(overrides []override.Override) bool {
 // sameOverrides reports whether two lists of overrides for the same service are equal.
 func sameOverrides(a, b []override.Override) bool {
 	return slicediff.Same(a, b) || slices.EqualFunc(a, b, func(a, b override.Override) bool {
-		return a.Endpoint == b.Endpoint && a.Stamp == b.Stamp && a.Step == b.Step
+		return a.Endpoint == b.Endpoint && a.IsSameVersion(b)
 	})
 }
 

@@ -56,10 +56,10 @@ type Rule struct {
 	IsAbandoned bool
 
 	// Settings holds the HTTP settings that apply to all requests of the route. The route is internal or sticky only if
-	// all of its services are.
+	// all of its services are. CanonicalHost is set only if the route redirects there.
 	Settings     fleet.HTTPSettings
 	Sticky       []string // The services in To that have sticky sessions.
-	SettingsNote string   // Explains how the settings apply if the services in To differ.
+	SettingsNote string   // Explains how the settings apply if the services in To differ, or why one does not.
 }
 
 // OperatorRule converts a route override to a Rule.

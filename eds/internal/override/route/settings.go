@@ -30,6 +30,7 @@ func (t *Table) applySettings(services []Service) {
 	}
 	if t.Public != nil {
 		t.Public.Rules = settings.publicRules(t.Public.Rules)
+		resolveRedirects(t.Public.Rules)
 	}
 	for i := range t.Rules {
 		r := &t.Rules[i]
@@ -41,6 +42,7 @@ func (t *Table) applySettings(services []Service) {
 			r.PublicRejection = ""
 		}
 	}
+	resolveRedirects(t.Rules)
 }
 
 // HasTimeout reports whether any route to a service has a request timeout, which in a split route may be that of another
@@ -71,8 +73,8 @@ func (settings settingsByService) publicRules(rules []Rule) (public []Rule) {
 	return public
 }
 
-// applyTo sets the fields of r that derive from its services' settings. Envoy strips a prefix, times out and retries
-// for a whole route, so a split route takes those settings from the service that gets most of its requests.
+// applyTo sets the fields of r that derive from its services' settings. Envoy applies most settings to a whole
+// route, so a split route takes them from the service that gets most of its requests.
 func (settings settingsByService) applyTo(r *Rule) {
 	largest := r.To[0]
 	for _, to := range r.To {
@@ -102,6 +104,9 @@ func (settings settingsByService) applyTo(r *Rule) {
 			strings.Join(r.Sticky, ", "))
 	}
 	r.SettingsNote = strings.Join(notes, "; ")
+	if r.Source == ServiceName { // These settings are for sites, and a service's own name is for other services.
+		r.Settings.Headers, r.Settings.Compress, r.Settings.CanonicalHost = "", "", ""
+	}
 }
 
 // routeWide returns the settings that Envoy cannot apply to each service of a route separately.

@@ -95,7 +95,7 @@ func diffOverrides(was, current []override.Override, at time.Time) []pendingEven
 	var pending []pendingEvent
 	slicediff.Sorted(was, current, func(a, b *override.Override) int { return a.Compare(b.Key) },
 		func(a, b *override.Override) {
-			change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
+			change := changeOf(a, b, func() bool { return a.IsSameVersion(*b) })
 			if change == Removed && !a.IsActive(at) {
 				change = Expired
 			}

@@ -3,80 +3,27 @@ package routing
 import (
 	"slices"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
-	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// stripPrefix returns routes that remove prefix from the path. Each route is needed twice, because a single rewrite
-// would turn /docs/x into //x, or /docs into an empty path. A regular expression could do both, but Envoy rejects long
-// ones.
-func stripPrefix(routes []*routev3.Route, prefix string) []*routev3.Route {
-	var below []*routev3.Route
-	for _, exact := range routes {
-		exact.GetRoute().PrefixRewrite = "/"
-		exact.RequestHeadersToAdd = []*corev3.HeaderValueOption{{
-			Header:       &corev3.HeaderValue{Key: "x-forwarded-prefix", Value: prefix},
-			AppendAction: corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD,
-		}}
-		withSlash := proto.CloneOf(exact)
-		withSlash.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: prefix + "/"}
-		below = append(below, withSlash)
+// routesOf returns the Envoy routes for a rule, with its HTTP settings applied.
+//
+// The effect of each setting is in a file named setting_NAME.go. An effect adds to a route's lists and maps and never
+// replaces them, so that it cannot undo another. "internal" has no such file, because package route leaves the whole rule
+// out.
+func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
+	if r.Settings.CanonicalHost != "" {
+		return []*routev3.Route{redirectRoute(r)}
 	}
-	return append(below, routes...)
-}
-
-// returningCallerRoutes returns the routes that send a caller back to the service whose cookie it has, if a split route
-// has a sticky service. Without them, the route would choose the service anew for each request. Sticky services come
-// first, so that a caller with several cookies keeps its session.
-func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route) {
-	if len(r.To) == 1 || len(r.Sticky) == 0 {
-		return nil
+	routes := append(bld.returningCallerRoutes(r), bld.routesByMethod(r)...)
+	for _, envoyRoute := range routes {
+		setTimeout(envoyRoute, r.Settings)
+		setResponseHeaders(envoyRoute, r.Settings)
+		bld.compress(envoyRoute, r.Settings)
 	}
-	services := slices.Clone(r.Sticky)
-	for _, target := range r.To {
-		if !slices.Contains(r.Sticky, target.Service) {
-			services = append(services, target.Service)
-		}
-	}
-	for _, service := range services {
-		hasCookie := envoyconfig.HeaderMatcher("cookie", &matcherv3.StringMatcher{
-			MatchPattern: &matcherv3.StringMatcher_Contains{Contains: envoyconfig.SessionCookie(service) + "="},
-		})
-		r.To = []route.Target{{Service: service, Weight: 1}}
-		for _, envoyRoute := range bld.routesByMethod(r) {
-			envoyRoute.Match.Headers = append(envoyRoute.Match.Headers, hasCookie)
-			routes = append(routes, envoyRoute)
-		}
-	}
-	return routes
-}
-
-// makeSticky turns on sticky sessions in an Envoy route for the given services. The other services of a split then get
-// a cookie that selects no endpoint. Without it, Envoy would choose a service again for each of their callers'
-// requests, so every caller would eventually reach a sticky service and stay there.
-func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
-	action := envoyRoute.GetRoute()
-	if slices.Contains(services, action.GetCluster()) {
-		envoyRoute.TypedPerFilterConfig = bld.StickySession(action.GetCluster())
-	}
-	for _, share := range action.GetWeightedClusters().GetClusters() {
-		if slices.Contains(services, share.GetName()) {
-			share.TypedPerFilterConfig = bld.StickySession(share.GetName())
-		} else if len(services) > 0 {
-			share.ResponseHeadersToAdd = []*corev3.HeaderValueOption{{
-				Header: &corev3.HeaderValue{
-					Key:   "set-cookie",
-					Value: envoyconfig.SessionCookie(share.GetName()) + "=any; Path=/; HttpOnly",
-				},
-				AppendAction: corev3.HeaderValueOption_APPEND_IF_EXISTS_OR_ADD,
-			}}
-		}
-	}
+	return stripPrefix(routes, r)
 }
 
 // markRouteSettings records for each service whether a route to it has a timeout or retries, because its cluster

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
@@ -113,30 +112,17 @@ func (bld *builder) validateRule(r route.Rule) error {
 	if weights == 0 || weights > math.MaxUint32 {
 		return fmt.Errorf("the weights of its services add up to %d: want 1 to %d", weights, math.MaxUint32)
 	}
-	return nil
-}
-
-// routesOf returns the Envoy routes for a rule.
-func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
-	routes := append(bld.returningCallerRoutes(r), bld.routesByMethod(r)...)
-	if r.Settings.StripsPrefix() && r.Prefix != "/" {
-		return stripPrefix(routes, r.Prefix)
-	}
-	return routes
+	return r.Settings.Check()
 }
 
 // routesByMethod returns a route for each group of HTTP methods that has its own retry policy.
 func (bld *builder) routesByMethod(r route.Rule) []*routev3.Route {
-	// The cluster name is left empty, because setTargets sets it.
-	routes := bld.RoutesRetryingOn("", r.Settings.RetryStatuses())
+	routes := bld.routesRetryingOn(r.Settings.RetryStatuses())
 	for _, envoyRoute := range routes {
-		if r.Prefix != "/" {
-			envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
-		}
+		restrictToPrefix(envoyRoute, r.Prefix)
 		action := envoyRoute.GetRoute()
 		setTargets(action, r.To)
 		bld.makeSticky(envoyRoute, r.Sticky)
-		action.Timeout = durationpb.New(r.Settings.Timeout())
 		action.RetryPolicy.HostSelectionRetryMaxAttempts = retryHostAttempts
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
 			// Only ring_hash and maglev use this.
@@ -144,6 +130,13 @@ func (bld *builder) routesByMethod(r route.Rule) []*routev3.Route {
 		}}}
 	}
 	return routes
+}
+
+// restrictToPrefix makes a route for all paths match only a prefix, in whole segments.
+func restrictToPrefix(envoyRoute *routev3.Route, prefix string) {
+	if prefix != "/" {
+		envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: prefix}
+	}
 }
 
 // setTargets points a route action at one service, or at several by weight.

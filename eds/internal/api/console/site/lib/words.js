@@ -1,5 +1,7 @@
 // Words and numbers for people: ages, moments with their offset, what a state means.
 
+import { describeSetting, httpSettings } from './httpsettings.js'
+
 const units = [['d', 86400], ['h', 3600], ['m', 60], ['s', 1]]
 
 // age says how long ago a moment was, or how far ahead it is: 12s, 3m, 2h 5m.
@@ -156,8 +158,7 @@ const selectorOf = (selector) => Object.keys(selector).sort().map((name) => `${n
 export const ofProcess = (o) => /^[0-9a-f]{8}-/.test(o.host ?? '')
 
 // httpSettingsOf lists the HTTP settings of an override or a route, such as 'sticky' and 'request-timeout 2m0s'.
-export const httpSettingsOf = (o) => ['strip_prefix', 'internal', 'sticky', 'request_timeout', 'retry_on']
-  .filter((name) => o[name]).map((name) => name.replace('_', '-') + (o[name] === 'true' ? '' : ' ' + o[name]))
+export const httpSettingsOf = (o) => httpSettings.filter(({ name }) => o[name]).map((setting) => describeSetting(setting, o[setting.name]))
 
 // overrideOf says what an override does.
 export function overrideOf(o) {

@@ -2,6 +2,7 @@
 
 import { get, servicePath } from '../lib/api.js'
 import { h } from '../lib/dom.js'
+import { httpSettings } from '../lib/httpsettings.js'
 import { age } from '../lib/words.js'
 import { commandOf } from './commands.js'
 import { opened, plan } from './plan.js'
@@ -19,6 +20,9 @@ import { opened, plan } from './plan.js'
 
 /** @param {string} name */
 const flagOf = (name) => name.replaceAll('_', '-')
+
+/** hasLines reports whether a setting's value has one item on each line. @param {string} name */
+const hasLines = (name) => httpSettings.some((setting) => setting.name === name && setting.hasLines)
 
 /** hintOf says what applies while a field is empty. @param {Setting} setting */
 function hintOf({ value, source, declared, agree, of }) {
@@ -57,8 +61,8 @@ export async function editSettings(app, service) {
     does: () => 'Save',
     end: until ? [until, `${age(Date.now(), until)} (unchanged)`] : undefined,
     fields: (_, set) => [
-      h('p', {}, 'A value overrides what the endpoints declare. Empty a field to remove its override.'),
-      form.settings.map((setting) => h('label', { key: setting.name }, flagOf(setting.name), h('input', {
+      h('p', {}, 'A value overrides what the endpoints declare. Empty a field to remove its override. Write one header on each line, such as X-Frame-Options: DENY.'),
+      form.settings.map((setting) => h('label', { key: setting.name }, flagOf(setting.name), h(hasLines(setting.name) ? 'textarea' : 'input', {
         value: form.values[setting.name],
         placeholder: hintOf(setting),
         oninput: (/** @type {{ target: HTMLInputElement }} */ e) => set({ values: { ...form.values, [setting.name]: e.target.value } }),
@@ -71,7 +75,7 @@ export async function editSettings(app, service) {
       return [{ method: 'PATCH', path: servicePath(service), body, match: form.seen }]
     },
     command: () => {
-      const flags = changesOf(form).map(({ name, value }) => `--${flagOf(name)}=${value ?? 'auto'}`)
+      const flags = changesOf(form).flatMap(({ name, value }) => (value ?? 'auto').split('\n').map((item) => `--${flagOf(name)}=${item}`))
       return commandOf({ ...form, end: form.end || 'forever' }, ['set', service, ...flags], !keepsExpiry())
     },
   }, form)

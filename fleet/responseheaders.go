@@ -1,0 +1,105 @@
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The limits of the setting "headers". Envoy accepts values of up to 16 KiB, in which each percent sign is doubled.
+const (
+	maxHeadersBytes = 8 << 10
+	maxHeaders      = 50
+)
+
+// ResponseHeaders returns the name and value of each header that replaces the application's. An empty value means that
+// the header is removed.
+func (s HTTPSettings) ResponseHeaders() iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for line := range strings.Lines(s.Headers) {
+			name, value, isHeader := strings.Cut(line, ":")
+			if isHeader && !yield(name, strings.TrimSpace(value)) {
+				return
+			}
+		}
+	}
+}
+
+// parseHeaders validates a list of headers, one on each line. Names and values keep their spelling. Only blank lines and
+// the space around a name or a value are dropped.
+func parseHeaders(text string) (string, error) {
+	var lines []string
+	seen := make(map[string]bool)
+	for line := range strings.Lines(text) {
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
+		name, value, hasColon := strings.Cut(line, ":")
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if !hasColon {
+			return "", errors.New(`want "Name: value" for each header, "Name:" to remove one, or off`)
+		}
+		if err := checkHeader(name, value); err != nil {
+			return "", err
+		}
+		if seen[strings.ToLower(name)] {
+			return "", fmt.Errorf("the header %.60s is given twice: give it once, with commas between its values", name)
+		}
+		if len(lines) == maxHeaders {
+			return "", fmt.Errorf("want at most %d headers", maxHeaders)
+		}
+		seen[strings.ToLower(name)] = true
+		lines = append(lines, strings.TrimSpace(name+": "+value))
+	}
+	canonical := strings.Join(lines, "\n")
+	switch {
+	case canonical == "":
+		return "", errors.New(`want at least one header, such as "X-Frame-Options: DENY", or off`)
+	case len(canonical) > maxHeadersBytes:
+		return "", fmt.Errorf("the headers take %d bytes: want at most %d", len(canonical), maxHeadersBytes)
+	}
+	return canonical, nil
+}
+
+func checkHeader(name, value string) error {
+	if name == "" || strings.ContainsFunc(name, isInvalidHeaderNameChar) {
+		return fmt.Errorf("%.60q is not a header name: want letters, digits and hyphens before the colon", name)
+	}
+	if reason := whyReserved(strings.ToLower(name)); reason != "" {
+		return fmt.Errorf("the header %.60s cannot be set or removed, because %s", name, reason)
+	}
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if !utf8.ValidString(value) || strings.ContainsFunc(value, isUnprintable) {
+		return fmt.Errorf("the value of %.60s has a tab or another unprintable character: leave it out", name)
+	}
+	return nil
+}
+
+// isInvalidHeaderNameChar reports whether RFC 9110 forbids r in a token.
+func isInvalidHeaderNameChar(r rune) bool {
+	return !isAlphanumeric(r) && !strings.ContainsRune("!#$%&'*+-.^_`|~", r)
+}
+
+// whyReserved returns why a fixed value for a header would break responses, or "" if it would not. name is in lower
+// case.
+func whyReserved(name string) string {
+	switch name {
+	case "connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade":
+		return "it controls the connection"
+	case "content-length", "content-encoding", "content-range":
+		return "it must match each response's body"
+	case "set-cookie":
+		return "logins and sticky sessions depend on it"
+	case "location":
+		return "every redirect would lead to the same place"
+	case "host":
+		return "it belongs in requests"
+	}
+	if strings.HasPrefix(name, "sec-websocket-") || strings.HasPrefix(name, "grpc-") {
+		return "WebSockets or gRPC depend on it"
+	}
+	return ""
+}
