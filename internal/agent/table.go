@@ -368,7 +368,7 @@ func (t *endpointTable) buildEntry(ep *localEndpoint) (agentproto.Entry, error) 
 			return isOwnMachineTag || isOwnContainerTag
 		})
 		if meta, err = fleet.Encode(m); err != nil {
-			return agentproto.Entry{}, err
+			return agentproto.Entry{}, ep.ExplainSize(err)
 		}
 	}
 	e := agentproto.Entry{Addr: m.Endpoint.Addr, Instance: ep.instance(), Meta: meta}

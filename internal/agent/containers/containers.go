@@ -63,7 +63,8 @@ type Endpoint struct {
 	// Warning describes a mistake in the labels that does not prevent the registration. It is usually empty.
 	Warning string
 
-	forwarding forwarding
+	forwarding   forwarding
+	shrinkAdvice string // See ExplainSize.
 }
 
 // ID returns the ID of the endpoint's container.

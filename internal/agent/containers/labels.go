@@ -147,6 +147,8 @@ func endpointsFromLabels(c *container, m machineNetwork) (endpoints []Endpoint, 
 		var e Endpoint
 		if err == nil {
 			e, err = spec.endpoint(c, m)
+			e.shrinkAdvice = shrinkAdvice(spec.Service, section, services[section])
+			err = e.ExplainSize(err)
 		}
 		if err != nil {
 			refused = append(refused, Refusal{

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 func TestLabelsDeclareHTTPSettings(t *testing.T) {
@@ -34,6 +35,43 @@ func TestProtocolLabelHTTP1H2MeansH2WithAWarning(t *testing.T) {
 		}
 		if e := endpoints[0]; e.Member.Protocol != fleet.ProtocolH2 || (e.Warning != "") != wantWarning {
 			t.Errorf("%s results in the protocol %q and the warning %q", value, e.Member.Protocol, e.Warning)
+		}
+	}
+}
+
+func TestHeadersLabelHasOneHeaderOnEachLine(t *testing.T) {
+	endpoints, refused := endpointsFromLabels(recordedContainer(t, "published", "rollcall.service=shop",
+		"rollcall.headers=Cache-Control: public, max-age=60\r\nServer:\r\n", "rollcall.compress=true"), home)
+	want := fleet.HTTPSettings{Headers: "Cache-Control: public, max-age=60\nServer:", Compress: "true"}
+	if len(endpoints) != 1 || endpoints[0].Member.Settings != want {
+		t.Errorf("got %+v, and the refusals %+v", endpoints, refused)
+	}
+	_, refused = endpointsFromLabels(recordedContainer(t, "published", "rollcall.service=shop", "rollcall.headers=Set-Cookie:"), home)
+	if len(refused) != 1 || !strings.Contains(refused[0].Reason, "the header Set-Cookie cannot be set or removed") {
+		t.Errorf("the refusals are %+v", refused)
+	}
+}
+
+func TestRefusalOfOversizedLabelsNamesTheLargestAndItsCommand(t *testing.T) {
+	long := strings.Repeat("x", 60)
+	var hosts, tags []string
+	for _, letter := range strings.Split("abcdefg", "") {
+		hosts = append(hosts, letter+long+".example.org")
+		tags = append(tags, "rollcall.tag."+letter+"="+long)
+	}
+	for want, labels := range map[string][]string{
+		"the largest label is rollcall.headers, with 485 bytes: remove it, and use rollcall set shop --headers 'NAME: VALUE'": {
+			"rollcall.route=example.org", "rollcall.headers=CSP: " + strings.Repeat(long, 8),
+		},
+		"the largest label is rollcall.route, with 517 bytes: remove it, and use rollcall route set HOST shop": {
+			"rollcall.route=" + strings.Join(hosts, ","), "rollcall.headers=Server:",
+		},
+		"the largest label is rollcall.tag.a, with 60 bytes: shorten it, or replace rollcall.compress with rollcall set shop --compress": append(
+			tags, "rollcall.compress=true"),
+	} {
+		_, refused := endpointsFromLabels(recordedContainer(t, "published", append(labels, "rollcall.service=shop")...), home)
+		if len(refused) != 1 || !strings.Contains(refused[0].Reason, want) || len(refused[0].Reason) > agentproto.MaxReasonBytes {
+			t.Errorf("the refusals are %+v, want %q", refused, want)
 		}
 	}
 }
