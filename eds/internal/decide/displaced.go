@@ -11,8 +11,7 @@ import (
 // maxGossipDetectionTime is how long gossip may take to notice that a process has died.
 const maxGossipDetectionTime = time.Minute
 
-// abandonDisplaced stops probing the endpoints whose address has been taken over by another service, and returns their
-// plans.
+// findDisplaced returns the lost members that are still probed although another service has taken over their address.
 //
 // A registrar is a member that registers an application on its behalf, such as "rollcall run". When gossip loses the
 // registrar, its application stays in service for as long as it passes health checks. But a port can be reused between
@@ -22,38 +21,37 @@ const maxGossipDetectionTime = time.Minute
 //
 // An application that was registered for both services all along is kept. Within one service, the registry resolves
 // competing claims to an address.
-func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
-	var lost map[netip.AddrPort][]*probePlan
-	for i := range plans {
-		// A plan says how one member is probed. It is lost if gossip considers the member dead.
-		plan := &plans[i]
-		if plan.lost && plan.activeTarget() != nil && plan.member.Probe.OnBehalf {
-			if lost == nil {
-				lost = make(map[netip.AddrPort][]*probePlan)
-			}
-			lost[plan.target.Addr] = append(lost[plan.target.Addr], plan)
+//
+// The answer depends only on the members at the address, so only changedAddrs are examined. If a lost registrar has one
+// of them, it takes a pass over all members to find the others there. That is rare enough not to need an index.
+func (t *targetSet) findDisplaced(changedAddrs map[netip.AddrPort]bool) []*fleet.Member {
+	var suspects []*fleet.Member
+	byAddr := make(map[netip.AddrPort][]*fleet.Member) // All members at the suspects' addresses.
+	for _, m := range t.lost {
+		if !m.abandoned && m.Probe.OnBehalf && changedAddrs[m.Endpoint.Addr] {
+			suspects = append(suspects, m.Member)
+			byAddr[m.Endpoint.Addr] = nil
 		}
 	}
-	if lost == nil {
+	if len(suspects) == 0 {
 		return nil
 	}
-	for i := range plans {
-		m := plans[i].member
-		isLiveUpstream := m.Role == fleet.RoleUpstream && m.Liveness == fleet.Alive
-		claimsAddress := isLiveUpstream && m.Quarantine == "" && m.Endpoint.Health == fleet.Healthy
-		if !claimsAddress {
-			continue
-		}
-		for _, plan := range lost[m.Endpoint.Addr] {
-			isOtherService := m.Service != plan.member.Service
-			hasTakenOver := mayHaveStartedAfterDeath(m, plan.member) && isOtherService
-			if hasTakenOver && !plan.abandoned && !isRestartedRegistrar(m, plan.member, plans) {
-				plan.abandoned = true
-				displaced = append(displaced, plan)
-			}
+	for _, m := range t.members {
+		if others, isWanted := byAddr[m.Endpoint.Addr]; isWanted {
+			byAddr[m.Endpoint.Addr] = append(others, m)
 		}
 	}
-	return displaced
+	return slices.DeleteFunc(suspects, func(m *fleet.Member) bool { return !isDisplaced(m, byAddr[m.Endpoint.Addr]) })
+}
+
+// isDisplaced reports whether one of the members has taken over the address of a lost registrar for another service.
+func isDisplaced(lost *fleet.Member, members []*fleet.Member) bool {
+	return slices.ContainsFunc(members, func(m *fleet.Member) bool {
+		isLiveUpstream := m.Role == fleet.RoleUpstream && m.Liveness == fleet.Alive && m.Quarantine == ""
+		claimsAddress := isLiveUpstream && m.Endpoint.Health == fleet.Healthy && m.Endpoint.Addr == lost.Endpoint.Addr
+		hasTakenOver := claimsAddress && m.Service != lost.Service && mayHaveStartedAfterDeath(m, lost)
+		return hasTakenOver && !isRestartedRegistrar(m, lost, members)
+	})
 }
 
 // mayHaveStartedAfterDeath reports whether m may have started after the process of dead had exited. The time of that exit
@@ -69,9 +67,8 @@ func mayHaveStartedAfterDeath(m, dead *fleet.Member) bool {
 // isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address, which
 // ran alongside the lost one. In that case, its application already had the address. Gossip remembers members for an
 // hour, so an earlier one may also have had the port before or after the lost one, which proves nothing.
-func isRestartedRegistrar(m, lost *fleet.Member, plans []probePlan) bool {
-	return slices.ContainsFunc(plans, func(plan probePlan) bool {
-		before := plan.member
+func isRestartedRegistrar(m, lost *fleet.Member, members []*fleet.Member) bool {
+	return slices.ContainsFunc(members, func(before *fleet.Member) bool {
 		isPredecessor := before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr &&
 			before.Started.Before(m.Started)
 		ranAlongside := before.Liveness == fleet.Alive || before.Since.After(lost.Started)

@@ -3,12 +3,14 @@ package decide
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -34,4 +36,22 @@ func newLoop(t testing.TB, opts Options, known []*fleet.Member) *Loop {
 	}
 	opts.Admission = admission
 	return New(opts)
+}
+
+// syncByComparison does for a fake prober what probe.Prober.SyncEvidence does.
+func syncByComparison(copied, current map[probe.Key]probe.Evidence) map[probe.Key]bool {
+	changed := make(map[probe.Key]bool)
+	for key := range copied {
+		if _, watched := current[key]; !watched {
+			changed[key] = true
+			delete(copied, key)
+		}
+	}
+	for key, e := range current {
+		if before, known := copied[key]; !known || before != e {
+			changed[key] = true
+		}
+	}
+	maps.Copy(copied, current)
+	return changed
 }

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -20,29 +18,28 @@ func (l *Loop) AdoptPriorStates(ctx context.Context, states registry.PriorStates
 	}
 }
 
-// poolWithRemembered returns the members of the gossip pool, plus the members from before this server's restart that
-// gossip has not reported again yet. There are two kinds. Remembered members were alive at the restart. They are marked
-// as dead, and are served again after one successful probe. Departed members had already left or died. They are not
-// probed, but keep their services known.
+// withMembersFromBeforeRestart returns the current members, plus the members from before this server's restart that have
+// not been reported again yet. There are two kinds. Remembered members were alive at the restart. They are marked as
+// dead, and are served again after one successful probe. Departed members had already left or died. They are not probed,
+// but keep their services known.
 //
 // It also drops the members of both kinds that have returned or have been kept for ForgetAfter.
-func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
-	members := l.Pool.Members()
+func (l *Loop) withMembersFromBeforeRestart(now time.Time, registered, pool []*fleet.Member) memberSources {
 	if l.settle.settled && now.Sub(l.started) >= l.ForgetAfter {
 		l.remembered = nil
 	}
-	l.departed = slices.DeleteFunc(l.departed, func(m *fleet.Member) bool { return now.Sub(m.Since) >= l.ForgetAfter })
-	if len(l.remembered)+len(l.departed) == 0 {
+	isBack := func(m *fleet.Member) bool { return memberSources{registered, pool}.find(m.ID) != nil }
+	l.remembered = without(l.remembered, isBack)
+	l.departed = without(l.departed, func(m *fleet.Member) bool { return now.Sub(m.Since) >= l.ForgetAfter || isBack(m) })
+	return memberSources{registered, pool, l.remembered, l.departed}
+}
+
+// without returns the members for which drop is false. It does not modify the list, which the memberMerger retains.
+func without(members []*fleet.Member, drop func(*fleet.Member) bool) []*fleet.Member {
+	if !slices.ContainsFunc(members, drop) {
 		return members
 	}
-	back := make(map[uuid.UUID]bool, len(members))
-	for _, m := range members {
-		back[m.ID] = true
-	}
-	isBack := func(m *fleet.Member) bool { return back[m.ID] }
-	l.remembered = slices.DeleteFunc(l.remembered, isBack)
-	l.departed = slices.DeleteFunc(l.departed, isBack)
-	return slices.Concat(members, l.remembered, l.departed)
+	return slices.DeleteFunc(slices.Clone(members), drop)
 }
 
 // nextForgetTime returns when the next member from before a restart expires, or zero if there is none. The gossip pool
@@ -57,8 +54,8 @@ func (l *Loop) nextForgetTime() (next time.Time) {
 	return next
 }
 
-// markDead returns copies of the members that are marked as dead since the given time. Like gossip, it marks a member
-// that had announced a drain as having left instead.
+// markDead returns copies of the members, sorted by ID and marked as dead since the given time. Like gossip, it marks a
+// member that had announced a drain as having left instead.
 func markDead(members []*fleet.Member, since time.Time) []*fleet.Member {
 	dead := make([]*fleet.Member, len(members))
 	for i, m := range members {
@@ -70,5 +67,6 @@ func markDead(members []*fleet.Member, since time.Time) []*fleet.Member {
 		}
 		dead[i] = &m
 	}
+	fleet.SortMembers(dead)
 	return dead
 }

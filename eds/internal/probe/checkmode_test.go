@@ -201,14 +201,14 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 			t.Errorf("%d checks in %v, want 30", len(dials), 30*interval)
 		}
 		for _, s := range stages {
-			if e := s.p.Evidence()[first.targets[0].Key]; e.Verdict != Good || e.TimedOut {
+			if e := s.p.Evidence(first.targets[0].Key); e.Verdict != Good || e.TimedOut {
 				t.Errorf("it is %+v", e)
 			}
 		}
 		first.do(0, "quit")
 		first.pass(servers * interval)
 		for _, s := range stages {
-			if e := s.p.Evidence()[first.targets[0].Key]; e.Verdict != Dead {
+			if e := s.p.Evidence(first.targets[0].Key); e.Verdict != Dead {
 				t.Errorf("it is %+v after it died", e)
 			}
 		}
@@ -244,7 +244,7 @@ func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
 		other.ID, other.Kind, other.ThirdParty, other.Gossip = another, fleet.ProbeTCP, true, noPort
 		s.watch(s.targets[0], other)
 		s.pass(10 * time.Second)
-		verdict := func() Verdict { return s.p.Evidence()[other.Key].Verdict }
+		verdict := func() Verdict { return s.p.Evidence(other.Key).Verdict }
 		if verdict() != Good {
 			t.Fatalf("it is %q", verdict())
 		}

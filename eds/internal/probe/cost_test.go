@@ -88,16 +88,17 @@ func BenchmarkEvidence(b *testing.B) {
 	for i := range costEndpoints {
 		p.evidence[target(i).Key] = Evidence{Verdict: Good}
 	}
+	copied := p.allEvidence()
 	b.ReportAllocs()
 	for b.Loop() {
 		p.setEvidence(target(0).Key, Evidence{Verdict: Good})
-		p.Evidence()
+		p.SyncEvidence(copied)
 	}
 }
 
 func good(p *Prober) int {
 	n := 0
-	for _, e := range p.Evidence() {
+	for _, e := range p.allEvidence() {
 		if e.Verdict == Good {
 			n++
 		}

@@ -11,12 +11,14 @@ func TestLastAnswerChangesWithEachProbeAndEvidenceDoesNot(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, s *testbed) {
 		s.watch(s.targets[0])
 		s.pass(10 * time.Second)
-		revision := s.p.Revision()
+		copied := make(map[Key]Evidence)
+		s.p.SyncEvidence(copied)
 		first := s.p.LastAnswer(t.Context(), s.targets[0].Key)
 		s.pass(time.Minute)
 		last := s.p.LastAnswer(t.Context(), s.targets[0].Key)
-		if first.At.IsZero() || last.At.Sub(first.At) != time.Minute || s.p.Revision() != revision {
-			t.Errorf("last answer at %v, a minute later at %v, revisions %d and %d", first.At, last.At, revision, s.p.Revision())
+		changed := s.p.SyncEvidence(copied)
+		if first.At.IsZero() || last.At.Sub(first.At) != time.Minute || len(changed) > 0 {
+			t.Errorf("last answer at %v, a minute later at %v, changed evidence %v", first.At, last.At, changed)
 		}
 		if a := s.p.LastAnswer(t.Context(), s.targets[1].Key); !a.At.IsZero() {
 			t.Errorf("one that is not watched has answered at %v", a.At)

@@ -200,11 +200,17 @@ func (l *loop) sampleOtherMachines(timedOut *watcher, now time.Time) {
 		return
 	}
 	l.sampledAt = now
-	sample := slices.DeleteFunc(slices.Clone(l.schedule), func(w *watcher) bool {
+	var sample []*watcher // It is collected first, because reschedule reorders the heap.
+	for _, w := range l.schedule {
 		isUpToDate := w.waiting || !w.sentAt.Before(timedOut.silence.since)
-		return isUpToDate || w.detector.down || w.machine == timedOut.machine
-	})
-	for _, w := range sample[:min(len(sample), smallFleetSize)] {
+		if !isUpToDate && !w.detector.down && w.machine != timedOut.machine {
+			sample = append(sample, w)
+		}
+		if len(sample) == smallFleetSize {
+			break
+		}
+	}
+	for _, w := range sample {
 		w.nextTick = now
 		l.reschedule(w)
 	}

@@ -72,7 +72,7 @@ func countFalseVerdicts(t *testing.T, n int, loss float64, d time.Duration) int 
 			case <-end:
 				return
 			case <-s.p.Changed():
-				for k, e := range s.p.Evidence() {
+				for k, e := range s.p.allEvidence() {
 					if (e.Verdict == Silent || e.Verdict == Hanging) && since[k] != e.Since {
 						since[k] = e.Since
 						count++

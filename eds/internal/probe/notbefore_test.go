@@ -22,7 +22,7 @@ func TestFirstProbeIsDelayedByAtMostOneInterval(t *testing.T) {
 			key := Key{Addr: netip.MustParseAddrPort("192.0.2.1:80")}
 			p.Watch([]*Target{{Key: key, Kind: fleet.ProbeTCP, ThirdParty: true, NotBefore: began.Add(delay)}})
 			go p.Run(t.Context())
-			for !p.Evidence()[key].Probed {
+			for !p.Evidence(key).Probed {
 				<-p.Changed()
 			}
 			if got := time.Since(began); got != want {

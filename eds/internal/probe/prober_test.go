@@ -126,7 +126,7 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 
 		s.watch(s.targets[0], s.targets[2])
 		s.want(2, Good)
-		if e, ok := s.p.Evidence()[s.targets[1].Key]; ok {
+		if e, ok := s.p.allEvidence()[s.targets[1].Key]; ok {
 			t.Errorf("of a removed target: %+v", e)
 		}
 		if e := s.evidence(0); !e.Since.Equal(since) {
@@ -145,8 +145,8 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 		if n := s.port(1).get().asked; n != asked {
 			t.Errorf("a removed target was asked %d more times", n-asked)
 		}
-		if len(s.p.Evidence()) != 2 {
-			t.Errorf("evidence: %v", s.p.Evidence())
+		if len(s.p.allEvidence()) != 2 {
+			t.Errorf("evidence: %v", s.p.allEvidence())
 		}
 
 		s.watch(s.targets[1]) // again, and another process by now
@@ -156,8 +156,8 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 		if !drain(s.p.Changed()) {
 			t.Error("no word of evidence that was forgotten")
 		}
-		if len(s.p.Evidence()) != 0 {
-			t.Errorf("no endpoint is watched: %v", s.p.Evidence())
+		if len(s.p.allEvidence()) != 0 {
+			t.Errorf("no endpoint is watched: %v", s.p.allEvidence())
 		}
 	})
 }
@@ -224,7 +224,7 @@ func TestLastOfSeveralWatchesWins(t *testing.T) {
 			s.p.Watch(listOf(s.targets[i : i+1]))
 		}
 		synctest.Wait()
-		if e := s.p.Evidence(); len(e) != 1 || e[s.targets[2].Key].Verdict != Good {
+		if e := s.p.allEvidence(); len(e) != 1 || e[s.targets[2].Key].Verdict != Good {
 			t.Errorf("%v", e)
 		}
 	})

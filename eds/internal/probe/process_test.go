@@ -252,7 +252,7 @@ func beProber(arg string) error {
 			return nil
 		case <-p.Changed():
 		}
-		for _, e := range p.Evidence() {
+		for _, e := range p.allEvidence() {
 			if e.Verdict != last {
 				if firstVerdict.IsZero() {
 					firstVerdict = time.Now()

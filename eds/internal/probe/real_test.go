@@ -59,9 +59,9 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 	const step = 10 * time.Millisecond
 	tick := time.NewTicker(step)
 	defer tick.Stop()
-	for left := limit; p.Evidence()[key].Verdict != want; {
+	for left := limit; p.Evidence(key).Verdict != want; {
 		if left <= 0 {
-			t.Fatalf("%q after %v, want %q", p.Evidence()[key].Verdict, limit, want)
+			t.Fatalf("%q after %v, want %q", p.Evidence(key).Verdict, limit, want)
 		}
 		select {
 		case <-p.Changed():
@@ -117,7 +117,7 @@ func TestStoppedProcessIsSilentUntilItContinues(t *testing.T) {
 			member.signal(t, syscall.SIGSTOP)
 			out := await(t, p, target.Key, tt.want, waitLimit)
 			time.Sleep(DefaultInterval) // The verdict must not change for a whole probe interval.
-			if v := p.Evidence()[target.Key].Verdict; v != tt.want {
+			if v := p.Evidence(target.Key).Verdict; v != tt.want {
 				t.Errorf("%q, want %q", v, tt.want)
 			}
 			member.signal(t, syscall.SIGCONT)
@@ -206,9 +206,9 @@ func TestRealServerThatClosesConnections(t *testing.T) {
 			target := Target{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}
 			p := onRealSockets(t, false, target)
 			await(t, p, target.Key, Good, waitLimit)
-			since := p.Evidence()[target.Key].Since
+			since := p.Evidence(target.Key).Since
 			awaitRequestAfter(t, probed, time.Now().Add(2*DefaultInterval))
-			if e := p.Evidence()[target.Key]; e.Verdict != Good || !e.Since.Equal(since) {
+			if e := p.Evidence(target.Key); e.Verdict != Good || !e.Since.Equal(since) {
 				t.Errorf("%+v", e)
 			}
 			server.Close()

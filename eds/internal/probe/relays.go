@@ -75,7 +75,7 @@ func (r *Relays) choose(addr netip.Addr, evidence EvidenceFunc) []*fleet.Member 
 	defer r.mu.Unlock()
 	if now := time.Now(); now.Sub(r.refreshedAt) >= relayCacheTTL {
 		r.refreshedAt = now
-		r.refresh(evidence())
+		r.refresh(evidence)
 	}
 	taken := []netip.Addr{r.self, addr}
 	chosen := pickRelays(nil, r.servers, maxEDSRelays, &taken)
@@ -100,7 +100,7 @@ func pickRelays(chosen, candidates []*fleet.Member, n int, taken *[]netip.Addr) 
 
 // refresh rebuilds the lists of candidates. An upstream must be passing its probes. For an EDS server it is enough that
 // gossip reports it alive, because it has no endpoint to probe.
-func (r *Relays) refresh(evidence map[Key]Evidence) {
+func (r *Relays) refresh(evidence EvidenceFunc) {
 	r.servers, r.upstreams = nil, nil
 	defer func() {
 		rand.Shuffle(len(r.upstreams), func(i, j int) { r.upstreams[i], r.upstreams[j] = r.upstreams[j], r.upstreams[i] })
@@ -111,7 +111,7 @@ func (r *Relays) refresh(evidence map[Key]Evidence) {
 		case m.Role == fleet.RoleEDS:
 			r.servers = append(r.servers, m)
 		default:
-			probed := evidence[KeyOf(m)]
+			probed := evidence(KeyOf(m))
 			if probed.Verdict == Good && !probed.TimedOut {
 				r.upstreams = append(r.upstreams, m)
 			}

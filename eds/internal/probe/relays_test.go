@@ -33,7 +33,7 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 	add(5, fleet.RoleUpstream, func(m *fleet.Member) { m.Liveness = fleet.Dead }, good)
 	add(6, fleet.RoleUpstream, func(m *fleet.Member) { m.Quarantine = "bad" }, good)
 	r := NewRelays(netip.AddrFrom4([4]byte{10, 0, 0, 1}), func() []*fleet.Member { return members }, nil)
-	currentEvidence := func() map[Key]Evidence { return evidence }
+	currentEvidence := func(k Key) Evidence { return evidence[k] }
 	about := netip.AddrFrom4([4]byte{10, 0, 0, 2})
 	if got := r.choose(about, currentEvidence); len(got) != 0 {
 		t.Errorf("%v can be asked", got)

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -147,7 +148,7 @@ func (s *testbed) watch(targets ...Target) {
 	synctest.Wait()
 }
 
-func (s *testbed) evidence(i int) Evidence { return s.p.Evidence()[s.targets[i].Key] }
+func (s *testbed) evidence(i int) Evidence { return s.p.Evidence(s.targets[i].Key) }
 
 // pass lets virtual time pass.
 func (s *testbed) pass(d time.Duration) {
@@ -276,3 +277,10 @@ var (
 	me      = uuid.UUID{1}
 	another = uuid.UUID{2}
 )
+
+// allEvidence returns the evidence about every watched endpoint.
+func (p *Prober) allEvidence() map[Key]Evidence {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.evidence)
+}

@@ -81,7 +81,7 @@ type watcher struct {
 // newWatcher returns a watcher that continues from the existing evidence about its endpoint. Its first probe is sent at
 // firstProbeAt, or at once if that is in the past. Later probes follow at whole intervals from that time.
 func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
-	known, expect := l.evidenceFor(t.Key), t.ID
+	known, expect := l.Evidence(t.Key), t.ID
 	if t.Kind == fleet.ProbeNone {
 		expect = uuid.Nil // The stream has already authenticated the process at its other end.
 	}

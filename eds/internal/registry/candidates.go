@@ -38,10 +38,9 @@ type candidate struct {
 
 	alive bool // Gossip reports the member as alive.
 	// A registrar, such as "rollcall run", registered the endpoint on behalf of another process.
-	onBehalf          bool
-	reportsUnhealthy  bool // The member reports a health other than healthy.
-	usesFinalEvidence bool // The endpoint is no longer probed, so evidence holds its last results.
-	dropped           bool // The inputs have changed, and a new candidate replaces this one.
+	onBehalf         bool
+	reportsUnhealthy bool // The member reports a health other than healthy.
+	dropped          bool // The inputs have changed, and a new candidate replaces this one.
 
 	// The next four fields depend on the rest of the service. They are set by rank.
 	excluded   bool // An override or mergeState keeps the endpoint out, or another candidate holds its address.

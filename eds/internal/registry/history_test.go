@@ -52,12 +52,12 @@ func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
 		in.Members, in.Evidence[probe.KeyOf(m)] = append(in.Members, m), probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}
 		states[m.ID] = PriorState{State: was, Since: before}
 	}
-	in.EvidenceRevision = 1
+	in.ChangedEvidence = map[probe.Key]bool{}
 	r.Decide(in)
 	in.Now, in.Settled = epoch.Add(2*time.Second), true
 	r.Decide(in)
 	changed := epoch.Add(3 * time.Second)
-	in.Now, in.EvidenceRevision = changed, 2
+	in.Now, in.ChangedEvidence = changed, map[probe.Key]bool{probe.KeyOf(in.Members[2]): true}
 	in.Evidence[probe.KeyOf(in.Members[2])] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: changed}
 	r.Decide(in)
 	r.AdoptPriorStates(states)

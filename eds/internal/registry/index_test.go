@@ -14,13 +14,14 @@ import (
 func TestOutcomeOfAProbeLeavesTheRestOfAManualListAsItIs(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	stays, dies := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	in := Input{Now: now, Settled: true, EvidenceRevision: 1, Overrides: []override.Override{{
+	in := Input{Now: now, Settled: true, Overrides: []override.Override{{
 		Key: override.Key{Service: "shop"}, Mode: override.Merge, Since: now,
 		Endpoints: []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: stays, Weight: 1}}, {Endpoint: fleet.Endpoint{Addr: dies, Weight: 1}, Probe: true}},
 	}}}
 	r := New(Options{})
 	before, _ := r.Decide(in)
-	in.Evidence, in.EvidenceRevision = map[probe.Key]probe.Evidence{{Addr: dies}: {Verdict: probe.Dead, Probed: true, Since: now}}, 2
+	in.Evidence = map[probe.Key]probe.Evidence{{Addr: dies}: {Verdict: probe.Dead, Probed: true, Since: now}}
+	in.ChangedEvidence = map[probe.Key]bool{{Addr: dies}: true}
 	after, _ := r.Decide(in)
 	if served := after.Services[0].Served(); len(served) != 1 || served[0] != before.Services[0].EndpointsAt(stays)[0] {
 		t.Errorf("served are %v, want the very endpoint at %s that was served before", served, stays)

@@ -104,9 +104,9 @@ func (s *script) event(words []string) {
 	case gossipEvents[verb] != nil:
 		s.gossip(s.names(words[:last]), "s", gossipEvents[verb])
 	case verb == "untried":
-		s.in.EvidenceRevision++
 		for _, name := range s.names(words[:last]) {
 			delete(s.in.Evidence, s.key(name))
+			s.in.ChangedEvidence[s.key(name)] = true
 		}
 	case reports[verb] != nil:
 		s.say(s.names(words[:last]), reports[verb])
@@ -202,7 +202,6 @@ func (s *script) gossip(names []string, service string, change func(*fleet.Membe
 }
 
 func (s *script) probes(names []string, keyOf func(string) probe.Key, change func(*probe.Evidence)) {
-	s.in.EvidenceRevision++
 	for _, name := range names {
 		e := s.in.Evidence[keyOf(name)]
 		was := e.Verdict
@@ -213,5 +212,6 @@ func (s *script) probes(names []string, keyOf func(string) probe.Key, change fun
 			e.Since = s.in.Now
 		}
 		s.in.Evidence[keyOf(name)] = e
+		s.in.ChangedEvidence[keyOf(name)] = true
 	}
 }

@@ -103,7 +103,7 @@ func newScript(t tester, opts Options) *script {
 	return &script{
 		t: t, registry: New(opts), twin: twin{New(opts)}, members: make(map[string]*fleet.Member), given: make(map[string]*fleet.Member), gone: make(map[string]bool),
 		manual: make(map[string]override.Endpoint), made: make(map[override.Key]override.Override), changes: make(map[string]int),
-		in: Input{Now: epoch, Settled: true, EvidenceRevision: 1, Evidence: make(map[probe.Key]probe.Evidence)},
+		in: Input{Now: epoch, Settled: true, ChangedEvidence: make(map[probe.Key]bool), Evidence: make(map[probe.Key]probe.Evidence)},
 	}
 }
 
@@ -172,6 +172,7 @@ func (s *script) decide() {
 	for _, check := range s.checks {
 		check(s)
 	}
+	s.in.ChangedEvidence = make(map[probe.Key]bool)
 }
 
 // inForce are the overrides in the order in which a store has them.

@@ -9,7 +9,7 @@ type twin struct{ *Registry }
 func (w twin) agree(s *script) {
 	s.t.Helper()
 	in := s.in
-	in.EvidenceRevision = 0
+	in.ChangedEvidence = nil
 	w.index = newIndex()
 	snap, due := w.Decide(in)
 	if !due.Equal(s.due) {

@@ -129,7 +129,8 @@ func (a *Admission) renewOnKeyRemoval(ctx context.Context) {
 	}
 }
 
-// Admit quarantines the members that may not have an endpoint. It must only be called from one goroutine.
+// Admit quarantines the members that may not have an endpoint. They must be sorted by ID, without duplicates. It must
+// only be called from one goroutine.
 func (a *Admission) Admit(
 	now time.Time,
 	members []*fleet.Member,

@@ -220,9 +220,8 @@ func (w *OutageWatcher) withdraw(id agentID, marked map[probe.Key]bool) (remaini
 // machineAnswers tries a few of the machine's ports, preferring those that answered their last probe.
 func (w *OutageWatcher) machineAnswers(ctx context.Context, keys []probe.Key) bool {
 	var good, others []netip.AddrPort
-	evidence := w.Evidence()
 	for _, key := range keys {
-		if evidence[key].Verdict == probe.Good {
+		if w.Evidence(key).Verdict == probe.Good {
 			good = append(good, key.Addr)
 		} else {
 			others = append(others, key.Addr)
@@ -255,9 +254,8 @@ func (w *OutageWatcher) awaitReturn(
 			marked[key] = true
 			w.Store.Observe(key, regstore.AnyRevision, regstore.MachineUnreachable)
 		}
-		evidence := w.Evidence()
 		for _, key := range keys {
-			if e := evidence[key]; e.Verdict == probe.Good && e.Since.After(since) {
+			if e := w.Evidence(key); e.Verdict == probe.Good && e.Since.After(since) {
 				return key, true
 			}
 		}
@@ -275,9 +273,9 @@ func (w *OutageWatcher) awaitReturn(
 // enough, because a container can be unhealthy on a machine that kept running. An endpoint that is never probed proves
 // nothing.
 func (w *OutageWatcher) sampleEndpoints(first probe.Key, all map[probe.Key]bool) []probe.Key {
-	list, evidence := []probe.Key{first}, w.Evidence()
+	list := []probe.Key{first}
 	for key := range all {
-		if key != first && evidence[key].Probed && len(list) < maxSampledEndpoints {
+		if key != first && w.Evidence(key).Probed && len(list) < maxSampledEndpoints {
 			list = append(list, key)
 		}
 	}

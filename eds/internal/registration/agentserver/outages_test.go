@@ -52,7 +52,7 @@ func TestAnyProbedEndpointCanProveThatItsMachineHasNotRebooted(t *testing.T) {
 	unhealthy, probed, unprobed := key(1), key(2), key(3)
 	for healthy, want := range map[probe.Key]bool{probed: true, unprobed: false} {
 		w := NewOutageWatcher(OutageOptions{
-			Evidence:       func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{probed: {Probed: true}} },
+			Evidence:       func(k probe.Key) probe.Evidence { return probe.Evidence{Probed: k == probed} },
 			AgentAnswers:   func(context.Context, string, time.Time) bool { return false },
 			PeerReached:    func(_ context.Context, k probe.Key, _ time.Duration) (bool, bool) { return k == healthy, true },
 			KnowledgeSince: neverPaused,
@@ -101,7 +101,7 @@ func (s outageScenario) run(r *fixture) {
 	isBack := func() bool { return evidence.Load().Verdict == probe.Good }
 	w := NewOutageWatcher(OutageOptions{
 		Store:          r.store,
-		Evidence:       func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{key: *evidence.Load()} },
+		Evidence:       func(probe.Key) probe.Evidence { return *evidence.Load() },
 		MachineAnswers: func(context.Context, []netip.AddrPort) bool { return s.onlyApplicationHangs || isBack() },
 		AgentAnswers:   func(context.Context, string, time.Time) bool { return s.agentSurvives },
 		PeerReached: func(context.Context, probe.Key, time.Duration) (reached, complete bool) {
@@ -120,7 +120,8 @@ func (s outageScenario) run(r *fixture) {
 	isServed := func() bool {
 		members, revision := r.store.MembersAndRevision()
 		snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
-			Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision, Evidence: w.Evidence(),
+			Now: time.Now(), Settled: true, Members: members, RegistrationRevision: revision,
+			Evidence: map[probe.Key]probe.Evidence{key: *evidence.Load()},
 		})
 		w.Update(snap)
 		service, _ := snap.Find("shop")

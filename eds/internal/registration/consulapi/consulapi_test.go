@@ -99,7 +99,8 @@ func startFixture(t *testing.T, self uuid.UUID, db database.Transactor, members 
 	r.Agent = New(Options{
 		Roster:              roster.New(roster.Options{Self: self, Members: func() []*fleet.Member { return members }}),
 		RegistrationService: service, Self: self, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
-		Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, KnowledgeSince: r.knowledgeSince,
+		Dial: r.dial, LookupHost: lookUpTestHost, KnowledgeSince: r.knowledgeSince,
+		Evidence:  func(k probe.Key) probe.Evidence { return r.evidence()[k] },
 		Incidents: registration.NewIncidents(logger), Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(t.Context())

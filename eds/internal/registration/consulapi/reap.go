@@ -32,7 +32,6 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 	// The Snapshot is read second, so that it is at least as new as the knowledge that permits a judgement.
 	cannotJudge := !a.opts.KnowledgeSince(now.Add(-reapInterval)).MayConcludeDeath()
 	snap := a.opts.Snapshot()
-	evidence := a.opts.Evidence()
 	next := make(map[probe.Key]downtime)
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
@@ -45,7 +44,8 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 			if !known {
 				down = downtime{since: now, failingSince: now}
 			}
-			probeTimesOut := evidence[key].TimedOut || evidence[key].Verdict == probe.Silent
+			evidence := a.opts.Evidence(key)
+			probeTimesOut := evidence.TimedOut || evidence.Verdict == probe.Silent
 			mayBeCutOff := probeTimesOut || ep.State == registry.StateSilent || reg.State == regstore.Lost
 			if cannotJudge || mayBeCutOff {
 				down.failingSince = now

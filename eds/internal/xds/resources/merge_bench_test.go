@@ -16,7 +16,7 @@ import (
 
 // fleetOf is a pool of n members of one service, as gossip lists it, all found good.
 func fleetOf(n int) registry.Input {
-	in := registry.Input{Now: time.Unix(1, 0), Settled: true, Evidence: make(map[probe.Key]probe.Evidence), EvidenceRevision: 1}
+	in := registry.Input{Now: time.Unix(1, 0), Settled: true, Evidence: make(map[probe.Key]probe.Evidence), ChangedEvidence: map[probe.Key]bool{}}
 	for i := range n {
 		m := fleet.Member{
 			ID: uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i)), Role: fleet.RoleUpstream, Liveness: fleet.Alive, Service: "crowd",
