@@ -8,7 +8,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
@@ -36,9 +35,9 @@ func (r *Receipts) processChanged(ctx context.Context, snap *registry.Snapshot, 
 }
 
 // processWaiting sends the receipts that are due when the Snapshot has not changed. It visits only the waiting members,
-// which are few even in a large pool.
+// which are few even in a large pool, and those of the services that have just gained their first client.
 func (r *Receipts) processWaiting(ctx context.Context, snap *registry.Snapshot, now time.Time) {
-	r.process(ctx, snap, r.waiting, now)
+	r.process(ctx, snap, r.addNewlySubscribed(snap, r.waiting), now)
 }
 
 // processAll visits every member. It runs after a failed send, whose member may no longer be in the waiting list.
@@ -85,15 +84,11 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 
 // addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
 // their first client.
-func (r *Receipts) addNewlySubscribed(
-	snap *registry.Snapshot,
-	members []*fleet.Member,
-	acksOf func(service string) ledger.ServiceAcks,
-) []*fleet.Member {
+func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member) []*fleet.Member {
 	var added []*fleet.Member
 	for name := range r.unsubscribed {
 		service, exists := snap.Find(name)
-		if exists && acksOf(name).Clients() == 0 {
+		if exists && r.serviceAcks(name).Clients() == 0 {
 			continue
 		}
 		delete(r.unsubscribed, name)
@@ -103,11 +98,5 @@ func (r *Receipts) addNewlySubscribed(
 			}
 		}
 	}
-	if len(added) == 0 {
-		return members
-	}
-	fleet.SortMembers(added)
-	return slices.CompactFunc(slicediff.Merge(members, added, fleet.CompareIDs), func(a, b *fleet.Member) bool {
-		return fleet.CompareIDs(a, b) == 0
-	})
+	return slicediff.Patch(members, nil, added, fleet.CompareIDs)
 }

@@ -209,7 +209,7 @@ func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members
 		return serviceAcks
 	}
 	var waiting []*fleet.Member
-	for _, m := range r.addNewlySubscribed(snap, members, acksOf) {
+	for _, m := range members {
 		// A rejected member that drains waits for a receipt like any other.
 		denied := m.Quarantine != "" && !(m.Endpoint.Health == fleet.Draining && m.Endpoint.Addr.IsValid())
 		if m.Role != fleet.RoleUpstream {

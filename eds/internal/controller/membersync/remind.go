@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 const (
@@ -29,6 +30,7 @@ func Remind(
 ) {
 	tick := time.NewTicker(remindInterval)
 	defer tick.Stop()
+	var dead slicediff.Subset[fleet.Member]
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,7 +40,8 @@ func Remind(
 		if ctx.Err() != nil {
 			return
 		}
-		lost := servedButDead(snapshot())
+		snap := snapshot()
+		lost := passingChecks(snap, dead.Update(snap.Members, fleet.CompareIDs, isDeadUpstream))
 		rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
 		var g errgroup.Group
 		for _, m := range lost[:min(len(lost), maxRemindersPerRound)] { // Later rounds reach the others.
@@ -53,19 +56,19 @@ func Remind(
 	}
 }
 
-// servedButDead returns the upstreams that gossip considers dead but that are served because they pass their health
-// checks.
-func servedButDead(snap *registry.Snapshot) []*fleet.Member {
-	var dead []*fleet.Member
-	for _, m := range snap.Members {
-		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream || !m.Gossip.IsValid() {
-			continue
-		}
+// isDeadUpstream reports whether m is an upstream that gossip considers dead.
+func isDeadUpstream(m *fleet.Member) bool {
+	return m.Liveness == fleet.Dead && m.Role == fleet.RoleUpstream && m.Gossip.IsValid()
+}
+
+// passingChecks returns the members that are served because they pass their health checks.
+func passingChecks(snap *registry.Snapshot, members []*fleet.Member) (passing []*fleet.Member) {
+	for _, m := range members {
 		// A held endpoint is served only because the guard limits how many are removed at once, not because it passes
 		// its health check.
 		if ep := snap.ServedEndpoint(m); ep != nil && !ep.Held {
-			dead = append(dead, m)
+			passing = append(passing, m)
 		}
 	}
-	return dead
+	return passing
 }
