@@ -16,44 +16,64 @@ import (
 // digestCache caches the digest of the latest Snapshot. The digest is a hash of the endpoints in service, so two
 // servers have the same digest if they send the same endpoints to their Envoys. Servers of different releases compare
 // digests, so the hashed bytes must not change.
+//
+// The hash covers all services in one stream, so it cannot be updated in part. The cache keeps each service's bytes
+// instead, because encoding the endpoints takes far longer than hashing them.
 type digestCache struct {
-	mu   sync.Mutex
-	snap *registry.Snapshot
-	sum  string
+	mu      sync.Mutex
+	snap    *registry.Snapshot
+	encoded map[string][]byte // The bytes to hash for each service of snap.
+	sum     string
 }
 
 func (d *digestCache) get(snap *registry.Snapshot) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.snap != snap {
-		d.snap, d.sum = snap, digestOf(snap)
+	if d.snap == snap {
+		return d.sum
 	}
+	if d.snap == nil {
+		d.snap = new(registry.Snapshot)
+		d.encoded = make(map[string][]byte)
+	}
+	var buffer []byte
+	registry.ForEachChange(d.snap.Services, snap.Services, func(prev, next *registry.Service) {
+		if next == nil {
+			delete(d.encoded, prev.Name)
+			return
+		}
+		buffer = appendService(buffer[:0], next)
+		d.encoded[next.Name] = slices.Clone(buffer)
+	})
+	sum := sha256.New()
+	for i := range snap.Services {
+		sum.Write(d.encoded[snap.Services[i].Name])
+	}
+	d.snap = snap
+	d.sum = hex.EncodeToString(sum.Sum(nil)[:8])
 	return d.sum
 }
 
-func digestOf(snap *registry.Snapshot) string {
-	sum, b := sha256.New(), []byte(nil)
-	for _, s := range snap.Services {
-		first := true
-		// The share of requests that clients are told to drop is sent with the endpoints, so it is hashed too.
-		if dropped := s.Dropped(); dropped > 0 {
-			fmt.Fprintf(sum, "%d", dropped)
+// appendService appends the bytes that are hashed for a service.
+func appendService(b []byte, s *registry.Service) []byte {
+	// The share of requests that clients are told to drop is sent with the endpoints, so it is hashed too.
+	if dropped := s.Dropped(); dropped > 0 {
+		b = fmt.Appendf(b, "%d", dropped)
+	}
+	first := true
+	for e := range s.EachServed() {
+		if first { // An empty service must hash the same as an absent one.
+			b = appendQuoted(b, s.Name)
+			first = false
 		}
-		for e := range s.EachServed() {
-			if first { // An empty service must hash the same as an absent one.
-				fmt.Fprintf(sum, "%q", s.Name)
-				first = false
-			}
-			b, _ = e.Addr.AppendBinary(b[:0]) // This cannot fail.
-			b = binary.BigEndian.AppendUint32(b, e.Weight)
-			hasLocality := e.Locality.Region != "" || e.Locality.Zone != ""
-			if e.Canary || hasLocality || len(e.Tags) > 0 {
-				b = appendAttributes(b, e)
-			}
-			sum.Write(b)
+		b, _ = e.Addr.AppendBinary(b) // This cannot fail.
+		b = binary.BigEndian.AppendUint32(b, e.Weight)
+		hasLocality := e.Locality.Region != "" || e.Locality.Zone != ""
+		if e.Canary || hasLocality || len(e.Tags) > 0 {
+			b = appendAttributes(b, e)
 		}
 	}
-	return hex.EncodeToString(sum.Sum(nil)[:8])
+	return b
 }
 
 // appendAttributes appends an endpoint's locality, canary flag and tags exactly as fmt formats them with "%q%q%t%q".
