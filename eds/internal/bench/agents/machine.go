@@ -51,6 +51,7 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 		tableReader: tableReader,
 		table:       agentproto.Writer{Out: tableWriter},
 	}
+	probeInterval := cmp.Or(o.probeInterval, agentproto.ProbeInterval(o.endpoints))
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
 			Role:    fleet.RoleUpstream,
@@ -63,7 +64,7 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 				Health: fleet.Healthy,
 				Tags:   map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
 			},
-			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.ProbeInterval(o.endpoints)},
+			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: probeInterval},
 		})
 	}
 	m.self = fleet.Member{

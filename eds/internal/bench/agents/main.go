@@ -1,6 +1,6 @@
-// Command agents measures the load that the agents of many machines put on EDS servers: memory, idle CPU time, and the
-// time that a change takes. It starts the servers itself. All agents and clients connect to the first server. One
-// process serves all the endpoints, each on its own loopback address.
+// Command agents measures the load that the agents of many machines put on EDS servers: memory, idle CPU time, and
+// what a change costs and how long it takes. It starts the servers itself, from any binary of 0.4.0 or later. All agents
+// and clients connect to the first server. One process serves all the endpoints, each on its own loopback address.
 package main
 
 import (
@@ -24,6 +24,7 @@ import (
 const (
 	seed         = "127.0.0.1:7946"
 	apiPort      = 8080
+	debugPort    = 6060
 	firstAppPort = 9000 // Port of a machine's first 250 endpoints. Each further 250 use the next port.
 
 	maxPendingEndpoints = 5000 // Limit on endpoints that agents have sent but that are not served yet.
@@ -34,9 +35,9 @@ func serverAddr(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, p
 
 // options holds the command-line flags. The number of endpoints is per machine.
 type options struct {
-	serverBinary                                    string
+	serverBinary, profileDir                        string
 	servers, machines, endpoints, services, clients int
-	idleDuration                                    time.Duration
+	window, probeInterval                           time.Duration
 }
 
 func main() {
@@ -47,7 +48,10 @@ func main() {
 	flag.IntVar(&o.endpoints, "endpoints", 100, "number of endpoints per agent")
 	flag.IntVar(&o.services, "services", 1000, "number of services to spread the endpoints over")
 	flag.IntVar(&o.clients, "clients", 100, "number of xDS clients, each subscribed to all services")
-	flag.DurationVar(&o.idleDuration, "rest", 30*time.Second, "how long to measure idle CPU time")
+	flag.DurationVar(&o.window, "rest", 30*time.Second, "how long to measure the servers at rest, and then with changes")
+	flag.DurationVar(&o.probeInterval, "probe-interval", 0,
+		"time between two probes of an endpoint (default: what an agent would ask for)")
+	flag.StringVar(&o.profileDir, "profile", "", "directory for the servers' profiles of each phase")
 	ports := flag.Int("accept", 0, "only accept health checks, on this many ports (used internally)")
 	flag.Parse()
 	if *ports > 0 {
@@ -76,8 +80,15 @@ func (o options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	machines, err := o.connectMachines(ctx, &running)
+	var machines []*machine
+	err = o.profile(ctx, "register", func() (err error) {
+		machines, err = o.connectMachines(ctx, &running)
+		return err
+	})
 	if err != nil {
+		return err
+	}
+	if err := printRegistrationCost(ctx, servers); err != nil {
 		return err
 	}
 	var received atomic.Int64
@@ -88,10 +99,13 @@ func (o options) run(ctx context.Context) error {
 			}
 		})
 	}
-	if err := o.measureIdle(ctx, servers, &received); err != nil {
+	if err := awaitRest(ctx, o.clients, &received); err != nil {
 		return err
 	}
-	return o.measureChanges(ctx, machines)
+	if err := o.measureCost(ctx, servers, machines); err != nil {
+		return err
+	}
+	return o.profile(ctx, "detect", func() error { return o.measureChanges(ctx, machines) })
 }
 
 // startProcesses starts the process that serves the endpoints, and the EDS servers. It returns the servers' process
@@ -104,7 +118,7 @@ func (o options) startProcesses(ctx context.Context, running *sync.WaitGroup, di
 			"--allow-address", "127.0.0.0/8", "--max-agent-endpoints", strconv.Itoa(o.endpoints),
 			"--max-members-per-address", "100000", "--max-members", "100000",
 			"--http-rate", "0", "--log-level", "error", "--http", serverAddr(i, apiPort), "--xds",
-			serverAddr(i, 18000), "--gossip", serverAddr(i, 7946), "--join", seed, "--debug", serverAddr(i, 6060)))
+			serverAddr(i, 18000), "--gossip", serverAddr(i, 7946), "--join", seed, "--debug", serverAddr(i, debugPort)))
 	}
 	for _, c := range commands {
 		c.Stderr = os.Stderr

@@ -1,56 +1,20 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
-	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
-
-// measureIdle prints the CPU and memory use of the servers while nothing changes.
-func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *atomic.Int64) error {
-	// Wait until the clients have received everything, which is when their count of responses stops growing. If there
-	// are any clients, a count of zero means that they have not started yet.
-	for last := int64(0); (last == 0 && o.clients > 0) || last != received.Load(); {
-		last = received.Load()
-		if err := backoff.Sleep(ctx, 10*time.Second); err != nil {
-			return err
-		}
-	}
-	fmt.Println("at rest:")
-	used := make([]time.Duration, len(serverPIDs))
-	// Read each server's CPU time twice, idleDuration apart. After the first pass, used holds the first reading,
-	// because it starts at zero. The second pass subtracts that, which leaves the CPU time used in between.
-	for _, wait := range []time.Duration{0, o.idleDuration} {
-		if err := backoff.Sleep(ctx, wait); err != nil {
-			return err
-		}
-		for i, pid := range serverPIDs {
-			cpuSoFar, err := cpuTime(pid)
-			if err != nil {
-				return err
-			}
-			used[i] = cpuSoFar - used[i]
-		}
-	}
-	for i, pid := range serverPIDs {
-		fmt.Printf("  server %d: %.2f of a core, %s\n",
-			i+1, used[i].Seconds()/o.idleDuration.Seconds(), memorySummary(pid))
-	}
-	return nil
-}
 
 // measureChanges prints how long each kind of change takes to reach all EDS servers. The output calls the process
 // behind an endpoint a program.
@@ -67,7 +31,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		{"an application starts → all EDS servers serve it", 10, func(m *machine) error {
 			return o.changeState(ctx, m, agentproto.Running, true)
 		}},
-		{"a machine crashes → no EDS server serves its applications", 3, func(m *machine) error {
+		{"a machine crashes → no EDS server serves its applications", 5, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
 			}
@@ -134,28 +98,44 @@ func (o options) awaitAllServers(isDone func(api string) (bool, error)) error {
 	return nil
 }
 
-func countServed(ctx context.Context, api string) (served int, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+api+"/metrics", nil)
+func countServed(ctx context.Context, api string) (int, error) {
+	served, err := sumMetric(ctx, api, `rollcall_endpoints{served="true"`)
+	return int(served), err
+}
+
+// sumMetric returns the sum of a server's time series that begin with prefix.
+func sumMetric(ctx context.Context, api, prefix string) (sum float64, err error) {
+	body, err := get(ctx, "http://"+api+"/metrics")
 	if err != nil {
 		return 0, err
 	}
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	for lines.Scan() {
-		if series, value, _ := strings.Cut(lines.Text(),
-			" "); strings.HasPrefix(series, `rollcall_endpoints{served="true"`) {
-			n, err := strconv.Atoi(value)
+	for line := range strings.Lines(string(body)) {
+		if series, value, _ := strings.Cut(strings.TrimSpace(line), " "); strings.HasPrefix(series, prefix) {
+			n, err := strconv.ParseFloat(value, 64)
 			if err != nil {
 				return 0, err
 			}
-			served += n
+			sum += n
 		}
 	}
-	return served, lines.Err()
+	return sum, nil
+}
+
+// get returns the body of a response with the status 200.
+func get(ctx context.Context, url string) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("GET %s: %s", url, resp.Status)
+	}
+	return io.ReadAll(resp.Body)
 }
 
 func isServed(ctx context.Context, api string, m *fleet.Member) (bool, error) {
@@ -179,28 +159,4 @@ func isServed(ctx context.Context, api string, m *fleet.Member) (bool, error) {
 	}
 	err = json.NewDecoder(resp.Body).Decode(&host)
 	return host.Endpoint.Served, err
-}
-
-// cpuTime returns the CPU time that a process has used.
-func cpuTime(pid int) (time.Duration, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	// These fields are utime and stime, in ticks of 10 ms. See proc_pid_stat(5).
-	user, _ := strconv.Atoi(fields[11])
-	system, _ := strconv.Atoi(fields[12])
-	return time.Duration(user+system) * 10 * time.Millisecond, nil
-}
-
-func memorySummary(pid int) string {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	var lines []string
-	for line := range strings.Lines(string(b)) {
-		if strings.HasPrefix(line, "VmRSS") || strings.HasPrefix(line, "RssFile") || strings.HasPrefix(line, "VmHWM") {
-			lines = append(lines, strings.Join(strings.Fields(line), " "))
-		}
-	}
-	return strings.Join(lines, ", ")
 }
