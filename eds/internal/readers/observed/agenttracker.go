@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
@@ -253,14 +254,16 @@ func (t *AgentTracker) dropReplaced(left map[string]bool) {
 //	is lost and not alive, and an operator has dismissed that  It is forgotten.
 //	is on a machine that has been gone for machineGonePeriod   It is forgotten.
 func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.Member) {
-	working, names := SurveyMachines(in.Snapshot)
+	// These visit the whole fleet, and are often not needed.
+	working := sync.OnceValue(func() map[netip.Addr]bool { return WorkingMachines(in.Snapshot) })
+	names := sync.OnceValue(func() map[string]string { return machineNamesByAgent(in.Snapshot) })
 	for id := range t.Missing() {
 		r := t.records[id]
 		m := members[id]
 		alive := m != nil && m.Liveness == fleet.Alive
 		answers, probed := in.MachineAnswers[id]
 		switch {
-		case alive || answers || working[r.Gossip.Addr()]:
+		case alive || answers || working()[r.Gossip.Addr()]:
 			r.GoneSince = time.Time{}
 		case probed && r.GoneSince.IsZero():
 			r.GoneSince = in.Now
@@ -275,7 +278,9 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 			dead := m != nil && m.Liveness == fleet.Dead
 			if probed && (overdue || dead) {
 				r.Lost = true
-				r.Machine = cmp.Or(r.Machine, names[r.Gossip.Addr().String()])
+			}
+			if r.Lost && r.Machine == "" {
+				r.Machine = names()[r.Gossip.Addr().String()]
 			}
 		}
 		t.records[id] = r
@@ -286,12 +291,9 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 	}
 }
 
-// SurveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by
-// the address of their agent. An agent of an earlier release does not announce its machine's name, so the tags are the
-// only source for it.
-func SurveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
-	working = make(map[netip.Addr]bool)
-	names = make(map[string]string)
+// WorkingMachines returns the addresses that have a healthy endpoint.
+func WorkingMachines(snap *registry.Snapshot) map[netip.Addr]bool {
+	working := make(map[netip.Addr]bool)
 	for _, svc := range snap.Services {
 		for _, e := range svc.Endpoints {
 			if e.State == registry.StateHealthy {
@@ -299,12 +301,19 @@ func SurveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names
 			}
 		}
 	}
+	return working
+}
+
+// machineNamesByAgent returns the machine names in the endpoints' tags by the address of their agent. An agent of an
+// earlier release does not announce its machine's name, so the tags are the only source for it.
+func machineNamesByAgent(snap *registry.Snapshot) map[string]string {
+	names := make(map[string]string)
 	for _, m := range snap.Members {
 		if m.Registered.Watched {
 			names[m.Registered.By] = m.Endpoint.Tags[agentproto.TagMachine]
 		}
 	}
-	return working, names
+	return names
 }
 
 func (t *AgentTracker) lostAgents(members map[string]*fleet.Member) (lost []LostAgent) {

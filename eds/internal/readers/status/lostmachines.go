@@ -56,7 +56,7 @@ func findLostMachines(in Input) (lost []lostMachine) {
 
 // showsSignsOfLife reports whether a member of the gossip pool, an endpoint or a client runs at an IP address.
 func showsSignsOfLife(in Input, ip netip.Addr) bool {
-	working, _ := observed.SurveyMachines(in.Snapshot)
+	working := observed.WorkingMachines(in.Snapshot)
 	hasMember := slices.ContainsFunc(in.Snapshot.Members, func(m *fleet.Member) bool {
 		return m.Gossip.Addr() == ip && m.Liveness == fleet.Alive
 	})

@@ -77,7 +77,7 @@ func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
 	if len(unreached) == 0 {
 		return r
 	}
-	working, _ := observed.SurveyMachines(snap)
+	working := observed.WorkingMachines(snap)
 	maps.DeleteFunc(unreached, func(ip netip.Addr, _ bool) bool { return working[ip] })
 	r.Unreached = slices.SortedFunc(maps.Keys(unreached), netip.Addr.Compare)
 	for _, c := range s.causes.found {

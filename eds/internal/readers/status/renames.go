@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // RenamedMachine is a drained machine whose endpoints are back in service, because its agent now uses another name.
@@ -19,7 +20,8 @@ type RenamedMachine struct{ Name, NewName, IP string }
 type RenameTracker struct {
 	// For each drained name and each address that had it, the names that were in use at that address at the time. A
 	// machine can have several agents with different names.
-	seen map[string]map[string][]string
+	seen   map[string]map[string][]string
+	agents agentIndex // Empty while no machine is drained.
 }
 
 // Observe compares a Snapshot with the earlier ones, and returns the drained machines that have been renamed.
@@ -35,12 +37,13 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 		}
 	}
 	if len(t.seen) == 0 {
+		t.agents = agentIndex{}
 		return nil
 	}
-	live, served := machineNamesByIP(snap)
+	t.agents.update(snap.Members)
 	for name, namesByIP := range t.seen {
 		isNameInUse := false
-		for ip, names := range live {
+		for ip, names := range t.agents.names {
 			if slices.Contains(names, name) {
 				isNameInUse = true
 				// An agent renames its endpoints one at a time, so only the names from the first observation are kept.
@@ -50,9 +53,10 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 			}
 		}
 		for ip, known := range namesByIP {
-			i := slices.IndexFunc(served[ip], func(current string) bool { return !slices.Contains(known, current) })
+			served := machineNames(t.agents.byIP[ip], snap.Serves)
+			i := slices.IndexFunc(served, func(current string) bool { return !slices.Contains(known, current) })
 			if i >= 0 && !isNameInUse {
-				renamed = append(renamed, RenamedMachine{Name: name, NewName: served[ip][i], IP: ip})
+				renamed = append(renamed, RenamedMachine{Name: name, NewName: served[i], IP: ip})
 			}
 		}
 	}
@@ -62,23 +66,54 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 	return renamed
 }
 
-// machineNamesByIP returns, for each agent's address, the machine names of its active endpoints and of those in service.
-func machineNamesByIP(snap *registry.Snapshot) (live, served map[string][]string) {
-	live = make(map[string][]string)
-	served = make(map[string][]string)
-	for _, m := range snap.Members {
-		name := m.Endpoint.Tags[agentproto.TagMachine]
-		ip := m.Registered.By
-		isActiveViaAgent := m.Registered.Watched && !m.Registered.Refused && m.Liveness != fleet.Left
-		if !isActiveViaAgent || name == "" {
-			continue
-		}
-		if !slices.Contains(live[ip], name) {
-			live[ip] = append(live[ip], name)
-		}
-		if !slices.Contains(served[ip], name) && snap.Serves(m) {
-			served[ip] = append(served[ip], name)
+// agentIndex groups the active endpoints that have a machine name by the address of their agent.
+type agentIndex struct {
+	members []*fleet.Member            // The members of the last update.
+	byIP    map[string][]*fleet.Member // Each list is sorted by ID, and is not empty.
+	names   map[string][]string        // The machine names in each list of byIP.
+}
+
+// update visits only the agents whose endpoints have changed. members must be sorted by ID.
+func (x *agentIndex) update(members []*fleet.Member) {
+	if x.byIP == nil {
+		x.byIP = make(map[string][]*fleet.Member)
+		x.names = make(map[string][]string)
+	}
+	removed, added := make(map[string][]*fleet.Member), make(map[string][]*fleet.Member)
+	changed := make(map[string]bool)
+	record := func(byIP map[string][]*fleet.Member, m *fleet.Member) {
+		if m != nil && isNamedByAgent(m) {
+			byIP[m.Registered.By] = append(byIP[m.Registered.By], m)
+			changed[m.Registered.By] = true
 		}
 	}
-	return live, served
+	slicediff.SortedPointers(x.members, members, fleet.CompareIDs, func(prev, next *fleet.Member) {
+		record(removed, prev)
+		record(added, next)
+	})
+	x.members = members
+	for ip := range changed {
+		x.byIP[ip] = slicediff.Patch(x.byIP[ip], removed[ip], added[ip], fleet.CompareIDs)
+		x.names[ip] = machineNames(x.byIP[ip], isNamedByAgent)
+		if len(x.byIP[ip]) == 0 {
+			delete(x.byIP, ip)
+			delete(x.names, ip)
+		}
+	}
+}
+
+// isNamedByAgent reports whether m is an active endpoint that an agent has registered with a machine name.
+func isNamedByAgent(m *fleet.Member) bool {
+	isActiveViaAgent := m.Registered.Watched && !m.Registered.Refused && m.Liveness != fleet.Left
+	return isActiveViaAgent && m.Endpoint.Tags[agentproto.TagMachine] != ""
+}
+
+// machineNames returns the different machine names of the members that match.
+func machineNames(members []*fleet.Member, matches func(*fleet.Member) bool) (names []string) {
+	for _, m := range members {
+		if name := m.Endpoint.Tags[agentproto.TagMachine]; !slices.Contains(names, name) && matches(m) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
