@@ -16,8 +16,10 @@ func TestMigratingCommandsAreCovered(t *testing.T) {
 		"rollcall run":    "TestConsulNamesResolveAfterMigrating",
 		"rollcall eds":    "TestConsulNamesResolveAfterMigrating",
 		"dig":             "TestConsulNamesResolveAfterMigrating",
-		"docker run":      "TestLabelsTranslatedFromTraefikCreateTheRoute",
+		"docker run -d":   "TestLabelsTranslatedFromTraefikCreateTheRoute",
 		"rollcall routes": "TestLabelsTranslatedFromTraefikCreateTheRoute",
+		"docker run --rm": "TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword",
+		"docker compose":  "TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword",
 	})
 }
 
@@ -42,7 +44,7 @@ func TestLabelsTranslatedFromTraefikCreateTheRoute(t *testing.T) {
 systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 \
 	--gossip-key-file /root/gossip.key --route-policy /root/routes.yaml
 systemd-run --quiet --unit agent rollcall agent --join 10.0.0.5 --gossip-key-file /root/gossip.key`)
-	h.Sh(systemd.OnPodmanHost(docs.CommandsStarting(t, docs.MigratingPage, "docker run")[0]))
+	h.Sh(systemd.OnPodmanHost(docs.CommandsStarting(t, docs.MigratingPage, "docker run -d")[0]))
 	h.AwaitInService("shop", 1)
 	list := docs.CommandsStarting(t, docs.MigratingPage, "rollcall routes")[0]
 	h.Sh("until " + list + " | grep -q shop.example.org; do sleep 0.05; done")

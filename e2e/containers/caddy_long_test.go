@@ -1,0 +1,199 @@
+//go:build long
+
+package containers
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+const (
+	caddyCaller   = "10.0.0.9"
+	caddyPassword = "correct-horse"
+	caddyHomePage = "<h1>Welcome</h1>"
+
+	// adminCaddyfile is the application behind the password. It answers every path with the forwarding headers.
+	adminCaddyfile = `:8080 {
+	respond "proto={header.X-Forwarded-Proto} ip={header.X-Real-IP} for={header.X-Forwarded-For}"
+}`
+
+	// importCaddyImages builds the recipe's images from the binary $1, so that no registry is needed. The image caddy:2
+	// has the command and the exposed ports of the official one. It always gets the libraries of Debian's Caddy, because
+	// the newer binary needs the dynamic loader too, although ldd does not list it.
+	importCaddyImages = `cp "$1" caddy
+libraries=$(ldd /usr/bin/caddy | grep -o '/[^ ]*')
+tar -ch --transform 's,^caddy$,usr/bin/caddy,' caddy admin.Caddyfile $libraries | docker import \
+	-c 'CMD ["caddy", "run", "--config", "/etc/caddy/Caddyfile", "--adapter", "caddyfile"]' \
+	-c 'EXPOSE 80 443 443/udp 2019' - caddy:2
+base=$(docker create caddy:2)
+docker commit -c 'CMD ["caddy", "run", "--config", "/admin.Caddyfile", "--adapter", "caddyfile"]' "$base" my/admin
+docker rm "$base"`
+)
+
+// caddySite has an EDS server and an HTTPS Envoy on one machine, Docker with an agent on another, and a caller on a third.
+type caddySite struct {
+	*engines.Engine
+	caller *http.Client
+}
+
+// TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword follows the migration guide's recipe with a Caddy from before
+// basicauth was renamed, and with one from after.
+func TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
+	harness.Parallel(t)
+	prereq.Program(t, "caddy", "caddy")
+	binaries := []string{must.Get(exec.LookPath("caddy"))(t), harness.FetchCondaBinary(t, "caddy", "2.11.2")}
+	s := newCaddySite(t)
+	for _, binary := range binaries {
+		t.Log("testing", binary)
+		s.Sh("sh -e import.sh " + binary)
+		s.followRecipe()
+		s.awaitResponse("/", "", http.StatusOK, caddyHomePage)
+		s.assertPasswordIsRequired()
+		s.assertOnlyCaddyIsPublished()
+
+		// Of the headers that the caller forged, only the first entry of X-Forwarded-For is left. The caller's real
+		// address is second to last, before Envoy's.
+		forwarded := s.Renames.Replace("proto=https ip=10.0.0.9 for=192.0.2.1,10.0.0.9, 10.0.0.5")
+		s.awaitResponse("/admin", caddyPassword, http.StatusOK, forwarded)
+		s.awaitResponse("/admin/users", caddyPassword, http.StatusOK, forwarded)
+		s.Sh("docker compose down --timeout 0")
+	}
+}
+
+func newCaddySite(t *testing.T) caddySite {
+	t.Helper()
+	m := lan.New(t, fleetServer, fleetMachine, caddyCaller)
+	s := caddySite{Engine: engines.StartDocker(m, fleetMachine)}
+	s.writeFile("import.sh", importCaddyImages)
+	s.writeFile("admin.Caddyfile", adminCaddyfile)
+	s.writeFile("public/index.html", caddyHomePage)
+	s.writeFile("routes.yaml", "site: [example.org]")
+	server := m.StartOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --route-policy routes.yaml")
+
+	ca := must.Get(certs.NewCA("authority for tests", 0))(t)
+	chain, key, err := ca.Issue(certs.Leaf{Hosts: []string{"example.org"}})
+	must.NoError(t, err)
+	s.writeFile("tls/site.crt", string(chain))
+	s.writeFile("tls/site.key", string(key))
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Certificate())
+	transport := &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots},
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return m.Dialer(caddyCaller)(ctx, network, m.Addr(fleetServer)+":443")
+		},
+	}
+	t.Cleanup(transport.CloseIdleConnections)
+	s.caller = &http.Client{Transport: transport}
+
+	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
+	m.StartOn(fleetServer, "rollcall envoy run --dynamic --listen :443 --tls-dir tls")
+	harness.AwaitLog(t, s.Start(fleetAgent), "connected to an EDS server")
+	return s
+}
+
+func (s caddySite) writeFile(name, text string) {
+	s.T.Helper()
+	path := filepath.Join(s.Home, name)
+	must.NoError(s.T, os.MkdirAll(filepath.Dir(path), 0o700))
+	must.NoError(s.T, os.WriteFile(path, []byte(text), 0o600))
+}
+
+func (s caddySite) followRecipe() {
+	t := s.T
+	s.writeFile("compose.yaml", s.Renames.Replace(docs.CodeBlockWith(t, docs.MigratingPage, "yaml", "image: caddy")))
+
+	// The test has no terminal, so it pipes the password in.
+	hashPassword := docs.CommandsStarting(t, docs.MigratingPage, "docker run --rm")[0]
+	s.Sh("echo " + caddyPassword + " | " + strings.Replace(hashPassword, " -it ", " -i ", 1) + " >hash")
+	hash := strings.TrimSpace(string(harness.ReadFile(t, filepath.Join(s.Home, "hash"))))
+	caddyfile := docs.CodeBlockWith(t, docs.MigratingPage, "caddyfile", "file_server")
+	s.writeFile("Caddyfile", strings.Replace(caddyfile, "YOUR_HASH", hash, 1))
+
+	s.Sh(docs.CommandsStarting(t, docs.MigratingPage, "docker compose")[0])
+}
+
+// get requests a path through Envoy with forged forwarding headers. It logs in as ann unless the password is empty.
+func (s caddySite) get(ctx context.Context, path, password string) (status int, body string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://example.org"+path, nil)
+	if err != nil {
+		return 0, "", err
+	}
+	req.Header.Set("X-Forwarded-For", "192.0.2.1")
+	req.Header.Set("X-Real-IP", "192.0.2.1")
+	req.Header.Set("X-Forwarded-Proto", "http")
+	if password != "" {
+		req.SetBasicAuth("ann", password)
+	}
+	resp, err := s.caller.Do(req)
+	if err != nil {
+		return 0, "", err
+	}
+	defer resp.Body.Close()
+	content, err := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(content), err
+}
+
+func (s caddySite) awaitResponse(path, password string, wantStatus int, wantBody string) {
+	s.T.Helper()
+	s.Eventually(func(ctx context.Context) error {
+		status, body, err := s.get(ctx, path, password)
+		if err == nil && (status != wantStatus || body != wantBody) {
+			err = fmt.Errorf("GET %s returned %d %q, want %d %q", path, status, body, wantStatus, wantBody)
+		}
+		return err
+	})
+}
+
+// assertPasswordIsRequired checks that each spelling of the path ends at the password check or at the file server, and
+// never at the application, which would answer 200.
+func (s caddySite) assertPasswordIsRequired() {
+	for _, c := range []struct {
+		path, password string
+		want           int
+	}{
+		{"/admin", "", http.StatusUnauthorized},
+		{"/admin", "wrong", http.StatusUnauthorized},
+		{"/admin/users", "", http.StatusUnauthorized},
+		{"//admin", "", http.StatusUnauthorized},
+		{"/ADMIN", "", http.StatusUnauthorized},
+		{"/%61dmin", "", http.StatusUnauthorized},
+		{"/admin%2Fx", "", http.StatusUnauthorized},
+		{"/healthz/../admin", "", http.StatusUnauthorized},
+		{"/x/..%2Fadmin", "", http.StatusUnauthorized},
+		{"/admin;x", "", http.StatusNotFound},
+		{"/Caddyfile", "", http.StatusNotFound},
+	} {
+		status, body, err := s.get(harness.Context(s.T), c.path, c.password)
+		must.NoError(s.T, err)
+		if status != c.want {
+			s.T.Errorf("GET %s with the password %q returned %d %q, want %d", c.path, c.password, status, body, c.want)
+		}
+	}
+}
+
+func (s caddySite) assertOnlyCaddyIsPublished() {
+	published := s.Sh("for id in $(docker ps --quiet); do docker port $id; done")
+	onPrivateAddress := strings.HasPrefix(published, "8080/tcp -> "+s.Addr(fleetMachine)+":")
+	if !onPrivateAddress || strings.Contains(published, "\n") {
+		s.T.Errorf("want only Caddy's port to be published, on the private address, got:\n%s", published)
+	}
+}
