@@ -4,7 +4,7 @@ import { h } from '../lib/dom.js'
 import { failedRequests, isHanging } from '../lib/health.js'
 import { link } from '../lib/route.js'
 import { count, figure } from '../lib/words.js'
-import { figures, proportions } from './blocks.js'
+import { countFigure, figures, proportions } from './blocks.js'
 import { requestChart, seriesOf } from './chart.js'
 import { errorShare, latencyParts, notableShare } from './traffic.js'
 
@@ -20,11 +20,23 @@ import { errorShare, latencyParts, notableShare } from './traffic.js'
  * @param {App} app
  * @param {Status} status
  * @param {Overview} fleet
+ * @param {import('../lib/types.js').Kind[]} serviceKinds - the state of each service
  */
-export function fleetFigures(app, status, fleet) {
+export function fleetFigures(app, status, fleet, serviceKinds) {
   const traffic = fleet.last_minute ? callerFigures(app, status, fleet, fleet.last_minute) : attemptFigures(app, status, fleet)
-  const services = traffic.length === 0 && { label: 'Services', value: fleet.services.length.toLocaleString('en') }
+  const services = traffic.length === 0 && countFigure('Healthy services', serviceKinds)
   return figures('Summary', [services, ...traffic, endpointFigure(status, fleet)])
+}
+
+/**
+ * trend draws the last 10 minutes as a bare shape. The card's text has the figures.
+ * @param {App} app
+ * @param {Overview} fleet
+ * @param {{ done: number[], failures: number[] }} counts
+ */
+function trend(app, fleet, counts) {
+  return h('div', { class: 'trend', 'aria-hidden': 'true', title: 'The last 10 minutes' },
+    requestChart(app, 'trend', seriesOf(fleet, counts, 10), { compact: true }))
 }
 
 /**
@@ -56,14 +68,14 @@ function callerFigures(app, status, fleet, callers) {
       value: figure(callers.requests / 60),
       unit: 'per second',
       detail: `${callers.requests.toLocaleString('en')} in the last minute`,
-      chart: requestChart(app, 'fleet requests', seriesOf(fleet, { done, failures: errors }, 10), { compact: true }),
+      chart: trend(app, fleet, { done, failures: errors }),
     },
     {
       label: 'Errors',
       value: errorShare(share),
       kind: kindOfFailures(status, share),
       detail: failed > 0 ? `${count(failed, 'request')} failed` : 'No request failed',
-      chart: requestChart(app, 'fleet errors', seriesOf(fleet, { done: errors, failures: errors }, 10), { compact: true }),
+      chart: trend(app, fleet, { done: errors, failures: errors }),
     },
     latencyFigure(fleet, callers),
   ]
@@ -86,14 +98,14 @@ function attemptFigures(app, status, fleet) {
       value: figure(perSecond),
       unit: 'per second',
       detail: 'Including retries',
-      chart: requestChart(app, 'fleet requests', seriesOf(fleet, { done, failures }, 10), { compact: true }),
+      chart: trend(app, fleet, { done, failures }),
     },
     {
       label: 'Failed attempts',
       value: errorShare(failed),
       kind: kindOfFailures(status, failed),
       detail: 'A retry may have succeeded',
-      chart: requestChart(app, 'fleet errors', seriesOf(fleet, { done: failures, failures }, 10), { compact: true }),
+      chart: trend(app, fleet, { done: failures, failures }),
     },
   ]
 }

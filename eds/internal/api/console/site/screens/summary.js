@@ -39,7 +39,7 @@ export function fleetSummary(app, status) {
     problem && !fleet && h('p', { class: 'banner held' }, `Cannot load the services: ${problem}`),
     stoppedEnvoys(fleet?.stopped_envoys ?? []),
     status.services.known === 0 && firstSteps(status),
-    fleet && services.length > 0 && fleetFigures(app, status, fleet),
+    fleet && services.length > 0 && fleetFigures(app, status, fleet, services.map(({ health }) => health.kind)),
     sites.length > 0 && h('div', { key: 'sites' },
       listHeading('Sites', 'sites', sites, shownSites.length),
       siteTiles(shownSites)),
@@ -120,7 +120,7 @@ function serviceTable(app, fleet, rows) {
   ]
   if (rows.some((row) => row.done)) {
     columns.push(['Requests, 10 min',
-      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, 10), { compact: true }), 'wide'])
+      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, 10), { compact: true }), 'roomy'])
   }
   columns.push(['Endpoints in service, 30 min',
     (row) => availabilityChart(app, `availability ${row.name}`, fleet, row.bar, { compact: true }), 'wide'])
