@@ -25,6 +25,7 @@ type outage struct {
 	fails         []siteAt // Each of these must be reported.
 	spares        []string // Sites that keep working, and that no problem or alert may name.
 	apply, repair func()
+	console       []consoleClue // How the console must show the outage, once the status has reported it.
 }
 
 // compare applies outages at the same time, checks that each is reported, and repairs them. The outages must concern
@@ -46,6 +47,9 @@ func (p *productionFleet) compare(outages ...outage) {
 
 	// A report that ends while the callers still fail is no better than none.
 	p.web1.sh(lan.PrintStatus)
+	for _, o := range outages {
+		p.followClues(o)
+	}
 	view := p.monitor.latest()
 	for _, o := range outages {
 		for _, at := range o.fails {

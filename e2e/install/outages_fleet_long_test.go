@@ -38,6 +38,7 @@ type productionFleet struct {
 	records    sync.Map // The addresses that DNS lists, by host name.
 	callers    map[siteAt]*outsideCaller
 	monitor    *fleetMonitor
+	consoleURL string // Empty until an outage needs the console.
 }
 
 // siteAt is a site at one of its public addresses.

@@ -17,6 +17,9 @@ import (
 // fails, rollcall status and Prometheus must say so within 90 s. Unusual traffic and routine work must page nobody. The
 // test knows no kind of finding and no alert by name, and shortens no timer.
 //
+// Four outages must also show on the console's Overview, and be explained within one click: a site that answers 500, a
+// service that hangs, a stopped Envoy and a machine that is off.
+//
 // Each fault takes over a minute of waiting, so two fleets share the faults. They run in one slot and without
 // systemd.Reserve, because other tests would otherwise have to wait for them.
 func TestLongStatusAgreesWithAnOutsideCaller(t *testing.T) {
@@ -24,6 +27,8 @@ func TestLongStatusAgreesWithAnOutsideCaller(t *testing.T) {
 	prereq.Program(t, "systemctl", "systemd")
 	prereq.Program(t, "iptables", "iptables")
 	prereq.Program(t, "prometheus", "prometheus")
+	prereq.Browser(t)
+	defer chromium.Stop()
 	app := filepath.Join(t.TempDir(), "site")
 	harness.GoBuild(t, "e2e/testdata/site", app)
 
@@ -70,6 +75,10 @@ func breakAddresses(p *productionFleet) {
 		spares: []string{"videos"},
 		apply:  p.web2.step("systemctl stop rollcall-envoy"),
 		repair: p.web2.step("systemctl start rollcall-envoy"),
+		console: []consoleClue{
+			{publicWeb2 + " (web-2)", "View", []string{"web-2 ✕ Problem", "EDS server ● Running", "Envoys ✕ Stopped"}},
+			{"shop.example.org ◐ Partly down", "shop.example.org", []string{"✕ " + publicWeb2 + " web-2 Down for"}},
+		},
 	}, {
 		name:   "an Envoy is frozen",
 		fails:  []siteAt{shopAtWeb1},
@@ -93,6 +102,9 @@ func breakAddresses(p *productionFleet) {
 		fails:  []siteAt{shopAtWeb2, photosAtCDN},
 		apply:  p.shutDownWeb2,
 		repair: p.bootWeb2,
+		console: []consoleClue{
+			{"web-2", "View", []string{"web-2 ✕ Down", "EDS server ✕", "Envoys ✕", "Agent ✕"}},
+		},
 	}, {
 		name:  "a revoked machine is still in DNS, and its Envoy misses a deploy",
 		fails: []siteAt{shopAtWeb2},
@@ -170,6 +182,9 @@ func siteOutages(p *productionFleet) []outage {
 		fails:  []siteAt{{"forum", publicWeb1}},
 		apply:  p.web1.step(setModeCommand("forum", "hang")),
 		repair: p.web1.step(setModeCommand("forum", "ok")),
+		console: []consoleClue{
+			{"forum.example.org ✕ Not answering", "forum.example.org", []string{"requests got no answer"}},
+		},
 	}, {
 		name:   "the application is frozen",
 		fails:  []siteAt{{"gallery", publicWeb2}},
@@ -180,6 +195,9 @@ func siteOutages(p *productionFleet) []outage {
 		fails:  []siteAt{{"wiki", publicWeb2}},
 		apply:  p.web1.step(setModeCommand("wiki", "fail")),
 		repair: p.web1.step(setModeCommand("wiki", "ok")),
+		console: []consoleClue{
+			{"wiki.example.org ✕ Failing", "wiki.example.org", []string{"requests got a 5xx response"}},
+		},
 	}, {
 		name:   "the application closes every connection",
 		fails:  []siteAt{{"crm", publicWeb1}},
