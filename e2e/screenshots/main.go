@@ -6,7 +6,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -25,16 +24,20 @@ const (
 	// overhead limits the time for everything but the history: building, starting and photographing.
 	overhead = 10 * time.Minute
 
-	width, height = 1400, 590
+	width = 1400
 
 	// maxSize limits a picture's size in bytes, because every reader of the README downloads it.
 	maxSize = 150 << 10
 )
 
 // pictures lists the console's screens, each with a text that appears once the screen is complete.
-var pictures = []struct{ name, address, shows string }{
-	{"overview", "/#/", "rollcall hosts payments"},
-	{"service", "/#/services/shop", "disk errors"},
+var pictures = []struct {
+	name, address, shows string
+	height               int64
+}{
+	{"overview", "/#/", "rollcall hosts payments", 900},
+	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 920},
+	{"activity", "/#/activity?since=1h", "went and returned", 820},
 }
 
 func main() {
@@ -80,10 +83,13 @@ func photograph(ctx context.Context, console, out string) error {
 		return err
 	}
 	defer stop()
-	if err := errors.Join(os.MkdirAll(out, 0o750), page.Do(chromedp.EmulateViewport(width, height))); err != nil {
+	if err := os.MkdirAll(out, 0o750); err != nil {
 		return err
 	}
 	for _, p := range pictures {
+		if err := page.Do(chromedp.EmulateViewport(width, p.height)); err != nil {
+			return err
+		}
 		if err := takeScreenshot(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
