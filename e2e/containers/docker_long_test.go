@@ -241,6 +241,7 @@ func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 	}
 	f.awaitOutput("hosts cart", ":9001")
 	f.awaitOutput("status", "2 of 2 in service, 0 lost") // The old port of shop is not listed as down.
+	f.awaitDeploysAndReboots(0, 1)
 }
 
 // The machine's agent is dead, and one of two EDS servers is cut off from everything for a while.

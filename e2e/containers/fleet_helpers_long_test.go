@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
@@ -74,6 +75,21 @@ func (f *containerFleet) awaitEndpoints(n int) {
 			err = fmt.Errorf("envoy has %q, want %d endpoints", got, n)
 		}
 		return err
+	})
+}
+
+// awaitDeploysAndReboots waits until the timeline has so many deploys and reboots.
+func (f *containerFleet) awaitDeploysAndReboots(deploys, reboots int) {
+	f.T.Helper()
+	harness.Eventually(f.T, func(ctx context.Context) error {
+		var got client.Timeline
+		if err := f.API(fleetServer).Get(ctx, "/timeline", &got); err != nil {
+			return err
+		}
+		if len(got.Deploys) != deploys || len(got.Reboots) != reboots {
+			return fmt.Errorf("the deploys are %+v and the reboots %+v, want %d and %d", got.Deploys, got.Reboots, deploys, reboots)
+		}
+		return nil
 	})
 }
 

@@ -78,6 +78,7 @@ func TestLongReplaceLosesNoRequest(t *testing.T) {
 			}
 			replace(0, "TAG=2") // A single replica.
 			f.awaitImages("2", 0)
+			f.awaitDeploysAndReboots(1, 0)
 			f.Sh(tt.addSecond)
 			f.awaitEndpoints(2)
 
