@@ -62,14 +62,13 @@ func TestServiceShowsVersionsAndTheStartOfADrain(t *testing.T) {
 	c.shows("10.0.0.9:80 version=2 ● up")
 }
 
-func TestChartsHaveAxesAndShowTheValueUnderThePointer(t *testing.T) {
+func TestOverviewChartsShowTheValueUnderThePointer(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{
 		{"name": "shop", "zones": []object{}, "done": []int{100, 100, 370}, "failures": []int{0, 0, 20}, "bar": "uuup"},
 	}}
-	c := openShop(t, "#/services/shop", object{"overview": overview}, shopHost("10.0.0.7", "1"))
-	c.shows("40/s 20/s 0/s")
-	c.until(`/^(\d\d:\d\d ?){3}$/.test(says(document.querySelector('.x-axis')))`)
+	c := openShop(t, "#/", object{"overview": overview}, shopHost("10.0.0.7", "1"))
+	c.shows("40/s")
 	pointAtRightEdge := func(chart, want string) {
 		t.Helper()
 		c.until(fmt.Sprintf(`(() => {
@@ -78,11 +77,8 @@ func TestChartsHaveAxesAndShowTheValueUnderThePointer(t *testing.T) {
 			return says(document.querySelector('[role=tooltip]')).endsWith(%q)
 		})()`, chart, want))
 	}
-	for _, screen := range []string{"#/services/shop", "#/"} {
-		c.open(screen)
-		pointAtRightEdge("svg.area", "37 requests/s, 2 failed attempts/s")
-		pointAtRightEdge("svg.past", "some endpoints down")
-	}
+	pointAtRightEdge("td svg.area", "37 requests/s, 2 failed attempts/s")
+	pointAtRightEdge("svg.past", "some endpoints down")
 }
 
 func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
@@ -222,8 +218,8 @@ func TestTimelineShowsTheFailuresOfEnvoys(t *testing.T) {
 	exit := object{"at": ago(time.Hour), "envoy": "edge@10.0.0.7:443", "state": "exited", "cause": "signal: killed"}
 	recovery := object{"at": ago(time.Minute), "envoy": "edge@10.0.0.7:443", "state": "up", "cause": "a cause"}
 	c := openShop(t, "#/timeline", object{"timeline": object{"envoys": []object{recovery, exit}}})
-	c.shows("✕ Envoy edge@10.0.0.7:443 exited: signal: killed")
-	c.shows("✓ Envoy edge@10.0.0.7:443 recovered: a cause")
+	c.shows("Problem Envoy edge@10.0.0.7:443 exited signal: killed")
+	c.shows("Recovery Envoy edge@10.0.0.7:443 recovered a cause")
 }
 
 func TestTimelineDoesNotCallFailedAttemptsAnOutage(t *testing.T) {
@@ -233,6 +229,6 @@ func TestTimelineDoesNotCallFailedAttemptsAnOutage(t *testing.T) {
 	outages := []object{withField(period, "partial", true), withField(withField(period, "service", "cart"), "estimated", 300)}
 	c := openShop(t, "#/timeline", object{"timeline": object{"outages": outages}})
 	c.shows("1 outage, 1 period with failed attempts")
-	c.shows("shop ◐ some attempts failed for 2m, 377 failed attempts: a cause")
-	c.shows("cart ✕ outage for 2m, 77 failed attempts, about 300 requests found no endpoint: a cause")
+	c.shows("Problem shop had failed attempts for 2m 377 failed attempts: a cause")
+	c.shows("Outage cart was down for 2m 77 failed attempts, about 300 requests found no endpoint: a cause")
 }

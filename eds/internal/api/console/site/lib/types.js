@@ -52,6 +52,7 @@
 /**
  * @typedef {object} Override
  * @property {string} id
+ * @property {string} since
  * @property {string} [service]
  * @property {string} [host]
  * @property {string} [route]
@@ -115,7 +116,7 @@
  * @property {Map<string, Service>} services
  * @property {Map<string, Override>} overrides
  * @property {Map<string, Member>} members
- * @property {Map<string, { have: number, of: number }>} progress
+ * @property {Map<string, { have: number, of: number, at: number, behind?: string[] }>} progress
  * @property {{ live: boolean, since: number, why: string }} link
  * @property {boolean} loaded
  * @property {boolean} unread

@@ -1,5 +1,6 @@
 // Every screen but the top of the overview, which comes first on a slow line.
 
+import { activity } from './activity.js'
 import { audit } from './audit.js'
 import { endpoint } from './endpoint.js'
 import { envoy, envoys } from './envoys.js'
@@ -9,10 +10,9 @@ import { machines } from './machines.js'
 import { overrides } from './overrides.js'
 import { pool } from './pool.js'
 import { routes } from './routes.js'
-import { service } from './service.js'
+import { servicePage } from './service.js'
 import { services } from './services.js'
 import { sites } from './sites.js'
-import { timeline } from './timeline.js'
 
 export { release, unpin } from './actions.js'
 export { dismiss } from './dismiss.js'
@@ -24,9 +24,9 @@ export { fleetSummary } from './summary.js'
 // screenOf finds the screen of an address; undefined: there is none.
 export function screenOf({ path }) {
   const [first, second, third] = path
-  if (first === 'services') return third ? endpoint : second ? service : services
+  if (first === 'services') return third ? endpoint : second ? servicePage : services
   if (first === 'envoys') return second ? envoy : envoys
   if (first === 'machines' || first === 'places') return second ? machine : machines
-  if (first === 'activity' || first === 'timeline') return timeline
+  if (first === 'activity' || first === 'timeline') return activity
   return { sites, routes, pool, overrides, audit, events }[first]
 }

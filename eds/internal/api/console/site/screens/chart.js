@@ -1,4 +1,4 @@
-// Charts of requests and of availability, with their axes and the values that appear under the pointer.
+// Small charts of requests and of endpoints in service, with the values that appear under the pointer.
 
 import { h } from '../lib/dom.js'
 import { figure, moment } from '../lib/words.js'
@@ -79,7 +79,7 @@ export function seriesOf({ at, every_s: seconds }, { done = [], failures = [] },
  * axisLimit returns the smallest round number that is at least n.
  * @param {number} n
  */
-function axisLimit(n) {
+export function axisLimit(n) {
   if (n <= 1) return 1
   const power = 10 ** Math.floor(Math.log10(n))
   return power * ([1, 2, 4, 6, 8].find((step) => step * power >= n) ?? 10)
@@ -120,23 +120,22 @@ export function requestChart(app, id, { from, to, points }, { compact = false } 
 }
 
 // The letters of a service's bar in GET /overview. The heights differ so that colour is not the only sign.
-const levels = [
+export const levels = [
   { letter: 'u', kind: 'good', height: 100, text: 'all endpoints in service' },
   { letter: 'p', kind: 'held', height: 55, text: 'some endpoints down' },
   { letter: 'd', kind: 'bad', height: 20, text: 'no endpoint in service' },
   { letter: 'o', kind: 'out', height: 20, text: 'taken out of service by an operator' },
 ]
-const letterDuration = 30_000 // ms
+export const letterDuration = 30_000 // ms
 
 /**
- * availabilityChart draws how much of a service was in service in each half minute.
+ * inServiceChart draws how much of a service was in service in each half minute.
  * @param {App} app
  * @param {string} id
  * @param {Sampling} sampling
  * @param {string} bar - one letter for each half minute, oldest first
- * @param {{ compact?: boolean }} [options]
  */
-export function availabilityChart(app, id, { at }, bar, { compact = false } = {}) {
+export function inServiceChart(app, id, { at }, bar) {
   const to = Date.parse(at)
   const from = to - bar.length * letterDuration
   const present = levels.filter(({ letter }) => bar.includes(letter))
@@ -148,9 +147,5 @@ export function availabilityChart(app, id, { at }, bar, { compact = false } = {}
   }
   const svg = h('svg', { class: 'past', viewBox: `0 0 ${5 * bar.length} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label },
     present.map(({ letter, kind, height }) => h('path', { key: letter, class: kind, d: [...bar].map((l, i) => (l === letter ? `M${5 * i} 100v-${height}h4v${height}z` : '')).join('') })))
-  if (compact) return withValues(app, id, describe, svg)
-  return h('div', { class: 'chart' },
-    h('div', { class: 'y-axis' }, ['all', 'some', 'none'].map((text) => h('span', {}, text))),
-    withValues(app, id, describe, svg),
-    timeAxis(from, to))
+  return withValues(app, id, describe, svg)
 }

@@ -7,7 +7,7 @@ import { h } from '../lib/dom.js'
 
 /**
  * unservedContainers shows the containers of one service, or of all services, each with its reason.
- * @param {{ state: { status?: { notes: Note[] } } }} app
+ * @param {{ state: { status?: { notes: Note[] } | null } }} app
  * @param {string} [service]
  */
 export function unservedContainers({ state }, service) {

@@ -9,7 +9,7 @@ import { certificateColumns } from './certificates.js'
 import { commandOf } from './commands.js'
 import { end } from './overrides.js'
 import { plan } from './plan.js'
-import { acked } from './service.js'
+import { acked } from './service-endpoints.js'
 import { table } from './table.js'
 
 const claims = { operator: 'an operator', signed: 'the service’s members (signed)', policy: 'the service’s members (allowed by policy)', member: 'the service’s members', name: 'the service’s name' }

@@ -5,7 +5,7 @@ import { healthOfService, kindOfCounts, needsAttention, rowClassOf, worstFirst }
 import { link } from '../lib/route.js'
 import { byName, count } from '../lib/words.js'
 import { badge, sectionHeading, withCommas } from './blocks.js'
-import { availabilityChart, requestChart, seriesOf } from './chart.js'
+import { inServiceChart, requestChart, seriesOf } from './chart.js'
 import { firstSteps } from './firststeps.js'
 import { fleetFigures } from './fleetfigures.js'
 import { siteRows, siteTiles } from './sites.js'
@@ -123,7 +123,7 @@ function serviceTable(app, fleet, rows) {
       (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, 10), { compact: true }), 'roomy'])
   }
   columns.push(['Endpoints in service, 30 min',
-    (row) => availabilityChart(app, `availability ${row.name}`, fleet, row.bar, { compact: true }), 'wide'])
+    (row) => inServiceChart(app, `in service ${row.name}`, fleet, row.bar), 'wide'])
   if (rows.some((row) => row.set?.length)) columns.push(['Overrides', overrideSummary, 'wide brief'])
   return table(columns, rows, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf })
 }

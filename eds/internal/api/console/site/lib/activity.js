@@ -1,0 +1,122 @@
+// Turns GET /timeline and the current problems into one list of happenings, for the Activity screen and for the marks on a
+// service's charts.
+
+import { age, count } from './words.js'
+
+/** @typedef {{ service: string, begin: string, end: string, replaced: number, from?: string[], to?: string, after_failure?: boolean }} Deploy */
+/** @typedef {{ machine: string, begin: string, end: string, went: number, returned: number, services: string[], same_processes?: boolean }} Reboot */
+/** @typedef {{ service: string, begin: string, end?: string, cause: string, failed: number, estimated?: number, partial?: boolean }} Outage */
+/** @typedef {{ at: string, service?: string, text: string, actor?: string, reason?: string }} OperatorChange */
+/** @typedef {{ at: string, envoy: string, state: string, cause: string }} EnvoyChange */
+/** @typedef {{ deploys?: Deploy[], reboots?: Reboot[], outages?: Outage[], marks?: OperatorChange[], envoys?: EnvoyChange[] }} Timeline */
+
+/**
+ * @typedef {object} Happening
+ * @property {'deploy' | 'reboot' | 'override' | 'problem'} group
+ * @property {string} label - what it is, in one word
+ * @property {import('./types.js').Kind} [kind] - the state that it shows, if any
+ * @property {number} begin - in milliseconds
+ * @property {number} end - the same as begin if it has no duration
+ * @property {string} title - completes the name of its service or machine
+ * @property {string} detail
+ * @property {string} [service]
+ * @property {string} [machine]
+ * @property {string[]} [affected] - the services of a machine
+ * @property {string} [version] - the version that a deploy brought
+ */
+
+/**
+ * happeningsOf returns everything in a timeline, newest first.
+ * @param {Timeline} timeline
+ * @param {number} now
+ * @param {import('./types.js').Finding[]} [problems] - the current problems, of which only the root causes are listed
+ * @returns {Happening[]}
+ */
+export function happeningsOf({ deploys = [], reboots = [], outages = [], marks = [], envoys = [] }, now, problems = []) {
+  return [
+    ...problems.filter((p) => p.since && !p.because).map((p) => fromProblem(p, now)),
+    ...outages.map((o) => fromOutage(o, now)),
+    ...envoys.map(fromEnvoyChange),
+    ...marks.map(fromOperatorChange),
+    ...reboots.map(fromReboot),
+    ...deploys.map(fromDeploy),
+  ].sort((a, b) => b.begin - a.begin)
+}
+
+/** @type {(begin: string, end?: string) => { begin: number, end: number }} */
+const periodOf = (begin, end = begin) => ({ begin: Date.parse(begin), end: Date.parse(end) })
+
+/** @type {(deploy: Deploy) => Happening} */
+function fromDeploy({ service, begin, end, replaced, from = [], to, after_failure: afterFailure }) {
+  const period = periodOf(begin, end)
+  const detail = `${count(replaced, 'endpoint')} replaced in ${age(period.end, begin)}`
+  if (afterFailure) {
+    return { group: 'deploy', label: 'Restart', kind: 'held', ...period, service, title: 'restarted after a failure', detail }
+  }
+  return { group: 'deploy', label: 'Deploy', ...period, service, title: describeVersions(from, to), detail, version: to }
+}
+
+/** @type {(from: string[], to?: string) => string} */
+function describeVersions(from, to) {
+  const older = from.filter((version) => version !== to)
+  if (!to) return 'got new endpoints'
+  if (older.length > 0) return `went from version ${older.join(', ')} to ${to}`
+  return from.length > 0 ? `stayed at version ${to}` : `went to version ${to}`
+}
+
+/** @type {(reboot: Reboot) => Happening} */
+function fromReboot({ machine, begin, end, went, returned, services, same_processes: sameProcesses }) {
+  const period = periodOf(begin, end)
+  const lasted = age(period.end, begin)
+  const detail = `${returned} of ${count(went, 'endpoint')} returned`
+  const common = { ...period, machine, affected: services, detail }
+  if (sameProcesses) {
+    return { group: 'problem', label: 'Problem', kind: 'held', ...common, title: `was unreachable for ${lasted}` }
+  }
+  return { group: 'reboot', label: 'Reboot', ...common, title: `went and returned within ${lasted}` }
+}
+
+/** @type {(change: OperatorChange) => Happening} */
+function fromOperatorChange({ at, service, text, actor, reason }) {
+  const detail = [actor && `by ${actor}`, reason].filter(Boolean).join(': ')
+  return { group: 'override', label: 'Override', kind: 'out', ...periodOf(at), service, title: text, detail }
+}
+
+/** @type {(outage: Outage, now: number) => Happening} */
+function fromOutage({ service, begin, end, cause, failed, estimated = 0, partial }, now) {
+  const lasted = end ? age(Date.parse(end), begin) : `${age(now, begin)} so far`
+  const losses = [
+    failed > estimated && count(failed - estimated, 'failed attempt'),
+    estimated > 0 && `about ${count(estimated, 'request')} found no endpoint`,
+  ].filter(Boolean).join(', ')
+  return {
+    group: 'problem',
+    label: partial ? 'Problem' : 'Outage',
+    kind: partial ? 'held' : 'bad',
+    begin: Date.parse(begin),
+    end: end ? Date.parse(end) : now,
+    service,
+    title: partial ? `had failed attempts for ${lasted}` : `was down for ${lasted}`,
+    detail: losses ? `${losses}: ${cause}` : cause,
+  }
+}
+
+/** @type {(change: EnvoyChange) => Happening} */
+function fromEnvoyChange({ at, envoy, state, cause }) {
+  const common = { ...periodOf(at), detail: cause }
+  if (state === 'up') return { group: 'problem', label: 'Recovery', kind: 'good', ...common, title: `Envoy ${envoy} recovered` }
+  return { group: 'problem', label: 'Problem', kind: 'bad', ...common, title: `Envoy ${envoy} ${state}` }
+}
+
+/** @type {(problem: import('./types.js').Finding, now: number) => Happening} */
+function fromProblem({ since = '', text }, now) {
+  const period = { begin: Date.parse(since), end: now }
+  return { group: 'problem', label: 'Problem', kind: 'bad', ...period, title: text, detail: 'Still unresolved' }
+}
+
+/**
+ * sentenceOf describes a happening in plain text.
+ * @param {Happening} happening
+ */
+export const sentenceOf = ({ label, service, machine, title }) =>
+  `${label}: ${[service ?? machine, title].filter(Boolean).join(' ')}`

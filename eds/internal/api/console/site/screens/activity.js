@@ -1,0 +1,93 @@
+// Answers "what changed before this began?" with deploys, reboots, overrides and problems on one line of time.
+
+import { happeningsOf, sentenceOf } from '../lib/activity.js'
+import { h } from '../lib/dom.js'
+import { at, seenBy } from '../lib/servers.js'
+import { count, moment } from '../lib/words.js'
+import { pageHeading } from './blocks.js'
+import { happeningIcon, happeningList } from './happenings.js'
+import { since } from './history.js'
+import { found } from './search.js'
+import { clockAxis, percentAt } from './timechart.js'
+
+/** @typedef {import('../lib/activity.js').Happening} Happening */
+/** @typedef {import('../lib/activity.js').Timeline} Timeline */
+/** @typedef {import('./timechart.js').Period} Period */
+
+const hoursBySpan = new Map([['1h', 1], ['8h', 8], ['24h', 24]])
+const maxListed = 500
+
+const lanes = [
+  { group: 'deploy', title: 'Deploys' },
+  { group: 'reboot', title: 'Reboots' },
+  { group: 'override', title: 'Overrides' },
+  { group: 'problem', title: 'Problems' },
+]
+
+/** @param {import('../lib/types.js').App} app */
+export function activity(app) {
+  const span = hoursBySpan.has(app.route.query.since) ? app.route.query.since : '8h'
+  const period = { from: app.now - 3_600_000 * Number(hoursBySpan.get(span)), to: app.now }
+  const { server, line: source } = seenBy(app)
+  /** @type {import('../lib/types.js').Answer<Timeline>} */
+  const { value: timeline, problem } = app.ask(at(server, 'timeline?' + new URLSearchParams({ since: span })))
+  const all = timeline ? happeningsOf(timeline, app.now, app.state.status?.problems) : []
+  const [list, search] = found(app, all, 'service or machine', searchTextOf)
+  return [
+    pageHeading('Activity', timeline && summarize(timeline), since(app, [...hoursBySpan.keys()], span)),
+    problem && h('p', { class: 'banner bad' }, problem),
+    timeline && all.length === 0 && h('section', { class: 'empty' },
+      h('h2', {}, `Nothing happened in the last ${span}`),
+      h('p', {}, 'Deploys, reboots, overrides and problems appear here as they happen.')),
+    all.length > 0 && [
+      swimlanes(list, period),
+      search(),
+      list.length > 0 && h('section', { class: 'card', 'aria-label': 'What happened' },
+        happeningList(list.slice(0, maxListed), app.now),
+        list.length > maxListed && h('p', { class: 'quiet' }, `Only the latest ${maxListed} are listed. Search to see others.`)),
+    ],
+    source,
+  ]
+}
+
+/** @param {Happening} happening */
+const searchTextOf = (happening) => [sentenceOf(happening), happening.detail, ...(happening.affected ?? [])].join(' ')
+
+/**
+ * summarize counts the outages apart from the periods in which only some attempts failed.
+ * @param {Timeline} timeline
+ */
+function summarize({ deploys = [], reboots = [], marks = [], outages = [] }) {
+  const partial = outages.filter((o) => o.partial).length
+  return [
+    count(deploys.filter((d) => !d.after_failure).length, 'deploy'),
+    count(reboots.filter((r) => !r.same_processes).length, 'reboot'),
+    `${count(marks.length, 'change')} by operators`,
+    count(outages.length - partial, 'outage'),
+    partial > 0 && `${count(partial, 'period')} with failed attempts`,
+  ].filter(Boolean).join(', ')
+}
+
+/**
+ * swimlanes draws a lane for each group. The list below it has the same content, so screen readers get only the counts.
+ * @param {Happening[]} list
+ * @param {Period} period
+ */
+function swimlanes(list, period) {
+  return h('section', { class: 'card swimlanes', 'aria-label': 'Line of time' },
+    lanes.map(({ group, title }) => {
+      const own = list.filter((happening) => happening.group === group)
+      return h('div', { key: group, class: 'swimlane' },
+        h('span', {}, title),
+        h('div', { role: 'img', 'aria-label': `${title}: ${own.length}` }, own.reverse().map((one) => laneMark(one, period))))
+    }),
+    h('div', { class: 'swimlane' }, h('span', {}), clockAxis(period)))
+}
+
+/** @type {(happening: Happening, period: Period) => object} */
+function laneMark(happening, period) {
+  const left = percentAt(period, happening.begin)
+  const style = { left: `${left}%`, width: `${percentAt(period, happening.end) - left}%` }
+  const title = `${moment(happening.begin)}\n${sentenceOf(happening)}`
+  return h('span', { class: `swimlane-mark ${happening.kind ?? ''}`, style, title }, happeningIcon(happening))
+}

@@ -1,0 +1,133 @@
+// The table of a service's endpoints, with the buttons that change them.
+
+import { h } from '../lib/dom.js'
+import { choose, link } from '../lib/route.js'
+import { tally } from '../lib/state.js'
+import { addressOf, age, count, figure, lookOf, percent, placeOf, sinceOf } from '../lib/words.js'
+import { act, may } from './actions.js'
+import { found } from './search.js'
+import { table } from './table.js'
+
+/** @typedef {import('../lib/types.js').App} App */
+/** @typedef {import('./service.js').Service} Service */
+/** @typedef {import('./service.js').Host} Host */
+/** @typedef {import('../lib/types.js').Column<Host>} Column */
+
+/** @type {Record<string, number>} */
+const urgency = { bad: 0, held: 1, unproven: 2, out: 3, good: 4 }
+
+/** @param {Host} host */
+const searchTextOf = (host) => JSON.stringify([addressOf(host), host.state, lookOf(host).word, host.tags, host.id])
+
+/** @type {(app: App, service: Service) => unknown} */
+export function endpointTable(app, service) {
+  if (service.hosts.length === 0) {
+    return h('div', { class: 'empty' }, 'This service has no endpoints. Start one:',
+      h('pre', {}, `rollcall upstream -p 8081 --service ${service.name}`))
+  }
+  const chosen = new Set((app.route.query.on ?? '').split(',').filter(Boolean))
+  const [list, search] = found(app, service.hosts, 'address, state or tag', searchTextOf)
+  list.sort((a, b) => urgency[lookOf(a).kind] - urgency[lookOf(b).kind])
+  const selected = list.filter((host) => chosen.has(addressOf(host)))
+  const changeSelected = may(app) && selected.length > 0 &&
+    h('button', { class: 'primary', onclick: () => act(app, service, selected) }, `Change ${count(selected.length, 'endpoint')}`)
+  const facts = factColumns(app, service)
+  const columns = may(app) ? [selectColumn(app, chosen), ...facts, changeColumn(app, service)] : facts
+  return [
+    search(changeSelected),
+    table(columns, list, {
+      label: 'Endpoints',
+      key: (/** @type {Host} */ host) => addressOf(host) + (host.id ?? ''),
+      rowClass: (/** @type {Host} */ host) => lookOf(host).kind,
+      stack: false,
+    }),
+  ]
+}
+
+/** @type {(app: App, chosen: Set<string>) => Column} */
+function selectColumn(app, chosen) {
+  /** @param {string} address */
+  const checkbox = (address) => h('input', {
+    type: 'checkbox',
+    'aria-label': `Select ${address}`,
+    checked: chosen.has(address),
+    onchange: () => {
+      if (!chosen.delete(address)) chosen.add(address)
+      choose(app.route, { on: [...chosen].join(',') })
+    },
+  })
+  return ['', (host) => !host.gone && checkbox(addressOf(host)), 'wide']
+}
+
+/** @type {(app: App, service: Service) => Column} */
+const changeColumn = (app, service) =>
+  ['', (host) => !host.gone && h('button', { onclick: () => act(app, service, [host]) }, 'Change')]
+
+/** @type {(app: App, service: Service) => Column[]} */
+function factColumns(app, service) {
+  const tags = versionTags(service)
+  /** @param {Host} host */
+  const weightOf = (host) => Number(host.tags.load_balancing_weight ?? 1)
+  /** @type {(Column | false | undefined)[]} */
+  const columns = [
+    ['Endpoint', (host) => addressCell(service, host, tags)],
+    ['State', stateCell, 'state'],
+    ...tags.map(tagColumn),
+    service.hosts.some(placeOf) && ['Runs', placeCell, 'wide text'],
+    ['Since', (host) => age(app.now, sinceOf(host, service)), 'wide number'],
+    ['Share', (host) => (host.served ? percent(weightOf(host) / tally(service).weight) : '–'), 'wide number'],
+    service.load && ['Requests/s', requestsCell, 'wide number'],
+    service.load && ['In flight', (host) => host.load?.in_flight, 'wide number'],
+    ['Weight', weightOf, 'wide number'],
+    service.hosts.some((host) => host.tags.az) && ['Zone', (host) => host.tags.az, 'wide'],
+    ['Acknowledged', acked, 'wide'],
+  ]
+  return columns.filter((column) => Array.isArray(column))
+}
+
+/** @type {(host: Host, tag: string) => string} */
+const tagOf = (host, tag) => String(host.tags[tag] || '')
+
+/** @type {(tag: string) => Column} */
+const tagColumn = (tag) => [tag[0].toUpperCase() + tag.slice(1), (host) => tagOf(host, tag), 'wide']
+
+/**
+ * versionTags lists the tags that tell a service's releases apart. Each gets a column, or a line under the address on a phone.
+ * @param {Service} service
+ */
+function versionTags({ hosts, split }) {
+  const candidates = new Set(['version', 'canary', split?.override?.split.tag ?? 'version'])
+  return [...candidates].filter((tag) => tag !== 'az' && hosts.some((host) => tagOf(host, tag)))
+}
+
+/** @type {(service: Service, host: Host, tags: string[]) => unknown} */
+const addressCell = (service, host, tags) => [
+  h('a', { href: link(['services', service.name, addressOf(host)]), 'data-row': true }, addressOf(host)),
+  tags.map((tag) => tagOf(host, tag) && h('small', { class: 'narrow' }, `${tag}=${tagOf(host, tag)}`)),
+]
+
+/** @param {Host} host */
+function stateCell(host) {
+  const { mark, word, reason } = lookOf(host)
+  return [h('span', { class: 'look', 'aria-hidden': 'true' }, mark), ' ', h('b', {}, word), h('small', { title: reason }, ' ', reason)]
+}
+
+/** @param {Host} host */
+const placeCell = (host) => placeOf(host).split(/ (?=on )/).map((part) => [h('span', { class: 'phrase' }, part), ' '])
+
+/** @param {Host} host */
+function requestsCell({ load }) {
+  if (!load) return null
+  const failedShare = load.failed_per_second / load.requests_per_second
+  return [figure(load.requests_per_second), failedShare > 0 && h('b', {}, ` ✕ ${percent(failedShare)} failed attempts`)]
+}
+
+/**
+ * acked says how many Envoys have acknowledged an endpoint or a route.
+ * @param {Pick<Host, 'acked'>} subject
+ */
+export function acked({ acked: { have, of, unconfirmed = 0 } }) {
+  if (unconfirmed > 0) return h('span', { class: 'behind' }, `${have} of ${of}, ${unconfirmed} unreachable`)
+  if (have !== of) return h('span', { class: 'behind' }, `${have} of ${of}`)
+  return of === 0 ? '' : `✓ ${have} of ${of}`
+}
