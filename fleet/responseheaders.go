@@ -89,7 +89,7 @@ func whyReserved(name string) string {
 	switch name {
 	case "connection", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade":
 		return "it controls the connection"
-	case "content-length", "content-encoding", "content-range":
+	case "content-length", "content-type", "content-encoding", "content-range":
 		return "it must match each response's body"
 	case "set-cookie":
 		return "logins and sticky sessions depend on it"

@@ -38,6 +38,7 @@ func TestHeadersThatWouldBreakResponsesAreRefused(t *testing.T) {
 		"Transfer-Encoding:":               "cannot be set or removed",
 		"Set-Cookie: a=b":                  "cannot be set or removed",
 		"Location: /":                      "cannot be set or removed",
+		"Content-Type:":                    "cannot be set or removed",
 		"Host: a":                          "cannot be set or removed",
 		"Grpc-Status: 0":                   "cannot be set or removed",
 		"A: b\rc":                          "unprintable",

@@ -21,8 +21,8 @@ const (
 	gzipMemoryLevel = 8
 )
 
-// compressedTypes returns the media types that are compressed. Envoy's default list includes gRPC-Web, and neither has
-// event streams.
+// compressedTypes returns the media types that are compressed. It replaces Envoy's default list, which includes
+// gRPC-Web. Event streams are left out too.
 func compressedTypes() []string {
 	return []string{
 		"text/html", "text/css", "text/plain", "text/javascript", "text/xml", "text/csv", "text/markdown",

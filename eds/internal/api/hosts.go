@@ -225,7 +225,7 @@ func (a *apiHandler) patchOverrides(
 ) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
 	for i, k := range keys {
-		edits[i] = override.Edit{Key: k, Actor: opts.actor,
+		edits[i] = override.Edit{Key: k, Actor: opts.actor, NamesExtraSetting: p.changesExtraSetting(),
 			Change: func(cur override.Override, _ bool) (override.Override, error) {
 				o, err := p.apply(cur, opts.actor, time.Now())
 				if err != nil && !errors.Is(err, override.ErrUnchanged) {

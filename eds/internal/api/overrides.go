@@ -16,7 +16,6 @@ import (
 
 // viewOverride converts an override (an operator's instruction, such as a drain or a weight) to its JSON form.
 func viewOverride(o override.Override) client.Override {
-	o.Key = o.Visible() // The audit log lists single records.
 	v := client.Override{
 		ID:       o.Key.ID(),
 		Service:  o.Service,

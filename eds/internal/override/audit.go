@@ -199,6 +199,7 @@ func (s *Store) RecordEvent(event AuditEvent) error {
 
 // addAudit adds an audit entry for a change that replaced prev with r.
 func (b *batch) addAudit(action Action, r, prev record) {
+	r.Key, prev.Key = r.OverrideKey(), prev.OverrideKey()
 	e := AuditEntry{At: WallTime(b.now), Action: action, Override: r.Override}
 	// An override's stamp is the time of its change, except that it says nothing about the expiry.
 	changedAt := time.UnixMilli(r.Stamp.Wall)

@@ -1,7 +1,6 @@
 package override
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -89,15 +88,21 @@ func (b *batch) create(o Override) (Override, error) {
 // and must be replicated.
 func (b *batch) apply(o Override, local bool) Override {
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(x, y Endpoint) int { return x.Addr.Compare(y.Addr) })
-	prev := b.get(o.Key)
+	wasActive := b.get(o.Key).active
+	prev := lookup(b.get, o.OverrideKey())
 	r := record{
 		Override: o,
 		Ended:    !o.IsActive(b.now) && !o.Revoked,
 		Position: b.initialPosition(o),
 	}.withDerivedFields(o.IsActive(b.now))
 	b.stage(recordChange{record: r, local: local})
-	if action := cmp.Or(o.controlAction(), actionOf(prev, r)); action != "" {
-		b.addAudit(action, r, prev)
+	action := o.controlAction()
+	audited := b.asAudited(r)
+	if action == "" && (wasActive || r.active) {
+		action = actionOf(prev, audited)
+	}
+	if action != "" {
+		b.addAudit(action, audited, prev)
 	}
 	b.applyControl(o)
 	return r.Override

@@ -12,6 +12,8 @@ type Edit struct {
 	Key           Key
 	Actor, Reason string // Who makes the change, and why. An empty Reason keeps the one that Change returns.
 	SetOwner      bool   // Make Actor the owner of the resulting override.
+	// The request sets or removes an extra setting (see extra.go), so it must win against any that this server has missed.
+	NamesExtraSetting bool
 
 	// IfMatch is a precondition. It is called just before the change with the current ETags of the service and of the
 	// override, each of which is "" if there is none. Nil accepts any state.
@@ -85,6 +87,11 @@ func (b *batch) edit(e Edit) (Override, error) {
 	prev := lookup(b.get, e.Key)
 	if err := e.checkPrecondition(b, prev); err != nil {
 		return Override{}, err
+	}
+	if e.NamesExtraSetting && e.Key.Kind() == KindSettings {
+		if err := b.revokeAbsentExtras(prev, e); err != nil {
+			return Override{}, err
+		}
 	}
 	current := prev.Override
 	if !prev.active {

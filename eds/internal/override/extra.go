@@ -41,8 +41,8 @@ func (k Key) RecordKeys() []Key {
 
 func (k Key) extraKey() Key { return Key{Service: k.Service, Endpoint: extraSettingsKey} }
 
-// Visible returns the key of the override that the record with key k is part of.
-func (k Key) Visible() Key {
+// OverrideKey returns the key of the override that the record with key k is part of.
+func (k Key) OverrideKey() Key {
 	if k.isExtra() {
 		k.Endpoint = SettingsKey
 	}
@@ -52,7 +52,9 @@ func (k Key) Visible() Key {
 func (k Key) isExtra() bool { return k.Kind() == KindSettings && k.Endpoint == extraSettingsKey }
 
 // lookup returns the override with key k as users see it, given a function that returns single records. If both records
-// of a service's settings are active, the actor, reason and expiry are those of the later one.
+// of a service's settings are active, the actor and reason are those of the later one. Their expiries differ only after
+// writes at different servers. The later expiry is then shown, and the next edit gives it to both, so that "internal"
+// never inherits the expiry of another setting.
 func lookup(get func(Key) record, k Key) record {
 	base := get(k)
 	if k.Kind() != KindSettings {
@@ -70,6 +72,8 @@ func lookup(get func(Key) record, k Key) record {
 		for _, setting := range extraSettings() {
 			setting.Set(&joined.HTTPSettings, setting.Get(extra.HTTPSettings))
 		}
+		lasting := lastsLonger(base, extra)
+		joined.Until, joined.For, joined.deadline = lasting.Until, lasting.For, lasting.deadline
 		joined.Extra = extra.Extra
 		joined.Stamp, joined.extraStamp = base.Stamp, extra.Stamp
 	case extra.active, isExtraLater && !base.active:
@@ -81,13 +85,19 @@ func lookup(get func(Key) record, k Key) record {
 	return joined
 }
 
+func lastsLonger(a, b record) record {
+	if a.Until.IsZero() || (!b.Until.IsZero() && a.Until.After(b.Until)) {
+		return a
+	}
+	return b
+}
+
 // createSettings is like create, for the override that holds all settings of a service. For each of its two records:
 //
-//	The record would be   It is now        What is stored
-//	a tombstone           active           the tombstone
-//	a tombstone           not active       nothing
-//	active                the same         a repetition, unless the other record ends and cannot name the actor
-//	active                anything else    the record
+//	The record would be   It is now       What is stored
+//	a tombstone           not active      nothing, unless the whole override is revoked
+//	active                the same        a repetition, if the other record is written and shows the actor
+//	anything              anything else   the record
 //
 // An unchanged record keeps its stamp, so a change of "internal" does not wait for an older server to accept the extra
 // settings.
@@ -96,23 +106,52 @@ func (b *batch) createSettings(o Override) (Override, error) {
 	if extra.Revoked && !b.get(extra.Key).active {
 		return b.create(o)
 	}
-	endsOne := b.endsActive(base) || b.endsActive(extra)
-	for _, part := range []Override{base, extra} {
-		switch prev := b.get(part.Key); {
-		case part.Revoked && !prev.active:
-		case !part.Revoked && prev.active && !endsOne && hasSameSettingsAndTerms(prev.Override, part):
-			b.recordRepetition(prev, o.Actor)
-		default:
-			if _, err := b.create(part); err != nil {
-				return Override{}, err
-			}
+	isUnchanged := func(part Override) bool {
+		prev := b.get(part.Key)
+		return prev.active && !part.Revoked && hasSameSettingsAndTerms(prev.Override, part)
+	}
+	keepsBase := isUnchanged(base) && !extra.Revoked && !isUnchanged(extra)
+	keepsExtra := isUnchanged(extra) && !base.Revoked
+	switch prev := b.get(base.Key); {
+	case base.Revoked && !prev.active && !o.Revoked:
+	case keepsBase:
+		b.recordRepetition(prev, o.Actor)
+	default:
+		if _, err := b.create(base); err != nil {
+			return Override{}, err
 		}
+	}
+	if keepsExtra {
+		b.recordRepetition(b.get(extra.Key), o.Actor)
+	} else if _, err := b.create(extra); err != nil {
+		return Override{}, err
 	}
 	return lookup(b.get, o.Key).Override, nil
 }
 
-// endsActive reports whether o is a tombstone for a record that is active.
-func (b *batch) endsActive(o Override) bool { return o.Revoked && b.get(o.Key).active }
+// revokeAbsentExtras stores a tombstone for extra settings that are not active here, because they may be active at
+// another server. prev is the service's whole override.
+func (b *batch) revokeAbsentExtras(prev record, e Edit) error {
+	e.Key = e.Key.extraKey()
+	if b.get(e.Key).active {
+		return nil
+	}
+	return b.revokeAbsent(prev, e, e.Reason)
+}
+
+// asAudited returns a record that has just been stored as the audit log shows it. While either record of a service's
+// settings is active, that is with all of the active settings.
+func (b *batch) asAudited(r record) record {
+	if r.Kind() != KindSettings {
+		return r
+	}
+	joined := lookup(b.get, r.OverrideKey())
+	if !joined.active {
+		return r
+	}
+	joined.Stamp, joined.Actor, joined.Reason = r.Stamp, r.Actor, r.Reason
+	return joined
+}
 
 func hasSameSettingsAndTerms(a, b Override) bool {
 	hasSameSettings := a.ServiceSettings == b.ServiceSettings && maps.Equal(a.Extra, b.Extra)

@@ -3,6 +3,7 @@ package override
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -162,4 +163,59 @@ func TestSettingsAreOneOverrideAtEveryServer(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestInternalNeverInheritsTheExpiryOfAnotherServersWrite(t *testing.T) {
+	s, other := newStore(t), newStore(t)
+	editSettings(t, s, func(o *Override) { o.Internal = "true" })
+	other.clock.Observe(s.Newest(shopSettings).Stamp)
+	editSettings(t, other, func(o *Override) { o.Compress, o.Until = "true", WallTime(time.Now()).Add(time.Hour) })
+	receive(t, s, encodeAllRecords(t, other))
+	editSettings(t, s, func(o *Override) { o.Sticky = "true" })
+	if o := s.records.Get(shopSettings); !o.IsInternal() || !o.Until.IsZero() {
+		t.Errorf("the record is %+v", o)
+	}
+}
+
+func TestRemovalOfAnExtraSettingWinsAgainstAMissedWrite(t *testing.T) {
+	s, other := newStore(t), newStore(t)
+	editSettings(t, other, func(o *Override) { o.Compress = "true" })
+	s.clock.Observe(other.Newest(shopSettings).Stamp)
+	_, _, err := s.Edit(Edit{Key: shopSettings, NamesExtraSetting: true, Change: func(Override, bool) (Override, error) {
+		return Override{Revoked: true}, nil
+	}})
+	receive(t, s, encodeAllRecords(t, other))
+	if active, _ := s.Active(); err != nil || len(active) > 0 {
+		t.Errorf("still active: %+v, %v", active, err)
+	}
+}
+
+func TestEditThatChangesOnlyTheActorIsStored(t *testing.T) {
+	for _, settings := range []fleet.HTTPSettings{{Compress: "true"}, {Compress: "true", Sticky: "true"}} {
+		s := newStore(t)
+		editSettings(t, s, func(o *Override) { o.HTTPSettings = settings })
+		_, _, err := s.Edit(Edit{Key: shopSettings, Actor: "ci", Change: func(o Override, _ bool) (Override, error) { return o, nil }})
+		if o := s.Newest(shopSettings); err != nil || o.Actor != "ci" || o.HTTPSettings != settings {
+			t.Errorf("the override is %+v, %v", o, err)
+		}
+	}
+}
+
+func TestAuditShowsAChangeWhileOtherSettingsRemain(t *testing.T) {
+	s := newStore(t)
+	editSettings(t, s, func(o *Override) { o.Internal = "true" })
+	editSettings(t, s, func(o *Override) { o.Compress = "true" })
+	editSettings(t, s, func(o *Override) { o.Internal = "" })
+	editSettings(t, s, func(o *Override) { o.Compress = "" })
+	entries, err := s.Audit(time.Time{}, 10, "")
+	var got []string
+	for _, e := range slices.Backward(entries) {
+		got = append(got, fmt.Sprintf("%s %s: %s", e.Action, e.Override.Endpoint, e.Override.Describe()))
+	}
+	want := []string{
+		"created settings: internal", "changed settings: internal, compress", "changed settings: compress", "revoked settings: ",
+	}
+	if got = slices.Compact(got); err != nil || !slices.Equal(got, want) {
+		t.Errorf("the audit log has %q, %v", got, err)
+	}
 }

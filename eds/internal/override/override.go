@@ -85,7 +85,7 @@ func (k Key) Name() string {
 	case KindEndpoint:
 		return fmt.Sprintf("host %s of service %q", k.Endpoint, k.Service)
 	default:
-		return fmt.Sprintf("%s of service %q", k.Visible().Endpoint, k.Service)
+		return fmt.Sprintf("%s of service %q", k.OverrideKey().Endpoint, k.Service)
 	}
 }
 
@@ -99,7 +99,7 @@ func (k Key) Attr() slog.Attr {
 	case KindList:
 		return slog.String("service", k.Service)
 	default:
-		return slog.GroupAttrs("", slog.String("service", k.Service), slog.String("endpoint", k.Visible().Endpoint))
+		return slog.GroupAttrs("", slog.String("service", k.Service), slog.String("endpoint", k.OverrideKey().Endpoint))
 	}
 }
 

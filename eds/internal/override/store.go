@@ -251,7 +251,7 @@ func (s *Store) put(r record) {
 	s.records.Put(r.Key, r)
 	s.byID[r.ID] = r.Key
 	if r.isExtra() {
-		s.byID[r.Visible().ID()] = r.Visible()
+		s.byID[r.OverrideKey().ID()] = r.OverrideKey()
 	}
 	if r.active && r.hasRamp() {
 		s.ramps[r.Key] = true
@@ -274,7 +274,7 @@ func (s *Store) remove(k Key) {
 		delete(s.ramps, k)
 	}
 	if k.Kind() == KindSettings { // The ID that users know is valid while either record exists.
-		visible := k.Visible()
+		visible := k.OverrideKey()
 		s.byID[visible.ID()] = visible
 		if lookup(s.records.Get, visible).Stamp.IsZero() {
 			delete(s.byID, visible.ID())
@@ -327,7 +327,7 @@ func (s *Store) sort() {
 func applyChanges(sorted []Override, changed iter.Seq[Key], get func(Key) record) []Override {
 	var keys []Key
 	for k := range changed {
-		keys = append(keys, k.Visible())
+		keys = append(keys, k.OverrideKey())
 	}
 	slices.SortFunc(keys, Key.Compare)
 	keys = slices.Compact(keys)

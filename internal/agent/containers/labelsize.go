@@ -51,12 +51,10 @@ func replacementCommand(service, field string) string {
 	switch {
 	case field == "route":
 		return fmt.Sprintf("rollcall route set HOST %s for each host", service)
-	case !isSetting:
+	case !isSetting, setting.Kind == fleet.SettingSwitch: // A switch takes too little space to matter.
 		return ""
 	case setting.Kind == fleet.SettingHeaders:
 		return fmt.Sprintf("rollcall set %s --%s 'NAME: VALUE', repeating the flag for each header", service, setting.Flag())
-	case setting.Kind == fleet.SettingSwitch:
-		return fmt.Sprintf("rollcall set %s --%s", service, setting.Flag())
 	default:
 		return fmt.Sprintf("rollcall set %s --%s %s", service, setting.Flag(), strings.ToUpper(setting.Name))
 	}

@@ -66,8 +66,8 @@ func TestRefusalOfOversizedLabelsNamesTheLargestAndItsCommand(t *testing.T) {
 		"the largest label is rollcall.route, with 517 bytes: remove it, and use rollcall route set HOST shop": {
 			"rollcall.route=" + strings.Join(hosts, ","), "rollcall.headers=Server:",
 		},
-		"the largest label is rollcall.tag.a, with 60 bytes: shorten it, or replace rollcall.compress with rollcall set shop --compress": append(
-			tags, "rollcall.compress=true"),
+		"the largest label is rollcall.tag.a, with 60 bytes: shorten it, or replace rollcall.retry-on with rollcall set shop --retry-on": append(
+			tags, "rollcall.internal=false", "rollcall.retry-on=503"),
 	} {
 		_, refused := endpointsFromLabels(recordedContainer(t, "published", append(labels, "rollcall.service=shop")...), home)
 		if len(refused) != 1 || !strings.Contains(refused[0].Reason, want) || len(refused[0].Reason) > agentproto.MaxReasonBytes {

@@ -160,6 +160,7 @@ func encodeEffect(o override.Override) []byte {
 	o.Owner, o.Actor, o.Reason = "", "", ""
 	o.Since, o.Until = time.Time{}, time.Time{}
 	o.For, o.Remaining, o.Age = 0, 0, 0
+	o.Extra = nil // A file cannot list the settings of later releases.
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int {
 		return a.Addr.Compare(b.Addr)
 	})
@@ -182,8 +183,9 @@ func (p Plan) Edits(owner string) []override.Edit {
 			Actor:    owner,
 			SetOwner: true,
 			IfMatch:  func(_, tag string) bool { return tag == prevTag },
-			Change: func(override.Override, bool) (override.Override, error) {
+			Change: func(was override.Override, _ bool) (override.Override, error) {
 				s.After.Revoked = s.Action == Revoke
+				s.After.Extra = was.Extra // Keep the settings of later releases.
 				return s.After, nil
 			},
 		}

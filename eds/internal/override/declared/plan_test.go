@@ -105,3 +105,18 @@ func TestTagIsThatOfTheWholeState(t *testing.T) {
 		t.Error("the same state has two tags")
 	}
 }
+
+func TestApplyKeepsTheSettingsOfALaterRelease(t *testing.T) {
+	wanted := override.Override{Key: override.Key{Service: "shop", Endpoint: override.SettingsKey}}
+	wanted.Sticky = "true"
+	current := wanted
+	current.Owner, current.Actor, current.Extra = "ci", "ci", map[string]string{"max_body": "1MB"}
+	in := Input{Owner: "ci", Wanted: []override.Override{wanted}, Active: []override.Override{current}}
+	if plan := New(in); plan.Unchanged != 1 {
+		t.Errorf("the plan for an unchanged file is %+v", plan)
+	}
+	in.Wanted[0].Compress = "true"
+	if got, err := New(in).Edits("ci")[0].Change(current, true); err != nil || got.Extra["max_body"] == "" || !got.Compresses() {
+		t.Errorf("the changed override is %+v, %v", got, err)
+	}
+}

@@ -20,7 +20,7 @@ import (
 func resolveRedirects(rules []Rule) {
 	targets := make(map[fleet.Route][]Target) // The services of the public rules that are at their canonical host.
 	for i := range rules {
-		if r := &rules[i]; r.Settings.CanonicalHost == r.Host && r.PublicRejection == "" {
+		if r := &rules[i]; r.Settings.CanonicalHost == r.Host && r.isPublic() {
 			targets[r.Route] = r.To
 		}
 	}
@@ -30,7 +30,7 @@ func resolveRedirects(rules []Rule) {
 		sharesService := slices.ContainsFunc(targets[target], func(to Target) bool { return r.leadsTo(to.Service) })
 		switch {
 		case target.Host == "":
-		case target.Host == r.Host, !IsDomain(r.Host), r.PublicRejection != "":
+		case target.Host == r.Host, !IsDomain(r.Host), !r.isPublic():
 			r.Settings.CanonicalHost = ""
 		case !sharesService:
 			r.Settings.CanonicalHost = ""
@@ -38,6 +38,8 @@ func resolveRedirects(rules []Rule) {
 		}
 	}
 }
+
+func (r *Rule) isPublic() bool { return r.PublicRejection == "" && !r.Settings.IsInternal() }
 
 func (r *Rule) addNote(note string) {
 	if r.SettingsNote != "" {

@@ -30,7 +30,10 @@ func siteService(name, canonicalHost string, routes ...string) Service {
 }
 
 func TestOnlyPublicHostsWithARouteAtTheCanonicalHostRedirect(t *testing.T) {
+	admin := siteService("admin", "admin.example.org", "admin.example.org", "old-admin.example.org")
+	admin.Settings.Internal = "true"
 	table := Resolve(Input{Services: []Service{
+		admin,
 		siteService("blog", "example.org", "blog.example.org"), // The canonical host leads to another service.
 		siteService("docs", "dcos.example.org", "docs.example.org"),
 		siteService("shop", "example.org", "example.org", "www.example.org", "example.net/cart", "*.example.com", "store", "192.0.2.1"),
