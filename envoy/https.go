@@ -135,7 +135,7 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 	l := b.mainListener("https")
 	l.Public, l.HSTS = true, b.HTTPS.HSTS
 	l.DiscardForwardedFor = b.HTTPS.DiscardForwardedFor
-	l.InWatchedFile = b.Followed.Listeners != ""
+	l.EnvoyMinorVersion = b.EnvoyMinorVersion
 	// The fallback serves callers that send an unknown server name or none, such as load balancers.
 	fallback := envoyconfig.Site{TLS: b.terminateTLS(b.HTTPS.Certificates[0])}
 	for _, c := range b.HTTPS.Certificates {

@@ -218,27 +218,6 @@ static_resources:
                   window_bits: 15
               response_direction_config:
                 common_config:
-                  # Envoy's default list includes gRPC-Web.
-                  content_type:
-                  - text/html
-                  - text/css
-                  - text/plain
-                  - text/javascript
-                  - text/xml
-                  - text/csv
-                  - text/markdown
-                  - application/javascript
-                  - application/x-javascript
-                  - application/wasm
-                  - image/svg+xml
-                  - application/json
-                  - application/ld+json
-                  - application/manifest+json
-                  - application/problem+json
-                  - application/xml
-                  - application/xhtml+xml
-                  - application/rss+xml
-                  - application/atom+xml
                   min_content_length: 1024
                 # The Content-Range of a partial response refers to the uncompressed bytes.
                 uncompressible_response_codes:
@@ -466,26 +445,6 @@ static_resources:
                   window_bits: 15
               response_direction_config:
                 common_config:
-                  content_type:
-                  - text/html
-                  - text/css
-                  - text/plain
-                  - text/javascript
-                  - text/xml
-                  - text/csv
-                  - text/markdown
-                  - application/javascript
-                  - application/x-javascript
-                  - application/wasm
-                  - image/svg+xml
-                  - application/json
-                  - application/ld+json
-                  - application/manifest+json
-                  - application/problem+json
-                  - application/xml
-                  - application/xhtml+xml
-                  - application/rss+xml
-                  - application/atom+xml
                   min_content_length: 1024
                 uncompressible_response_codes:
                 - 206

@@ -112,6 +112,10 @@ type Options struct {
 	// Linux 6.15 or later, because every connection fails otherwise, and only if net.ipv4.tcp_retries2 is at least 15.
 	CapRetransmitTimeout bool
 
+	// EnvoyMinorVersion is 40 if the configuration is only for Envoy 1.40 or later, which compresses responses with fewer
+	// side effects. With zero, the configuration works with every supported version.
+	EnvoyMinorVersion int
+
 	RefreshDelay time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
 
 	// ConnectTimeout is the timeout for connecting to an EDS server or an endpoint, from 1 ms to a minute. With Dynamic,

@@ -24,30 +24,43 @@ const countPendingRequests = `layered_runtime:
 // versionTimeout limits how long Envoy may take to print its version.
 const versionTimeout = 10 * time.Second
 
-// withRuntimeFlags returns a generated bootstrap with the runtime flags that the Envoy at path supports. They cannot be
+// withRuntimeFlags returns a generated bootstrap with the runtime flags that Envoy 1.minorVersion supports. They cannot be
 // part of every bootstrap, because Envoy logs a stack trace for a flag that it does not have.
-func withRuntimeFlags(ctx context.Context, bootstrap []byte, path string) []byte {
+func withRuntimeFlags(bootstrap []byte, minorVersion int) []byte {
+	if !canCountPendingRequests(minorVersion) {
+		return bootstrap
+	}
+	return slices.Concat(bootstrap, []byte(countPendingRequests))
+}
+
+func canCountPendingRequests(minorVersion int) bool { return minorVersion >= 39 }
+
+// envoyMinorVersion returns 40 for Envoy 1.40, or zero if the version is unknown. Envoy works without the settings that
+// depend on it, and starting Envoy reports whatever is wrong with the binary.
+func envoyMinorVersion(ctx context.Context, pathFlag string) int {
+	path, err := findEnvoy(pathFlag)
+	if err != nil {
+		return 0
+	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
 	var out bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, "--version")
 	cmd.Stdout = &out
 	cmd.WaitDelay = time.Second
-	// Envoy works without the flags, and starting it will report whatever is wrong with the binary.
-	if err := subprocess.Run(cmd); err != nil || !canCountPendingRequests(out.String()) {
-		return bootstrap
+	if err := subprocess.Run(cmd); err != nil {
+		return 0
 	}
-	return slices.Concat(bootstrap, []byte(countPendingRequests))
+	return parseMinorVersion(out.String())
 }
 
-// canCountPendingRequests reports whether the output of envoy --version is that of Envoy 1.39 or later. The output ends
-// like this: "version: 9e55809/1.40.0/Clean/RELEASE/BoringSSL".
-func canCountPendingRequests(versionOutput string) bool {
-	const firstMinorVersion = 39
-	match := regexp.MustCompile(`version: \w+/1\.(\d+)\.`).FindStringSubmatch(versionOutput)
+// parseMinorVersion reads the output of envoy --version, which ends like this:
+// "version: 9e55809/1.40.0/Clean/RELEASE/BoringSSL". It returns zero for any other text.
+func parseMinorVersion(output string) int {
+	match := regexp.MustCompile(`version: \w+/1\.(\d{1,4})\.`).FindStringSubmatch(output)
 	if match == nil {
-		return false
+		return 0
 	}
-	minor, err := strconv.Atoi(match[1])
-	return err == nil && minor >= firstMinorVersion
+	minor, _ := strconv.Atoi(match[1]) // The pattern matches only a small number.
+	return minor
 }

@@ -10,7 +10,7 @@ func TestOnlyEnvoysThatHaveTheFlagCountPendingRequests(t *testing.T) {
 		"envoy  version: 9e55809/1.41.0-dev/Modified/DEBUG/BoringSSL":            true,
 		"usage: a wrapper that knows no --version":                               false,
 	} {
-		if got := canCountPendingRequests(output); got != want {
+		if got := canCountPendingRequests(parseMinorVersion(output)); got != want {
 			t.Errorf("the result for %q is %t", output, got)
 		}
 	}

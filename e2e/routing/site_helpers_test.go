@@ -58,8 +58,11 @@ func newSite(h *harness.Fleet, handler http.Handler) *site {
 // startEnvoy starts rollcall envoy run, and waits until the site works.
 func (s *site) startEnvoy() {
 	s.T.Helper()
-	s.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", s.LiveDir())
+	process := s.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", s.LiveDir())
 	s.awaitStatus("https://example.org/", http.StatusOK)
+	if log := process.Log(); strings.Contains(log, "Deprecated field") || strings.Contains(log, "Unknown field") {
+		s.T.Errorf("Envoy warns about its listener:\n%s", log)
+	}
 }
 
 // runFromPage runs the command of the routing page that begins with prefix, and waits until Envoy has its result.

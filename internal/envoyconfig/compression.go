@@ -8,6 +8,7 @@ import (
 	gzipv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/compression/gzip/compressor/v3"
 	compressorv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/compressor/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
@@ -35,21 +36,26 @@ func compressedTypes() []string {
 // allowCompression adds the filter that EnableCompression turns on. Envoy does not create a disabled filter for the
 // requests of other routes.
 //
-// A compressed response must not keep a strong ETag. Envoy deletes it, unless it is told to weaken it, which Envoy 1.36
-// cannot do. That version refuses a bootstrap with the field, so the field is set only in a watched file.
-func (b *Builder) allowCompression(manager *hcmv3.HttpConnectionManager, inWatchedFile bool) {
+// Envoy 1.36 refuses the fields that weaken a strong ETag and that choose the media types, and Envoy 1.40 has deprecated the
+// older field for the types. Unless Envoy is known to be recent, it therefore keeps its defaults: it deletes a strong ETag,
+// and compresses its own list of text types.
+func (b *Builder) allowCompression(manager *hcmv3.HttpConnectionManager, envoyMinorVersion int) {
+	responses := &compressorv3.Compressor_ResponseDirectionConfig{
+		CommonConfig: &compressorv3.Compressor_CommonDirectionConfig{MinContentLength: wrapperspb.UInt32(minCompressedBytes)},
+		// The Content-Range of a partial response refers to the uncompressed bytes.
+		UncompressibleResponseCodes: []uint32{http.StatusPartialContent},
+	}
+	if envoyMinorVersion >= 40 {
+		responses.WeakenEtagOnCompress = true
+		for _, mediaType := range compressedTypes() {
+			responses.CommonConfig.ContentTypeMatcher = append(responses.CommonConfig.ContentTypeMatcher,
+				&matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: mediaType}})
+		}
+	}
 	gzip := &gzipv3.Gzip{WindowBits: wrapperspb.UInt32(gzipWindowBits), MemoryLevel: wrapperspb.UInt32(gzipMemoryLevel)}
 	b.prependFilter(manager, compressorFilter, &compressorv3.Compressor{
-		CompressorLibrary: &corev3.TypedExtensionConfig{Name: "gzip", TypedConfig: b.Any(gzip)},
-		ResponseDirectionConfig: &compressorv3.Compressor_ResponseDirectionConfig{
-			CommonConfig: &compressorv3.Compressor_CommonDirectionConfig{
-				MinContentLength: wrapperspb.UInt32(minCompressedBytes),
-				ContentType:      compressedTypes(),
-			},
-			// The Content-Range of a partial response refers to the uncompressed bytes.
-			UncompressibleResponseCodes: []uint32{http.StatusPartialContent},
-			WeakenEtagOnCompress:        inWatchedFile,
-		},
+		CompressorLibrary:       &corev3.TypedExtensionConfig{Name: "gzip", TypedConfig: b.Any(gzip)},
+		ResponseDirectionConfig: responses,
 	})
 	manager.HttpFilters[0].Disabled = true
 }

@@ -40,9 +40,8 @@ type Listener struct {
 
 	// EnvoyLogFormat selects Envoy's default format for the access log, instead of rollcall's.
 	EnvoyLogFormat bool
-	// InWatchedFile means that Envoy reads the listener from a watched file. There it only warns about a field that it does
-	// not know, whereas it refuses such a bootstrap.
-	InWatchedFile bool
+	// EnvoyMinorVersion is that of the Envoy that gets the listener, such as 40, or zero if it is unknown.
+	EnvoyMinorVersion int
 }
 
 // Site is the part of a TLS listener that presents one set of certificates. Each site has its own filter chains, so

@@ -91,7 +91,7 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 		b.allowStickySessions(manager)
 	}
 	if l.Routes == nil && l.Public {
-		b.allowCompression(manager, l.InWatchedFile)
+		b.allowCompression(manager, l.EnvoyMinorVersion)
 	}
 	b.handleForwardingHeaders(manager, l, fromTrustedProxy)
 	b.selectByHeader(manager, l.Subsets)
