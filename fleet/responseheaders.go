@@ -37,19 +37,15 @@ func parseHeaders(text string) (string, error) {
 		if strings.TrimSpace(line) == "" {
 			continue
 		}
-		name, value, hasColon := strings.Cut(line, ":")
-		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if !hasColon {
-			return "", errors.New(`want "Name: value" for each header, "Name:" to remove one, or off`)
-		}
-		if err := checkHeader(name, value); err != nil {
-			return "", err
+		name, value, err := parseHeader(strings.TrimSpace(line))
+		if err != nil {
+			return "", fmt.Errorf("%.60q is not valid: %w", strings.TrimSpace(line), err)
 		}
 		if seen[strings.ToLower(name)] {
-			return "", fmt.Errorf("the header %.60s is given twice: give it once, with commas between its values", name)
+			return "", fmt.Errorf("%.60q is given twice: give it once, with commas between its values", name)
 		}
 		if len(lines) == maxHeaders {
-			return "", fmt.Errorf("want at most %d headers", maxHeaders)
+			return "", fmt.Errorf("has too many items: want at most %d headers", maxHeaders)
 		}
 		seen[strings.ToLower(name)] = true
 		lines = append(lines, strings.TrimSpace(name+": "+value))
@@ -57,25 +53,28 @@ func parseHeaders(text string) (string, error) {
 	canonical := strings.Join(lines, "\n")
 	switch {
 	case canonical == "":
-		return "", errors.New(`want at least one header, such as "X-Frame-Options: DENY", or off`)
+		return "", errors.New(`is empty: want at least one header, such as "X-Frame-Options: DENY", or off`)
 	case len(canonical) > maxHeadersBytes:
-		return "", fmt.Errorf("the headers take %d bytes: want at most %d", len(canonical), maxHeadersBytes)
+		return "", fmt.Errorf("takes %d bytes: want at most %d", len(canonical), maxHeadersBytes)
 	}
 	return canonical, nil
 }
 
-func checkHeader(name, value string) error {
-	if name == "" || strings.ContainsFunc(name, isInvalidHeaderNameChar) {
-		return fmt.Errorf("%.60q is not a header name: want letters, digits and hyphens before the colon", name)
-	}
-	if reason := whyReserved(strings.ToLower(name)); reason != "" {
-		return fmt.Errorf("the header %.60s cannot be set or removed, because %s", name, reason)
-	}
+func parseHeader(line string) (name, value string, err error) {
+	name, value, hasColon := strings.Cut(line, ":")
+	name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+	// A name may begin with a sign, but -Server and +Link are much more likely to be Caddy's syntax.
+	isName := name != "" && isAlphanumeric(rune(name[0])) && !strings.ContainsFunc(name, isInvalidHeaderNameChar)
 	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
-	if !utf8.ValidString(value) || strings.ContainsFunc(value, isUnprintable) {
-		return fmt.Errorf("the value of %.60s has a tab or another unprintable character: leave it out", name)
+	switch reason := whyReserved(strings.ToLower(name)); {
+	case !hasColon || !isName:
+		return "", "", errors.New(`want "Name: value", or "Name:" to remove a header; in a file, use a list of quoted strings`)
+	case reason != "":
+		return "", "", fmt.Errorf("the header %.60s cannot be set or removed, because %s", name, reason)
+	case !utf8.ValidString(value) || strings.ContainsFunc(value, isUnprintable):
+		return "", "", errors.New("the value has a tab or another unprintable character: leave it out")
 	}
-	return nil
+	return name, value, nil
 }
 
 // isInvalidHeaderNameChar reports whether RFC 9110 forbids r in a token.

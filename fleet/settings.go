@@ -129,10 +129,13 @@ func (d HTTPSetting) Describe(value string) string {
 		return d.Flag()
 	case d.Kind == SettingHeaders && value != settingOff:
 		var names []string
-		for name := range (HTTPSettings{Headers: value}).ResponseHeaders() {
+		for name, text := range (HTTPSettings{Headers: value}).ResponseHeaders() {
+			if text == "" {
+				name = "no " + name
+			}
 			names = append(names, name)
 		}
-		value = strings.Join(names, " ")
+		value = "(" + strings.Join(names, ", ") + ")"
 	}
 	return d.Flag() + " " + value
 }
@@ -185,7 +188,7 @@ func (d HTTPSetting) Parse(text string) (value string, err error) {
 	case d.Kind == SettingHost:
 		value, err = parseCanonicalHost(lower)
 	case d.Kind == SettingHeaders:
-		value, err = parseHeaders(text)
+		return parseHeaders(text) // Its error quotes the header that is wrong, which may not be the first.
 	case lower == settingTrue || lower == "on":
 		value = settingTrue
 	default:

@@ -41,7 +41,7 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.Fill("headers", "Cache-Control: public, max-age=60\nServer:")
 	c.AwaitText("1 of 1 endpoint will be in service")
 	c.Submit("Save")
-	c.AwaitText("headers Cache-Control Server")
+	c.AwaitText("headers (Cache-Control, no Server)")
 	h.AwaitWords("Headers: Cache-Control: public, max-age=60 Server:", "set", h.Service)
 	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
 }

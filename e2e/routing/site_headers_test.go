@@ -54,9 +54,11 @@ func TestResponseHeadersArriveAsWritten(t *testing.T) {
 		}
 		file := filepath.Join(t.TempDir(), "fleet.yaml")
 		must.NoError(t, os.WriteFile(file, []byte(exported), 0o600))
+		s.AwaitOutput(2, []string{"headers would expire"}, "set", "shop", "--compress", "--for", "1h")
+		s.AwaitOutput(0, []string{"\n  - X-Share: 100%\n", "\n  + X-Share: 99%\n"}, "set", "shop", "--headers", "X-Share: 99%", "--dry-run")
 		s.Rollcall("set", "shop", "--headers", "auto", "--wait")
 		assertHeaders(t, "after auto", s.get("https://example.org/").Header, map[string]string{"X-Share": ""})
-		s.Rollcall("apply", "-f", file, "--force", "--wait")
+		s.AwaitOutput(0, []string{"Headers of shop:", "\n  + X-Share: 100%\n"}, "apply", "-f", file, "--force", "--wait")
 		assertHeaders(t, "after apply", s.get("https://example.org/").Header, want)
 		s.Rollcall("diff", "-f", file)
 

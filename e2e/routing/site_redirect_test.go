@@ -15,7 +15,7 @@ func TestOtherHostsRedirectToTheCanonicalHost(t *testing.T) {
 		s.runFromPage("rollcall route set www.example.org")
 		s.Rollcall("route", "set", "*.example.org", "shop")
 
-		s.Rollcall("set", "shop", "--canonical-host", "exmaple.org", "--wait")
+		s.AwaitWords("warning: www.example.org is not redirected", "set", "shop", "--canonical-host", "exmaple.org", "--wait")
 		s.awaitStatus("https://www.example.org/", http.StatusOK)
 		s.AwaitWords("not redirected, because the canonical host exmaple.org has no public route to the same service", "routes")
 

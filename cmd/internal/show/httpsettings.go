@@ -3,6 +3,7 @@ package show
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 				source += ", " + describeExpiry(now, *s.Override)
 			}
 			if setting.Declared != "" && setting.Declared != setting.Value {
-				source += " (the endpoints declare " + oneLine(setting.Declared) + ")"
+				source += " (the endpoints declare " + shortValue(setting.Name, setting.Declared) + ")"
 			}
 			if setting.Name == "lb_policy" && s.Override.Policy != setting.Value {
 				source += " (replaces " + s.Override.Policy + " because of a request timeout)"
@@ -53,8 +54,34 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 
 const headersSetting = "headers"
 
-// oneLine returns a setting's value with a bar between its lines.
-func oneLine(value string) string { return strings.ReplaceAll(value, "\n", " | ") }
+// shortValue returns a setting's value, or only the names if it is a list of headers.
+func shortValue(name, value string) string {
+	if name != headersSetting {
+		return value
+	}
+	setting, _ := fleet.FindHTTPSetting(name)
+	return strings.TrimPrefix(setting.Describe(value), name+" ")
+}
+
+// writeHeaderChanges writes a title, and then each header that is removed (-) or added (+). It writes nothing if the two
+// lists have the same headers.
+func writeHeaderChanges(w io.Writer, title, before, after string) error {
+	var text strings.Builder
+	addMissing := func(sign, from, other string) {
+		for header := range strings.SplitSeq(from, "\n") {
+			if strings.Contains(header, ":") && !slices.Contains(strings.Split(other, "\n"), header) {
+				fmt.Fprintf(&text, "  %s %s\n", sign, client.Printable(header))
+			}
+		}
+	}
+	addMissing("-", before, after)
+	addMissing("+", after, before)
+	if text.Len() == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, "%s\n%s", client.Printable(title), text.String())
+	return err
+}
 
 // describeHTTPSettings returns a phrase for each setting that is set, such as "sticky" or "request-timeout 2m0s".
 func describeHTTPSettings(s fleet.HTTPSettings) (phrases []string) {

@@ -1,8 +1,10 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -23,6 +25,13 @@ func Plan(w io.Writer, p client.Preview) error {
 			return err
 		}
 	}
+	for _, s := range slices.Concat(p.Plan.Steps, p.Plan.Conflicts) {
+		before, after := cmp.Or(s.Before, new(client.Override)), cmp.Or(s.After, new(client.Override))
+		title := "Headers of " + cmp.Or(after.Service, before.Service) + ":"
+		if err := writeHeaderChanges(w, title, before.Headers, after.Headers); err != nil {
+			return err
+		}
+	}
 	return writeServiceChanges(w, p.Changes)
 }
 
@@ -38,7 +47,7 @@ func addPlanRow(t *table, action string, s client.PlanStep) {
 	if o == nil {
 		o = s.Before
 	} else if after = summarizeOverride(*o); after == before && action == "change" {
-		before = "other details" // Only the hosts, the expiry or the reason differ.
+		before = "other details" // Only the hosts, a header's value, the expiry or the reason differ.
 	}
 	t.addRow(action, o.Service, overrideTarget(*o), after, before, actor, o.Reason)
 }

@@ -35,10 +35,13 @@ func writeSettingChanges(w io.Writer, p client.Preview) error {
 		writeSettingChange(w, "aperture", p.Aperture),
 	)
 	for _, setting := range fleet.AllHTTPSettings() {
-		if change, changes := p.HTTPSettings[setting.Name]; changes {
+		switch change, changes := p.HTTPSettings[setting.Name]; {
+		case !changes:
+		case setting.Kind == fleet.SettingHeaders:
+			err = errors.Join(err, writeHeaderChanges(w, setting.Name+": would change", change.Before, change.After))
+		default:
 			// These are the effective values, so an empty one is the default whether or not an operator has set it.
-			change.Before = oneLine(cmp.Or(change.Before, setting.Default()))
-			change.After = oneLine(cmp.Or(change.After, setting.Default()))
+			change.Before, change.After = cmp.Or(change.Before, setting.Default()), cmp.Or(change.After, setting.Default())
 			err = errors.Join(err, writeSettingChange(w, setting.Name, &change))
 		}
 	}

@@ -32,7 +32,7 @@ func addSettingFlags(fs *pflag.FlagSet) settingFlags {
 			list := fs.StringArray(setting.Flag(), nil, setting.Help+"; repeat the flag for each `header`, such as 'X-Frame-Options: DENY'")
 			flags[setting.Name] = func() string { return strings.Join(*list, setting.Separator()) }
 		case fleet.SettingHost:
-			text := fs.String(setting.Flag(), "", setting.Help+", a `host` such as example.org")
+			text := fs.String(setting.Flag(), "", setting.Help+" (a `name` such as example.org)")
 			flags[setting.Name] = func() string { return *text }
 		}
 	}

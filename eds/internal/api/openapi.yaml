@@ -3521,9 +3521,9 @@ components:
         warnings:
           type: array
           description: >-
-            Warnings about the addresses in a write, present only in the response to that write. They report addresses
-            that refuse connections and, for PUT, addresses that are not registered. Up to 16 addresses are checked, for
-            at most 500 ms.
+            Warnings about a write, present only in the response to that write. They report addresses that refuse
+            connections and, for PUT, addresses that are not registered. Up to 16 addresses are checked, for at most
+            500 ms. For `canonical_host`, they report the routes that do not redirect.
           items: { type: string }
         mode:
           type: string
@@ -4042,7 +4042,7 @@ components:
         canonical_host: { $ref: "#/components/schemas/SettingValue" }
         settings_note:
           type: string
-          description: How the HTTP settings apply, if the route is split between services whose settings differ.
+          description: How the HTTP settings apply, if the route is split between services whose settings differ, or why the route does not redirect.
         since: { type: string, format: date-time }
         override: { $ref: "#/components/schemas/Override" }
         clients:

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -71,7 +72,7 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 	if !o.HasEffect() && (p.changesServing() || prev.HasEffect()) {
 		return p.tombstone(o)
 	}
-	if err := p.checkInternalExpiry(o); err != nil {
+	if err := cmp.Or(p.checkInternalExpiry(o), p.checkHeadersExpiry(prev, o)); err != nil {
 		return prev, err
 	}
 	prevExists := !prev.Stamp.IsZero()
@@ -96,6 +97,17 @@ func (p mergePatch) checkInternalExpiry(o override.Override) error {
 	}
 	return errors.New("internal would expire with the service's other settings, and the service could become public: " +
 		"use --for forever, or pass both --internal and --for to rollcall set if it is meant to expire")
+}
+
+// checkHeadersExpiry rejects a patch whose expiry is meant for another setting, but would also end permanent headers,
+// which often protect a site. o is the result of applying the patch to prev.
+func (p mergePatch) checkHeadersExpiry(prev, o override.Override) error {
+	keepsPermanentHeaders := prev.Headers != "" && prev.Until.IsZero() && p["headers"] == nil
+	if !keepsPermanentHeaders || o.Until.IsZero() {
+		return nil
+	}
+	return errors.New("headers would expire with the service's other settings: " +
+		"use --for forever, or pass both --headers and --for to rollcall set if they are meant to expire")
 }
 
 // hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.

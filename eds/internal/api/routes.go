@@ -50,6 +50,9 @@ func viewRoute(r route.Rule, ackStatus ledger.AckStatus) client.Route {
 		HTTPSettings: r.Settings,
 		SettingsNote: r.SettingsNote,
 	}
+	if r.RedirectRejection != "" {
+		v.SettingsNote = strings.TrimPrefix(v.SettingsNote+"; not redirected, because "+r.RedirectRejection, "; ")
+	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service
 	} else {

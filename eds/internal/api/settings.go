@@ -2,10 +2,12 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -41,19 +43,39 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 		ignoresExtraSettings: !p.changesExtraSetting(),
 	})
 	a.setServiceETag(w, r, name)
-	return a.writeService(w, r, name, acked)
+	var warnings []string
+	if p["canonical_host"] != nil {
+		warnings = redirectWarnings(routeTable(a.Registry.Snapshot()), name)
+	}
+	return a.writeService(w, r, name, acked, warnings...)
+}
+
+// redirectWarnings lists the routes of a service that do not redirect to its canonical host, which may be mistyped.
+func redirectWarnings(table *route.Table, service string) (warnings []string) {
+	for _, r := range table.Rules {
+		if r.RedirectRejection != "" && r.LeadsTo(service) {
+			warnings = append(warnings, fmt.Sprintf("%s is not redirected, because %s", r.Route, r.RedirectRejection))
+		}
+	}
+	return truncateList(warnings)
 }
 
 // writeService responds to a service-wide change with the service's current state.
-func (a *apiHandler) writeService(w http.ResponseWriter, r *http.Request, name string, acked *client.Waited) error {
+func (a *apiHandler) writeService(
+	w http.ResponseWriter,
+	r *http.Request,
+	name string,
+	acked *client.Waited,
+	warnings ...string,
+) error {
 	snap := a.Registry.Snapshot()
 	s, known := snap.Find(name)
 	if !known {
 		s = emptyService(name) // The service existed only because of the override that was just removed.
 	}
-	return writeJSON(w, http.StatusOK, waitedResponse[client.Service]{
-		a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), name)[name]), acked,
-	})
+	v := a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), name)[name])
+	v.Warnings = warnings
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Service]{v, acked})
 }
 
 // settingsOf returns a service's settings as clients see them. The protocol may come from the members rather than from

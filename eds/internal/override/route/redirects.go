@@ -13,7 +13,7 @@ import (
 //	is the canonical host                                                                       no
 //	is not public, or is a wildcard                                                             no
 //	is public                                  has a rule with its prefix, service and setting  yes
-//	is public                                  has none, perhaps because it is mistyped         no, with a note
+//	is public                                  has none, perhaps because it is mistyped         no, with a reason
 //
 // Redirects cannot loop. The rule at the canonical host does not redirect, so the next redirect would need a rule with a longer
 // prefix, and a path has only so many.
@@ -27,23 +27,16 @@ func resolveRedirects(rules []Rule) {
 	for i := range rules {
 		r := &rules[i]
 		target := fleet.Route{Host: r.Settings.CanonicalHost, Prefix: r.Prefix}
-		sharesService := slices.ContainsFunc(targets[target], func(to Target) bool { return r.leadsTo(to.Service) })
+		sharesService := slices.ContainsFunc(targets[target], func(to Target) bool { return r.LeadsTo(to.Service) })
 		switch {
 		case target.Host == "":
 		case target.Host == r.Host, !IsDomain(r.Host), !r.isPublic():
 			r.Settings.CanonicalHost = ""
 		case !sharesService:
 			r.Settings.CanonicalHost = ""
-			r.addNote(fmt.Sprintf("not redirected, because the canonical host %s has no public route to the same service", target))
+			r.RedirectRejection = fmt.Sprintf("the canonical host %s has no public route to the same service", target)
 		}
 	}
 }
 
 func (r *Rule) isPublic() bool { return r.PublicRejection == "" && !r.Settings.IsInternal() }
-
-func (r *Rule) addNote(note string) {
-	if r.SettingsNote != "" {
-		r.SettingsNote += "; "
-	}
-	r.SettingsNote += note
-}

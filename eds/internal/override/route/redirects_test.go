@@ -41,7 +41,7 @@ func TestOnlyPublicHostsWithARouteAtTheCanonicalHostRedirect(t *testing.T) {
 	expect(t, "redirects", redirects(table), "www.example.org to example.org")
 	var explained []string
 	for _, r := range table.Rules {
-		if strings.Contains(r.SettingsNote, "not redirected") {
+		if r.RedirectRejection != "" {
 			explained = append(explained, r.Route.String())
 		}
 	}

@@ -90,7 +90,7 @@ func (in *Input) resolve(claims []*claim) *Table {
 	for _, c := range claims {
 		rule, hasRule := longestPrefixMatch(operator, c.Route)
 		switch {
-		case hasRule && (rule.Route == c.Route || rule.leadsTo(c.Name)):
+		case hasRule && (rule.Route == c.Route || rule.LeadsTo(c.Name)):
 			// The operator's rule replaces the claim, which is not a conflict.
 		case hasRule:
 			t.addConflict(c, rule.To[0].Service,
@@ -179,8 +179,8 @@ func (t *Table) sort() {
 	})
 }
 
-// leadsTo reports whether a service is among r's targets.
-func (r *Rule) leadsTo(service string) bool {
+// LeadsTo reports whether a service is among r's targets.
+func (r *Rule) LeadsTo(service string) bool {
 	return slices.ContainsFunc(r.To, func(t Target) bool { return t.Service == service })
 }
 
@@ -192,7 +192,7 @@ func (in *Input) heldSince(c *claim) time.Time {
 		i, ok := slices.BinarySearchFunc(in.Previous.Rules, c.Route, func(r Rule, route fleet.Route) int {
 			return r.Compare(route)
 		})
-		if ok && in.Previous.Rules[i].Override == nil && in.Previous.Rules[i].leadsTo(c.Name) {
+		if ok && in.Previous.Rules[i].Override == nil && in.Previous.Rules[i].LeadsTo(c.Name) {
 			return in.Previous.Rules[i].Since
 		}
 	}

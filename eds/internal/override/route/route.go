@@ -59,7 +59,9 @@ type Rule struct {
 	// all of its services are. CanonicalHost is set only if the route redirects there.
 	Settings     fleet.HTTPSettings
 	Sticky       []string // The services in To that have sticky sessions.
-	SettingsNote string   // Explains how the settings apply if the services in To differ, or why one does not.
+	SettingsNote string   // Explains how the settings apply if the services in To differ.
+	// RedirectRejection says why the route does not redirect to its service's canonical host, although it should.
+	RedirectRejection string
 }
 
 // OperatorRule converts a route override to a Rule.

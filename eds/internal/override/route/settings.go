@@ -51,7 +51,7 @@ func (t *Table) HasTimeout(service string) bool {
 	if t == nil {
 		return false
 	}
-	hasTimeout := func(r Rule) bool { return r.Settings.RequestTimeout != "" && r.leadsTo(service) }
+	hasTimeout := func(r Rule) bool { return r.Settings.RequestTimeout != "" && r.LeadsTo(service) }
 	return slices.ContainsFunc(t.Rules, hasTimeout) || t.Public.HasTimeout(service)
 }
 

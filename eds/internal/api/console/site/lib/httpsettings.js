@@ -30,6 +30,7 @@ export const httpSettings = [
 export function describeSetting({ name, hasLines }, value) {
   const flag = name.replaceAll('_', '-')
   if (value === 'true') return flag
-  const items = hasLines ? value.split('\n').map((line) => line.split(':')[0]) : [value]
-  return [flag, ...items].join(' ')
+  if (!hasLines || value === 'off') return `${flag} ${value}`
+  const names = value.split('\n').map((line) => (line.includes(': ') ? '' : 'no ') + line.split(':')[0])
+  return `${flag} (${names.join(', ')})`
 }
