@@ -57,8 +57,9 @@ type ServiceAcks struct {
 type clientProgress struct {
 	seq        uint64
 	node, host string
-	proxyless  *Account // Nil for an Envoy.
-	parts      *partState
+	account    *Account
+	proxyless  bool
+	parts      *partState // The subset of the service that the client receives because of an aperture, or nil.
 }
 
 // hasChange reports whether the client has what push seq changed at addr, or does not need it.
@@ -68,21 +69,17 @@ func (c clientProgress) hasChange(addr netip.AddrPort, seq uint64) bool {
 
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
 func (c *Account) progressAt(seq uint64, p *partState) clientProgress {
-	progress := clientProgress{seq: seq, node: c.node, host: c.host, parts: p}
-	if c.Proxyless.Load() {
-		progress.proxyless = c
-	}
-	return progress
+	return clientProgress{seq: seq, node: c.node, host: c.host, account: c, proxyless: c.Proxyless.Load(), parts: p}
 }
 
 func proxylessClientsOf(clients []clientProgress) (p ProxylessClients) {
 	for _, c := range clients {
-		if c.proxyless == nil {
+		if !c.proxyless {
 			continue
 		}
 		p.Count++
 		if p.Count <= maxBehind {
-			p.Names = append(p.Names, c.node+" at "+c.proxyless.machine.String())
+			p.Names = append(p.Names, c.node+" at "+c.account.machine.String())
 		}
 	}
 	slices.Sort(p.Names)
@@ -115,7 +112,7 @@ func (l *Ledger) ServiceAcksWithUnrouted(service string, unrouted []*Account) Se
 	return ServiceAcks{
 		byAddr:      byAddr,
 		subscribers: subscribers,
-		unrouted:    l.unroutedProgress(service, unrouted),
+		unrouted:    l.unroutedProgress(unrouted, subscribers),
 		proxyless:   proxylessClientsOf(subscribers),
 		hasParts:    slices.ContainsFunc(subscribers, func(c clientProgress) bool { return c.parts != nil }),
 	}
@@ -235,7 +232,7 @@ func (s ServiceAcks) Each() iter.Seq2[netip.AddrPort, AckStatus] {
 	}
 }
 
-// WithBehind returns a copy of s with the given nodes added to Behind.
+// WithBehind returns a copy of s with the given nodes added to Behind. It does not change the counts.
 func (s AckStatus) WithBehind(nodes []string) AckStatus {
 	s.Behind = slices.Concat(s.Behind, nodes[:min(len(nodes), maxBehind-len(s.Behind))])
 	slices.Sort(s.Behind)
@@ -261,18 +258,28 @@ func (l *Ledger) Nodes(clients []*Account) (nodes []string) {
 }
 
 // unroutedProgress returns what the given clients have acknowledged for a service. It skips closed streams.
-func (l *Ledger) unroutedProgress(service string, clients []*Account) []unroutedClient {
+// It takes their progress from subscribers, because a client that subscribed or acknowledged before a second reading would be
+// counted as behind twice or not at all.
+func (l *Ledger) unroutedProgress(clients []*Account, subscribers []clientProgress) []unroutedClient {
 	if len(clients) == 0 {
 		return nil
+	}
+	byAccount := make(map[*Account]clientProgress, len(subscribers))
+	for _, progress := range subscribers {
+		byAccount[progress.account] = progress
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := make([]unroutedClient, 0, len(clients))
 	for _, c := range clients {
-		if _, open := l.streams[c]; open {
-			seq, parts, subscribed := c.Acks.progress(service)
-			list = append(list, unroutedClient{c.progressAt(seq, parts), subscribed})
+		if _, open := l.streams[c]; !open {
+			continue
 		}
+		progress, subscribed := byAccount[c]
+		if !subscribed {
+			progress = c.progressAt(0, nil)
+		}
+		list = append(list, unroutedClient{progress, subscribed})
 	}
 	return list
 }
