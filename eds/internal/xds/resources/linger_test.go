@@ -111,3 +111,27 @@ func TestMergedAddressLingersWhileItsApplicationDrains(t *testing.T) {
 		t.Errorf("the assignment is %q, want %q", got, want)
 	}
 }
+
+func TestMergedAddressKeepsLingeringAfterItLeavesTheManualList(t *testing.T) {
+	member := &fleet.Member{
+		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
+		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
+	}
+	s := start(time.Hour)
+	for _, step := range []string{"served", "draining", "unlisted", "unlisted"} {
+		web := service("web", hostA, hostB, hostB)
+		manual, registered := web.Endpoints[1], web.Endpoints[2]
+		manual.ID, manual.Source, manual.Served = uuid.Nil, registry.Manual, step == "served"
+		manual.State = registry.StateDraining
+		registered.ID, registered.Served = member.ID, false
+		if step == "unlisted" {
+			web.Endpoints = []*registry.Endpoint{web.Endpoints[0], registered}
+		}
+		snap := settled(web)
+		snap.Members = []*fleet.Member{member}
+		s.Update(snap)
+	}
+	if got, want := s.lines("web"), hostA+", "+hostB+" leaves"; got != want {
+		t.Errorf("the assignment is %q, want %q", got, want)
+	}
+}
