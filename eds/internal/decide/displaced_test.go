@@ -43,6 +43,13 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 			old, other := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Alive, lost.Add(time.Second))
 			tt.change(old, other)
 			good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}, probe.KeyOf(other): {Verdict: probe.Good, Probed: true, Since: lost}}
+			var fresh targetSet // It learns of both at once, and has no target for the other one.
+			unprobed := *other
+			unprobed.Probe.Kind = fleet.ProbeNone
+			fresh.update(lost.Add(time.Second), []*fleet.Member{old, &unprobed}, nil, good)
+			if got := fresh.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; tt.yields && other.Probe.OnBehalf && !got {
+				t.Error("it does not yield to an unprobed registration in the same pass")
+			}
 			var kept targetSet
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
