@@ -29,9 +29,10 @@ type downtime struct {
 // reap deregisters the services that have been down for too long, which Consul calls reaping. It takes and returns the
 // downtime of each endpoint.
 func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]downtime {
-	// The Snapshot is read second, so that it is at least as new as the knowledge that permits a judgement.
-	cannotJudge := !a.opts.KnowledgeSince(now.Add(-reapInterval)).MayConcludeDeath()
+	// The Snapshot may be newer than the knowledge that covers the last interval, so both must permit a judgement.
+	recent := a.opts.KnowledgeSince(now.Add(-reapInterval))
 	snap := a.opts.Snapshot()
+	cannotJudge := !recent.MayConcludeDeath() || !snap.Knowledge.MayConcludeDeath()
 	next := make(map[probe.Key]downtime)
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
