@@ -23,6 +23,9 @@ import (
 //	quiet             the search finds nothing                  vanished    onMachineVanished
 //	quiet, vanished   any sign of life                          responding  markAlive
 //
+// For an endpoint with a gossip port, the first row applies only if onOverdue may start a search: the endpoint was healthy,
+// no other inquiry about it is running, and few other machines are overdue.
+//
 // Every probe reads the sums below, so they are updated by difference and never recomputed. These invariants hold
 // between two events of the loop:
 //

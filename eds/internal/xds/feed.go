@@ -16,8 +16,9 @@ import (
 // acknowledged those clusters.
 const maxRouteDelay = 2 * time.Second
 
-// priorsPollInterval is how often the feed checks whether Options.PriorsEnd has passed. Until then, this server has
-// only just started, and sends nothing to clients that already have more services than it knows.
+// priorsPollInterval is how often the feed checks whether Options.PriorsEnd has passed. A prior is the version that a client
+// already has when it connects. Until PriorsEnd, this server has only just started, and sends nothing to a client whose prior
+// has more services than it knows.
 const priorsPollInterval = 100 * time.Millisecond
 
 // configFeed distributes clusters, routes and listeners to the streams that subscribe to them. It builds a
@@ -35,7 +36,8 @@ const priorsPollInterval = 100 * time.Millisecond
 //  2. table is stored before groupsVersion is incremented, so groups that were computed from an older table never count
 //     as current.
 //  3. update sets suspended itself, so that streams stop sending even while run is busy. Only run clears it, after it
-//     has stored the table of the newest snapshot.
+//     has stored the table of the newest snapshot. If update suspends the feed at that very moment, the flag stays clear
+//     until run takes the next snapshot. offer covers that gap, because it also asks knowledgeNow.
 //
 // The lock order is groups.mu, then a configSubscriber's mu, then the feed's mu.
 type configFeed struct {
@@ -62,7 +64,7 @@ type configFeed struct {
 	table       atomic.Pointer[routing.Table]
 	tableSource atomic.Pointer[registry.Snapshot] // The snapshot that table was built from. Written only by run.
 	suspended   atomic.Bool                       // True while table may be outdated, and must not be sent.
-	siteMark    atomic.Pointer[string]            // See Server.SetSiteMark.
+	siteMark    atomic.Pointer[string]            // The text with which Envoys answer site checks. See Server.SetSiteMark.
 
 	// These caches have their own locks.
 	filtered     filteredTables

@@ -28,6 +28,9 @@ import (
 //   - It replaces a stale nonce with that of the pending response. go-control-plane would otherwise ignore a request
 //     that the client sent before it received that response. The request must not be lost, because it may be the
 //     client's last: gRPC clients do not answer a response of a type that they no longer subscribe to.
+//
+// A request for endpoints keeps a stale nonce if it is a NACK, or if no response is pending. go-control-plane then does not
+// call CreateWatch for it.
 
 // OnStreamRequest records the ACK or NACK in a state-of-the-world request, and stages its names for CreateWatch.
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
