@@ -255,16 +255,11 @@ func splitOffDrained(
 }
 
 // workingEndpoints returns the endpoints of s that are in service and not down, sorted by address. s may be nil.
-func workingEndpoints(s *registry.Service) (list []*registry.Endpoint) {
+func workingEndpoints(s *registry.Service) []*registry.Endpoint {
 	if s == nil {
 		return nil
 	}
-	for e := range s.EachServed() {
-		if !e.IsDown() {
-			list = append(list, e)
-		}
-	}
-	return list
+	return slices.DeleteFunc(s.Served(), (*registry.Endpoint).IsDown)
 }
 
 // hasLeft reports whether the last endpoint of s at addr has shut down normally.
