@@ -35,9 +35,9 @@ func serverAddr(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, p
 
 // options holds the command-line flags. The number of endpoints is per machine.
 type options struct {
-	serverBinary, profileDir                        string
-	servers, machines, endpoints, services, clients int
-	window, probeInterval                           time.Duration
+	serverBinary, profileDir                                 string
+	servers, machines, endpoints, services, clients, crashes int
+	window, probeInterval                                    time.Duration
 }
 
 func main() {
@@ -48,6 +48,7 @@ func main() {
 	flag.IntVar(&o.endpoints, "endpoints", 100, "number of endpoints per agent")
 	flag.IntVar(&o.services, "services", 1000, "number of services to spread the endpoints over")
 	flag.IntVar(&o.clients, "clients", 100, "number of xDS clients, each subscribed to all services")
+	flag.IntVar(&o.crashes, "crashes", 5, "number of machines that crash, one after another")
 	flag.DurationVar(&o.window, "rest", 30*time.Second, "how long to measure the servers at rest, and then with changes")
 	flag.DurationVar(&o.probeInterval, "probe-interval", 0,
 		"time between two probes of an endpoint (default: what an agent would ask for)")

@@ -31,7 +31,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		{"an application starts → all EDS servers serve it", 10, func(m *machine) error {
 			return o.changeState(ctx, m, agentproto.Running, true)
 		}},
-		{"a machine crashes → no EDS server serves its applications", 5, func(m *machine) error {
+		{"a machine crashes → no EDS server serves its applications", o.crashes, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
 			}
@@ -39,6 +39,9 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 			return cmp.Or(o.awaitEndpoint(ctx, &m.endpoints[0], false), o.awaitServedCount(ctx, remainingEndpoints))
 		}},
 	} {
+		if c.trials <= 0 {
+			continue
+		}
 		var took []time.Duration
 		// Each trial uses another machine. Use at most a quarter of them, so that most of the fleet stays up.
 		for _, m := range machines[:max(1, min(c.trials, len(machines)/4))] {
