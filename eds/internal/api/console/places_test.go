@@ -156,6 +156,21 @@ func TestOverviewLeadsToTheExplanationOfEachFault(t *testing.T) {
 	c.shows("shop 10.0.0.7:80 ✕ down none of its ports answer")
 }
 
+func TestServicesThatTheVerdictOnlyCountsAreNotShownAsWorking(t *testing.T) {
+	t.Parallel()
+	answers := fleetInAnOutage(t)
+	answers["verdict"].(object)["problems"] = []object{
+		{"kind": "failing", "text": "1 more service fails"}, {"kind": "unanswered", "text": "1 more service hangs"},
+	}
+	c := openFleet(t, answers, "")
+	c.shows("forum ✕ Not answering 1 of 1 2 100% – wiki ✕ Failing")
+	c.shows("cart ● Healthy")
+	c.open("#/sites")
+	c.shows("forum.example.org ✕ Not answering forum: most requests got no answer")
+	c.shows("wiki.example.org ✕ Failing wiki: many requests got a 5xx response")
+	c.shows("cart.example.org ● Up")
+}
+
 func TestSitesServicesAndMachinesAnswerTheirQuestions(t *testing.T) {
 	t.Parallel()
 	answers := fleetInAnOutage(t)

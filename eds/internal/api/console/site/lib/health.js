@@ -37,8 +37,37 @@ export function problemsOfService(status, name) {
   return index.get(name) ?? []
 }
 
-/** @type {(status: Status | null, name: string) => boolean} */
-export const isHanging = (status, name) => problemsOfService(status, name).some(({ kind }) => kind === 'unanswered')
+/**
+ * omitsProblems reports whether the verdict only counts some problems of a kind, because it lists just the first few.
+ * @param {Status | null} status
+ * @param {string} kind
+ */
+export function omitsProblems(status, kind) {
+  return (status?.problems ?? []).some((problem) => problem.kind === kind && !problem.service && !problem.name)
+}
+
+/**
+ * isHanging goes by the verdict, or by the callers' figures if the verdict may have omitted the service.
+ * @param {Status | null} status
+ * @param {string} name
+ * @param {Callers} [callers]
+ */
+export function isHanging(status, name, callers) {
+  if (problemsOfService(status, name).some(({ kind }) => kind === 'unanswered')) return true
+  const isMostlyUnanswered = callers ? 2 * callers.unanswered > callers.requests : false
+  return isMostlyUnanswered && omitsProblems(status, 'unanswered')
+}
+
+/**
+ * isFailing is like isHanging, for 5xx responses.
+ * @param {Status | null} status
+ * @param {string} name
+ * @param {Callers} [callers]
+ */
+function isFailing(status, name, callers) {
+  if (problemsOfService(status, name).some(({ kind }) => kind === 'failing')) return true
+  return callers ? hasNoticeableErrors(callers) && omitsProblems(status, 'failing') : false
+}
 
 /**
  * failedRequests counts the requests that failed for a service's callers. Requests without an answer count only once the
@@ -48,7 +77,7 @@ export const isHanging = (status, name) => problemsOfService(status, name).some(
  * @param {Callers} callers
  */
 export function failedRequests(status, name, callers) {
-  return callers.server_errors + (isHanging(status, name) ? callers.unanswered : 0)
+  return callers.server_errors + (isHanging(status, name, callers) ? callers.unanswered : 0)
 }
 
 /**
@@ -91,8 +120,8 @@ export function healthOfService(status, name, counts, callers) {
   if (of === 0) return { kind: hasProblem ? 'bad' : 'unproven', word: 'No endpoints' }
   if (served === 0 && out >= of) return { kind: hasProblem ? 'bad' : 'out', word: 'Taken out' }
   if (served === 0) return { kind: kindOfCounts(status, counts), word: 'Down' }
-  if (isHanging(status, name)) return { kind: 'bad', word: 'Not answering' }
-  if (problems.some(({ kind }) => kind === 'failing')) return { kind: 'bad', word: 'Failing' }
+  if (isHanging(status, name, callers)) return { kind: 'bad', word: 'Not answering' }
+  if (isFailing(status, name, callers)) return { kind: 'bad', word: 'Failing' }
   if (callers && hasNoticeableErrors(callers)) return { kind: 'held', word: 'Errors' }
   if (hasProblem || served + out < of) return { kind: 'held', word: 'Degraded' }
   if (unproven >= served && !callers) return { kind: 'unproven', word: 'Unchecked' }
@@ -115,9 +144,10 @@ const withoutAdvice = ({ text }) => text.split('; ')[0]
  * serves the host, so it passes while the application answers every request with 500.
  * @param {Status | null} status
  * @param {Site} site
+ * @param {Map<string, Callers | undefined>} [callers] - by service, for those that the verdict may have omitted
  * @returns {Health}
  */
-export function healthOfSite(status, site) {
+export function healthOfSite(status, site, callers = new Map()) {
   const problems = status?.problems ?? []
   const outageKind = problems.length > 0 ? 'bad' : 'held' // An operator may have dismissed the outage.
   if (site.state === 'down') return { kind: outageKind, word: 'Down', reason: site.reason }
@@ -128,6 +158,14 @@ export function healthOfSite(status, site) {
   for (const problem of site.services.flatMap((name) => problemsOfService(status, name))) {
     const word = siteSymptoms.get(problem.kind)
     if (word) return { kind: 'bad', word, reason: withoutAdvice(problem) }
+  }
+  for (const name of site.services) {
+    if (isHanging(status, name, callers.get(name))) {
+      return { kind: 'bad', word: 'Not answering', reason: `${name}: most requests got no answer in the last minute` }
+    }
+    if (isFailing(status, name, callers.get(name))) {
+      return { kind: 'bad', word: 'Failing', reason: `${name}: many requests got a 5xx response in the last minute` }
+    }
   }
 
   if (site.state === 'degraded') return { kind: 'held', word: 'Partly down' }

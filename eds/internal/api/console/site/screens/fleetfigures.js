@@ -60,8 +60,8 @@ function callerFigures(app, status, fleet, callers) {
   for (const { name, last_minute: own } of fleet.services) failed += own ? failedRequests(status, name, own) : 0
   const share = Math.min(failed / callers.requests, 1)
   const done = sumSeries(fleet.services.map((service) => service.callers?.requests))
-  const errors = sumSeries(fleet.services.flatMap(({ name, callers: series }) =>
-    [series?.server_errors, isHanging(status, name) ? series?.unanswered : undefined]))
+  const errors = sumSeries(fleet.services.flatMap(({ name, callers: series, last_minute: own }) =>
+    [series?.server_errors, isHanging(status, name, own) ? series?.unanswered : undefined]))
   return [
     {
       label: 'Requests',

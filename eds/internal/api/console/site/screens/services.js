@@ -46,6 +46,30 @@ export function services(app) {
   ]
 }
 
+/** @type {WeakMap<Service, ReturnType<typeof collectFacts>>} */
+const factsByService = new WeakMap()
+
+/**
+ * factsOf visits a service's endpoints only once, because the list is drawn again in every frame while it scrolls.
+ * @param {Service} service
+ */
+function factsOf(service) {
+  const facts = factsByService.get(service) ?? collectFacts(service)
+  factsByService.set(service, facts)
+  return facts
+}
+
+/** @param {Service} service */
+function collectFacts({ hosts }) {
+  return {
+    hasVersion: hosts.some((host) => host.tags.version),
+    hasPlace: hosts.some(placeOfHost),
+    hasCustomTags: hosts.some((host) => customTags(host).length > 0),
+    // The drain of a zone or a machine belongs to no service, but the endpoints that it covers refer to it.
+    placeDrains: hosts.flatMap(({ override }) => (override?.selector ? [override] : [])),
+  }
+}
+
 /** @param {App} app */
 function rowsOf({ state }) {
   /** @type {Map<string | undefined, import('../lib/types.js').Override[]>} */
@@ -58,14 +82,12 @@ function rowsOf({ state }) {
     const { name, callers, load } = service
     const perSecond = load?.requests_per_second ?? 0
     const attempts = { perSecond, failed: load && perSecond > 0 ? load.failed_per_second / perSecond : 0 }
-    // The drain of a zone or a machine belongs to no service, but the endpoints that it covers refer to it.
-    const placeDrains = service.hosts.flatMap(({ override }) => (override?.selector ? [override] : []))
     return {
       name,
       service,
       health: healthOfService(state.status, name, tally(service), callers),
       traffic: trafficOf(state.status, name, callers, attempts),
-      overrides: [...(overrides.get(name) ?? []), ...placeDrains],
+      overrides: [...(overrides.get(name) ?? []), ...factsOf(service).placeDrains],
     }
   })
   return rows.sort(worstFirst)
@@ -83,8 +105,7 @@ function searchText({ name, service }) {
  * @param {Row[]} rows
  */
 function columns(app, rows) {
-  /** @param {(host: Host) => unknown} test */
-  const anyHost = (test) => rows.some((row) => row.service.hosts.some(test))
+  const facts = rows.map((row) => factsOf(row.service))
   /** @type {import('../lib/types.js').Column<Row>[]} */
   const list = [
     ['Service', ({ name }) => h('a', { href: link(['services', name]), 'data-row': true }, name)],
@@ -92,11 +113,13 @@ function columns(app, rows) {
     ['In service', ({ service }) => [bar(service), ` ${tally(service).served} of ${tally(service).of}`], 'wide'],
     ...trafficColumns(rows),
   ]
-  const hasVersions = anyHost((host) => host.tags.version)
-  if (hasVersions || anyHost(placeOfHost)) {
+  const hasVersions = facts.some(({ hasVersion }) => hasVersion)
+  if (hasVersions || facts.some(({ hasPlace }) => hasPlace)) {
     list.push([hasVersions ? 'Versions' : 'Location', ({ service }) => versionList(service), 'wide text'])
   }
-  if (anyHost((host) => customTags(host).length > 0)) list.push(['Tags', ({ service }) => tagList(service), 'wide text'])
+  if (facts.some(({ hasCustomTags }) => hasCustomTags)) {
+    list.push(['Tags', ({ service }) => tagList(service), 'wide text'])
+  }
   if (rows.some((row) => row.overrides.length > 0)) list.push(['Overrides', overrideList, 'wide text'])
   if (rows.some((row) => row.service.clients)) list.push(['Envoys', (row) => subscribers(app, row.service), 'wide number'])
   return list

@@ -1,7 +1,7 @@
 // Sites: whether each public host name works at each of its addresses, where it leads, and when its certificate renews.
 
 import { h } from '../lib/dom.js'
-import { healthOfSite, rowClassOf, worstFirst } from '../lib/health.js'
+import { healthOfSite, omitsProblems, rowClassOf, worstFirst } from '../lib/health.js'
 import { link } from '../lib/route.js'
 import { age, moment } from '../lib/words.js'
 import { badge, countFigure, figures, marks, nextSteps, pageHeading, withCommas } from './blocks.js'
@@ -21,8 +21,22 @@ import { table } from './table.js'
  */
 export function siteRows(app) {
   const { value, problem } = /** @type {import('../lib/types.js').Answer<{ sites: Site[] }>} */ (app.ask('sites', 5000))
-  const rows = (value?.sites ?? []).map((site) => ({ ...site, name: site.host, health: healthOfSite(app.state.status, site) }))
+  const callers = callersIfNeeded(app)
+  const rows = (value?.sites ?? []).map((site) =>
+    ({ ...site, name: site.host, health: healthOfSite(app.state.status, site, callers) }))
   return { rows: rows.sort(worstFirst), isLoaded: Boolean(value), problem }
+}
+
+/**
+ * callersIfNeeded reads the figures of all services, but only while too many fail for the verdict to list them.
+ * @param {App} app
+ */
+function callersIfNeeded(app) {
+  const isNeeded = ['failing', 'unanswered'].some((kind) => omitsProblems(app.state.status, kind))
+  if (!isNeeded) return undefined
+  /** @type {import('../lib/types.js').Answer<import('../lib/types.js').Overview>} */
+  const { value } = app.ask('overview', 5000)
+  return new Map((value?.services ?? []).map((service) => [service.name, service.last_minute]))
 }
 
 /** @param {App} app */

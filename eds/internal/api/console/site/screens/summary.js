@@ -124,7 +124,7 @@ function serviceTable(app, fleet, rows) {
   }
   columns.push(['Endpoints in service, 30 min',
     (row) => inServiceChart(app, `in service ${row.name}`, fleet, row.bar), 'wide'])
-  if (rows.some((row) => row.set?.length)) columns.push(['Overrides', overrideSummary, 'wide brief'])
+  if (rows.some((row) => row.set?.length)) columns.push(['Overrides', overrideSummary, 'roomy brief'])
   return table(columns, rows, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf })
 }
 
