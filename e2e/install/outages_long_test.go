@@ -183,6 +183,7 @@ func siteOutages(p *productionFleet) []outage {
 		apply:  p.web1.step(setModeCommand("forum", "hang")),
 		repair: p.web1.step(setModeCommand("forum", "ok")),
 		console: []consoleClue{
+			{"forum ✕ Not answering", "forum", []string{"forum ✕ Not answering", "requests got no answer"}},
 			{"forum.example.org ✕ Not answering", "forum.example.org", []string{"requests got no answer"}},
 		},
 	}, {
@@ -197,6 +198,7 @@ func siteOutages(p *productionFleet) []outage {
 		repair: p.web1.step(setModeCommand("wiki", "ok")),
 		console: []consoleClue{
 			{"wiki.example.org ✕ Failing", "wiki.example.org", []string{"requests got a 5xx response"}},
+			{"wiki ✕ Failing", "wiki", []string{"wiki ✕ Failing", "requests got a 5xx"}},
 		},
 	}, {
 		name:   "the application closes every connection",
