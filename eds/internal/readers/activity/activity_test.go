@@ -216,6 +216,22 @@ func TestMachineWhoseEndpointsWentAndReturnedIsAReboot(t *testing.T) {
 	})
 }
 
+func TestBrokenReleaseIsADeployIfItReplacesAProcess(t *testing.T) {
+	old := process{"web", "1", 1, "0 healthy 1000 left"}
+	runScenarios(t, map[string]scenario{
+		"that stays": {[]process{old, {"web", "2", 1, "1003 unhealthy"}}, []string{"deploy web 1000-1003: 1 [1]>2"}},
+		"that is rolled back": {[]process{
+			old, {"web", "2", 1, "1003 unhealthy 1100 left"}, {"web", "1", 1, "1105 healthy"},
+		}, []string{"deploy web 1100-1105: 1 [2]>1", "deploy web 1000-1003: 1 [1]>2"}},
+		"that never opens its port, without versions": {[]process{
+			{"web", "", 1, "0 healthy 1000 left"}, {"web", "", 1, "1003 refusing 1100 left"}, {"web", "", 1, "1105 healthy"},
+		}, []string{"deploy web 1100-1105: 1 []>", "deploy web 1000-1003: 1 []>"}},
+		"not an attempt that was given up": {[]process{
+			old, {"web", "2", 1, "900 unhealthy 930 left"}, {"web", "3", 1, "995 healthy"},
+		}, []string{"deploy web 995-1000: 1 [1]>3"}},
+	})
+}
+
 var slowRestart = []process{{"web", "1", 1, "0 healthy 1000 left"}, {"web", "1", 1, "1030 healthy"}}
 
 func TestEndpointWithoutEntriesShowsThatItsMachineStayedUp(t *testing.T) {

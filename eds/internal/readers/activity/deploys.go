@@ -14,8 +14,8 @@ const maxPause = 5 * time.Minute
 // replacement is one step of a deploy.
 type replacement struct{ old, successor *run }
 
-func (r replacement) begin() time.Time { return earlier(r.old.went, r.successor.came) }
-func (r replacement) end() time.Time   { return later(r.old.went, r.successor.came) }
+func (r replacement) begin() time.Time { return earlier(r.old.went, r.successor.arrived()) }
+func (r replacement) end() time.Time   { return later(r.old.went, r.successor.arrived()) }
 
 func (r replacement) isAfterFailure() bool {
 	return !r.old.stopped && r.old.version == r.successor.version
@@ -55,10 +55,14 @@ func findReplacements(runs []*run) []replacement {
 
 	var steps []replacement
 	for _, old := range departed {
+		if old.starting && !old.isSuccessor {
+			continue // A failed attempt that took nobody's place leaves no place to take.
+		}
 		for len(candidates) > 0 && old.went.Sub(candidates[0].came) > maxPause {
 			candidates = candidates[1:]
 		}
 		if i := chooseSuccessor(old, candidates); i >= 0 {
+			candidates[i].isSuccessor = true
 			steps = append(steps, replacement{old, candidates[i]})
 			candidates = slices.Delete(candidates, i, i+1)
 		}

@@ -135,7 +135,7 @@ func (a absence) view(machine string) client.Reboot {
 	return client.Reboot{
 		Machine:       machine,
 		Begin:         slices.MinFunc(a.went, byEnd).went,
-		End:           a.returned[len(a.returned)-1].came,
+		End:           slices.MaxFunc(a.returned, byArrival).arrived(),
 		Went:          len(a.went),
 		Returned:      len(a.returned),
 		Services:      a.services(),
@@ -143,4 +143,5 @@ func (a absence) view(machine string) client.Reboot {
 	}
 }
 
-func byEnd(a, b *run) int { return a.went.Compare(b.went) }
+func byEnd(a, b *run) int     { return a.went.Compare(b.went) }
+func byArrival(a, b *run) int { return a.arrived().Compare(b.arrived()) }

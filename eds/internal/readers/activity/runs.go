@@ -20,15 +20,22 @@ type run struct {
 	came time.Time // Zero if the run began before the oldest entry.
 	went time.Time // Zero while the run lasts.
 
+	starting bool      // The process has not passed its health check yet.
+	passed   time.Time // When it first passed. Zero unless it was starting before.
+
 	isReturn bool // An earlier run was of the same process.
 	returns  bool // A later run is of the same process.
 	stopped  bool // The process shut down normally.
 	silent   bool // Its machine stopped answering.
 
 	cameInReboot, wentInReboot bool // Set by findReboots.
+	isSuccessor                bool // Set by findDeploys.
 }
 
 func (r *run) hasEnded() bool { return !r.went.IsZero() }
+
+// arrived returns when the process could first serve, or when it came if it never could.
+func (r *run) arrived() time.Time { return later(r.came, r.passed) }
 
 type processKey struct {
 	service, id string
@@ -40,20 +47,23 @@ type processKey struct {
 func runsOf(entries []client.StateChange) []*run {
 	var runs []*run
 	latest := make(map[processKey]*run)
-	starting := make(map[processKey]bool) // Processes that were first seen before they passed their check.
 	for _, e := range slices.Backward(entries) {
 		if e.Kind != history.KindEndpoint || e.ID == "" {
 			continue
 		}
 		key := processKey{e.Service, e.ID, e.Host}
 		r := latest[key]
+		isFailing := e.State == registry.StateUnhealthy || e.State == registry.StateRefusing
 		switch {
 		case isPresent(e.State) && (r == nil || r.hasEnded()):
 			r = beginRun(e, r)
-		case r == nil && (e.State == registry.StateUnhealthy || e.State == registry.StateRefusing):
-			starting[key] = true
-			continue
-		case r == nil && isGone(e.State) && !starting[key]:
+		case isPresent(e.State) && r.starting:
+			r.starting, r.passed = false, e.At
+		case r == nil && isFailing:
+			// A broken release never passes its check, but it shows that its machine is up and may replace a process.
+			r = beginRun(e, nil)
+			r.starting = true
+		case r == nil && isGone(e.State):
 			r = newRun(e)
 		case r == nil:
 			continue
@@ -62,7 +72,8 @@ func runsOf(entries []client.StateChange) []*run {
 			latest[key] = r
 			runs = append(runs, r)
 		}
-		if isGone(e.State) {
+		isStillStarting := r.starting && isFailing // It may not have opened its port yet.
+		if isGone(e.State) && !isStillStarting {
 			r.end(e)
 		}
 	}
@@ -79,7 +90,7 @@ func beginRun(e client.StateChange, previous *run) *run {
 	r := newRun(e)
 	r.came = e.At
 	// An application can register under the same ID after a restart, which a shutdown or another version reveals.
-	if previous != nil && !previous.stopped && previous.version == r.version {
+	if previous != nil && !previous.starting && !previous.stopped && previous.version == r.version {
 		previous.returns, r.isReturn = true, true
 	}
 	return r
