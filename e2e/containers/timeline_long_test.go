@@ -24,7 +24,7 @@ func TestLongTimelineTellsARecreatedContainerFromAReboot(t *testing.T) {
 	f.agent.Kill()
 	f.Sh("docker stop shop cart")
 	f.awaitOutput("status", "0 of ")
-	time.Sleep(6 * time.Second) // A machine that returns within 5 s cannot have rebooted.
+	time.Sleep(16 * time.Second) // A machine that returns within 15 s cannot have rebooted.
 	f.Sh("docker start shop cart")
 	f.startAgent()
 	f.awaitOutput("status", "2 of 2 in service")

@@ -186,6 +186,10 @@ func TestMachineWhoseEndpointsWentAndReturnedIsAReboot(t *testing.T) {
 		"a clean reboot with one service": {[]process{
 			{"web", "1", 1, "0 healthy 1000 left"}, {"web", "1", 1, "1030 healthy"},
 		}, []string{"reboot 10.0.0.1 1000-1030: 1 of 1 [web]"}},
+		"a clean reboot that stops the agent first": {[]process{
+			{"web", "", 1, "0 healthy 1000 dead"}, {"web", "", 1, "1016 healthy"},
+			{"api", "", 1, "0 healthy 1000 refusing"}, {"api", "", 1, "1016 unhealthy 1018 healthy"},
+		}, []string{"reboot 10.0.0.1 1000-1018: 2 of 2 [api web]"}},
 		"a long power cut, after which one service is missing": {[]process{
 			{"web", "1", 1, "0 healthy 999 hanging 1000 silent 8990 dead"}, {"web", "1", 1, "9000 healthy"},
 			{"api", "1", 1, "0 healthy 1001 silent"},
@@ -229,6 +233,18 @@ func TestBrokenReleaseIsADeployIfItReplacesAProcess(t *testing.T) {
 		"not an attempt that was given up": {[]process{
 			old, {"web", "2", 1, "900 unhealthy 930 left"}, {"web", "3", 1, "995 healthy"},
 		}, []string{"deploy web 995-1000: 1 [1]>3"}},
+	})
+}
+
+func TestRestartThatEmptiesAMachineIsNotAReboot(t *testing.T) {
+	runScenarios(t, map[string]scenario{
+		"the only application crashes": {[]process{
+			{"web", "1", 1, "0 healthy 1000 dead"}, {"web", "1", 1, "1020 healthy"},
+		}, []string{"restart web 1000-1020: 1 [1]>1"}},
+		"two services are recreated": {[]process{
+			{"web", "", 1, "0 healthy 1000 left"}, {"web", "", 1, "1006 healthy"},
+			{"api", "", 1, "0 healthy 1000 left"}, {"api", "", 1, "1006 healthy"},
+		}, []string{"deploy api 1000-1006: 1 []>", "deploy web 1000-1006: 1 []>"}},
 	})
 }
 

@@ -12,10 +12,8 @@ const (
 	// maxSpread is how long a machine may take to stop all its endpoints, or to start them. systemd waits 90 s for a unit.
 	maxSpread = 2 * time.Minute
 
-	// A machine that is empty for less than this has only restarted its applications. The limit is higher if it runs one
-	// service, because every stop-then-start deploy of that service empties it.
-	minAbsence             = 5 * time.Second
-	minAbsenceOfOneService = 15 * time.Second
+	// A machine that is empty for less than this has only restarted its applications.
+	minAbsence = 15 * time.Second
 )
 
 // absence is a period in which a machine had no endpoint.
@@ -101,6 +99,7 @@ func isReplacedAmong(r *run, runs []*run) bool {
 //	includes a machine that stopped answering             yes
 //	is followed by the same processes                     no
 //	is followed only by other versions                    no
+//	is of one service, which did not shut down normally   no
 //	none of these                                         if it lasted long enough
 func (a absence) isReboot() bool {
 	switch {
@@ -112,11 +111,16 @@ func (a absence) isReboot() bool {
 		return false
 	case !slices.ContainsFunc(a.returned, a.hadVersionOf):
 		return false
-	case len(a.services()) == 1:
-		return a.to.Sub(a.from) >= minAbsenceOfOneService
+	case a.isCrashOfOneService():
+		return false
 	default:
 		return a.to.Sub(a.from) >= minAbsence
 	}
+}
+
+// isCrashOfOneService leaves out several services, because a reboot that stops the agent first looks like a crash of all.
+func (a absence) isCrashOfOneService() bool {
+	return len(a.services()) == 1 && !slices.ContainsFunc(a.went, func(r *run) bool { return r.stopped })
 }
 
 func (a absence) hasSameProcesses() bool {
