@@ -25,10 +25,13 @@ type Activity struct {
 func Find(entries []client.StateChange, snap *registry.Snapshot, joined map[netip.Addr]string) Activity {
 	runs := runsOf(entries)
 	names := newMachineNames(runs, joined)
+	for _, r := range runs {
+		r.machine = names.of(r.machineTag, r.ip)
+	}
 	upSince := oldestRunning(snap, names)
 
 	var found Activity
-	for machine, own := range groupBy(runs, func(r *run) string { return names.of(r.machineTag, r.ip) }) {
+	for machine, own := range groupBy(runs, func(r *run) string { return r.machine }) {
 		found.Reboots = append(found.Reboots, findReboots(machine, own, upSince[machine])...)
 	}
 	// Deploys come second, because they leave out the runs that findReboots has marked.

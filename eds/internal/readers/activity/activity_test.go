@@ -248,6 +248,24 @@ func TestRestartThatEmptiesAMachineIsNotAReboot(t *testing.T) {
 	})
 }
 
+func TestMachineThatIsOffDoesNotTakeTheDeployOfAnother(t *testing.T) {
+	runScenarios(t, map[string]scenario{
+		"without versions": {[]process{
+			{"web", "", 1, "0 healthy 1000 silent"}, {"web", "", 2, "0 healthy 1100 left"}, {"web", "", 2, "1103 healthy"},
+		}, []string{"deploy web 1100-1103: 1 []>"}},
+		"with versions": {[]process{
+			{"web", "1", 1, "0 healthy 1000 silent"}, {"web", "1", 2, "0 healthy 1100 left"}, {"web", "2", 2, "1103 healthy"},
+		}, []string{"deploy web 1100-1103: 1 [1]>2"}},
+		"but a spare machine can replace it": {[]process{
+			{"web", "1", 1, "0 healthy 1000 silent"}, {"web", "1", 2, "1100 healthy"},
+		}, []string{"restart web 1000-1100: 1 [1]>1"}},
+		"and a deploy does not take the restart of another machine": {[]process{
+			{"web", "", 1, "0 healthy 1000 dead"}, {"web", "", 1, "1002 healthy"},
+			{"web", "", 2, "0 healthy 1100 left"}, {"web", "", 2, "1103 healthy"},
+		}, []string{"deploy web 1100-1103: 1 []>", "restart web 1000-1002: 1 []>"}},
+	})
+}
+
 var slowRestart = []process{{"web", "1", 1, "0 healthy 1000 left"}, {"web", "1", 1, "1030 healthy"}}
 
 func TestEndpointWithoutEntriesShowsThatItsMachineStayedUp(t *testing.T) {

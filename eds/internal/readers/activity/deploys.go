@@ -39,15 +39,24 @@ func findDeploys(runs []*run) []client.Deploy {
 	return list
 }
 
-// findReplacements gives each process that went a successor, if there is one. It takes both in the order of time, so that
-// a rolling deploy is matched step by step.
+// findReplacements gives each process that went a successor, if there is one. A process that failed can at first be
+// replaced only on its own machine, because a machine that is off would otherwise take the successor of another's deploy.
 func findReplacements(runs []*run) []replacement {
+	steps := matchSuccessors(runs, func(old, r *run) bool { return old.stopped || old.machine == r.machine })
+	steps = append(steps, matchSuccessors(runs, func(old, _ *run) bool { return !old.stopped })...)
+	slices.SortStableFunc(steps, func(a, b replacement) int { return byEnd(a.old, b.old) })
+	return steps
+}
+
+// matchSuccessors pairs the runs that are still unmatched. It takes them in the order of time, so that a rolling deploy is
+// matched step by step.
+func matchSuccessors(runs []*run, isAllowed func(old, r *run) bool) []replacement {
 	var departed, candidates []*run
 	for _, r := range runs {
-		if r.hasEnded() && !r.returns {
+		if r.hasEnded() && !r.returns && !r.isReplaced {
 			departed = append(departed, r)
 		}
-		if !r.came.IsZero() && !r.isReturn {
+		if !r.came.IsZero() && !r.isReturn && !r.isSuccessor {
 			candidates = append(candidates, r)
 		}
 	}
@@ -61,8 +70,8 @@ func findReplacements(runs []*run) []replacement {
 		for len(candidates) > 0 && old.went.Sub(candidates[0].came) > maxPause {
 			candidates = candidates[1:]
 		}
-		if i := chooseSuccessor(old, candidates); i >= 0 {
-			candidates[i].isSuccessor = true
+		if i := chooseSuccessor(old, candidates, isAllowed); i >= 0 {
+			old.isReplaced, candidates[i].isSuccessor = true, true
 			steps = append(steps, replacement{old, candidates[i]})
 			candidates = slices.Delete(candidates, i, i+1)
 		}
@@ -72,14 +81,14 @@ func findReplacements(runs []*run) []replacement {
 
 // chooseSuccessor returns the index of the first candidate with another version, or else of the first that can have
 // replaced old, or -1.
-func chooseSuccessor(old *run, candidates []*run) int {
+func chooseSuccessor(old *run, candidates []*run, isAllowed func(old, r *run) bool) int {
 	sameVersion := -1
 	for i, r := range candidates {
 		if r.came.Sub(old.went) > maxPause {
 			break
 		}
 		outlivesOld := !r.hasEnded() || r.went.After(old.went)
-		if !r.came.After(old.came) || !outlivesOld {
+		if !r.came.After(old.came) || !outlivesOld || !isAllowed(old, r) {
 			continue
 		}
 		// What a reboot brings back replaces nothing, unless it comes back in another version.

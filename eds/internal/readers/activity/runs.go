@@ -16,6 +16,7 @@ import (
 type run struct {
 	service, version, machineTag string
 	ip                           netip.Addr
+	machine                      string // Set by Find.
 
 	came time.Time // Zero if the run began before the oldest entry.
 	went time.Time // Zero while the run lasts.
@@ -29,7 +30,7 @@ type run struct {
 	silent   bool // Its machine stopped answering.
 
 	cameInReboot, wentInReboot bool // Set by findReboots.
-	isSuccessor                bool // Set by findDeploys.
+	isSuccessor, isReplaced    bool // Set by findDeploys.
 }
 
 func (r *run) hasEnded() bool { return !r.went.IsZero() }
