@@ -19,12 +19,13 @@ type Timeline struct {
 	Reboots []Reboot `json:"reboots,omitempty"` // Newest first, and at most 300.
 }
 
-// Deploy is a period in which new processes replaced endpoints of a service. It is inferred from the history.
+// Deploy is a period in which new processes replaced endpoints of a service, or added a version alongside another. It is
+// inferred from the history.
 type Deploy struct {
 	Service  string    `json:"service"`
 	Begin    time.Time `json:"begin"`
 	End      time.Time `json:"end"`
-	Replaced int       `json:"replaced"`       // The number of endpoints.
+	Replaced int       `json:"replaced"`       // The number of endpoints. Zero if a version was only added.
 	From     []string  `json:"from,omitempty"` // The version tags of the old endpoints, sorted.
 	To       string    `json:"to,omitempty"`   // The version tag of the new endpoints.
 	// AfterFailure is true if the old endpoints did not shut down normally, and the version stayed the same.

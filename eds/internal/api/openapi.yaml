@@ -4362,7 +4362,7 @@ components:
         deploys:
           type: array
           maxItems: 300
-          description: The periods in which new processes replaced endpoints, newest first. Absent if there are none.
+          description: The periods in which new processes replaced endpoints or added a version, newest first. Absent if there are none.
           items:
             type: object
             additionalProperties: false
@@ -4371,7 +4371,7 @@ components:
               service: { type: string }
               begin: { type: string, format: date-time }
               end: { type: string, format: date-time }
-              replaced: { type: integer, minimum: 1, description: The number of endpoints that were replaced. }
+              replaced: { type: integer, minimum: 0, description: The number of endpoints that were replaced. Zero if a version was only added. }
               from: { type: array, items: { type: string }, description: The `version` tags of the old endpoints. }
               to: { type: string, description: The `version` tag of the new endpoints. }
               after_failure: { type: boolean, description: "Whether the old endpoints did not shut down normally, and the version stayed the same." }

@@ -141,3 +141,10 @@ func TestActivityListsEverythingInTheOrderOfTime(t *testing.T) {
 	c.until("fill('Search by service', 'shop')")
 	lists(reboot + " | " + deploy)
 }
+
+func TestActivityListsAVersionThatReplacedNothing(t *testing.T) {
+	t.Parallel()
+	canary := object{"service": "shop", "begin": ago(time.Minute), "end": ago(time.Minute), "replaced": 0, "from": []string{"1"}, "to": "2"}
+	c := openShop(t, "#/activity", object{"timeline": object{"deploys": []object{canary}, "reboots": []object{}}})
+	c.shows("Deploy shop got version 2 Started alongside version 1")
+}

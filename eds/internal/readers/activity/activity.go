@@ -1,5 +1,6 @@
 // Package activity finds deploys and reboots in the history. Nothing announces either to rollcall, so a deploy means only
-// that new processes replaced endpoints of a service, and a reboot that all endpoints of a machine went and returned.
+// that new processes replaced endpoints of a service or added a version to it, and a reboot that all endpoints of a
+// machine went and returned.
 //
 // The package is pure and stores nothing. Its results are only shown to people, and never affect traffic or the status.
 package activity
@@ -26,7 +27,7 @@ func Find(entries []client.StateChange, snap *registry.Snapshot, joined map[neti
 	runs := runsOf(entries)
 	names := newMachineNames(runs, joined)
 	for _, r := range runs {
-		r.machine = names.of(r.machineTag, r.ip)
+		r.machine = names.of(r.machineTag, r.address.Addr())
 	}
 	upSince := oldestRunning(snap, names)
 
@@ -35,8 +36,12 @@ func Find(entries []client.StateChange, snap *registry.Snapshot, joined map[neti
 		found.Reboots = append(found.Reboots, findReboots(machine, own, upSince[machine])...)
 	}
 	// Deploys come second, because they leave out the runs that findReboots has marked.
-	for _, own := range groupBy(runs, func(r *run) string { return r.service }) {
-		found.Deploys = append(found.Deploys, findDeploys(own)...)
+	endpoints := make(map[string][]*registry.Endpoint)
+	for _, s := range snap.Services {
+		endpoints[s.Name] = s.Endpoints
+	}
+	for service, own := range groupBy(runs, func(r *run) string { return r.service }) {
+		found.Deploys = append(found.Deploys, findDeploys(own, unrecordedRuns(endpoints[service], own))...)
 	}
 	slices.SortFunc(found.Deploys, func(a, b client.Deploy) int {
 		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Service, b.Service), cmp.Compare(a.To, b.To))

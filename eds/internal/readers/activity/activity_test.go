@@ -152,11 +152,8 @@ func TestReplacedEndpointsAreADeploy(t *testing.T) {
 
 func TestOtherChangesAreNeitherDeployNorReboot(t *testing.T) {
 	runScenarios(t, map[string]scenario{
-		"scaling up":   {processes: []process{{"web", "1", 1, "0 healthy"}, {"web", "2", 1, "1000 healthy"}}},
+		"scaling up":   {processes: []process{{"web", "1", 1, "0 healthy"}, {"web", "1", 1, "1000 healthy"}}},
 		"scaling down": {processes: []process{{"web", "1", 1, "0 healthy 60 left"}, {"web", "1", 1, "2 healthy"}}},
-		"a canary that is withdrawn": {processes: []process{
-			{"web", "1", 1, "0 healthy"}, {"web", "2", 1, "60 healthy 120 left"},
-		}},
 		"a release that never passes its check": {processes: []process{
 			{"web", "1", 1, "0 healthy"}, {"web", "2", 1, "60 unhealthy 120 left"},
 		}},
@@ -264,6 +261,30 @@ func TestMachineThatIsOffDoesNotTakeTheDeployOfAnother(t *testing.T) {
 			{"web", "", 2, "0 healthy 1100 left"}, {"web", "", 2, "1103 healthy"},
 		}, []string{"deploy web 1100-1103: 1 []>", "restart web 1000-1002: 1 []>"}},
 	})
+}
+
+func TestNewVersionAlongsideAnotherIsADeploy(t *testing.T) {
+	old := process{"web", "1", 1, "0 healthy"}
+	want := []string{"deploy web 1000-1000: 0 [1]>2"}
+	runScenarios(t, map[string]scenario{
+		"blue-green":                 {[]process{{"web", "1", 1, "0 healthy 1600 left"}, {"web", "2", 2, "1000 healthy"}}, want},
+		"a canary that grows":        {[]process{old, {"web", "2", 1, "1000 healthy"}, {"web", "2", 2, "2000 healthy"}}, want},
+		"a canary that is withdrawn": {[]process{old, {"web", "2", 1, "990 unhealthy 1000 healthy 1060 left"}}, want},
+		"while a machine is off":     {[]process{old, {"web", "1", 2, "0 healthy 900 silent"}, {"web", "2", 1, "1000 healthy"}}, want},
+		"but not again after a reboot": {[]process{
+			old, {"web", "2", 2, "1000 healthy 2000 left"}, {"web", "2", 2, "2030 healthy"},
+		}, []string{"reboot 10.0.0.2 2000-2030: 1 of 1 [web]", want[0]}},
+	})
+}
+
+func TestEndpointWithoutEntriesShowsWhichVersionWasRunning(t *testing.T) {
+	entries := entriesOf(t, process{"web", "2", 2, "1000 healthy"})
+	for version, want := range map[string][]string{"1": {"deploy web 1000-1000: 0 [1]>2"}, "2": nil} {
+		web := registrytest.Service("web", "10.0.0.1:80")
+		web.Endpoints[0].Since = second(-9000)
+		web.Endpoints[0].Tags = map[string]string{"version": version}
+		assertActivity(t, activity.Find(entries, registrytest.Settled(web), nil), want...)
+	}
 }
 
 var slowRestart = []process{{"web", "1", 1, "0 healthy 1000 left"}, {"web", "1", 1, "1030 healthy"}}

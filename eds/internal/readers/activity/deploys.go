@@ -11,26 +11,39 @@ import (
 // steps of one deploy.
 const maxPause = 5 * time.Minute
 
-// replacement is one step of a deploy.
-type replacement struct{ old, successor *run }
-
-func (r replacement) begin() time.Time { return earlier(r.old.went, r.successor.arrived()) }
-func (r replacement) end() time.Time   { return later(r.old.went, r.successor.arrived()) }
-
-func (r replacement) isAfterFailure() bool {
-	return !r.old.stopped && r.old.version == r.successor.version
+// step is a part of a deploy. Either a process replaces another, or it adds a version alongside those that run.
+type step struct {
+	old       *run // Nil if nothing was replaced.
+	successor *run
+	from      []string // The version of old, or else the versions that were running.
 }
 
-// findDeploys returns the deploys of one service. Its runs must be in the order of their beginning.
-func findDeploys(runs []*run) []client.Deploy {
+// left returns when the old process went. Without an old process, the step has no duration.
+func (s step) left() time.Time {
+	if s.old == nil {
+		return s.successor.arrived()
+	}
+	return s.old.went
+}
+
+func (s step) begin() time.Time { return earlier(s.left(), s.successor.arrived()) }
+func (s step) end() time.Time   { return later(s.left(), s.successor.arrived()) }
+
+func (s step) isAfterFailure() bool {
+	return s.old != nil && !s.old.stopped && s.old.version == s.successor.version
+}
+
+// findDeploys returns the deploys of one service. Its runs must be in the order of their beginning. The unrecorded runs
+// only show which other versions were running.
+func findDeploys(runs, unrecorded []*run) []client.Deploy {
 	var deploys []*deploy
 	var latest *deploy
-	for _, step := range findReplacements(runs) {
-		if latest == nil || !latest.continuesWith(step) {
-			latest = newDeploy(step)
+	for _, s := range findSteps(runs, slices.Concat(unrecorded, runs)) {
+		if latest == nil || !latest.continuesWith(s) {
+			latest = newDeploy(s)
 			deploys = append(deploys, latest)
 		}
-		latest.add(step)
+		latest.add(s)
 	}
 	list := make([]client.Deploy, len(deploys))
 	for i, d := range deploys {
@@ -39,30 +52,66 @@ func findDeploys(runs []*run) []client.Deploy {
 	return list
 }
 
-// findReplacements gives each process that went a successor, if there is one. A process that failed can at first be
-// replaced only on its own machine, because a machine that is off would otherwise take the successor of another's deploy.
-func findReplacements(runs []*run) []replacement {
+// findSteps returns the steps in the order of time. Each new process gets the first role that fits, so that a machine that
+// is off does not take the successor of another machine's deploy:
+//
+//	The new process replaces                       Unless
+//	a process that stopped, or one on its machine
+//	a process that failed on another machine       that machine is off, and the new process adds a version
+//	nothing, but adds a version                    a reboot only brought it back
+func findSteps(runs, all []*run) []step {
 	steps := matchSuccessors(runs, func(old, r *run) bool { return old.stopped || old.machine == r.machine })
-	steps = append(steps, matchSuccessors(runs, func(old, _ *run) bool { return !old.stopped })...)
-	slices.SortStableFunc(steps, func(a, b replacement) int { return byEnd(a.old, b.old) })
+	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool {
+		return !old.silent || len(versionsJoinedBy(r, all)) == 0
+	})...)
+	for _, r := range runs {
+		if !r.isUnmatchedNewcomer() || r.cameInReboot {
+			continue
+		}
+		if from := versionsJoinedBy(r, all); len(from) > 0 {
+			steps = append(steps, step{successor: r, from: from})
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b step) int { return a.left().Compare(b.left()) })
 	return steps
+}
+
+// versionsJoinedBy returns the versions that were running when r added its own. It returns nil if r added none, because it
+// has no version, never passed its check, or was not the first of its version.
+func versionsJoinedBy(r *run, all []*run) []string {
+	if r.version == "" || r.starting {
+		return nil
+	}
+	var versions []string
+	at := r.arrived()
+	for _, other := range all {
+		wasRunning := other.arrived().Before(at) && (!other.hasEnded() || other.went.After(at))
+		switch {
+		case !wasRunning:
+		case other.version != r.version:
+			versions = append(versions, other.version)
+		case !other.starting:
+			return nil
+		}
+	}
+	return versions
 }
 
 // matchSuccessors pairs the runs that are still unmatched. It takes them in the order of time, so that a rolling deploy is
 // matched step by step.
-func matchSuccessors(runs []*run, isAllowed func(old, r *run) bool) []replacement {
+func matchSuccessors(runs []*run, isAllowed func(old, r *run) bool) []step {
 	var departed, candidates []*run
 	for _, r := range runs {
 		if r.hasEnded() && !r.returns && !r.isReplaced {
 			departed = append(departed, r)
 		}
-		if !r.came.IsZero() && !r.isReturn && !r.isSuccessor {
+		if r.isUnmatchedNewcomer() {
 			candidates = append(candidates, r)
 		}
 	}
 	slices.SortStableFunc(departed, byEnd)
 
-	var steps []replacement
+	var steps []step
 	for _, old := range departed {
 		if old.starting && !old.isSuccessor {
 			continue // A failed attempt that took nobody's place leaves no place to take.
@@ -72,7 +121,7 @@ func matchSuccessors(runs []*run, isAllowed func(old, r *run) bool) []replacemen
 		}
 		if i := chooseSuccessor(old, candidates, isAllowed); i >= 0 {
 			old.isReplaced, candidates[i].isSuccessor = true, true
-			steps = append(steps, replacement{old, candidates[i]})
+			steps = append(steps, step{old, candidates[i], []string{old.version}})
 			candidates = slices.Delete(candidates, i, i+1)
 		}
 	}
@@ -112,10 +161,10 @@ type deploy struct {
 	brought map[*run]bool
 }
 
-func newDeploy(first replacement) *deploy {
+func newDeploy(first step) *deploy {
 	return &deploy{
 		Deploy: client.Deploy{
-			Service:      first.old.service,
+			Service:      first.successor.service,
 			Begin:        first.begin(),
 			To:           first.successor.version,
 			AfterFailure: first.isAfterFailure(),
@@ -124,21 +173,25 @@ func newDeploy(first replacement) *deploy {
 	}
 }
 
-// continuesWith reports whether step belongs to d. Replacing a process that d brought begins the next deploy, except in a
+// continuesWith reports whether s belongs to d. Replacing a process that d brought begins the next deploy, except in a
 // crash loop, which would otherwise fill the list.
-func (d *deploy) continuesWith(step replacement) bool {
-	isSameKind := step.successor.version == d.To && step.isAfterFailure() == d.AfterFailure
-	isNextDeploy := d.brought[step.old] && !d.AfterFailure
-	return isSameKind && !isNextDeploy && step.begin().Sub(d.End) <= maxPause
+func (d *deploy) continuesWith(s step) bool {
+	isSameKind := s.successor.version == d.To && s.isAfterFailure() == d.AfterFailure
+	isNextDeploy := d.brought[s.old] && !d.AfterFailure
+	return isSameKind && !isNextDeploy && s.begin().Sub(d.End) <= maxPause
 }
 
-func (d *deploy) add(step replacement) {
-	d.Begin = earlier(d.Begin, step.begin())
-	d.End = later(d.End, step.end())
-	d.Replaced++
-	d.brought[step.successor] = true
-	if i, listed := slices.BinarySearch(d.From, step.old.version); !listed && step.old.version != "" {
-		d.From = slices.Insert(d.From, i, step.old.version)
+func (d *deploy) add(s step) {
+	d.Begin = earlier(d.Begin, s.begin())
+	d.End = later(d.End, s.end())
+	if s.old != nil {
+		d.Replaced++
+	}
+	d.brought[s.successor] = true
+	for _, version := range s.from {
+		if i, listed := slices.BinarySearch(d.From, version); !listed && version != "" {
+			d.From = slices.Insert(d.From, i, version)
+		}
 	}
 }
 

@@ -20,7 +20,7 @@ func newMachineNames(runs []*run, joined map[netip.Addr]string) machineNames {
 	maps.Copy(names, joined)
 	for _, r := range runs {
 		if r.machineTag != "" {
-			names[r.ip] = r.machineTag
+			names[r.address.Addr()] = r.machineTag
 		}
 	}
 	return names

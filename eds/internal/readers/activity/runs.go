@@ -15,7 +15,7 @@ import (
 // process that goes and returns has several runs.
 type run struct {
 	service, version, machineTag string
-	ip                           netip.Addr
+	address                      netip.AddrPort
 	machine                      string // Set by Find.
 
 	came time.Time // Zero if the run began before the oldest entry.
@@ -34,6 +34,8 @@ type run struct {
 }
 
 func (r *run) hasEnded() bool { return !r.went.IsZero() }
+
+func (r *run) isUnmatchedNewcomer() bool { return !r.came.IsZero() && !r.isReturn && !r.isSuccessor }
 
 // arrived returns when the process could first serve, or when it came if it never could.
 func (r *run) arrived() time.Time { return later(r.came, r.passed) }
@@ -82,8 +84,24 @@ func runsOf(entries []client.StateChange) []*run {
 	return runs
 }
 
+// unrecordedRuns returns a run for each healthy endpoint of a service that is not among the recorded runs, because its
+// entries were evicted.
+func unrecordedRuns(endpoints []*registry.Endpoint, recorded []*run) []*run {
+	isRecorded := make(map[netip.AddrPort]bool)
+	for _, r := range recorded {
+		isRecorded[r.address] = true
+	}
+	var runs []*run
+	for _, e := range endpoints {
+		if e.State == registry.StateHealthy && !isRecorded[e.Addr] {
+			runs = append(runs, &run{version: e.Tags["version"], came: e.Since})
+		}
+	}
+	return runs
+}
+
 func newRun(e client.StateChange) *run {
-	return &run{service: e.Service, version: e.Version, machineTag: e.Machine, ip: e.Host.Addr()}
+	return &run{service: e.Service, version: e.Version, machineTag: e.Machine, address: e.Host}
 }
 
 // beginRun returns the run that begins with e. previous is the last run with the same process ID, or nil.

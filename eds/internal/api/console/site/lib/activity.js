@@ -49,6 +49,10 @@ const periodOf = (begin, end = begin) => ({ begin: Date.parse(begin), end: Date.
 /** @type {(deploy: Deploy) => Happening} */
 function fromDeploy({ service, begin, end, replaced, from = [], to, after_failure: afterFailure }) {
   const period = periodOf(begin, end)
+  if (replaced === 0) {
+    const detail = from.length > 0 ? `Started alongside version ${from.join(', ')}` : 'Started alongside the existing endpoints'
+    return { group: 'deploy', label: 'Deploy', ...period, service, title: `got version ${to}`, detail, version: to }
+  }
   const detail = `${count(replaced, 'endpoint')} replaced in ${age(period.end, begin)}`
   if (afterFailure) {
     return { group: 'deploy', label: 'Restart', kind: 'held', ...period, service, title: 'restarted after a failure', detail }
