@@ -15,8 +15,9 @@ type Timeline struct {
 	// Envoys has the history's entries about Envoys, whose failures affect all services. Newest first, and at most 300.
 	Envoys []StateChange `json:"envoys,omitempty"`
 
-	Deploys []Deploy `json:"deploys,omitempty"` // Newest first, and at most 300.
-	Reboots []Reboot `json:"reboots,omitempty"` // Newest first, and at most 300.
+	// Deploys and Reboots are nil if the server is too old to report them.
+	Deploys []Deploy `json:"deploys,omitzero"` // Newest first, and at most 300.
+	Reboots []Reboot `json:"reboots,omitzero"` // Newest first, and at most 300.
 }
 
 // Deploy is a period in which new processes replaced endpoints of a service, or added a version alongside another. It is

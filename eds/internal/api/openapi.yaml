@@ -4362,7 +4362,7 @@ components:
         deploys:
           type: array
           maxItems: 300
-          description: The periods in which new processes replaced endpoints or added a version, newest first. Absent if there are none.
+          description: The periods in which new processes replaced endpoints or added a version, newest first. Servers up to 0.4.0 omit it.
           items:
             type: object
             additionalProperties: false
@@ -4378,7 +4378,7 @@ components:
         reboots:
           type: array
           maxItems: 300
-          description: The periods in which all endpoints of a machine went and returned, newest first. Absent if there are none.
+          description: The periods in which all endpoints of a machine went and returned, newest first. Servers up to 0.4.0 omit it.
           items:
             type: object
             additionalProperties: false

@@ -87,6 +87,9 @@ func TestTimelineHasTheDeploysAndRebootsOfAService(t *testing.T) {
 		if err := json.Unmarshal([]byte(r.must(200, "GET", "/timeline"+query, "").body), &v); err != nil {
 			t.Fatal(err)
 		}
+		if v.Deploys == nil || v.Reboots == nil {
+			t.Errorf("GET /timeline%s omits a list, like a server that does not report it: %+v", query, v)
+		}
 		var deploys, machines []string
 		for _, d := range v.Deploys {
 			deploys = append(deploys, d.Service, d.To)

@@ -52,9 +52,10 @@ func Find(entries []client.StateChange, snap *registry.Snapshot, joined map[neti
 	return found
 }
 
-// Only returns what concerns a service and did not end before since. An empty name stands for all services.
+// Only returns what concerns a service and did not end before since. An empty name stands for all services. The
+// lists are never nil, because the API omits a nil list, which means that the server does not report it.
 func (a Activity) Only(service string, since time.Time) Activity {
-	var kept Activity
+	kept := Activity{Deploys: []client.Deploy{}, Reboots: []client.Reboot{}}
 	for _, d := range a.Deploys {
 		concernsService := service == "" || d.Service == service
 		if concernsService && !d.End.Before(since) {

@@ -18,8 +18,8 @@ const hoursBySpan = new Map([['1h', 1], ['8h', 8], ['24h', 24]])
 const maxListed = 500
 
 const lanes = [
-  { group: 'deploy', title: 'Deploys' },
-  { group: 'reboot', title: 'Reboots' },
+  { group: 'deploy', title: 'Deploys', isInferred: true },
+  { group: 'reboot', title: 'Reboots', isInferred: true },
   { group: 'override', title: 'Overrides' },
   { group: 'problem', title: 'Problems' },
 ]
@@ -36,11 +36,13 @@ export function activity(app) {
   return [
     pageHeading('Activity', timeline && summarize(timeline), since(app, [...hoursBySpan.keys()], span)),
     problem && h('p', { class: 'banner bad' }, problem),
-    timeline && all.length === 0 && h('section', { class: 'empty' },
+    timeline && !timeline.deploys && h('p', { class: 'banner' },
+      'This EDS server does not report deploys or reboots. Upgrade it to see them.'),
+    timeline?.deploys && all.length === 0 && h('section', { class: 'empty' },
       h('h2', {}, `Nothing happened in the last ${span}`),
       h('p', {}, 'Deploys, reboots, overrides and problems appear here as they happen.')),
     all.length > 0 && [
-      swimlanes(list, period),
+      swimlanes(list, period, timeline?.deploys ? lanes : lanes.filter((lane) => !lane.isInferred)),
       search(),
       list.length > 0 && h('section', { class: 'card', 'aria-label': 'What happened' },
         happeningList(list.slice(0, maxListed), app.now),
@@ -57,11 +59,11 @@ const searchTextOf = (happening) => [sentenceOf(happening), happening.detail, ..
  * summarize counts the outages apart from the periods in which only some attempts failed.
  * @param {Timeline} timeline
  */
-function summarize({ deploys = [], reboots = [], marks = [], outages = [] }) {
+function summarize({ deploys, reboots, marks = [], outages = [] }) {
   const partial = outages.filter((o) => o.partial).length
   return [
-    count(deploys.filter((d) => !d.after_failure).length, 'deploy'),
-    count(reboots.filter((r) => !r.same_processes).length, 'reboot'),
+    deploys && count(deploys.filter((d) => !d.after_failure).length, 'deploy'),
+    reboots && count(reboots.filter((r) => !r.same_processes).length, 'reboot'),
     `${count(marks.length, 'change')} by operators`,
     count(outages.length - partial, 'outage'),
     partial > 0 && `${count(partial, 'period')} with failed attempts`,
@@ -72,10 +74,11 @@ function summarize({ deploys = [], reboots = [], marks = [], outages = [] }) {
  * swimlanes draws a lane for each group. The list below it has the same content, so screen readers get only the counts.
  * @param {Happening[]} list
  * @param {Period} period
+ * @param {typeof lanes} shownLanes
  */
-function swimlanes(list, period) {
+function swimlanes(list, period, shownLanes) {
   return h('section', { class: 'card swimlanes', 'aria-label': 'Line of time' },
-    lanes.map(({ group, title }) => {
+    shownLanes.map(({ group, title }) => {
       const own = list.filter((happening) => happening.group === group)
       return h('div', { key: group, class: 'swimlane' },
         h('span', {}, title),
