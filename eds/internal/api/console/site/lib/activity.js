@@ -88,7 +88,8 @@ function fromOperatorChange({ at, service, text, actor, reason }) {
 
 /** @type {(outage: Outage, now: number) => Happening} */
 function fromOutage({ service, begin, end, cause, failed, estimated = 0, partial }, now) {
-  const lasted = end ? age(Date.parse(end), begin) : `${age(now, begin)} so far`
+  const period = { begin: Date.parse(begin), end: end ? Date.parse(end) : now }
+  const [past, ongoing] = partial ? ['had failed attempts', 'has had failed attempts'] : ['was down', 'has been down']
   const losses = [
     failed > estimated && count(failed - estimated, 'failed attempt'),
     estimated > 0 && `about ${count(estimated, 'request')} found no endpoint`,
@@ -97,10 +98,9 @@ function fromOutage({ service, begin, end, cause, failed, estimated = 0, partial
     group: 'problem',
     label: partial ? 'Problem' : 'Outage',
     kind: partial ? 'held' : 'bad',
-    begin: Date.parse(begin),
-    end: end ? Date.parse(end) : now,
+    ...period,
     service,
-    title: partial ? `had failed attempts for ${lasted}` : `was down for ${lasted}`,
+    title: `${end ? past : ongoing} for ${age(period.end, begin)}`,
     detail: losses ? `${losses}: ${cause}` : cause,
   }
 }

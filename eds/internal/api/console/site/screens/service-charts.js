@@ -147,6 +147,7 @@ function endpointChart(bar, { steps, seconds }) {
   })
   return {
     title: 'Endpoints in service',
+    note: 'kept for 30 minutes',
     states: levelAtStep.map((level) => level?.kind),
     describe: (step) => levelAtStep[step]?.text,
   }

@@ -119,7 +119,8 @@ const placeCell = (host) => placeOf(host).split(/ (?=on )/).map((part) => [h('sp
 function requestsCell({ load }) {
   if (!load) return null
   const failedShare = load.failed_per_second / load.requests_per_second
-  return [figure(load.requests_per_second), failedShare > 0 && h('b', {}, ` ✕ ${percent(failedShare)} failed attempts`)]
+  const failures = failedShare > 0 && h('span', { class: 'failed-attempts' }, ` ${percent(failedShare)} failed attempts`)
+  return [figure(load.requests_per_second), failures]
 }
 
 /**

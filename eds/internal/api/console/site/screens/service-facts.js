@@ -84,7 +84,7 @@ export function hostNameCard(app, name) {
     const href = site ? link(['sites'], { q: host }) : link(['routes'])
     return h('li', { key: host + prefix },
       h('a', { href }, host, prefix !== '/' && prefix),
-      health && badge(health.kind, health.word))
+      health && health.kind !== 'unproven' && badge(health.kind, health.word))
   })
   const more = andMore(routes.length)
   return card('Host names', h('ul', { class: 'facts' }, rows, more && h('li', {}, h('a', { href: link(['routes']) }, more))))

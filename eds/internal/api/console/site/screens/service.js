@@ -6,10 +6,10 @@ import { h } from '../lib/dom.js'
 import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { age, count, overrideOf, percent, shareOf } from '../lib/words.js'
+import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/words.js'
 import { listActions, may } from './actions.js'
 import { assignment } from './assignment.js'
-import { badge, card, pageHeading } from './blocks.js'
+import { badge, card, pageHeading, withCommas } from './blocks.js'
 import { unservedContainers } from './containers.js'
 import { problemList } from './findings.js'
 import { happeningList } from './happenings.js'
@@ -53,7 +53,8 @@ const tabs = new Map([
   ['assignment', { title: 'Assignment', draw: assignment }],
 ])
 
-const maxRecentChanges = 4
+const maxRecentChanges = 3
+const maxOverriddenEndpoints = 5
 
 /** @param {App} app */
 export function servicePage(app) {
@@ -102,7 +103,26 @@ function troubles(app, service) {
 /** @type {(app: App, service: Service) => unknown} */
 function overrideBanners(app, service) {
   const ofService = [service.override, service.settings, service.split?.override]
-  return [ofService.map((override) => override && overrideBanner(app, override)), service.split && shares(app, service, service.split)]
+  return [
+    ofService.map((override) => override && overrideBanner(app, override)),
+    service.split && shares(app, service, service.split),
+    overriddenEndpoints(service),
+  ]
+}
+
+/**
+ * overriddenEndpoints repeats what the table of endpoints says, because the table is out of sight below the charts.
+ * @param {Service} service
+ */
+function overriddenEndpoints({ name, hosts }) {
+  const overridden = hosts.filter((host) => host.override)
+  const entries = overridden.slice(0, maxOverriddenEndpoints).map((host) => [
+    h('a', { href: link(['services', name, addressOf(host)]) }, addressOf(host)),
+    ` (${[overrideOf(host.override), host.override?.reason].filter(Boolean).join(': ')})`,
+  ])
+  const more = overridden.length - entries.length
+  return overridden.length > 0 && h('p', { key: 'endpoints', class: 'banner out' },
+    `Overrides apply to ${count(overridden.length, 'endpoint')}: `, withCommas(entries), more > 0 && ` and ${more} more`)
 }
 
 /** @type {(app: App, override: Override) => object} */
@@ -167,8 +187,10 @@ function lastHour(app, service) {
 
 /** @type {(app: App, name: string, happenings: import('../lib/activity.js').Happening[]) => unknown} */
 function recentChanges(app, name, happenings) {
-  return happenings.length > 0 && card('Recent activity',
-    happeningList(happenings.slice(0, maxRecentChanges), app.now),
+  // The other services of a rebooted machine are of no interest here.
+  const recent = happenings.slice(0, maxRecentChanges).map((happening) => ({ ...happening, affected: undefined }))
+  return recent.length > 0 && card('Recent activity',
+    happeningList(recent, app.now),
     h('a', { class: 'quiet', href: link(['activity'], { since: '24h', q: name }) }, 'View the whole day'))
 }
 

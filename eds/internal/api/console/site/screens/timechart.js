@@ -21,6 +21,7 @@ import { happeningIcon } from './happenings.js'
  * A chart has either traces with a vertical axis, or a strip of states.
  * @typedef {object} Chart
  * @property {string} title
+ * @property {string} [note] - follows the title
  * @property {(step: number) => string | undefined} describe - its values at a step, if they are known
  * @property {Trace[]} [traces]
  * @property {(value: number) => string} [format] - writes a label of the vertical axis
@@ -172,7 +173,7 @@ function chartRow(chart) {
   const traces = chart.traces ?? []
   const legend = traces.length > 1 && traces.map(({ name, look }) => h('span', { class: `legend ${look}` }, name))
   return h('figure', { key: chart.title, class: 'timechart', 'data-chart': chart.title },
-    h('figcaption', {}, h('b', {}, chart.title), legend),
+    h('figcaption', {}, h('b', {}, chart.title), chart.note, legend),
     chart.states ? strip(chart.states) : plot(chart))
 }
 
