@@ -24,20 +24,18 @@ const (
 	// overhead limits the time for everything but the history: building, starting and photographing.
 	overhead = 10 * time.Minute
 
-	width = 1400
-
 	// maxSize limits a picture's size in bytes, because every reader of the README downloads it.
-	maxSize = 150 << 10
+	maxSize = 200 << 10
 )
 
 // pictures lists the console's screens, each with a text that appears once the screen is complete.
 var pictures = []struct {
 	name, address, shows string
-	height               int64
+	width, height        int64
 }{
-	{"overview", "/#/", "rollcall hosts payments", 900},
-	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 920},
-	{"activity", "/#/activity?since=1h", "went and returned", 820},
+	{"overview", "/#/", "rollcall hosts payments", 1660, 1070},
+	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 1500, 920},
+	{"activity", "/#/activity?since=1h", "went and returned", 1500, 830},
 }
 
 func main() {
@@ -87,7 +85,7 @@ func photograph(ctx context.Context, console, out string) error {
 		return err
 	}
 	for _, p := range pictures {
-		if err := page.Do(chromedp.EmulateViewport(width, p.height)); err != nil {
+		if err := page.Do(chromedp.EmulateViewport(p.width, p.height)); err != nil {
 			return err
 		}
 		if err := takeScreenshot(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
