@@ -41,6 +41,23 @@ func readUsage(ctx context.Context, serverPIDs []int) ([]usage, error) {
 	return used, nil
 }
 
+// awaitReplication waits until the other servers also serve all endpoints. They can be far behind the first, and their
+// catching up must not count as idle time. It polls slowly, because each scrape visits the whole fleet.
+func (o options) awaitReplication(ctx context.Context) error {
+	for server := 1; server < o.servers; {
+		served, err := countServed(ctx, serverAddr(server, apiPort))
+		if err != nil {
+			return err
+		}
+		if served == o.machines*o.endpoints {
+			server++
+		} else if err := backoff.Sleep(ctx, 5*time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func printRegistrationCost(ctx context.Context, serverPIDs []int) error {
 	used, err := readUsage(ctx, serverPIDs)
 	for i := range used {

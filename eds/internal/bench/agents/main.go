@@ -83,8 +83,10 @@ func (o options) run(ctx context.Context) error {
 	}
 	var machines []*machine
 	err = o.profile(ctx, "register", func() (err error) {
-		machines, err = o.connectMachines(ctx, &running)
-		return err
+		if machines, err = o.connectMachines(ctx, &running); err != nil {
+			return err
+		}
+		return o.awaitReplication(ctx)
 	})
 	if err != nil {
 		return err
