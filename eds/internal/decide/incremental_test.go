@@ -106,8 +106,11 @@ func newRandomMember(rt *rapid.T, n byte, isRegistered bool) *fleet.Member {
 	return m
 }
 
+// sortedMembers never returns nil, because reflect.DeepEqual tells that from the Loop's empty list.
 func sortedMembers(members map[uuid.UUID]*fleet.Member) []*fleet.Member {
-	return slices.SortedFunc(maps.Values(members), fleet.CompareIDs)
+	sorted := slices.AppendSeq([]*fleet.Member{}, maps.Values(members))
+	fleet.SortMembers(sorted)
+	return sorted
 }
 
 func (f *randomFleet) Members() []*fleet.Member { return sortedMembers(f.pool) }
