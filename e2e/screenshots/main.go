@@ -33,7 +33,7 @@ var pictures = []struct {
 	name, address, shows string
 	width, height        int64
 }{
-	{"overview", "/#/", "rollcall hosts payments", 1660, 1070},
+	{"overview", "/#/", "drain 127.0.0.1", 1660, 1070},
 	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 1500, 920},
 	{"activity", "/#/activity?since=1h", "went and returned", 1500, 830},
 }
