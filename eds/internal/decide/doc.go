@@ -17,8 +17,8 @@
 //
 // # A preview uses the real decision logic
 //
-// A preview shows an operator what a change of overrides would do. The loop copies the registry's state, which takes
-// microseconds. The request's goroutine then runs the decision on the copy with the proposed overrides (see
+// A preview shows an operator what a change of overrides would do. The loop copies only the registry's state and the
+// probe results. The request's goroutine then runs the decision on the copy with the proposed overrides (see
 // preview.go). A write that must leave some endpoints in service (the API's "keep" parameter) runs its preview inside
 // the transaction that stores it, so that concurrent writers on one server cannot take out the last endpoints between
 // them.
