@@ -27,7 +27,10 @@ const tests = {
     is(health(statusWith(), { served: 0, of: 2, out: 2 }), 'out Taken out')
     is(health(statusWith({ kind: 'empty', service: 'shop' }), { served: 0, of: 0 }), 'bad No endpoints')
     is(health(statusWith(), { served: 2, of: 2 }, { requests: 100, server_errors: 30 }), 'held Errors')
-    is(health(statusWith(), { served: 2, of: 2 }, { requests: 3, server_errors: 3 }), 'good Healthy')
+    is(health(statusWith(), { served: 2, of: 2 }, { requests: 2, server_errors: 2 }), 'good Healthy')
+    is(health(statusWith(), { served: 2, of: 2 }, { requests: 15, server_errors: 15 }), 'held Errors')
+    is(health(statusWith(), { served: 2, of: 2 }, { requests: 600, server_errors: 0, unanswered: 240 }), 'held Unanswered')
+    is(health(statusWith(), { served: 2, of: 2 }, { requests: 1, server_errors: 0, unanswered: 1 }), 'good Healthy')
     is(health(statusWith(), { served: 2, of: 2, unproven: 2 }), 'unproven Unchecked')
     is(health(statusWith({ kind: 'site_down', service: 'shop' }), { served: 2, of: 2 }), 'good Healthy')
   },
@@ -38,6 +41,8 @@ const tests = {
     is(health(statusWith({ kind: 'site_down', name: 'shop.example.org' }), 'up'), 'bad Down')
     is(health(statusWith(), 'down'), 'held Down')
     is(health(statusWith(), 'not_watched'), 'unproven Not watched')
+    const failing = new Map([['shop', { requests: 15, server_errors: 15 }]])
+    is(describe(healthOfSite(statusWith(), { host: 'shop.example.org', services: ['shop'], state: 'up' }, failing)), 'held Errors')
   },
   'a restarted process replaces its predecessor': (is) => {
     const members = [member('eds', 7946, 'alive'), member('eds', 7946, 'dead', 2), member('agent', 1, 'left'), member('agent', 2, 'alive')]

@@ -1,6 +1,6 @@
 // Tests of lib/state.js, which run in a browser. run returns what failed.
 
-import { apply, empty, linked, load, rank, tally } from '../site/lib/state.js'
+import { apply, empty, linked, load, tally } from '../site/lib/state.js'
 import { consequence } from '../site/lib/change.js'
 import { aboutOf, conditionOf, failing, ofProcess, overrideOf, placeOf } from '../site/lib/words.js'
 
@@ -16,7 +16,6 @@ const tests = {
     is(served(next), '1 of 2')
     is(next.services.get('web').hosts[1].tags.az, 'a')
     is(next.services.get('web').hosts[1].since, '1970-01-01T00:00:05.000Z')
-    is(rank(next.services.get('web')), 1)
   },
   'an event leaves the state before it, and other services, as they are': (is) => {
     const next = apply(web, endpoint({ change: 'removed', port: 1, id: 'id1' }), 0)
@@ -28,10 +27,6 @@ const tests = {
     const next = apply(apply(web, endpoint({ change: 'added', port: 10, id: 'id10' }), 0), endpoint({ change: 'added', port: 9, id: 'id9' }), 0)
     is(next.services.get('web').hosts.map((h) => h.port).join(), '1,2,9,10')
     is(served(apply(web, endpoint({ change: 'added', service: 'new', port: 1 }), 0), 'new'), '1 of 1')
-  },
-  'a service without an endpoint in service comes first': (is) => {
-    const down = apply(web, endpoint({ change: 'changed', service: 'api', port: 3, id: 'id3', state: 'dead', served: false }), 0)
-    is([...down.services.values()].sort((a, b) => rank(b) - rank(a))[0].name, 'api')
   },
   'a change that leaves a group of a split without endpoints says what fails': (is) => {
     is(failing({ hosts: [], split: { groups: [] } }), '')

@@ -34,7 +34,7 @@ import { age, count } from './words.js'
  */
 export function happeningsOf({ deploys = [], reboots = [], outages = [], marks = [], envoys = [] }, now, problems = []) {
   return [
-    ...problems.filter((p) => p.since && !p.because).map((p) => fromProblem(p, now)),
+    ...problems.filter((p) => !p.because).map((p) => fromProblem(p, now)),
     ...outages.map((o) => fromOutage(o, now)),
     ...envoys.map(fromEnvoyChange),
     ...marks.map(fromOperatorChange),
@@ -113,8 +113,8 @@ function fromEnvoyChange({ at, envoy, state, cause }) {
 }
 
 /** @type {(problem: import('./types.js').Finding, now: number) => Happening} */
-function fromProblem({ since = '', text }, now) {
-  const period = { begin: Date.parse(since), end: now }
+function fromProblem({ since, text }, now) {
+  const period = { begin: since ? Date.parse(since) : now, end: now } // Some kinds of problem have no known beginning.
   return { group: 'problem', label: 'Problem', kind: 'bad', ...period, title: text, detail: 'Still unresolved' }
 }
 

@@ -16,6 +16,14 @@ export function leftWaiting({ requests, unanswered }) {
 }
 
 /**
+ * describeNoFailures claims no more than is known if several requests are unanswered, but too few to count as failed.
+ * @param {Counts} counts
+ */
+export function describeNoFailures({ unanswered }) {
+  return unanswered < minUnanswered.requests ? 'No request failed' : `No 5xx, but ${unanswered.toLocaleString('en')} not answered yet`
+}
+
+/**
  * availabilityOf returns a share from 0 to 1, or undefined if there were no requests.
  * @param {Counts} counts
  */

@@ -13,6 +13,10 @@ import { byName } from './words.js'
 
 // A service is marked once this share of at least this many requests fails, even before the verdict has a problem.
 const noticeableErrors = { share: 0.1, requests: 20 }
+// A quiet service is marked if most of its requests fail, but not for fewer than this.
+const minFailures = 3
+// A smaller share of unanswered requests marks no service, because long polls look the same.
+const noticeableUnanswered = 0.25
 
 /** @type {WeakMap<Status, Map<string, Finding[]>>} */
 const problemsByService = new WeakMap()
@@ -42,7 +46,7 @@ export function problemsOfService(status, name) {
  * @param {Status | null} status
  * @param {string} kind
  */
-export function omitsProblems(status, kind) {
+function omitsProblems(status, kind) {
   return (status?.problems ?? []).some((problem) => problem.kind === kind && !problem.service && !problem.name)
 }
 
@@ -70,14 +74,19 @@ function isFailing(status, name, callers) {
 }
 
 /**
- * failedRequests counts the requests that failed for a service's callers. Requests without an answer count only once the
- * verdict says that the service hangs, because long polls look the same.
+ * failedRequests counts the requests that failed for a service's callers. A few requests without an answer are
+ * merely in flight, unless the verdict says that the service hangs.
  * @param {Status | null} status
  * @param {string} name
  * @param {Callers} callers
  */
 export function failedRequests(status, name, callers) {
-  return callers.server_errors + (isHanging(status, name, callers) ? callers.unanswered : 0)
+  return callers.server_errors + (isHanging(status, name, callers) ? callers.unanswered : notablyWaiting(callers))
+}
+
+/** @param {Callers} callers */
+function notablyWaiting({ requests, unanswered }) {
+  return unanswered >= Math.max(minFailures, noticeableUnanswered * requests) ? unanswered : 0
 }
 
 /**
@@ -102,6 +111,7 @@ export function kindOfCounts(status, { served, of, out = 0, unproven = 0 }) {
  *   Not answering    The verdict says that its callers get no answer.
  *   Failing          The verdict says that its requests fail.
  *   Errors           A noticeable share of its callers gets a 5xx response.
+ *   Unanswered       A noticeable share of its callers gets no answer.
  *   Degraded         The verdict has another problem with it, or some endpoints are down.
  *   Unchecked        Nothing checks its endpoints, and no caller has been seen.
  *   Healthy          None of the above.
@@ -122,7 +132,8 @@ export function healthOfService(status, name, counts, callers) {
   if (served === 0) return { kind: kindOfCounts(status, counts), word: 'Down' }
   if (isHanging(status, name, callers)) return { kind: 'bad', word: 'Not answering' }
   if (isFailing(status, name, callers)) return { kind: 'bad', word: 'Failing' }
-  if (callers && hasNoticeableErrors(callers)) return { kind: 'held', word: 'Errors' }
+  const symptom = earlySymptom(callers)
+  if (symptom) return { kind: 'held', word: symptom }
   if (hasProblem || served + out < of) return { kind: 'held', word: 'Degraded' }
   if (unproven >= served && !callers) return { kind: 'unproven', word: 'Unchecked' }
   return { kind: 'good', word: 'Healthy' }
@@ -130,7 +141,18 @@ export function healthOfService(status, name, counts, callers) {
 
 /** @param {Callers} callers */
 function hasNoticeableErrors({ requests, server_errors: errors }) {
-  return requests >= noticeableErrors.requests && errors >= noticeableErrors.share * requests
+  if (requests < noticeableErrors.requests) return errors >= minFailures && 2 * errors > requests
+  return errors >= noticeableErrors.share * requests
+}
+
+/**
+ * earlySymptom names what callers suffer from while the verdict has no problem, or returns '' if they are fine.
+ * @param {Callers} [callers]
+ */
+function earlySymptom(callers) {
+  if (!callers) return ''
+  if (hasNoticeableErrors(callers)) return 'Errors'
+  return notablyWaiting(callers) > 0 ? 'Unanswered' : ''
 }
 
 // The kinds of problem with a service that its callers feel, and what they make of a site that leads to the service.
@@ -144,7 +166,7 @@ const withoutAdvice = ({ text }) => text.split('; ')[0]
  * serves the host, so it passes while the application answers every request with 500.
  * @param {Status | null} status
  * @param {Site} site
- * @param {Map<string, Callers | undefined>} [callers] - by service, for those that the verdict may have omitted
+ * @param {Map<string, Callers | undefined>} [callers] - by service
  * @returns {Health}
  */
 export function healthOfSite(status, site, callers = new Map()) {
@@ -169,6 +191,10 @@ export function healthOfSite(status, site, callers = new Map()) {
   }
 
   if (site.state === 'degraded') return { kind: 'held', word: 'Partly down' }
+  for (const name of site.services) {
+    const word = earlySymptom(callers.get(name))
+    if (word) return { kind: 'held', word, reason: `${name}: requests failed in the last minute` }
+  }
   if (site.state === 'up') return { kind: 'good', word: 'Up' }
   return { kind: 'unproven', word: 'Not watched', reason: site.reason }
 }

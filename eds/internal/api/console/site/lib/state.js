@@ -152,11 +152,3 @@ export function tally(service) {
   tallies.set(service, t)
   return t
 }
-
-// rank orders services by how much an operator should look at them: 0 is well.
-export function rank(service) {
-  const t = tally(service)
-  if (t.of > 0 && t.served === 0) return 3
-  if (service.guard || t.held > 0) return 2
-  return t.missing > t.out || service.refused ? 1 : 0
-}

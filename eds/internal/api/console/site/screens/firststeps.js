@@ -20,5 +20,5 @@ export function firstSteps(status) {
       command: 'curl localhost:10000',
     })
   }
-  return nextSteps('Get started', 'No service has registered yet. This page updates as soon as one does.', steps)
+  return nextSteps('Get started', 'No service has registered yet. This page updates as soon as one does. The commands assume the default ports.', steps)
 }

@@ -1,5 +1,6 @@
 // The summary cards of the Overview: the fleet's requests, errors, latency and endpoints.
 
+import { describeNoFailures } from '../lib/availability.js'
 import { h } from '../lib/dom.js'
 import { failedRequests, isHanging } from '../lib/health.js'
 import { link } from '../lib/route.js'
@@ -74,7 +75,7 @@ function callerFigures(app, status, fleet, callers) {
       label: 'Errors',
       value: errorShare(share),
       kind: kindOfFailures(status, share),
-      detail: failed > 0 ? `${count(failed, 'request')} failed` : 'No request failed',
+      detail: failed > 0 ? `${count(failed, 'request')} failed` : describeNoFailures(callers),
       chart: trend(app, fleet, { done: errors, failures: errors }),
     },
     latencyFigure(fleet, callers),

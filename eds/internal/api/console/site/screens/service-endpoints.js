@@ -5,6 +5,7 @@ import { choose, link } from '../lib/route.js'
 import { tally } from '../lib/state.js'
 import { addressOf, age, count, figure, lookOf, percent, placeOf, sinceOf } from '../lib/words.js'
 import { act, may } from './actions.js'
+import { commandOf } from './commands.js'
 import { found } from './search.js'
 import { table } from './table.js'
 
@@ -23,7 +24,7 @@ const searchTextOf = (host) => JSON.stringify([addressOf(host), host.state, look
 export function endpointTable(app, service) {
   if (service.hosts.length === 0) {
     return h('div', { class: 'empty' }, 'This service has no endpoints. Start one:',
-      h('pre', {}, `rollcall upstream -p 8081 --service ${service.name}`))
+      h('pre', {}, commandOf({}, ['upstream', '-p', 8081, '--service', service.name])))
   }
   const chosen = new Set((app.route.query.on ?? '').split(',').filter(Boolean))
   const [list, search] = found(app, service.hosts, 'address, state or tag', searchTextOf)

@@ -1,6 +1,6 @@
 // The cards of a service's page: what its callers get, its host names, and which version runs where.
 
-import { availabilityOf, formatAvailability, kindOfAvailability, leftWaiting } from '../lib/availability.js'
+import { availabilityOf, describeNoFailures, formatAvailability, kindOfAvailability, leftWaiting } from '../lib/availability.js'
 import { h } from '../lib/dom.js'
 import { healthOfSite } from '../lib/health.js'
 import { link } from '../lib/route.js'
@@ -41,7 +41,7 @@ function callerFigures(callers) {
       label: 'Availability',
       value: formatAvailability(availability),
       kind: kindOfAvailability(availability),
-      detail: failures.filter(Boolean).join(', ') || 'No request failed',
+      detail: failures.filter(Boolean).join(', ') || describeNoFailures(callers),
     },
     { label: 'Requests', value: figure(requests / 60), unit: 'per second', detail: `${requests.toLocaleString('en')} in the last minute` },
     p95 > 0 && { label: 'Latency p95', value: latency, unit, detail: `Median ${latencyParts(median).join(' ')}` },
@@ -67,9 +67,9 @@ function endpointFigure(service) {
 /**
  * hostNameCard lists the routes to a service, except for the one that every service has under its own name.
  * @param {App} app
- * @param {string} name
+ * @param {Service} service
  */
-export function hostNameCard(app, name) {
+export function hostNameCard(app, { name, callers }) {
   /** @type {import('../lib/types.js').Answer<{ routes: Route[] }>} */
   const { value } = app.ask('routes')
   /** @param {Route} route */
@@ -80,7 +80,7 @@ export function hostNameCard(app, name) {
   const { value: watched } = app.ask('sites')
   const rows = routes.slice(0, maxListed).map(({ host, prefix }) => {
     const site = watched?.sites.find((other) => other.host === host)
-    const health = site && healthOfSite(app.state.status, site)
+    const health = site && healthOfSite(app.state.status, site, new Map([[name, callers]]))
     const href = site ? link(['sites'], { q: host }) : link(['routes'])
     return h('li', { key: host + prefix },
       h('a', { href }, host, prefix !== '/' && prefix),

@@ -10,6 +10,7 @@ import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/word
 import { listActions, may } from './actions.js'
 import { assignment } from './assignment.js'
 import { badge, card, pageHeading, withCommas } from './blocks.js'
+import { commandOf } from './commands.js'
 import { unservedContainers } from './containers.js'
 import { problemList } from './findings.js'
 import { happeningList } from './happenings.js'
@@ -66,6 +67,7 @@ export function servicePage(app) {
   return [
     h('p', { class: 'crumbs' }, h('a', { href: link(['services']) }, 'Services'), ' /'),
     heading(app, service),
+    read.problem && h('p', { key: 'stale', class: 'banner held' }, `These figures may be out of date: ${read.problem}`),
     h('div', { key: 'notices' }, troubles(app, service), overrideBanners(app, service), acknowledgements(app, name)),
     h('div', { key: 'figures' }, serviceFigures(service)),
     lastHour(app, service),
@@ -179,7 +181,7 @@ function lastHour(app, service) {
   /** @type {import('../lib/types.js').Answer<import('../lib/activity.js').Timeline>} */
   const { value: timeline = {} } = app.ask('timeline?' + new URLSearchParams({ service: name }))
   const happenings = happeningsOf(timeline, app.now)
-  const cards = [hostNameCard(app, name), versionCard(service), recentChanges(app, name, happenings)]
+  const cards = [hostNameCard(app, service), versionCard(service), recentChanges(app, name, happenings)]
   return h('div', { key: 'last hour', class: 'service-columns' },
     overview?.services[0] && card('Last hour', serviceCharts(app, overview, happenings)),
     cards.some(Boolean) && h('div', { key: 'facts', class: 'service-facts' }, cards))
@@ -213,6 +215,6 @@ function unknownService(app, name) {
     h('h1', {}, name),
     unservedContainers(app, name),
     h('p', {}, advice),
-    h('pre', {}, `rollcall upstream -p 8081 --service ${name}`),
+    h('pre', {}, commandOf({}, ['upstream', '-p', 8081, '--service', name])),
     h('a', { href: link(['activity'], { since: '24h', q: name }) }, 'View its activity'))
 }

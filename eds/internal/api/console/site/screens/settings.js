@@ -62,6 +62,7 @@ export async function editSettings(app, service) {
     end: until ? [until, `${age(Date.now(), until)} (unchanged)`] : undefined,
     fields: (_, set) => [
       h('p', {}, 'A value overrides what the endpoints declare. Empty a field to remove its override. Write one header on each line, such as X-Frame-Options: DENY.'),
+      h('p', { class: 'quiet' }, 'Headers, compression and the canonical host apply to the service’s host names, but not to its own name.'),
       form.settings.map((setting) => h('label', { key: setting.name }, flagOf(setting.name), h(hasLines(setting.name) ? 'textarea' : 'input', {
         value: form.values[setting.name],
         placeholder: hintOf(setting),

@@ -1,7 +1,7 @@
 // Sites: whether each public host name works at each of its addresses, where it leads, and when its certificate renews.
 
 import { h } from '../lib/dom.js'
-import { healthOfSite, omitsProblems, rowClassOf, worstFirst } from '../lib/health.js'
+import { healthOfSite, rowClassOf, worstFirst } from '../lib/health.js'
 import { link } from '../lib/route.js'
 import { age, moment } from '../lib/words.js'
 import { badge, countFigure, figures, marks, nextSteps, pageHeading, withCommas } from './blocks.js'
@@ -21,19 +21,14 @@ import { table } from './table.js'
  */
 export function siteRows(app) {
   const { value, problem } = /** @type {import('../lib/types.js').Answer<{ sites: Site[] }>} */ (app.ask('sites', 5000))
-  const callers = callersIfNeeded(app)
+  const callers = callersByService(app)
   const rows = (value?.sites ?? []).map((site) =>
     ({ ...site, name: site.host, health: healthOfSite(app.state.status, site, callers) }))
   return { rows: rows.sort(worstFirst), isLoaded: Boolean(value), problem }
 }
 
-/**
- * callersIfNeeded reads the figures of all services, but only while too many fail for the verdict to list them.
- * @param {App} app
- */
-function callersIfNeeded(app) {
-  const isNeeded = ['failing', 'unanswered'].some((kind) => omitsProblems(app.state.status, kind))
-  if (!isNeeded) return undefined
+/** @param {App} app */
+function callersByService(app) {
   /** @type {import('../lib/types.js').Answer<import('../lib/types.js').Overview>} */
   const { value } = app.ask('overview', 5000)
   return new Map((value?.services ?? []).map((service) => [service.name, service.last_minute]))
@@ -81,7 +76,8 @@ function siteFigures(now, rows, certificates) {
     .filter(({ at }) => Date.parse(at) > now)
   const [next] = upcoming.sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
   return h('div', { key: 'figures', class: 'wide' }, figures('Summary', [
-    countFigure('Working sites', rows.map(({ health }) => health.kind)),
+    // Of a site that is not watched, it is not known whether it works.
+    countFigure('Working sites', rows.map(({ health }) => health.kind).filter((kind) => kind !== 'unproven')),
     countFigure('Passing address checks', addresses.map(kindOfAddress)),
     next && { label: 'Next certificate renewal', value: `in ${age(now, next.at)}`, detail: next.host },
   ]))

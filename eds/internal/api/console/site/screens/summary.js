@@ -31,12 +31,13 @@ const maxNamedEnvoys = 3
  */
 export function fleetSummary(app, status) {
   const { value: fleet, problem } = /** @type {import('../lib/types.js').Answer<Overview>} */ (app.ask('overview', 5000))
-  const sites = siteRows(app).rows
+  const { rows: sites, problem: sitesProblem } = siteRows(app)
   const services = fleet ? serviceRows(status, fleet) : []
   const shownSites = firstRows(sites, usualSites)
   const shownServices = firstRows(services, usualServices)
   return [
-    problem && !fleet && h('p', { class: 'banner held' }, `Cannot load the services: ${problem}`),
+    problem && h('p', { class: 'banner held' }, `Cannot ${fleet ? 'update' : 'load'} the services: ${problem}`),
+    sitesProblem && sites.length > 0 && h('p', { class: 'banner held' }, `Cannot update the sites: ${sitesProblem}`),
     stoppedEnvoys(fleet?.stopped_envoys ?? []),
     status.services.known === 0 && firstSteps(status),
     fleet && services.length > 0 && fleetFigures(app, status, fleet, services.map(({ health }) => health.kind)),
