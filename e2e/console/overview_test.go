@@ -16,7 +16,9 @@ func TestOverviewShowsWhatCallersGotAndThenTheStoppedEnvoy(t *testing.T) {
 	h := harness.New(t)
 	h.AddEDS()
 	edge := h.AddEnvoy(envoy.DeltaADS, "--node-id", "edge", "--server", h.Addresses.HTTP)
-	h.AwaitUpstreams(h.AddUpstream())
+	app := h.AddUpstream()
+	h.AwaitEndpoints(app) // A request before this would fail, and count as an error for a minute.
+	h.AwaitUpstreams(app)
 	c := webconsole.Open(h)
 	c.AwaitText("Errors 0% No request failed")
 	c.AwaitText("ms Median")
