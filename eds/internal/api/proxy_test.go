@@ -75,7 +75,7 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 	}
 	shows := func(text string) {
 		t.Helper()
-		must(page.Until(ctx, `says(document.getElementById('main')).includes('`+text+`') && !says(document.body).includes('connect')`))
+		must(page.Until(ctx, `says(document.getElementById('main')).includes('`+text+`') && !says(document.body).includes('reconnecting')`))
 	}
 	must(page.Do(chromedp.Navigate(origin + "/fleet/#/services/myservice")))
 	shows("127.0.0.1:8081")

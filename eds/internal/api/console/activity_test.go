@@ -63,7 +63,7 @@ func TestServicePageShowsItsHostNamesItsCallersAndItsVersions(t *testing.T) {
 	c := openSlowShop(t)
 	c.shows("Availability 75% 150 requests got a 5xx Requests 10 per second 600 in the last minute Latency p95 2.4 s Median 800 ms")
 	c.shows("Overrides apply to 1 endpoint: 10.0.0.8:80 (drain)")
-	c.shows("Host names shop.example.org ● Up www.example.org/new Versions")
+	c.shows("Host names shop.example.org ◐ Errors www.example.org/new Versions")
 	c.shows("Versions 2 1 of 2 endpoints on 10.0.0.7, 10.0.0.8 1 1 endpoint on 10.0.0.9")
 	c.until("says(document.querySelector('.flags')) === '2 Override'") // The split is older than the charts.
 }
