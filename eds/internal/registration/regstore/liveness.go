@@ -69,7 +69,7 @@ type liveness struct {
 // other containers. agentserver.OutageWatcher reports the stages of such an outage.
 type doubts struct {
 	suspectedAt        time.Time // When the port refused a connection without confirmation. Zero if it is not suspected.
-	denials            int       // Consecutive NotReached opinions since then.
+	denials            uint8     // Consecutive NotReached opinions since then. It stays below denialsToConfirm.
 	lacksSecondOpinion bool      // No other server has confirmed the last failure, although there are some.
 
 	outage      outageStage
