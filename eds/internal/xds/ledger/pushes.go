@@ -32,10 +32,13 @@ type Publication struct {
 	Gone    bool // Gone is true if the service no longer exists.
 }
 
-// pushedChange is a change together with the sequence number of its push.
+// pushedChange is a Change together with the sequence number of its push. It omits the address, which is its key in
+// pushHistory.byAddr and would double its size.
 type pushedChange struct {
-	Change
-	seq uint64
+	ID        uuid.UUID
+	InService bool
+	Removed   bool
+	seq       uint64
 }
 
 // pushHistory holds the latest pushed change for each address of one service. It covers the addresses in the assignment
@@ -68,7 +71,7 @@ func (h *pushHistory) apply(seq uint64, changes []Change) (removed []AffectedEnd
 		if c.Removed {
 			h.removedCount++
 		}
-		h.byAddr[c.Addr] = pushedChange{c, seq}
+		h.byAddr[c.Addr] = pushedChange{ID: c.ID, InService: c.InService, Removed: c.Removed, seq: seq}
 		h.lastPush = seq
 	}
 	if h.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
