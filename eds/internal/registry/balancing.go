@@ -135,11 +135,11 @@ func (svc *serviceCandidates) correctionOf(cand *rankedCandidate) correction {
 	switch {
 	case cand.onTrial:
 		return noCorrection
-	case slices.Contains(svc.penalized, Penalty{Key: cand.key, RestsOnStreak: true}):
+	case slices.Contains(svc.penalized, Penalty{Key: cand.key(), RestsOnStreak: true}):
 		return longStreakCorrection
-	case slices.Contains(svc.penalized, Penalty{Key: cand.key}):
+	case slices.Contains(svc.penalized, Penalty{Key: cand.key()}):
 		return penaltyCorrection
-	case slices.Contains(svc.streaks, cand.key):
+	case slices.Contains(svc.streaks, cand.key()):
 		return streakCorrection
 	default:
 		return noCorrection

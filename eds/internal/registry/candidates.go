@@ -21,10 +21,10 @@ import (
 //
 // When the gossip state or the probe results change, a new candidate replaces the old candidate.
 type candidate struct {
-	key probe.Key
 	// The service that the candidate belongs to.
 	service *serviceCandidates
-	// The endpoint before overrides are applied, with Served set. Most Snapshots share this pointer.
+	// The endpoint before overrides are applied, with Served set. Most Snapshots share this pointer. Its ID and address
+	// never change.
 	base        *Endpoint
 	ownOverride *mergedOverride // The merged overrides that target this candidate directly, or nil.
 	// The overrides that apply. A manual endpoint may take those of the member at its address.
@@ -55,13 +55,17 @@ type candidate struct {
 	memberAtAddr *candidate
 }
 
+// key returns the key under which the prober knows the candidate. It is not a field, because a large fleet has many
+// candidates and base already holds both of its parts.
+func (c *candidate) key() probe.Key { return c.base.Key() }
+
 // rankedCandidate is an entry in a service's sorted list of candidates. It caches the result of evaluating the
 // candidate.
 type rankedCandidate struct {
 	*candidate
 	endpoint  *Endpoint // The endpoint as it appears in the Snapshot. Nil until the candidate is evaluated.
-	evaluated bool      // endpoint is up to date, provided that the service has no serviceState.
 	group     int       // Index of the endpoint's group in the service's traffic split.
+	evaluated bool      // endpoint is up to date, provided that the service has no serviceState.
 
 	// served (the endpoint gets traffic) and hidden (see proposal.hidden) are copied here so that scanning thousands of
 	// candidates does not follow a pointer for each.
@@ -224,7 +228,6 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		settings = &m.Settings
 	}
 	return &candidate{
-		key:              key,
 		alive:            m.Liveness == fleet.Alive,
 		evidence:         e,
 		proposal:         p,
@@ -240,8 +243,8 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 // manualCandidate returns the candidate for an endpoint on a manual list. Its proposal is to serve it unless the
 // operator asked for it to be probed. The evidence about an endpoint that is not probed only matters to mergeStateOf.
 func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
-	c := &candidate{key: probe.Key{Addr: ep.Addr}, proposal: proposal{state: StateUnprobed}}
-	c.evidence = evidence[c.key]
+	c := &candidate{proposal: proposal{state: StateUnprobed}}
+	c.evidence = evidence[probe.Key{Addr: ep.Addr}]
 	if ep.Probe {
 		c.proposal = proposalFromProbes(c.evidence)
 	}
@@ -281,12 +284,12 @@ func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && 
 func (svc *serviceCandidates) rank(start, end int) {
 	for i := max(start, 0); i < min(end, len(svc.ranked)); i++ {
 		cand := &svc.ranked[i]
-		isDuplicate := i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr
+		isDuplicate := i > 0 && svc.ranked[i-1].base.Addr == cand.base.Addr
 		cand.superseded = isDuplicate && svc.ranked[i-1].base.Source == Gossip
 		// A manual endpoint sorts just before the best member at its address. It takes that member's override, unless
 		// only its own override sets a state. If it is not probed, it also shows that member's health.
 		applied, member := cand.ownOverride, (*candidate)(nil)
-		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].key.Addr == cand.key.Addr {
+		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].base.Addr == cand.base.Addr {
 			if memberOverride := svc.ranked[i+1].ownOverride; memberOverride.setsState() || !applied.setsState() {
 				applied = memberOverride
 			}
@@ -395,11 +398,11 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 //   - The process that started last wins, because its predecessor at the address must have exited, even if gossip has
 //     not noticed yet. If clock skew gives the wrong order, the predecessor moves back once it is known to have exited.
 func compareCandidates(a, b *candidate) int {
-	if c := a.key.Addr.Compare(b.key.Addr); c != 0 {
+	if c := a.base.Addr.Compare(b.base.Addr); c != 0 {
 		return c
 	}
 	laterFirst := func() int {
-		return cmp.Or(b.base.Started.Compare(a.base.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
+		return cmp.Or(b.base.Started.Compare(a.base.Started), bytes.Compare(a.base.ID[:], b.base.ID[:]))
 	}
 	class := cmp.Or(
 		cmpx.TrueFirst(a.base.Source == Manual, b.base.Source == Manual),

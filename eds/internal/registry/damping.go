@@ -77,7 +77,7 @@ func (ds dampingTable) waiveExcess(now time.Time, svc *serviceCandidates, share 
 			usable++
 		case cand.proposal.reason == reasonNone:
 			usable++
-			d := ds[cand.key.Addr]
+			d := ds[cand.base.Addr]
 			mayBeDamped := d != nil && !cand.forced && !cand.isUnprobedManual()
 			if mayBeDamped && d.advanceDelay(now) {
 				waiting = append(waiting, d)

@@ -28,7 +28,7 @@ func (r *Registry) applyGuardReports(in *Input, svc *serviceCandidates) {
 		if !cand.silence.isGuarded() {
 			continue
 		}
-		switch fails, works := requestOutcome(in.Reports[svc.name], cand.key.Addr); {
+		switch fails, works := requestOutcome(in.Reports[svc.name], cand.base.Addr); {
 		case works || others == noneUsable:
 			cand.silence.failsRequests = false
 		case fails && mayRemove:
@@ -56,7 +56,7 @@ func (s *silenceState) isGuarded() bool { return s != nil && s.held && !s.contra
 func (svc *serviceCandidates) listGuarded() (addrs []netip.AddrPort, anyRemoved bool) {
 	for _, cand := range svc.ranked {
 		if cand.silence.isGuarded() && !cand.excluded {
-			addrs, anyRemoved = append(addrs, cand.key.Addr), anyRemoved || cand.silence.failsRequests
+			addrs, anyRemoved = append(addrs, cand.base.Addr), anyRemoved || cand.silence.failsRequests
 		}
 	}
 	return addrs, anyRemoved

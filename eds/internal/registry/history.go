@@ -77,7 +77,7 @@ func (r *Registry) recordRecovery(service string, cand *candidate, now time.Time
 	cand.recoveredAt = now
 	recoveries := make(map[probe.Key]recovery, len(r.history.recoveries)+1)
 	maps.Copy(recoveries, r.history.recoveries)
-	recoveries[cand.key] = recovery{service, now}
+	recoveries[cand.key()] = recovery{service, now}
 	r.history.recoveries = recoveries
 }
 

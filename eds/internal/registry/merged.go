@@ -92,7 +92,7 @@ func (svc *serviceCandidates) portChecks() (checks []PortCheck) {
 		if member == nil || !member.mayHaveGone() {
 			continue
 		}
-		check := PortCheck{Addr: cand.key.Addr}
+		check := PortCheck{Addr: cand.base.Addr}
 		if member.hasAskedToLeave() {
 			check.NotBefore = member.base.Since.Add(exitGracePeriod)
 		}

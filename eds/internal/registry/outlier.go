@@ -217,7 +217,7 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 		if state.outliers == nil {
 			state.outliers = make(map[probe.Key][]outlierState)
 		}
-		state.outliers[suspected.key] = append(state.outliers[suspected.key], next)
+		state.outliers[suspected.key()] = append(state.outliers[suspected.key()], next)
 	}
 }
 
@@ -235,14 +235,14 @@ func (state *serviceState) findSuspects(
 			continue
 		}
 		usable++
-		d := state.damping[cand.key.Addr]
+		d := state.damping[cand.base.Addr]
 		mayBeDamped := d != nil && !cand.forced && !cand.isUnprobedManual()
 		if mayBeDamped && d.advanceDelay(now) {
 			damped++
 			continue
 		}
 		if cand.health() == StateHealthy {
-			list = append(list, matchReports(cand, state.outliers[cand.key], reportsOf(cand))...)
+			list = append(list, matchReports(cand, state.outliers[cand.key()], reportsOf(cand))...)
 		}
 	}
 	return list, usable, damped
@@ -259,9 +259,9 @@ func (r *Registry) trustedReports(
 	reports []loadstats.Verdict,
 	due *earliestDeadline,
 ) []loadstats.Verdict {
-	matching := reportsFor(reports, cand.key.Addr)
+	matching := reportsFor(reports, cand.base.Addr)
 	trustFrom := cand.base.Since.Add(r.opts.ReportWindow)
-	if len(matching) == 0 || len(state.outliers[cand.key]) > 0 || !now.Before(trustFrom) {
+	if len(matching) == 0 || len(state.outliers[cand.key()]) > 0 || !now.Before(trustFrom) {
 		return matching
 	}
 	due.add(trustFrom)
@@ -322,10 +322,10 @@ func (svc *serviceCandidates) listOutliers(state *serviceState) (list []Outlier)
 		return nil
 	}
 	for _, cand := range svc.ranked {
-		for _, outlier := range state.outliers[cand.key] {
+		for _, outlier := range state.outliers[cand.key()] {
 			if outlier.phase != phaseCleared && !cand.excluded {
 				list = append(list,
-					Outlier{Addr: cand.key.Addr, Zone: outlier.zone, Ejected: outlier.phase == phaseEjected})
+					Outlier{Addr: cand.base.Addr, Zone: outlier.zone, Ejected: outlier.phase == phaseEjected})
 			}
 		}
 	}

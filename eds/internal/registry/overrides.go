@@ -211,7 +211,7 @@ func setOrDelete[K comparable](m map[K]*override.Override, k K, o *override.Over
 // mergedFor returns the merged overrides for cand, or nil if there are none. It ignores other candidates at the same
 // address, and reuses cand's cached result if the sources are unchanged.
 func (so *serviceOverrides) mergedFor(cand *candidate) *mergedOverride {
-	sources := overrideSources{addr: so.byAddr[cand.key.Addr], id: so.byID[cand.key.ID]}
+	sources := overrideSources{addr: so.byAddr[cand.base.Addr], id: so.byID[cand.base.ID]}
 	if len(so.selections) > 0 {
 		sources.selected = latestMatching(so.selections, sources.mergeDirect().apply(*cand.base))
 	}

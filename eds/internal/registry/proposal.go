@@ -32,7 +32,7 @@ const (
 
 // removalReason says why an endpoint would be removed, which determines the rules that may keep it in service. The
 // order of the values matters to isInvoluntary and isInconclusive.
-type removalReason int
+type removalReason uint8
 
 const (
 	reasonNone         removalReason = iota
@@ -56,8 +56,8 @@ func (r removalReason) isInconclusive() bool { return r >= reasonSilent }
 // operator's override may do either.
 type proposal struct {
 	state  string
-	reason removalReason // reasonNone means that the endpoint should be served.
 	since  time.Time
+	reason removalReason // reasonNone means that the endpoint should be served.
 	// The process has left, has died or was lost by gossip, so the endpoint is omitted from Service.Endpoints unless it
 	// is served.
 	hidden     bool

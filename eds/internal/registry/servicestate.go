@@ -48,7 +48,7 @@ func (r *Registry) prune(now time.Time) {
 // was in service when it stopped answering. An endpoint whose process has just proved that it is alive is served even
 // if it was removed before the proof arrived, and damping does not count that removal.
 func (state *serviceState) nextSilenceState(cand *candidate, inService func() bool) *silenceState {
-	prev := state.silences[cand.key]
+	prev := state.silences[cand.key()]
 	if prev.isReleasedByOperator() {
 		return prev
 	}
@@ -63,7 +63,7 @@ func (state *serviceState) nextSilenceState(cand *candidate, inService func() bo
 	}
 	if prev == nil || !prev.contradicted {
 		if !inService() {
-			state.damping.undoRemoval(cand.key.Addr)
+			state.damping.undoRemoval(cand.base.Addr)
 		}
 		return &silenceState{held: true, contradicted: true}
 	}
@@ -87,9 +87,9 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 	for _, cand := range svc.ranked {
 		cand.silence = nil
 		if !cand.proposal.reason.isInconclusive() {
-			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key].isReleasedByOperator() {
+			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key()].isReleasedByOperator() {
 				// An operator's release also lasts while the endpoint is dead.
-				silences[cand.key] = state.silences[cand.key]
+				silences[cand.key()] = state.silences[cand.key()]
 			}
 			continue
 		}
@@ -101,10 +101,10 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 			cand.silence = &silenceState{cannotHold: true}
 		} else {
 			cand.silence = state.nextSilenceState(cand.candidate, func() bool {
-				return r.wasInService(svc.name, cand.key)
+				return r.wasInService(svc.name, cand.key())
 			})
 		}
-		silences[cand.key] = cand.silence
+		silences[cand.key()] = cand.silence
 	}
 	if state != nil {
 		state.silences = silences

@@ -26,7 +26,7 @@ func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, depar
 			visible = append(visible, cand.endpoint)
 			continue
 		}
-		switch ownsAddress := i == 0 || svc.ranked[i-1].key.Addr != cand.key.Addr; {
+		switch ownsAddress := i == 0 || svc.ranked[i-1].base.Addr != cand.base.Addr; {
 		case !ownsAddress, restarts.isLeftBehind(cand.endpoint):
 		case includeLost && cand.proposal.reason != reasonGraceful:
 			visible = append(visible, cand.endpoint)
@@ -48,7 +48,7 @@ func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.T
 	})
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
-		if i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr {
+		if i > 0 && svc.ranked[i-1].base.Addr == cand.base.Addr {
 			continue // Another candidate owns this address.
 		}
 		leftAt := cand.endpoint.Since
