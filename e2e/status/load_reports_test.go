@@ -26,7 +26,7 @@ func TestEnvoysReportTheirRequests(t *testing.T) {
 	})
 	c := webconsole.Open(h)
 	c.Visit("#/services/" + h.Service)
-	c.AwaitText("✕ 100%")
+	c.AwaitText("100% failed attempts")
 	c.Visit("#/services/" + h.Service + "/" + localfleet.LoopbackAddr(u.Port))
 	c.AwaitText("Requests reported by Envoys since you opened this page (now ")
 	h.AssertNoFailures(load) // Envoy retries
