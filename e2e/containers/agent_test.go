@@ -108,11 +108,22 @@ func TestContainersStayInServiceWhenOtherProcessesDie(t *testing.T) {
 	s.awaitContainers(a2, b1)
 
 	s.awaitServerHas("10.0.0.6", a2, b1) // Envoy may have learned of them from the server that is about to die.
+	// Each step in which a container came or went is one change. A live one that had gone for a moment would make more.
+	changes := func() int { return must.Get(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t) }
+	if n := changes(); n > 4 {
+		t.Errorf("before the EDS server died, the endpoints of envoy changed %d times, want 4", n)
+	}
 	s.servers[0].Kill()
 	runOnContainer(b1, killLines)
 	s.awaitContainers(a2)
 	b2 := b.Run(engines.RunCommand)
 	s.awaitContainers(a2, b2)
+	// If Envoy had to reconnect, it got a1 once more, as unhealthy, which makes up to two more changes. Had it lost a2
+	// instead, which was its only endpoint, requests would have failed.
+	beforeCut := changes()
+	if beforeCut < 6 || beforeCut > 8 {
+		t.Errorf("before the cut, the endpoints of envoy changed %d times, want 6 to 8", beforeCut)
+	}
 
 	cut := time.Now()
 	must.NoError(t, s.Network.Cut(t.Context(), s.Index[a.Host], true))
@@ -121,9 +132,8 @@ func TestContainersStayInServiceWhenOtherProcessesDie(t *testing.T) {
 	must.NoError(t, s.Network.Cut(t.Context(), s.Index[a.Host], false))
 	s.awaitContainers(a2, b2)
 
-	const steps = 8 // in which one came or went; a live one that had gone for a moment would make more
-	if changes := must.Get(s.admin.MembershipChanges(t.Context(), localfleet.Backend))(t); changes != steps {
-		t.Errorf("the endpoints of envoy changed %d times, want %d", changes, steps)
+	if n := changes() - beforeCut; n != 2 {
+		t.Errorf("since the cut, the endpoints of envoy changed %d times, want 2", n)
 	}
 	harness.AssertNoneLost(t, loads)
 }
