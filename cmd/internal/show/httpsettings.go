@@ -44,11 +44,12 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 		return err
 	}
 	// A header can be too long for a column.
-	text := "\nHeaders:\n"
+	var text strings.Builder
+	text.WriteString("\nHeaders:\n")
 	for _, header := range headers {
-		text += "  " + client.Printable(header) + "\n"
+		text.WriteString("  " + client.Printable(header) + "\n")
 	}
-	_, err := io.WriteString(w, text)
+	_, err := io.WriteString(w, text.String())
 	return err
 }
 

@@ -55,7 +55,7 @@ func TestHeadersLabelHasOneHeaderOnEachLine(t *testing.T) {
 func TestRefusalOfOversizedLabelsNamesTheLargestAndItsCommand(t *testing.T) {
 	long := strings.Repeat("x", 60)
 	var hosts, tags []string
-	for _, letter := range strings.Split("abcdefg", "") {
+	for letter := range strings.SplitSeq("abcdefg", "") {
 		hosts = append(hosts, letter+long+".example.org")
 		tags = append(tags, "rollcall.tag."+letter+"="+long)
 	}
