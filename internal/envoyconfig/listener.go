@@ -40,7 +40,7 @@ type Listener struct {
 
 	// EnvoyLogFormat selects Envoy's default format for the access log, instead of rollcall's.
 	EnvoyLogFormat bool
-	// EnvoyMinorVersion is that of the Envoy that gets the listener, such as 40, or zero if it is unknown.
+	// EnvoyMinorVersion is 40 if the listener is for Envoy 1.40, and zero if the version is unknown.
 	EnvoyMinorVersion int
 }
 

@@ -19,8 +19,8 @@ import (
 // the settings of later ones.
 //
 // Each record is an ordinary last-writer-wins register with its own expiry and audit entries. Edits are split between
-// the two (createSettings), and reads join them (lookup). A service that has never had an extra setting has no second
-// record, not even a tombstone, so an older server sees nothing that it cannot read.
+// the two (createSettings), and reads join them (lookup). Until a request sets or removes an extra setting, a service has
+// no second record, not even a tombstone, so an older server sees nothing that it cannot read.
 
 // extraSettingsKey is the Key.Endpoint of the record that holds a service's extra settings.
 const extraSettingsKey = "extra-settings"
@@ -139,8 +139,8 @@ func (b *batch) revokeAbsentExtras(prev record, e Edit) error {
 	return b.revokeAbsent(prev, e, e.Reason)
 }
 
-// asAudited returns a record that has just been stored as the audit log shows it. While either record of a service's
-// settings is active, that is with all of the active settings.
+// asAudited returns what the audit log shows for r, which has just been stored. If r is one record of a service's settings,
+// the result also has the active settings of the other record.
 func (b *batch) asAudited(r record) record {
 	if r.Kind() != KindSettings {
 		return r

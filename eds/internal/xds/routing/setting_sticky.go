@@ -12,7 +12,7 @@ import (
 )
 
 // returningCallerRoutes returns the routes that send a caller back to the service whose cookie it has, if a split route
-// has a sticky service. Without them, the route would choose the service anew for each request. Sticky services come
+// has a sticky service. Without them, the route would choose the service again for each request. Sticky services come
 // first, so that a caller with several cookies keeps its session.
 func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route) {
 	if len(r.To) == 1 || len(r.Sticky) == 0 {
