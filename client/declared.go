@@ -45,7 +45,7 @@ const (
 	ImportOthers Others = "import"
 )
 
-// AllDeclared returns the active overrides of all operators as one document, in the format that docs/declared.md
+// AllDeclared returns the active overrides of all operators as one document, in the format that docs/guides/keep-overrides-in-a-file.md
 // describes.
 func (c *Client) AllDeclared(ctx context.Context) (Answer[json.RawMessage], error) {
 	return get[json.RawMessage](ctx, c, "/declared", nil, "")

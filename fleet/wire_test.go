@@ -55,12 +55,12 @@ func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
 			want = fmt.Sprint(len(`,`) + fieldSize(t, w, name))
 		}
 		if rows[name] != want {
-			t.Errorf("docs/internals/wire.md: field %q takes %q, want %q", name, rows[name], want)
+			t.Errorf("docs/internals/wire-formats.md: field %q takes %q, want %q", name, rows[name], want)
 		}
 		delete(rows, name)
 	}
 	for name := range rows {
-		t.Errorf("docs/internals/wire.md has a row for %q, which is no field", name)
+		t.Errorf("docs/internals/wire-formats.md has a row for %q, which is no field", name)
 	}
 }
 
@@ -105,14 +105,14 @@ func TestBudgetTextSaysWhatIsLeft(t *testing.T) {
 		fmt.Sprintf("IPv6 address leaves %d bytes, or %d with a signature", left(v6, false), left(v6, true)),
 	} {
 		if !strings.Contains(doc, want) {
-			t.Errorf("docs/internals/wire.md does not say %q", want)
+			t.Errorf("docs/internals/wire-formats.md does not say %q", want)
 		}
 	}
 }
 
 func readWireDoc(t *testing.T) string {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/internals/wire.md")
+	doc, err := os.ReadFile("../docs/internals/wire-formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,19 +23,17 @@ func typedIn(text string) (lines []string) {
 // help and would therefore always agree with it.
 func manual(t *testing.T) string {
 	t.Helper()
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	references, err := filepath.Glob("../../docs/reference/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var all strings.Builder
 	all.WriteString(read(t, "../../README.md"))
-	for _, page := range slices.Concat(pages, references) {
-		if page != referencePage {
-			all.WriteString(read(t, page))
+	for _, dir := range []string{".", "getting-started", "guides", "reference"} {
+		pages, err := filepath.Glob(filepath.Join("../../docs", dir, "*.md"))
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("docs/%s has %d pages: %v", dir, len(pages), err)
+		}
+		for _, page := range pages {
+			if page != referencePage {
+				all.WriteString(read(t, page))
+			}
 		}
 	}
 	return all.String()

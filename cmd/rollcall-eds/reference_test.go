@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
-const referencePage = "../../docs/cli.md"
+const referencePage = "../../docs/reference/command-reference.md"
 
 const referenceIntro = `# Command reference
 
@@ -21,7 +21,8 @@ const referenceIntro = `# Command reference
 
 This page has the help text of every command, as ` + "`rollcall COMMAND --help`" + ` prints it, except that
 [flags that many commands share](#shared-flags) appear only once. Every command takes the [global flags](#global-flags).
-[Command-line conventions](commands.md) explains exit codes, environment variables, and the formats of values and files.
+[Command-line conventions](command-line-conventions.md) explains exit codes, environment variables, and the formats
+of values and files.
 
 `
 

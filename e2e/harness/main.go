@@ -29,7 +29,7 @@ var (
 )
 
 // Main runs the tests of a topic, and must be called from its TestMain. It builds rollcall, finds Envoy, and makes the
-// repository's root the working directory, so that tests can use paths such as "docs/start.md".
+// repository's root the working directory, so that tests can use paths such as "docs/getting-started/first-steps.md".
 //
 // make test and a plain go test run only the given smoke tests. The others run in a full run, or when -run selects
 // them.

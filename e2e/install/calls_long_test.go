@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	callsPage    = "docs/calls.md"
+	callsPage    = "docs/guides/call-another-service.md"
 	callsExample = "examples/calls"
 
 	runCart = "docker run -d --restart unless-stopped -p 10.0.0.5::8080 -p 10.0.0.5::9090 -l rollcall.service=cart " +

@@ -46,9 +46,9 @@ func TestLongInstallationWithoutPackagesWorksAsDocumented(t *testing.T) {
 	sh("umask 027; rollcall keygen gossip >/etc/rollcall/gossip.key; chgrp rollcall /etc/rollcall/gossip.key")
 	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/eds.yaml", 0o644, []byte(docs.CodeBlockWith(t, docs.OwnKeysReference, "yaml", "near: zone"))))
 	sh("systemctl reload rollcall-eds")
-	check := docs.CommandsStarting(t, docs.DeployPage, "rollcall eds --config")[0]
-	docs.Printed(t, docs.DeployPage, check).Check(t, sh(check))
-	sh(docs.CommandsStarting(t, docs.DeployPage, "systemctl restart")[0])
+	check := docs.CommandsStarting(t, docs.InstallPage, "rollcall eds --config")[0]
+	docs.Printed(t, docs.InstallPage, check).Check(t, sh(check))
+	sh(docs.CommandsStarting(t, docs.InstallPage, "systemctl restart")[0])
 	sh(docs.CommandsStarting(t, docs.InstallationReference, "runuser")[0])
 
 	// The page assumes a machine that has joined, which would have saved these settings.

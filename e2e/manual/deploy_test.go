@@ -54,7 +54,7 @@ var inline = regexp.MustCompile("`((?:dpkg|rpm|docker|podman|systemctl|runuser|r
 
 func TestDeployCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	pages := []string{docs.DeployPage, docs.SystemdPage, docs.InstallationReference}
+	pages := []string{docs.InstallPage, docs.SystemdPage, docs.InstallationReference}
 	lines := docs.Commands(t, pages...)
 	for _, page := range pages {
 		for _, found := range inline.FindAllStringSubmatch(string(harness.ReadFile(t, page)), -1) {

@@ -98,7 +98,7 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	must.NoError(t, proxy.Await(harness.Context(t), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
 	docs.Printed(t, docs.MonitoringPage, "rollcall status").Await(t, home)
 	declareFile(t, home)
-	for _, page := range []string{docs.OperationsPage, "docs/releases.md", "docs/api.md", docs.DeclaredPage} {
+	for _, page := range []string{docs.DrainPage, "docs/guides/release-gradually.md", "docs/reference/http-api.md", docs.DeclaredPage} {
 		steps := stepsOf(t, page)
 		if len(steps) < 5 {
 			t.Errorf("%s has %d commands", page, len(steps))

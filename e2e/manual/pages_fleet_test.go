@@ -16,15 +16,15 @@ import (
 func TestPagesRunOnOneMachine(t *testing.T) {
 	harness.Parallel(t)
 	for page, before := range map[string][]string{
-		"docs/traffic.md": {"rollcall upstream -p 8082 --service payments"},
+		"docs/guides/balance-traffic.md": {"rollcall upstream -p 8082 --service payments"},
 		"docs/reference/traffic.md": {
 			"rollcall eds", "rollcall upstream -p 8082 --service payments --tag version=1",
 			"rollcall upstream -p 8083 --service payments --tag version=2",
 		},
-		"docs/reference/consul.md": nil,
-		"docs/xds.md":              {"rollcall eds", "rollcall upstream --service payments"},
-		"docs/dns.md":              nil,
-		"docs/consul.md":           nil,
+		"docs/reference/consul-api.md":    nil,
+		"docs/reference/xds-resources.md": {"rollcall eds", "rollcall upstream --service payments"},
+		"docs/dns.md":                     nil,
+		"docs/consul.md":                  nil,
 	} {
 		t.Run(page, func(t *testing.T) {
 			harness.Parallel(t)
@@ -53,7 +53,7 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 // TestFailurePageListsAndReleasesAGuard runs the commands of the page while a guard is active.
 func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
 	harness.Parallel(t)
-	steps := stepsOf(t, "docs/failure.md")
+	steps := stepsOf(t, "docs/reference/failure-handling.md")
 	if len(steps) == 0 {
 		t.Fatal("the page has no commands")
 	}

@@ -56,7 +56,7 @@ type firewallRule struct {
 // firewallRules turns the table on the production page into rules for each machine.
 func firewallRules(t *testing.T) map[string][]firewallRule {
 	t.Helper()
-	page := string(harness.ReadFile(t, docs.ProductionPage))
+	page := string(harness.ReadFile(t, docs.FirewallPage))
 	ephemeral := regexp.MustCompile(`\d{5}-\d{5}`).FindString(page)
 	// These are the ports that the test chooses where the table leaves the choice to the reader.
 	chosen := map[string]map[string]string{
@@ -149,7 +149,7 @@ func checkListeningSockets(m *lan.Machines, machine string, rules []firewallRule
 			return r.protocol == protocol && r.low <= port && port <= r.high
 		})
 		if i < 0 {
-			m.T.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, docs.ProductionPage)
+			m.T.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, docs.FirewallPage)
 			continue
 		}
 		delete(unused, rules[i].row+" ("+protocol+")")
@@ -189,7 +189,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		gossip := map[string]string{shopMachine: " --gossip 10.0.0.7:7950", otherAppMachine: " --gossip 10.0.0.10:7950"}
 		joined := j.Script(machine, j.Script(firstServer, "rollcall invite --role "+role)+gossip[machine])
 		if machine == otherAppMachine && !strings.Contains(joined, "cannot reach this machine") {
-			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", docs.ProductionPage, joined)
+			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", docs.FirewallPage, joined)
 		}
 		// After a stall, the server's test can time out at any port, so only the firewall's record is reliable.
 		if dropped := j.Script(machine, "nft list set ip manual dropped"); machine == shopMachine &&

@@ -18,7 +18,7 @@ import (
 func TestProductionCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
 	const firewall, retired = "TestFirewallTableListsEveryPortThatAFleetUses", "TestServiceAndMachineAreRetired"
-	docs.AssertCoveredByPrefix(t, docs.ProductionPage, map[string]string{"rollcall envoy run": firewall, "rollcall run": firewall})
+	docs.AssertCoveredByPrefix(t, docs.FirewallPage, map[string]string{"rollcall envoy run": firewall, "rollcall run": firewall})
 	docs.AssertCoveredByPrefix(t, docs.RetirePage, map[string]string{"rollcall route rm": retired, "rollcall undo": retired})
 	docs.AssertCoveredByPrefix(t, docs.MonitoringPage, map[string]string{
 		"rollcall status": "TestOperatorPagesWorkAsDocumented",
@@ -41,7 +41,7 @@ func machinesCommand(t *testing.T, prefix string) string {
 // productionCommand returns the first command on the production page that begins with prefix.
 func productionCommand(t *testing.T, prefix string) string {
 	t.Helper()
-	return docs.CommandsStarting(t, docs.ProductionPage, prefix)[0]
+	return docs.CommandsStarting(t, docs.FirewallPage, prefix)[0]
 }
 
 func TestDownloadedEnvoyCanBeInstalled(t *testing.T) {

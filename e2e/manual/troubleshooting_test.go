@@ -99,7 +99,7 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 		},
 	}
 	scenarios := make(map[string][]pageStep)
-	for _, step := range stepsOf(t, "docs/troubleshooting.md") {
+	for _, step := range stepsOf(t, "docs/getting-started/troubleshooting.md") {
 		name := step.section
 		if faults[name] == nil {
 			name = "No fault"

@@ -33,7 +33,7 @@ type faultKind struct {
 	plan   func(*world, *fault) bool
 }
 
-// The times that the manual gives for recovering from a fault (docs/failure.md, "Start and return", and docs/backup.md).
+// The times that the manual gives for recovering from a fault (docs/reference/failure-handling.md, "Start and return", and docs/guides/back-up-and-restore.md).
 const (
 	afterPartition   = 15 * time.Second
 	afterServerStart = 30 * time.Second
@@ -325,7 +325,7 @@ func planRevocation(w *world, f *fault) bool {
 	return w.hasCA
 }
 
-// planRestore follows docs/backup.md for the loss of every EDS server.
+// planRestore follows docs/guides/back-up-and-restore.md for the loss of every EDS server.
 func planRestore(w *world, f *fault) bool {
 	f.text = "all servers lose their data, and eds-1 is restored from a backup"
 	for _, s := range w.servers {

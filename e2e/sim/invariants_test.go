@@ -62,7 +62,7 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 }
 
 // mayShareAddressWithLease reports whether the lease of a crashed predecessor may still keep a's address in service
-// (docs/limits.md). A lease starts again when its server is lost or starts, and when its open request ends.
+// (docs/getting-started/known-limits.md). A lease starts again when its server is lost or starts, and when its open request ends.
 func (w *world) mayShareAddressWithLease(a *app) bool {
 	hasLeftLease := func(p *app) bool {
 		mayNotHaveDeregistered := !p.isDeregistered || w.hasEverLostAll || len(w.round.lostDisks) > 0
@@ -83,7 +83,7 @@ func (w *world) mayShareAddressWithLease(a *app) bool {
 const failoverTime = 4 * time.Second
 
 // isAccountedFor reports whether waits cover an Envoy. One that has never had a response has no old state, and "the
-// Envoys of an EDS server that shut down cleanly are not missing" (docs/failure.md).
+// Envoys of an EDS server that shut down cleanly are not missing" (docs/reference/failure-handling.md).
 // Neither are those of a server that has crashed and started again without its record of them.
 func (w *world) isAccountedFor(e *envoy) bool {
 	if e.source == nil {
@@ -120,7 +120,7 @@ func (w *world) isAccountedFor(e *envoy) bool {
 }
 
 // hasMovedBehindPartition reports whether a second fault has made an Envoy connect to a server that could not tell all
-// the others, to which the Envoy therefore seems to have exited (docs/limits.md).
+// the others, to which the Envoy therefore seems to have exited (docs/getting-started/known-limits.md).
 func (w *world) hasMovedBehindPartition(e *envoy) bool {
 	const censusDelay = 500 * time.Millisecond
 	source := e.source.machine
@@ -133,7 +133,7 @@ func (w *world) hasMovedBehindPartition(e *envoy) bool {
 }
 
 // isForgottenBehindPartition reports whether a server has started while it was cut off from the Envoy's server, and so
-// knows nothing of that server's Envoys (docs/limits.md).
+// knows nothing of that server's Envoys (docs/getting-started/known-limits.md).
 func (w *world) isForgottenBehindPartition(e *envoy) bool {
 	source := e.source.machine
 	return slices.ContainsFunc(w.round.faults, func(f *fault) bool {
@@ -147,7 +147,7 @@ func (w *world) isForgottenBehindPartition(e *envoy) bool {
 }
 
 // isMistakenForMoved reports whether one fault has hit an Envoy's server, and a second one has since made an Envoy of
-// another server reconnect. The servers count the streams that arrive, but do not identify them (docs/limits.md).
+// another server reconnect. The servers count the streams that arrive, but do not identify them (docs/getting-started/known-limits.md).
 func (w *world) isMistakenForMoved(e *envoy) bool {
 	for _, loss := range filter(w.faultsOf(e.source.machine), (*fault).isActive) {
 		isSecondFault := func(f *fault) bool { return f != loss }
@@ -190,7 +190,7 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 		return
 	}
 	// A server that has lost all data only waits until it knows as many endpoints as the Envoy, served or not, and only for
-	// as long as applications need to renew their registrations (docs/failure.md, "Start and return").
+	// as long as applications need to renew their registrations (docs/reference/failure-handling.md, "Start and return").
 	hasLostAll := len(w.round.lostDisks) == len(w.servers)
 	lacksAgent := (a.kind == throughAgent || a.kind == inContainer) && !a.machine.agent.isRunning()
 	isCutOff := slices.ContainsFunc(w.faultsOf(e.source.machine), func(f *fault) bool {
@@ -203,12 +203,12 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	if w.looksSilentTo(e.source.machine, a) {
 		return
 	}
-	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security.md).
+	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security-model.md).
 	isRotatingKey := time.Now().Before(w.lockOutEndsAt)
 	if a.kind == inContainer && isRotatingKey && w.isAgentStoppedOrStopping(a.machine) {
 		return
 	}
-	// "A server that cannot reach a member when the old key is removed" treats it as revoked (docs/reference/security.md).
+	// "A server that cannot reach a member when the old key is removed" treats it as revoked (docs/reference/security-model.md).
 	// A container depends on its agent, which is a member too.
 	needsGossipKey := a.kind == withLibrary || a.kind == withRegistrar || a.kind == inContainer
 	if needsGossipKey && isRotatingKey && isCutOff {
@@ -225,7 +225,7 @@ func (w *world) isAgentStoppedOrStopping(m *machine) bool {
 	return !m.agent.isRunning() || slices.ContainsFunc(w.faultsOf(m), stopsAgent)
 }
 
-// looksSilentTo reports whether a server must take an application for dead (docs/failure.md, "When an endpoint does not
+// looksSilentTo reports whether a server must take an application for dead (docs/reference/failure-handling.md, "When an endpoint does not
 // answer"): it reaches neither the application nor any other server, but is not isolated, and its health checks fail for
 // at most half of the service. It does not check endpoints with a TTL, and may leave containers to their agents.
 func (w *world) looksSilentTo(observer *machine, a *app) bool {
@@ -244,7 +244,7 @@ func (w *world) looksSilentTo(observer *machine, a *app) bool {
 
 // countOutOfService counts the endpoints that a server may have learned of in this round, but rightly does not serve.
 func (w *world) countOutOfService(services []string) int {
-	// A restored server does not count dead endpoints, so it sends no fewer (docs/reference/backup.md).
+	// A restored server does not count dead endpoints, so it sends no fewer (docs/reference/backups-and-data-loss.md).
 	countsDead := !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
 		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
@@ -257,7 +257,7 @@ func (w *world) countOutOfService(services []string) int {
 }
 
 // seemsAliveAfterRestore reports whether the restored server cannot tell yet that an application from its backup has
-// exited, because its TTL starts again or another application answers at its port (docs/reference/backup.md).
+// exited, because its TTL starts again or another application answers at its port (docs/reference/backups-and-data-loss.md).
 func (w *world) seemsAliveAfterRestore(a *app) bool {
 	if !w.round.has("restore") || !a.kind.usesHTTP() || a.isRunning() {
 		return false
@@ -278,7 +278,7 @@ func (w *world) faultsOf(m *machine) []*fault {
 var requestsReachTheirService = &invariant{"A request for one service never reaches an application of another, " +
 	"beyond the time that rollcall needs to notice that a port has changed hands."}
 
-// noticeTime is twice the longest time in docs/failure.md, "What is seen, and how fast".
+// noticeTime is twice the longest time in docs/reference/failure-handling.md, "What is seen, and how fast".
 const noticeTime = 5 * time.Second
 
 // leaseTime is how long an HTTP registration keeps others from its address after its last renewal.
@@ -292,11 +292,11 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	w.count("requests that reached another service")
 	previous := w.registeredAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
-	// A restored server hands out no container's port before the agent has confirmed it (docs/reference/backup.md).
+	// A restored server hands out no container's port before the agent has confirmed it (docs/reference/backups-and-data-loss.md).
 	isFromBackup := w.round.has("restore") && w.backup.containers[c.target] &&
 		c.envoy.addedAt[c.target].After(latestOf(receiver.startedAt, w.servers[0].startedAt))
 	for _, f := range w.round.faults {
-		// An Envoy keeps its last endpoints until a server that knows the fleet can reach it (docs/failure.md).
+		// An Envoy keeps its last endpoints until a server that knows the fleet can reach it (docs/reference/failure-handling.md).
 		if f.recovery > 0 && !isFromBackup {
 			isNoticeable = isNoticeable && !f.isActive()
 			noticeableAt = latestOf(noticeableAt, f.endedAt.Add(f.recovery))
@@ -304,7 +304,7 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	}
 	for _, s := range w.servers {
 		// A full disk delays a start beyond the end of the fault that stopped the server, and loses registrations that the
-		// server then waits for. It waits longer if an earlier loss of data is still unconfirmed (docs/reference/backup.md).
+		// server then waits for. It waits longer if an earlier loss of data is still unconfirmed (docs/reference/backups-and-data-loss.md).
 		wait := afterServerStart
 		if w.hasEverLostAll {
 			wait = afterRestore
@@ -322,7 +322,7 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 }
 
 // registeredAppAt returns the application whose registration led to t. That is the latest one, unless the HTTP lease of its
-// predecessor could keep that container from registering for its whole life (docs/limits.md).
+// predecessor could keep that container from registering for its whole life (docs/getting-started/known-limits.md).
 func (w *world) registeredAppAt(t target) *app {
 	apps := filter(w.apps, func(a *app) bool { return a.target() == t })
 	latest := apps[len(apps)-1]
@@ -350,10 +350,10 @@ func (w *world) registeredAppAt(t target) *app {
 //	The previous one was         rollcall knows
 //	An upstream                  At once, because its health check identifies the process.
 //	A container, before a boot   At once, because it trusts no port after a reboot that a server has watched
-//	                             (docs/reference/containers.md).
+//	                             (docs/reference/agent-replace-and-stop.md).
 //	Any other container          When the machine's agent runs.
 //	Anything else                When it has accepted the next one, for which a lease may have to expire. Until then, the
-//	                             health check passes (docs/reference/registration.md).
+//	                             health check passes (docs/reference/http-registration.md).
 func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNoticeable bool) {
 	m := next.machine
 	switch {
@@ -373,7 +373,7 @@ func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNotic
 }
 
 // wasBootWatched reports whether a server must have noticed the last reboot of m. A server with a fault of
-// its own may miss it, and a quick one is noticed only by the agent's server, which can be any (docs/limits.md).
+// its own may miss it, and a quick one is noticed only by the agent's server, which can be any (docs/getting-started/known-limits.md).
 func (w *world) wasBootWatched(m *machine) bool {
 	const quickReboot = 15 * time.Second
 	hindersWatching := func(f *fault) bool { return f.recovery > 0 && f.beganAt.Before(m.bootedAt) }
@@ -481,7 +481,7 @@ func (w *world) countServableVersions(service string) int {
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
 // reports the outage.
 func (w *world) outageHasLasted(f *fault) {
-	// The status "remembers what the servers have observed before" (docs/failure.md), unless every server that runs has
+	// The status "remembers what the servers have observed before" (docs/reference/failure-handling.md), unless every server that runs has
 	// lost its data.
 	canRemember := func(s *server) bool { return s.process.isRunning() && !slices.Contains(w.round.lostDisks, s) }
 	if !slices.ContainsFunc(w.servers, canRemember) {
@@ -490,7 +490,7 @@ func (w *world) outageHasLasted(f *fault) {
 	if e := f.victims[0].envoy; e != nil && (!w.mustBeReportedMissing(e) || w.mayHaveClosedBefore(e, f)) {
 		return
 	}
-	// A server that has shut down cleanly is no problem (docs/failure.md), and it cannot start again on a full disk.
+	// A server that has shut down cleanly is no problem (docs/reference/failure-handling.md), and it cannot start again on a full disk.
 	hasShutDown := func(other *fault) bool { return other.kind == "restart" || other.kind == "reboot" }
 	if f.kind == "full-disk" && slices.ContainsFunc(w.faultsOf(f.victims[0]), hasShutDown) {
 		return
@@ -512,7 +512,7 @@ func (w *world) outageHasLasted(f *fault) {
 	if err != nil {
 		return
 	}
-	// A server that has lost its data knows nothing of servers that it has not reached since (docs/failure.md).
+	// A server that has lost its data knows nothing of servers that it has not reached since (docs/reference/failure-handling.md).
 	canBeAsked := func(other *server) bool {
 		isCut := f.separates(s.machine, other.machine) || f.separates(other.machine, s.machine)
 		return canRemember(other) && !isCut
@@ -527,7 +527,7 @@ func (w *world) outageHasLasted(f *fault) {
 }
 
 // mustBeReportedMissing reports whether the status must know that an Envoy is cut off. A server that has restarted first
-// gives its Envoys time to reconnect (docs/failure.md, "When an Envoy is missing").
+// gives its Envoys time to reconnect (docs/reference/failure-handling.md, "When an Envoy is missing").
 func (w *world) mustBeReportedMissing(e *envoy) bool {
 	if e.source == nil || e.source.hasExitedCleanly {
 		return false
@@ -537,7 +537,7 @@ func (w *world) mustBeReportedMissing(e *envoy) bool {
 }
 
 // mayHaveClosedBefore reports whether another network fault may have made an Envoy close its connection, which its
-// server takes for an exit, and the outage then kept it from reconnecting (docs/failure.md, "What the status cannot see").
+// server takes for an exit, and the outage then kept it from reconnecting (docs/reference/failure-handling.md, "What the status cannot see").
 func (w *world) mayHaveClosedBefore(e *envoy, outage *fault) bool {
 	return slices.ContainsFunc(w.faultsBefore(e.disconnectedAt), func(f *fault) bool {
 		server := e.source.machine

@@ -1,4 +1,4 @@
-// Command payments is a gRPC server that registers itself with rollcall's Go library. See docs/programs.md.
+// Command payments is a gRPC server that registers itself with rollcall's Go library. See docs/guides/register-an-application.md.
 package main
 
 import (

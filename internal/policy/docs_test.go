@@ -39,10 +39,19 @@ var (
 	notInAnchor = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
-// hasAnchor reports whether a page has a heading with this anchor, as GitHub makes them.
+// anchorOf returns the anchor that GitHub makes for a heading.
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+}
+
+// hasAnchor reports whether a page has a heading or an HTML element with this anchor.
 func hasAnchor(page, anchor string) bool {
-	return slices.ContainsFunc(heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1), func(h []string) bool {
-		return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
+	page = codeBlock.ReplaceAllString(page, "")
+	if strings.Contains(page, `<a id="`+anchor+`">`) {
+		return true
+	}
+	return slices.ContainsFunc(heading.FindAllStringSubmatch(page, -1), func(h []string) bool {
+		return anchorOf(h[1]) == anchor
 	})
 }
 
@@ -67,7 +76,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			check(from, path, found[2])
 		}
 	}
-	named := regexp.MustCompile(`[^/\w](docs/[\w/]+\.md)#?([\w-]*)`)
+	named := regexp.MustCompile(`[^/\w](docs/[\w/-]+\.md)#?([\w-]*)`)
 	for from, text := range texts(t, ".go", ".yaml", ".js", ".py", ".sh", ".service", ".cfg") {
 		for line := range strings.Lines(text) {
 			if !strings.Contains(line, "docs/") { // This is much faster than the regular expression.
@@ -80,17 +89,56 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-func TestIndexListsEveryPage(t *testing.T) {
+// Released binaries, units, configuration files and alert rules send their users to the links in released-links.txt.
+// The file records releases, so never remove a line from it.
+func TestLinksOfReleasesStillWork(t *testing.T) {
+	links, err := os.ReadFile("testdata/released-links.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(repositoryRoot)
+	pages := texts(t, ".md")
+	for link := range strings.FieldsSeq(string(links)) {
+		path, anchor, _ := strings.Cut(link, "#")
+		if page, exists := pages[path]; !exists {
+			t.Errorf("a release links to %s, which does not exist", path)
+		} else if anchor != "" && !hasAnchor(page, anchor) {
+			t.Errorf("a release links to %s, and that page has no such anchor", link)
+		}
+	}
+}
+
+func TestIndexListsEveryPageInTheSectionOfItsDirectory(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	const index = "docs/README.md"
+	// These pages are directly in docs/, because releases or the scripts in assumptions/ link to them there.
+	fixed := []string{
+		"addresses.md", "alerts.md", "consul.md", "containers.md", "dns.md", "envoy.md", "grpc.md", "https.md",
+		"metrics.md", "notify.md", "security.md",
+	}
+	// These files only say where a page has moved to.
+	pointers := []string{"deploy.md", "production.md"}
+
 	pages := texts(t, ".md")
 	if !strings.Contains(pages["README.md"], "]("+index+")") {
 		t.Errorf("README.md does not link to %s", index)
 	}
+	sections := make(map[string]string) // The text of each section of the index, by the name of its directory.
+	for _, section := range strings.Split(pages[index], "\n## ")[1:] {
+		title, text, _ := strings.Cut(section, "\n")
+		sections[anchorOf(title)] = text
+	}
 	for path := range pages {
 		name, inDocs := strings.CutPrefix(path, "docs/")
-		if inDocs && path != index && !strings.Contains(pages[index], "]("+name+")") {
-			t.Errorf("%s does not list %s: add a line for it", index, path)
+		if !inDocs || path == index || slices.Contains(pointers, name) {
+			continue
+		}
+		listing := sections[filepath.Dir(name)]
+		if slices.Contains(fixed, name) {
+			listing = pages[index]
+		}
+		if !strings.Contains(listing, "]("+name+")") {
+			t.Errorf("%s must be listed in %s, and be in the directory that is named after its section", path, index)
 		}
 	}
 }

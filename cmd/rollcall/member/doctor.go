@@ -159,7 +159,7 @@ const unprovenReason = "has not answered this server at its gossip address"
 // firstProblem returns the problem to fix first, or "" if there is none.
 func firstProblem(s upstream.Status, listenErr, healthErr error) string {
 	const advice = "allow TCP and UDP to it from all members; the port is random unless you set --gossip " +
-		"(see docs/production.md#firewall-ports)"
+		"(see docs/guides/open-the-firewall.md#firewall-ports)"
 	switch {
 	case strings.Contains(s.Refused, unprovenReason):
 		return fmt.Sprintf("%s: a firewall probably blocks UDP to the gossip port: %s", s.Problem(), advice)

@@ -36,7 +36,7 @@ const (
 )
 
 // Question asks an EDS server whether all its clients have acknowledged a given state of one service's endpoints, or
-// the current state of a route. docs/internals/wire.md describes its JSON.
+// the current state of a route. docs/internals/wire-formats.md describes its JSON.
 type Question struct {
 	Service string `json:"service"`
 	// HOST[/PREFIX]. If it is set, Service, Served, NotServed and Process are empty.

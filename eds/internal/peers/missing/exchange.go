@@ -22,7 +22,7 @@ const (
 	maxSince     = 100 // Limits message.Since, because each entry costs a pass over all clients.
 )
 
-// message is both the request and the response of an exchange. docs/internals/wire.md describes its JSON.
+// message is both the request and the response of an exchange. docs/internals/wire-formats.md describes its JSON.
 type message struct {
 	Type   string            `json:"peer"`
 	From   uuid.UUID         `json:"from"`

@@ -24,7 +24,7 @@ const (
 	maxMissed       = 30      // A peer is forgotten after this many points without a response.
 )
 
-// peerRequest is a request from one EDS server to another. docs/internals/wire.md documents its JSON.
+// peerRequest is a request from one EDS server to another. docs/internals/wire-formats.md documents its JSON.
 //
 // There are two kinds. For each point (a ten-second sample), a server fetches the cumulative request counters of its
 // peers, and adds their increase to its own counts. After a restart it also backfills, which means that it copies the
