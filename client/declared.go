@@ -45,8 +45,8 @@ const (
 	ImportOthers Others = "import"
 )
 
-// AllDeclared returns the active overrides of all operators as one document, in the format that docs/guides/keep-overrides-in-a-file.md
-// describes.
+// AllDeclared returns the active overrides of all operators as one document, in the format that
+// docs/guides/keep-overrides-in-a-file.md describes.
 func (c *Client) AllDeclared(ctx context.Context) (Answer[json.RawMessage], error) {
 	return get[json.RawMessage](ctx, c, "/declared", nil, "")
 }

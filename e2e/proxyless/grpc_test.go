@@ -104,7 +104,8 @@ func isAnswered(h *harness.Fleet, built *callers.Programs, language string) {
 	}
 }
 
-// The server that docs/reference/run-register-and-go-library.md names is in service with nothing but its own words, and stays so while it is checked.
+// The server that docs/reference/run-register-and-go-library.md names is in service with nothing but its own words, and
+// stays so while it is checked.
 func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	harness.Parallel(t)
 	built, h := grpcapps.Build(t, callers.Go), harness.New(t)

@@ -33,7 +33,8 @@ type faultKind struct {
 	plan   func(*world, *fault) bool
 }
 
-// The times that the manual gives for recovering from a fault (docs/reference/failure-handling.md, "Start and return", and docs/guides/back-up-and-restore.md).
+// The times that the manual gives for recovering from a fault (docs/reference/failure-handling.md, "Start and return",
+// and docs/guides/back-up-and-restore.md).
 const (
 	afterPartition   = 15 * time.Second
 	afterServerStart = 30 * time.Second

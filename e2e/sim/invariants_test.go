@@ -62,7 +62,8 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 }
 
 // mayShareAddressWithLease reports whether the lease of a crashed predecessor may still keep a's address in service
-// (docs/getting-started/known-limits.md). A lease starts again when its server is lost or starts, and when its open request ends.
+// (docs/getting-started/known-limits.md). A lease starts again when its server is lost or starts, and when its open
+// request ends.
 func (w *world) mayShareAddressWithLease(a *app) bool {
 	hasLeftLease := func(p *app) bool {
 		mayNotHaveDeregistered := !p.isDeregistered || w.hasEverLostAll || len(w.round.lostDisks) > 0
@@ -147,7 +148,8 @@ func (w *world) isForgottenBehindPartition(e *envoy) bool {
 }
 
 // isMistakenForMoved reports whether one fault has hit an Envoy's server, and a second one has since made an Envoy of
-// another server reconnect. The servers count the streams that arrive, but do not identify them (docs/getting-started/known-limits.md).
+// another server reconnect. The servers count the streams that arrive, but do not identify them
+// (docs/getting-started/known-limits.md).
 func (w *world) isMistakenForMoved(e *envoy) bool {
 	for _, loss := range filter(w.faultsOf(e.source.machine), (*fault).isActive) {
 		isSecondFault := func(f *fault) bool { return f != loss }
@@ -225,9 +227,10 @@ func (w *world) isAgentStoppedOrStopping(m *machine) bool {
 	return !m.agent.isRunning() || slices.ContainsFunc(w.faultsOf(m), stopsAgent)
 }
 
-// looksSilentTo reports whether a server must take an application for dead (docs/reference/failure-handling.md, "When an endpoint does not
-// answer"): it reaches neither the application nor any other server, but is not isolated, and its health checks fail for
-// at most half of the service. It does not check endpoints with a TTL, and may leave containers to their agents.
+// looksSilentTo reports whether a server must take an application for dead (docs/reference/failure-handling.md, "When an
+// endpoint does not answer"): it reaches neither the application nor any other server, but is not isolated, and its
+// health checks fail for at most half of the service. It does not check endpoints with a TTL, and may leave containers to
+// their agents.
 func (w *world) looksSilentTo(observer *machine, a *app) bool {
 	return slices.ContainsFunc(w.faultsOf(observer), func(f *fault) bool {
 		isCut := func(m *machine) bool { return slices.Contains(f.cutFrom, m) }
@@ -292,7 +295,8 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	w.count("requests that reached another service")
 	previous := w.registeredAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
-	// A restored server hands out no container's port before the agent has confirmed it (docs/reference/backups-and-data-loss.md).
+	// A restored server hands out no container's port before the agent has confirmed it
+	// (docs/reference/backups-and-data-loss.md).
 	isFromBackup := w.round.has("restore") && w.backup.containers[c.target] &&
 		c.envoy.addedAt[c.target].After(latestOf(receiver.startedAt, w.servers[0].startedAt))
 	for _, f := range w.round.faults {
@@ -304,7 +308,8 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	}
 	for _, s := range w.servers {
 		// A full disk delays a start beyond the end of the fault that stopped the server, and loses registrations that the
-		// server then waits for. It waits longer if an earlier loss of data is still unconfirmed (docs/reference/backups-and-data-loss.md).
+		// server then waits for. It waits longer if an earlier loss of data is still unconfirmed
+		// (docs/reference/backups-and-data-loss.md).
 		wait := afterServerStart
 		if w.hasEverLostAll {
 			wait = afterRestore
@@ -373,7 +378,8 @@ func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNotic
 }
 
 // wasBootWatched reports whether a server must have noticed the last reboot of m. A server with a fault of
-// its own may miss it, and a quick one is noticed only by the agent's server, which can be any (docs/getting-started/known-limits.md).
+// its own may miss it, and a quick one is noticed only by the agent's server, which can be any
+// (docs/getting-started/known-limits.md).
 func (w *world) wasBootWatched(m *machine) bool {
 	const quickReboot = 15 * time.Second
 	hindersWatching := func(f *fault) bool { return f.recovery > 0 && f.beganAt.Before(m.bootedAt) }
@@ -481,8 +487,8 @@ func (w *world) countServableVersions(service string) int {
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
 // reports the outage.
 func (w *world) outageHasLasted(f *fault) {
-	// The status "remembers what the servers have observed before" (docs/reference/failure-handling.md), unless every server that runs has
-	// lost its data.
+	// The status "remembers what the servers have observed before" (docs/reference/failure-handling.md), unless every server
+	// that runs has lost its data.
 	canRemember := func(s *server) bool { return s.process.isRunning() && !slices.Contains(w.round.lostDisks, s) }
 	if !slices.ContainsFunc(w.servers, canRemember) {
 		return
@@ -490,7 +496,8 @@ func (w *world) outageHasLasted(f *fault) {
 	if e := f.victims[0].envoy; e != nil && (!w.mustBeReportedMissing(e) || w.mayHaveClosedBefore(e, f)) {
 		return
 	}
-	// A server that has shut down cleanly is no problem (docs/reference/failure-handling.md), and it cannot start again on a full disk.
+	// A server that has shut down cleanly is no problem (docs/reference/failure-handling.md), and it cannot start again on a
+	// full disk.
 	hasShutDown := func(other *fault) bool { return other.kind == "restart" || other.kind == "reboot" }
 	if f.kind == "full-disk" && slices.ContainsFunc(w.faultsOf(f.victims[0]), hasShutDown) {
 		return
@@ -512,7 +519,8 @@ func (w *world) outageHasLasted(f *fault) {
 	if err != nil {
 		return
 	}
-	// A server that has lost its data knows nothing of servers that it has not reached since (docs/reference/failure-handling.md).
+	// A server that has lost its data knows nothing of servers that it has not reached since
+	// (docs/reference/failure-handling.md).
 	canBeAsked := func(other *server) bool {
 		isCut := f.separates(s.machine, other.machine) || f.separates(other.machine, s.machine)
 		return canRemember(other) && !isCut
@@ -537,7 +545,8 @@ func (w *world) mustBeReportedMissing(e *envoy) bool {
 }
 
 // mayHaveClosedBefore reports whether another network fault may have made an Envoy close its connection, which its
-// server takes for an exit, and the outage then kept it from reconnecting (docs/reference/failure-handling.md, "What the status cannot see").
+// server takes for an exit, and the outage then kept it from reconnecting (docs/reference/failure-handling.md, "What the
+// status cannot see").
 func (w *world) mayHaveClosedBefore(e *envoy, outage *fault) bool {
 	return slices.ContainsFunc(w.faultsBefore(e.disconnectedAt), func(f *fault) bool {
 		server := e.source.machine

@@ -22,7 +22,8 @@ type round struct {
 // agentReconnectLimit is how long after the rotation of the gossip key the servers remove the containers of absent agents.
 const agentReconnectLimit = 30 * time.Second
 
-// maxRotationTime is how long after a revocation the servers may remove the old gossip key (docs/reference/security-model.md).
+// maxRotationTime is how long after a revocation the servers may remove the old gossip key
+// (docs/reference/security-model.md).
 const maxRotationTime = 2 * time.Minute
 
 func (r *round) has(kind string) bool {
