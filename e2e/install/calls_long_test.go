@@ -138,6 +138,7 @@ func (f callsFleet) turnOnAndCallLaterService() {
 	}
 	// Docker's rule for this published port must not take the calls.
 	f.worker.sh(strings.Replace(guide("docker run"), " -d ", " -d --name other -p 80:8080 ", 1))
+	f.runReadme()
 	f.server.sh(runCart)
 	for _, m := range machines {
 		m.awaitSuccess(callCart)
@@ -147,6 +148,18 @@ func (f callsFleet) turnOnAndCallLaterService() {
 	f.worker.sh("docker rm -f other")
 	f.server.sh(`rollcall clients | tee clients
 		grep -q '^envoy .* web-1 ' clients; grep -q '^calls .* web-1 ' clients; grep -q '^calls .* web-2 ' clients`)
+}
+
+// runReadme runs the README's example, and removes its container again.
+func (f callsFleet) runReadme() {
+	readme := func(prefix string) string { return docs.CommandsStarting(f.T, "README.md", prefix)[0] }
+	f.server.sh("docker tag my/shop my/cart")
+	f.worker.sh("docker tag my/curl curlimages/curl")
+
+	cart := f.server.sh(readme("docker run -d -p"))
+	f.worker.sh(readme("rollcall init --calls"))
+	f.worker.awaitSuccess(readme("docker run --rm"))
+	f.server.sh("rollcall stop " + cart + "; docker rm " + cart)
 }
 
 // callSite requests the example's site from the public Envoy.

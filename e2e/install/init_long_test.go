@@ -216,8 +216,8 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	readme := func(prefix string) string { return docs.CommandsStarting(t, "README.md", prefix)[0] }
 	start := time.Now()
 	first.sh(readme("apt install"))
-	first.mentions(readme("rollcall init"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
-	container := first.sh(readme("docker run"))
+	first.mentions(readme("rollcall init --domain"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
+	container := first.sh(readme("docker run -d --restart"))
 	t.Log("the three commands gave HTTPS after", first.awaitSite(1, start))
 	name := first.sh("docker ps --format '{{.Names}}' --filter id=" + container)
 	if ports := first.openPorts(); !slices.Equal(ports, []int{80, 443}) {

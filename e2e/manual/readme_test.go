@@ -39,6 +39,10 @@ var readmeCommands = map[string]string{
 	"rollcall init --domain example.org":                              "TestLongFromAnEmptyMachineToProduction",
 	"docker run -d --restart unless-stopped -p 127.0.0.1::8080 -l rollcall.service=shop " +
 		"-l rollcall.route=shop.example.org -l rollcall.health=/healthz my/shop": "TestLongFromAnEmptyMachineToProduction",
+
+	"docker run -d -p 10.0.0.5::8080 -l rollcall.service=cart -l rollcall.health=/healthz my/cart": "TestLongServicesCallEachOtherByName",
+	"rollcall init --calls": "TestLongServicesCallEachOtherByName",
+	"docker run --rm --add-host cart:169.254.80.80 curlimages/curl curl -sSf http://cart/": "TestLongServicesCallEachOtherByName",
 }
 
 // readmeStarting returns the commands of README.md that begin with prefix.
