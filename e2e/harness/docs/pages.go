@@ -30,7 +30,7 @@ const (
 	RoutingPage           = "docs/guides/route-requests.md"
 	SecurityPage          = "docs/security.md"
 	SecurityReference     = "docs/reference/security-model.md"
-	SitesPage             = "docs/guides/run-at-several-sites.md"
+	SitesPage             = "docs/guides/run-in-several-regions.md"
 	StartPage             = "docs/getting-started/first-steps.md"
 	SystemdPage           = "docs/guides/run-under-systemd.md"
 	WireGuardPage         = "docs/guides/encrypt-with-wireguard.md"
