@@ -24,7 +24,7 @@ const trialTimeout = 2 * time.Minute
 
 func main() {
 	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more; "+
-		"the throughput gets ten times as many")
+		"the throughput gets three times as many")
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
 		"crash, rolling, hang, slow, machine, reload, upload, download, throughput, https-1, https-200")
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+

@@ -42,7 +42,7 @@ func (r row) trialCount(requested int) int {
 	case r.once:
 		return 1
 	case r.noisy:
-		return 10 * requested
+		return 3 * requested
 	default:
 		return requested
 	}
