@@ -3,6 +3,7 @@ package dismissal
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"slices"
@@ -157,10 +158,12 @@ func (s *Store) Digest() replica.Digest {
 }
 
 // Records implements antientropy.Store.
-func (s *Store) Records(wanted func(bucket byte) bool) []Dismissal {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(s.records.InBuckets(wanted))
+func (s *Store) Records(wanted func(bucket byte) bool) iter.Seq[Dismissal] {
+	return func(yield func(Dismissal) bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.records.InBuckets(wanted)(yield)
+	}
 }
 
 // Restamp implements antientropy.Store. Stamps from a wrong clock need no correction, because Merge accepts them all.

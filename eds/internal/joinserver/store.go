@@ -3,6 +3,7 @@ package joinserver
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -368,11 +369,13 @@ func (s *Store) Digest() replica.Digest {
 	return s.machines.Digest()
 }
 
-// Records returns the machines in the buckets for which include returns true, in no particular order.
-func (s *Store) Records(include func(bucket byte) bool) []Machine {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(s.machines.InBuckets(include))
+// Records iterates over the machines in the buckets for which include returns true, in no particular order.
+func (s *Store) Records(include func(bucket byte) bool) iter.Seq[Machine] {
+	return func(yield func(Machine) bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.machines.InBuckets(include)(yield)
+	}
 }
 
 // Restamp does nothing, because a machine's stamp from a clock that was ahead needs no correction. Every server accepts

@@ -2,6 +2,7 @@ package override
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -36,11 +37,11 @@ func claimsAreShared(t *testing.T) {
 	} else if settle(a, "h", "web"); a.revision != revision {
 		t.Error("what is known is written again")
 	}
-	if _, err := b.Merge(a.Records(func(byte) bool { return true })); err != nil {
+	if _, err := b.Merge(slices.Collect(a.Records(func(byte) bool { return true }))); err != nil {
 		t.Fatal(err)
 	}
 	settle(b, "h", "late")
-	if _, err := a.Merge(b.Records(func(byte) bool { return true })); err != nil {
+	if _, err := a.Merge(slices.Collect(b.Records(func(byte) bool { return true }))); err != nil {
 		t.Fatal(err)
 	}
 	if err := db.Close(); err != nil {

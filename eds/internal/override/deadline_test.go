@@ -281,7 +281,7 @@ func runningStore(t *testing.T, m *machine) *Store {
 // overTheWire returns everything that s has, as another server reads it.
 func overTheWire(t *testing.T, s *Store) []Override {
 	t.Helper()
-	b, err := Encode(s.Records(func(byte) bool { return true }))
+	b, err := Encode(slices.Collect(s.Records(func(byte) bool { return true })))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package override
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"iter"
 
 	"github.com/google/uuid"
 
@@ -17,17 +18,19 @@ func (s *Store) Digest() replica.Digest {
 	return s.records.Digest()
 }
 
-// Records returns the latest override for each key in the buckets for which include returns true, in no particular
-// order. Expired and revoked overrides are returned too.
-func (s *Store) Records(include func(bucket byte) bool) []Override {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var records []Override
-	now := s.now()
-	for r := range s.records.InBuckets(include) {
-		records = append(records, r.withRemaining(now))
+// Records iterates over the latest override for each key in the buckets for which include returns true, in no particular
+// order. That includes expired and revoked overrides.
+func (s *Store) Records(include func(bucket byte) bool) iter.Seq[Override] {
+	return func(yield func(Override) bool) {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		now := s.now()
+		for r := range s.records.InBuckets(include) {
+			if !yield(r.withRemaining(now)) {
+				return
+			}
+		}
 	}
-	return records
 }
 
 // Server returns the server ID that this store puts in its stamps.

@@ -40,7 +40,7 @@ func encodeRecords(t rapid.TB, records []Override) string {
 
 func encodeAllRecords(t rapid.TB, s *Store) string {
 	t.Helper()
-	return encodeRecords(t, s.Records(func(byte) bool { return true }))
+	return encodeRecords(t, slices.Collect(s.Records(func(byte) bool { return true })))
 }
 
 func receive(t rapid.TB, s *Store, message string) {

@@ -64,7 +64,7 @@ func (f files) store(t *rapid.T, n byte, clock *fakeClock) *Store {
 // recordsByKey returns everything that s has, by key.
 func recordsByKey(s *Store) map[Key]Override {
 	all := make(map[Key]Override)
-	for _, o := range s.Records(func(byte) bool { return true }) {
+	for o := range s.Records(func(byte) bool { return true }) {
 		all[o.Key] = o
 	}
 	return all

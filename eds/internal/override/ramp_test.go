@@ -2,6 +2,7 @@ package override
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,7 @@ func rampOverride() Override {
 func exchange(t *testing.T, a, b *Store) {
 	t.Helper()
 	for _, way := range [][2]*Store{{a, b}, {b, a}} {
-		sent, err := Encode(way[0].Records(func(byte) bool { return true }))
+		sent, err := Encode(slices.Collect(way[0].Records(func(byte) bool { return true })))
 		if err != nil {
 			t.Fatal(err)
 		}

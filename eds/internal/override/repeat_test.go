@@ -2,6 +2,7 @@ package override
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func setState(t *testing.T, s *Store, actor string, state State) {
 func syncBothWays(t *testing.T, a, b *Store) {
 	t.Helper()
 	for _, way := range [][2]*Store{{a, b}, {b, a}} {
-		if _, err := way[1].Merge(way[0].Records(func(byte) bool { return true })); err != nil {
+		if _, err := way[1].Merge(slices.Collect(way[0].Records(func(byte) bool { return true }))); err != nil {
 			t.Fatal(err)
 		}
 	}

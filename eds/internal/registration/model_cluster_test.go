@@ -303,7 +303,7 @@ func (s *server) waitSaved(addr netip.AddrPort) {
 
 // record returns the server's record for addr, or the zero value.
 func (s *server) record(addr netip.AddrPort) regstore.Registration {
-	for _, r := range s.registrations.Records(func(byte) bool { return true }) {
+	for r := range s.registrations.Records(func(byte) bool { return true }) {
 		if r.Addr == addr {
 			return r
 		}

@@ -4,6 +4,8 @@
 package replica
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
@@ -17,7 +19,7 @@ const Buckets = 256
 type Digest [Buckets]uint64
 
 // FormatID formats the id of a record.
-func FormatID(n uint64) string { return fmt.Sprintf("%016x", n) }
+func FormatID(n uint64) string { return hex.EncodeToString(binary.BigEndian.AppendUint64(nil, n)) }
 
 // ParseID parses what FormatID returned.
 func ParseID(id string) (uint64, error) {

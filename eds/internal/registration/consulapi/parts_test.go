@@ -22,7 +22,7 @@ func withPartition(t *testing.T, definition string, f func(a, b *fixture, heal f
 			t.Helper()
 			for range 3 {
 				for i, from := range servers {
-					if _, err := servers[1-i].store.Merge(from.store.Records(func(byte) bool { return true })); err != nil {
+					if _, err := servers[1-i].store.Merge(slices.Collect(from.store.Records(func(byte) bool { return true }))); err != nil {
 						a.Fatal(err)
 					}
 				}
@@ -132,7 +132,7 @@ func TestRequestAtAServerThatMissedAReregistrationIsKept(t *testing.T) {
 		stale, deleted, current := servers[0], servers[1], servers[2]
 		exchange := func(a, b *fixture) {
 			for _, pair := range [][2]*fixture{{a, b}, {b, a}, {a, b}} {
-				if _, err := pair[1].store.Merge(pair[0].store.Records(func(byte) bool { return true })); err != nil {
+				if _, err := pair[1].store.Merge(slices.Collect(pair[0].store.Records(func(byte) bool { return true }))); err != nil {
 					a.Fatal(err)
 				}
 			}

@@ -98,7 +98,7 @@ func (r Registration) Length() int {
 func (r Registration) NeedsExtendedFormat() bool { return false }
 
 func addrHash(addr netip.AddrPort) uint64 {
-	b, _ := addr.MarshalBinary() // Marshaling an address never fails.
+	b, _ := addr.AppendBinary(make([]byte, 0, 32)) // This cannot fail, and the buffer stays on the stack.
 	sum := sha256.Sum256(b)
 	return binary.BigEndian.Uint64(sum[:])
 }

@@ -1,6 +1,7 @@
 package regstore
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -32,16 +33,17 @@ func (e *entry) VersionHash() replica.VersionHash {
 	return replica.HashVersion(e.Addr.String(), e.Stamp)
 }
 
-// Records returns the registrations in the buckets for which include returns true, in no particular order.
-func (s *Store) Records(include func(bucket byte) bool) (records []Registration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := slices.AppendSeq(make([]*entry, 0, s.entries.Len()), s.entries.InBuckets(include))
-	records = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
-	for i, e := range all {
-		records[i] = e.Registration
+// Records iterates over the registrations in the buckets for which include returns true, in no particular order.
+func (s *Store) Records(include func(bucket byte) bool) iter.Seq[Registration] {
+	return func(yield func(Registration) bool) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for e := range s.entries.InBuckets(include) {
+			if !yield(e.Registration) {
+				return
+			}
+		}
 	}
-	return records
 }
 
 // Restamp does nothing, because servers accept registrations whose stamps are in the future, and the next stamp is

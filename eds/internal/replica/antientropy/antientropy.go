@@ -11,6 +11,7 @@ package antientropy
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -45,7 +46,9 @@ type Record interface {
 type Store[R Record] interface {
 	Server() uuid.UUID
 	Digest() replica.Digest
-	Records(wanted func(bucket byte) bool) []R
+	// Records iterates over the records in the wanted buckets. It copies no list, because while many records change, every
+	// comparison covers all buckets. The store is locked during the iteration, so the loop must not call it.
+	Records(wanted func(bucket byte) bool) iter.Seq[R]
 	Restamp() // Corrects stamps from a wrong clock. Called every second.
 	Merge(others []R) ([]R, error)
 	OutboxReady() <-chan struct{}
@@ -278,7 +281,7 @@ func (s *Replicator[R]) handleSyncMessage(now time.Time, msg message) error {
 		p.synced = p.synced || same
 		if p.shouldExchange(now, digests) {
 			differing := differingBuckets(digests)
-			p.push(stampsOf(differing, s.Store.Records(differing.has)).encode(kindStamps))
+			p.push(encodeStamps(kindStamps, differing, stampsOf(s.Store.Records(differing.has))))
 		} else if same && k == kindDigestRequest {
 			p.push(encodeDigest(kindDigest, d))
 		}
@@ -300,7 +303,7 @@ func (s *Replicator[R]) sendMissing(p *peer[R], theirs stampList, mayReply bool)
 	records := s.Store.Records(theirs.buckets.has)
 	toSend, needTheirs := diffStamps(records, theirs.byID, s.Store.Server())
 	if mayReply && needTheirs {
-		p.push(stampsOf(theirs.buckets, records).encode(kindStampsReply))
+		p.push(encodeStamps(kindStampsReply, theirs.buckets, stampsOf(records)))
 	}
 	messages, err := encodeChunks(toSend, s.Encode)
 	for _, b := range messages {
@@ -312,9 +315,11 @@ func (s *Replicator[R]) sendMissing(p *peer[R], theirs stampList, mayReply bool)
 // diffStamps compares our records with another server's stamps. It returns the records to send, and whether we need any
 // of theirs. A record that was made here and has been superseded there is sent too, so that it appears in that server's
 // audit log. For the same reason, we need superseded records that other servers made.
-func diffStamps[R Record](records []R, theirs map[string]replica.Stamp, self uuid.UUID) (toSend []R, needTheirs bool) {
+func diffStamps[R Record](
+	records iter.Seq[R], theirs map[string]replica.Stamp, self uuid.UUID,
+) (toSend []R, needTheirs bool) {
 	commonIDs := 0
-	for _, o := range records {
+	for o := range records {
 		id, ours := o.Version()
 		stamp, ok := theirs[id]
 		order := ours.Compare(stamp)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -385,7 +386,7 @@ func TestUnresponsiveServerDelaysNoOther(t *testing.T) {
 
 func FuzzMessages(f *testing.F) {
 	f.Add(encodeDigest(kindDigest, replica.Digest{1, 2}))
-	f.Add(stampsOf(bucketSet{1}, []override.Override{{ID: "0123456789abcdef", Stamp: replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}}}).encode(kindStamps))
+	f.Add(encodeStamps(kindStamps, bucketSet{1}, maps.All(map[string]replica.Stamp{"0123456789abcdef": {Wall: 1, Count: 2, Server: uuid.UUID{3}}})))
 	f.Add([]byte{byte(kindRecords), '[', ']'})
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -396,7 +397,7 @@ func FuzzMessages(f *testing.F) {
 			t.Error("a digest changes on its way")
 		}
 		if s, err := decodeStamps(b[1:]); err == nil {
-			if back, err := decodeStamps(s.encode(kindStamps)[1:]); err != nil || len(back.byID) != len(s.byID) || back.buckets != s.buckets {
+			if back, err := decodeStamps(encodeStamps(kindStamps, s.buckets, maps.All(s.byID))[1:]); err != nil || len(back.byID) != len(s.byID) || back.buckets != s.buckets {
 				t.Errorf("stamps change on their way: %v", err)
 			}
 		}

@@ -2,6 +2,7 @@ package antientropy
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -19,7 +20,8 @@ func TestComparisonsKeepTheirFormOnTheWire(t *testing.T) {
 	one.buckets.add(0)
 	one.buckets.add(replica.Buckets - 1)
 	golden.Check(t, "testdata/format.golden", fmt.Sprintf("%x\n%x\n%x\n%x\n",
-		encodeDigest(kindDigest, digest), encodeDigest(kindDigestRequest, digest), one.encode(kindStamps), one.encode(kindStampsReply)))
+		encodeDigest(kindDigest, digest), encodeDigest(kindDigestRequest, digest),
+		encodeStamps(kindStamps, one.buckets, maps.All(one.byID)), encodeStamps(kindStampsReply, one.buckets, maps.All(one.byID))))
 }
 
 // Earlier servers refuse a reason with joiners, so what is sent is what override.Encode makes of it.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
@@ -72,10 +73,10 @@ type stampList struct {
 	byID    map[string]replica.Stamp
 }
 
-func (s stampList) encode(k kind) []byte {
-	b := append(make([]byte, 0, 1+len(s.buckets)+stampSize*len(s.byID)), byte(k))
-	b = append(b, s.buckets[:]...)
-	for id, st := range s.byID {
+// encodeStamps returns the message that decodeStamps turns into a stampList.
+func encodeStamps(k kind, buckets bucketSet, byID iter.Seq2[string, replica.Stamp]) []byte {
+	b := append([]byte{byte(k)}, buckets[:]...)
+	for id, st := range byID {
 		n, _ := replica.ParseID(id)
 		b = binary.BigEndian.AppendUint64(b, n)
 		b = binary.BigEndian.AppendUint64(b, uint64(st.Wall))
@@ -99,13 +100,15 @@ func decodeStamps(b []byte) (stampList, error) {
 	return s, nil
 }
 
-func stampsOf[R Record](buckets bucketSet, records []R) stampList {
-	s := stampList{buckets: buckets, byID: make(map[string]replica.Stamp, len(records))}
-	for _, o := range records {
-		id, stamp := o.Version()
-		s.byID[id] = stamp
+// stampsOf iterates over the IDs and stamps of records.
+func stampsOf[R Record](records iter.Seq[R]) iter.Seq2[string, replica.Stamp] {
+	return func(yield func(string, replica.Stamp) bool) {
+		for r := range records {
+			if !yield(r.Version()) {
+				return
+			}
+		}
 	}
-	return s
 }
 
 // encodeChunks encodes records as messages of about chunkSize. It reorders list.

@@ -24,14 +24,14 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 		earlier, later := w.servers[0], w.servers[1]
 		made, _ := earlier.Active()
 		in := differingBuckets([2]replica.Digest{earlier.Digest(), later.Digest()})
-		held := later.Records(in.has)
+		held := slices.Collect(later.Records(in.has))
 		overrides, err := encodeChunks(held, override.Encode)
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := &peer[override.Override]{member: new(later.member)}
 		earlier.sharer.peers[later.member.ID] = p
-		for _, b := range append(overrides, stampsOf(in, held).encode(kindStampsReply)) {
+		for _, b := range append(overrides, encodeStamps(kindStampsReply, in, stampsOf(slices.Values(held)))) {
 			earlier.sharer.Receive(&later.member, b)
 		}
 		earlier.sharer.processInbox(time.Now())
