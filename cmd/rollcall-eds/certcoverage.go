@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -60,7 +61,7 @@ func (cov *certCoverage) uncoveredHosts(
 	certified sitekeys.Names,
 ) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
-	version, err := httpGet(ctx, "http://"+admin+"/stats?filter="+stat)
+	version, err := envoyadmin.Get(ctx, admin, "/stats?filter="+stat)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +98,7 @@ func routeCount(version string) int {
 // routedHosts returns the hosts in Envoy's routes. It omits plain service names, which are for internal callers and
 // need no certificate.
 func routedHosts(ctx context.Context, admin string) (hosts []string, err error) {
-	answer, err := httpGet(ctx, "http://"+admin+"/config_dump?resource=dynamic_route_configs")
+	answer, err := envoyadmin.Get(ctx, admin, "/config_dump?resource=dynamic_route_configs")
 	if err != nil {
 		return nil, err
 	}

@@ -5,11 +5,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -20,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -206,7 +205,7 @@ func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Op
 		return o.Listener.String(), nil
 	}
 	defer w.admin.Store(admin)
-	list, err := httpGet(ctx, "http://"+admin+"/listeners")
+	list, err := envoyadmin.Get(ctx, admin, "/listeners")
 	if err != nil {
 		return "", fmt.Errorf("list Envoy's listeners: %w", err)
 	}
@@ -228,20 +227,6 @@ func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Op
 // listenerError explains why Envoy is not listening on the address given by flag.
 func listenerError(flag string, addr netip.AddrPort) error {
 	return cmp.Or(checkAddressFree(flag, addr), fmt.Errorf("envoy has not opened %s %s: see its log above", flag, addr))
-}
-
-func httpGet(ctx context.Context, url string) (body string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return "", err
-	}
-	resp, err := (&http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, 8<<20))
-	return string(b), err
 }
 
 // watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems differs from
@@ -326,9 +311,10 @@ func (w *certWatcher) findEnvoyProblems(
 ) map[string]string {
 	problems := make(map[string]string)
 	// The listener opens only once it has a certificate, and by then another process may have taken its port.
-	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil &&
-		w.hasCerts && !strings.Contains(list, "https::") {
-		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); previous["--listen"] == "" {
+	list, err := envoyadmin.Get(ctx, admin, "/listeners")
+	if err == nil && w.hasCerts && !strings.Contains(list, "https::") {
+		problems["--listen"] = listenerError("--listen", o.Listener).Error()
+		if previous["--listen"] == "" {
 			w.logger.Error("Envoy is not accepting HTTPS requests; fix the error and reload or restart it",
 				"err", problems["--listen"])
 		}

@@ -2,19 +2,17 @@ package main
 
 import (
 	"context"
-	"io"
-	"net/http"
 	"net/url"
 	"regexp"
 	"sync/atomic"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/latejoin"
 )
 
 const (
 	envoyStatsTimeout = time.Second
-	maxEnvoyStatsSize = 64 << 10 // In bytes.
 
 	// versionGauges matches the gauges that are zero until an EDS server has sent clusters or endpoints.
 	versionGauges = `^(cluster_manager\.cds|cluster\..*)\.version$`
@@ -38,16 +36,7 @@ func allowRestartAfterJoin(ctx context.Context) (onReady func(admin string)) {
 func hasReceivedConfig(ctx context.Context, admin string) bool {
 	ctx, cancel := context.WithTimeout(ctx, envoyStatsTimeout)
 	defer cancel()
-	statsURL := "http://" + admin + "/stats?usedonly&filter=" + url.QueryEscape(versionGauges)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, statsURL, http.NoBody)
-	if err != nil {
-		return false
-	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return false
-	}
-	defer resp.Body.Close()
-	stats, _ := io.ReadAll(io.LimitReader(resp.Body, maxEnvoyStatsSize)) // A part of the list is evidence too.
-	return nonZeroStat.Match(stats)
+	// The error is ignored, because a part of the list is evidence too.
+	stats, _ := envoyadmin.Get(ctx, admin, "/stats?usedonly&filter="+url.QueryEscape(versionGauges))
+	return nonZeroStat.MatchString(stats)
 }

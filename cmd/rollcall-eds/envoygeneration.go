@@ -223,7 +223,7 @@ func checkPlainListener(ctx context.Context, admin string, o envoy.Options) erro
 	if o.HTTPS != nil {
 		return nil
 	}
-	list, err := httpGet(ctx, "http://"+admin+"/listeners")
+	list, err := envoyadmin.Get(ctx, admin, "/listeners")
 	if err != nil {
 		return fmt.Errorf("list Envoy's listeners: %w", err)
 	}

@@ -76,7 +76,7 @@ func CheckStartup(ctx context.Context, admin string) error {
 
 // nonZeroStats returns the names of the statistics that match filter and are above zero.
 func nonZeroStats(ctx context.Context, admin, filter string) (names []string, err error) {
-	stats, err := call(ctx, http.MethodGet, admin, "/stats?usedonly&filter="+url.QueryEscape(filter))
+	stats, err := Get(ctx, admin, "/stats?usedonly&filter="+url.QueryEscape(filter))
 	if err != nil {
 		return nil, err
 	}
@@ -86,6 +86,12 @@ func nonZeroStats(ctx context.Context, admin, filter string) (names []string, er
 		}
 	}
 	return names, nil
+}
+
+// Get returns the body of a page of the admin interface. Any status other than 200 is an error. If the response breaks off,
+// Get returns the start of the body along with the error.
+func Get(ctx context.Context, admin, path string) (string, error) {
+	return call(ctx, http.MethodGet, admin, path)
 }
 
 func call(ctx context.Context, method, admin, path string) (string, error) {
