@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -179,7 +178,10 @@ func (g *envoyGeneration) takeOver(ctx context.Context, public netip.AddrPort, l
 	if !g.IsSuccessor() {
 		return true
 	}
-	err := cmp.Or(listenerErr, envoyadmin.CheckStartup(ctx, g.admin.Target()))
+	err := listenerErr
+	if err == nil {
+		err = envoyadmin.CheckStartup(ctx, g.admin.Target())
+	}
 	if err == nil {
 		err = g.openAdmin(public)
 	}
