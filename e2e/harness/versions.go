@@ -101,10 +101,15 @@ func FetchOldestEnvoy(t *testing.T) string {
 	return filepath.Join(cache, "envoy-"+OldestEnvoy, "envoy")
 }
 
+// SupportedEnvoys returns the paths of the oldest and the newest supported Envoy, by version.
+func SupportedEnvoys(t *testing.T) map[string]string {
+	return map[string]string{envoy.Version: EnvoyPath, OldestEnvoy: FetchOldestEnvoy(t)}
+}
+
 // ForEachEnvoy runs a test with the oldest and the newest Envoy that are supported, over each
 // transport that has clusters and routes.
 func ForEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.API)) {
-	for version, path := range map[string]string{envoy.Version: EnvoyPath, OldestEnvoy: FetchOldestEnvoy(t)} {
+	for version, path := range SupportedEnvoys(t) {
 		for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
 			t.Run(version+" "+string(api), func(t *testing.T) {
 				Parallel(t)

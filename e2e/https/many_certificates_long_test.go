@@ -5,7 +5,6 @@ package https
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -30,15 +29,8 @@ exec unshare --user --map-root-user sh -ec 'echo 128 >/proc/sys/user/max_inotify
 func TestLongEnvoyServesAThousandCertificates(t *testing.T) {
 	harness.Alone(t)
 	prereq.Program(t, "unshare", "util-linux")
-	if out, err := exec.CommandContext(t.Context(), "scripts/fetch-envoy.sh", harness.OldestEnvoy).CombinedOutput(); err != nil {
-		t.Fatalf("fetch Envoy %s: %v: %s", harness.OldestEnvoy, err, out)
-	}
-	cache := os.Getenv("ROLLCALL_CACHE")
-	if cache == "" {
-		cache = filepath.Join(must.Get(os.UserCacheDir())(t), "rollcall")
-	}
-	for name, path := range map[string]string{"newest": harness.EnvoyPath, "oldest": filepath.Join(cache, "envoy-"+harness.OldestEnvoy, "envoy")} {
-		t.Run(name, func(t *testing.T) {
+	for version, path := range harness.SupportedEnvoys(t) {
+		t.Run(version, func(t *testing.T) {
 			h := harness.New(t)
 			h.Options.Envoy = path
 			h.EnvoyRunner = filepath.Join(t.TempDir(), "runner")

@@ -8,12 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
-	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
 func TestLongHostThatOnlyRedirectsHasACertificateAndIsUp(t *testing.T) {
 	harness.Parallel(t)
-	for version, path := range map[string]string{envoy.Version: harness.EnvoyPath, harness.OldestEnvoy: harness.FetchOldestEnvoy(t)} {
+	for version, path := range harness.SupportedEnvoys(t) {
 		t.Run(version, func(t *testing.T) {
 			harness.Parallel(t)
 			const www = "www." + pebble.ShopHost

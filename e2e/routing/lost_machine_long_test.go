@@ -22,7 +22,7 @@ import (
 func TestLongDataSentToALostMachineEndsTheRequestInSeconds(t *testing.T) {
 	harness.Parallel(t)
 	requireRetransmitCap(t)
-	for version, path := range map[string]string{envoy.Version: harness.EnvoyPath, harness.OldestEnvoy: harness.FetchOldestEnvoy(t)} {
+	for version, path := range harness.SupportedEnvoys(t) {
 		t.Run(version, func(t *testing.T) {
 			harness.Parallel(t)
 			assertUploadsEndWithTheirMachine(t, path)

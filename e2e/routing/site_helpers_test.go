@@ -25,7 +25,7 @@ type site struct {
 
 // forEachEnvoyVersion runs a test with the oldest and the newest supported Envoy. The site's Envoy is not started yet.
 func forEachEnvoyVersion(t *testing.T, app func() http.Handler, test func(t *testing.T, s *site, version string)) {
-	for version, path := range map[string]string{envoy.Version: harness.EnvoyPath, harness.OldestEnvoy: harness.FetchOldestEnvoy(t)} {
+	for version, path := range harness.SupportedEnvoys(t) {
 		t.Run(version, func(t *testing.T) {
 			harness.Parallel(t)
 			h := harness.New(t)
