@@ -224,8 +224,9 @@ func parseStatuses(text string) (string, error) {
 
 func parseCanonicalHost(text string) (string, error) {
 	host := strings.TrimSuffix(text, ".")
-	_, notIP := netip.ParseAddr(host)
-	if !IsHostName(host) || !strings.Contains(host, ".") || notIP == nil {
+	_, err := netip.ParseAddr(host)
+	isIP := err == nil
+	if !IsHostName(host) || !strings.Contains(host, ".") || isIP {
 		return "", errors.New("want a host name such as example.org, without a scheme, port or path, or off")
 	}
 	return host, nil

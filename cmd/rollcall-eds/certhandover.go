@@ -37,7 +37,7 @@ func (s servedNames) all() sitekeys.Names {
 	return sitekeys.NewNames(slices.Concat(s.Own, s.Automatic))
 }
 
-// lacking returns those of names that have no certificate, as a list for a message.
+// lacking returns the given names for which s has no certificate, as a list for a message.
 func (s servedNames) lacking(names []string) string {
 	return strings.Join(slices.DeleteFunc(slices.Clone(names), s.all().Covers), ", ")
 }

@@ -73,7 +73,8 @@ func (r *envoyRunCommand) chooseRole(c *cobra.Command, _ []string) error {
 	return nil
 }
 
-// supervise runs the process's own command line as generations. It has the signals and exit codes of a single one.
+// supervise runs the process's own command line as generations. SIGINT, SIGTERM and the exit codes mean the same as without
+// a supervisor.
 func (r *envoyRunCommand) supervise(c *cobra.Command, _ []string) error {
 	// Unlike os.Executable, this keeps symbolic links, which an upgrade may point elsewhere.
 	path, err := exec.LookPath(os.Args[0])

@@ -14,7 +14,7 @@ const (
 	Unit = "rollcall-calls"
 	// NetworkUnit holds the addresses, and the firewall rules that keep other machines away from them.
 	NetworkUnit = "rollcall-calls-network"
-	// NodeID tells this Envoy from the machine's other one.
+	// NodeID distinguishes this Envoy from the Envoy that rollcall-envoy runs on the same machine.
 	NodeID = "calls"
 
 	// IP is the address for HTTP and gRPC. The firewall rules redirect all of its TCP ports to Listener.

@@ -100,7 +100,7 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	}
 	if l.LimitHops {
 		b.limitHops(manager)
-		omitProbesFromLog(manager) // Only the Envoy for calls limits hops.
+		omitProbesFromLog(manager) // The agent probes only the Envoy for calls, and no other Envoy limits hops.
 	}
 	if l.HSTS > 0 {
 		b.addHSTS(manager, l.HSTS)

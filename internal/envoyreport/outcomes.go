@@ -23,7 +23,7 @@ type outcomeMeter struct {
 	sequence  uint64
 	reported  map[string]baseline // By cluster.
 
-	counters map[string]clusterCounters // Those of the previous sample.
+	counters map[string]clusterCounters // The counters of the previous sample, by cluster.
 	isIdle   bool                       // Whether the previous sample had nothing to report, not even the latency of earlier responses.
 }
 

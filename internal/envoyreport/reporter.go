@@ -104,7 +104,7 @@ type reporter struct {
 	process  string
 	samples  window
 	meter    *outcomeMeter
-	outcomes *client.EnvoyOutcomes // Those that have yet to be sent, or nil.
+	outcomes *client.EnvoyOutcomes // The outcomes that have yet to be sent, or nil.
 	denials  map[string]denial     // The latest one from each server.
 }
 
@@ -153,13 +153,15 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 	}
 }
 
-// untilNextReport returns the regular interval, or a shorter one that moves the reports away from the moments at which
-// the servers close their intervals, which are its multiples. Near those, jitter would put two reports into one interval
-// and none into the next, and an empty interval does not count towards an outage.
+// untilNextReport returns the delay before the next report, which is usually client.EnvoyReportEvery.
+//
+// The EDS servers sum the reports in intervals of that length, which end at its multiples on the clock. If reports arrived
+// near such a boundary, jitter would put two into one interval and none into the next, and an empty interval does not count
+// towards an outage. One shorter delay therefore moves all later reports away from the boundary.
 func untilNextReport(now time.Time) time.Duration {
 	const clockSkew = time.Second
-	sinceClosing := now.Sub(now.Round(client.EnvoyReportEvery)) // Negative before it.
-	if sinceClosing >= -statsTimeout && sinceClosing < clockSkew {
+	sinceBoundary := now.Sub(now.Round(client.EnvoyReportEvery)) // Negative if the nearest boundary is still to come.
+	if sinceBoundary >= -statsTimeout && sinceBoundary < clockSkew {
 		return client.EnvoyReportEvery - statsTimeout - clockSkew
 	}
 	return client.EnvoyReportEvery

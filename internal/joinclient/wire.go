@@ -128,7 +128,8 @@ type Response struct {
 	Recovering bool `json:"recovering,omitempty"`
 	// The IP addresses of the EDS servers whose machines are revoked. A machine removes them from its list.
 	RevokedServers []netip.Addr `json:"revoked_servers,omitempty"`
-	// The IP addresses of the fleet's machines with the role eds. A server there that Servers lacks is only away.
+	// The IP addresses of the fleet's machines with the role eds. If Servers omits the EDS server at such an address, that
+	// server is unreachable but may return.
 	ServerMachines []netip.Addr `json:"server_machines,omitempty"`
 	// The request's invitation has allowed the machine to receive the sites' private keys.
 	GrantsHTTPS bool `json:"grants_https,omitempty"`

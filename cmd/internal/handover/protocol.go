@@ -10,8 +10,10 @@
 //	Reload → supervisor          reload
 //	new generation → supervisor  hello, which is answered with first or successor
 //	new generation → supervisor  ready, or failed
-//	supervisor → the other one   retire, which is answered with retired
+//	supervisor → old generation  retire, which is answered with retired
 //	supervisor → Reload          ready, or failed
+//
+// If the new generation has failed, it is told to retire instead of the old one.
 //
 // The supervisor keeps running its old binary after an upgrade, so every later release must speak this protocol. Unknown
 // kinds and fields are ignored.

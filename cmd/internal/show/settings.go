@@ -35,8 +35,9 @@ func writeSettingChanges(w io.Writer, p client.Preview) error {
 		writeSettingChange(w, "aperture", p.Aperture),
 	)
 	for _, setting := range fleet.AllHTTPSettings() {
-		switch change, changes := p.HTTPSettings[setting.Name]; {
-		case !changes:
+		change, wouldChange := p.HTTPSettings[setting.Name]
+		switch {
+		case !wouldChange:
 		case setting.Kind == fleet.SettingHeaders:
 			err = errors.Join(err, writeHeaderChanges(w, setting.Name+": would change", change.Before, change.After))
 		default:
