@@ -1,7 +1,7 @@
 // Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet on loopback, sends
 // it a small load until the console's charts are full, and then photographs the console in a real browser.
 //
-// Run it with `make screenshots`, which takes an hour. To try out a change, run it with `-history 3m`.
+// Run it with `make screenshots`, which takes an hour. To try out a change, pass `-history 3m -out DIRECTORY`.
 package main
 
 import (
