@@ -57,7 +57,7 @@ type PresenceOptions struct {
 	Logger         *slog.Logger
 }
 
-// PresenceWatcher gathers the evidence from which a observed.AgentTracker finds lost agents. An agent connects to only one
+// PresenceWatcher gathers the evidence from which an observed.AgentTracker finds lost agents. An agent connects to only one
 // EDS server, and gossip can miss a clean shutdown, so the watcher asks the other servers too.
 type PresenceWatcher struct {
 	PresenceOptions
