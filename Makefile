@@ -39,11 +39,12 @@ test-clients: setup build envoy
 compat:
 	compat/check .
 
-# The version that rollcall version prints. Outside a git checkout, Go's build information is used.
+# The version is in cmd/rollcall/cli/version.go, and VERSION overrides it. The commit is passed too, because Go does not
+# record it in a git worktree.
 git = $(shell git $(1) 2>/dev/null)
-VERSION ?= $(call git,describe --tags --always --dirty)
+COMMIT = $(call git,describe --always --exclude '*' --abbrev=40 --dirty)
 VARIABLES = github.com/rollcall-fleet/rollcall/cmd/rollcall/cli
-LDFLAGS = -s -w -X $(VARIABLES).version=$(VERSION) -X $(VARIABLES).commit=$(call git,rev-parse HEAD) \
+LDFLAGS = -s -w -X $(VARIABLES).version=$(VERSION) -X $(VARIABLES).commit=$(COMMIT) \
 	-X $(VARIABLES).date=$(call git,log -1 --format=%cI)
 
 BIN = bin

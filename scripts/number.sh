@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Prints the version of an OS package, given the output of git describe and the commit's Unix time. Package managers
-# must sort an untagged commit after the last release and after earlier commits, but before the next release.
+# Prints the version of an OS package, such as 0.5.0+20260102030405.g0123abcd, given the commit's Unix time and its hash.
+# Run it in the root of the checkout. The time makes package managers sort a commit after earlier commits, and before
+# the next release. Tags play no part.
+#
+# If VERSION is a version number, such as v1.2.3, it is used instead. The output of git describe is not one, because
+# v1.2.3-4-g0123abcd would sort before v1.2.3.
 set -euo pipefail
-version=$1 when=$(date -u -d "@$2" +%Y%m%d%H%M%S)
-if [[ $version =~ ^v([0-9]+\.[0-9]+)\.([0-9]+)-[0-9]+-(g.+)$ ]]; then
-	echo "${BASH_REMATCH[1]}.$((BASH_REMATCH[2] + 1))-$when.${BASH_REMATCH[3]}"
-elif [[ $version =~ ^v([0-9].*)-[0-9]+-(g.+)$ ]]; then # The last tag is a release candidate.
-	echo "${BASH_REMATCH[1]}.$when.${BASH_REMATCH[2]}"
-elif [[ $version == v[0-9]* ]]; then
+when=$(date -u -d "@$1" +%Y%m%d%H%M%S) commit=$2 version=${VERSION:-}
+if [[ $version =~ ^(v[0-9]|[0-9]+\.) && ! $version =~ -[0-9]+-g[0-9a-f]+ ]]; then
 	echo "${version#v}"
 else
-	echo "0.0.1-$when.g${version:-unknown}" # This sorts after the 0.0.0 packages, whose versions have no time.
+	release=$(grep '^const release = ' cmd/rollcall/cli/version.go | cut -d '"' -f 2)
+	echo "$release+$when${commit:+.g$commit}"
 fi

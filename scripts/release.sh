@@ -8,10 +8,11 @@ set -euo pipefail
 out=$(realpath -m "${1:-dist}")
 cd "$(dirname "$0")/.."
 
-export VERSION=${VERSION:-$(git describe --tags --always --dirty 2>/dev/null || true)}
-export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+# In a tree without .git, the time comes from a file, to which git archive gives the time of the commit.
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y go.mod)}
+commit=$(git describe --always --exclude '*' --abbrev=8 --dirty=.dirty 2>/dev/null || true)
 date=$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y-%m-%dT%H:%M:%SZ)
-number=$(scripts/number.sh "$VERSION" "$SOURCE_DATE_EPOCH")
+number=$(scripts/number.sh "$SOURCE_DATE_EPOCH" "$commit")
 
 rm -rf "$out"
 mkdir -p "$out"
@@ -33,7 +34,7 @@ mkdir "$build/man" "$build/completion"
 go test -count=1 ./cmd/rollcall-eds -run '^TestEveryCommandHasAManualPage$' -man "$build/man" >/dev/null
 gzip -n -9 "$build"/man/*.1
 for shell in bash zsh fish; do "$host" completion $shell >"$build/completion/$shell"; done
-go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 bin -json -noserial -version "$VERSION" "$host" |
+go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 bin -json -noserial -version "${VERSION:-$number}" "$host" |
 	sed "s/\"timestamp\": \"[^\"]*\"/\"timestamp\": \"$date\"/" >"$out/rollcall_$number.sbom.json"
 
 tool() { go -C tools build -o "$build/$1" "$2"; }

@@ -43,7 +43,8 @@ func run(build, out, version string) error {
 	if err != nil {
 		return fmt.Errorf("SOURCE_DATE_EPOCH: %w", err)
 	}
-	tag, err := name.NewTag("rollcall:" + version)
+	tagName := strings.ReplaceAll(version, "+", "-") // A tag cannot contain a plus sign.
+	tag, err := name.NewTag("rollcall:" + tagName)
 	if err != nil {
 		return err
 	}
@@ -67,7 +68,7 @@ func run(build, out, version string) error {
 		})
 	}
 	// Podman and skopeo expect a single named entry, from which they choose the architecture.
-	named := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": version}}
+	named := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": tagName}}
 	_, err = layout.Write(filepath.Join(out, "oci"),
 		mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: named}))
 	return err
