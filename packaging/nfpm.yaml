@@ -1,4 +1,4 @@
-# This file describes the deb and rpm packages. make release fills in the variables.
+# This file describes the deb and rpm packages. scripts/package-env.sh fills in the variables.
 name: rollcall
 arch: ${ARCH}
 platform: linux
@@ -54,7 +54,7 @@ overrides:
   rpm:
     depends: [shadow-utils]
 deb:
-  compression: none # scripts/compress-deb.py compresses the package.
+  compression: none # make release compresses the package afterwards, and make deb replaces this value.
 rpm:
   buildhost: localhost # The real host name would make the build irreproducible.
   compression: xz

@@ -49,9 +49,9 @@ def download_envoy() -> Path:
     return cache / f"envoy-{ENVOY_VERSION}" / "envoy"
 
 
-def find_binaries() -> list[Binary]:
+def find_binaries(architectures: list[str]) -> list[Binary]:
     binaries = []
-    for arch in ELF_MACHINES:
+    for arch in architectures:
         variable = f"ENVOY_{arch.upper()}"
         if named := os.environ.get(variable):
             origin = os.environ.get("ENVOY_ORIGIN", "")
@@ -111,11 +111,12 @@ def main() -> None:
     parser.add_argument("--out", required=True, type=Path, help="the directory for the packages")
     parser.add_argument("--version", required=True, help="the version of the package, which is rollcall's")
     parser.add_argument("--formats", nargs="*", choices=["deb", "rpm"], default=["deb"])
-    parser.add_argument("--compression", choices=["xz", "zstd"], default="xz", help="zstd is faster, but larger")
+    parser.add_argument("--arch", nargs="+", choices=list(ELF_MACHINES), default=list(ELF_MACHINES))
+    parser.add_argument("--compression", default="xz", help="nfpm's name for the algorithm, such as gzip:4")
     parser.add_argument("--sbom", type=Path, help="a CycloneDX file to which the binaries are added")
     args = parser.parse_args()
     try:
-        binaries = find_binaries()
+        binaries = find_binaries(args.arch)
         for binary in binaries:
             for package_format in args.formats:
                 build_package(binary, package_format, args)

@@ -25,10 +25,23 @@ func nfpmBinary(t *testing.T) string {
 	}))(t)
 }
 
-// rollcallDeb returns the path of a package of the build under test, as version 1.2.3.
+// makeDeb builds the packages of this checkout as make deb does, and returns the path of the package with this name.
+func makeDeb(t *testing.T, name string) string {
+	t.Helper()
+	dir := must.Get(harness.BuildOnce("make-deb", func(dir string) (string, error) {
+		return dir, runBuildStep(".", nil, "scripts/deb.sh", dir)
+	}))(t)
+	found := must.Get(filepath.Glob(filepath.Join(dir, name+"_*_"+runtime.GOARCH+".deb")))(t)
+	if len(found) != 1 {
+		t.Fatalf("make deb built %v, want one package %s", found, name)
+	}
+	return found[0]
+}
+
+// rollcallDeb returns the path of the package rollcall.
 func rollcallDeb(t *testing.T) string {
 	t.Helper()
-	return packageRollcall(t, ".", filepath.Dir(harness.Binary), "1.2.3")
+	return makeDeb(t, "rollcall")
 }
 
 // releaseDeb returns the path of the package of an earlier release.
@@ -41,12 +54,7 @@ func releaseDeb(t *testing.T, version string) string {
 // envoyDeb returns the path of the package rollcall-envoy.
 func envoyDeb(t *testing.T) string {
 	t.Helper()
-	nfpm := nfpmBinary(t)
-	return must.Get(harness.BuildOnce("deb-envoy", func(dir string) (string, error) {
-		err := runBuildStep(".", nil, "python3", "scripts/package-envoy.py", "--nfpm", nfpm, "--out", dir,
-			"--version", "1.2.3", "--compression", "zstd")
-		return filepath.Join(dir, "rollcall-envoy_1.2.3_"+runtime.GOARCH+".deb"), err
-	}))(t)
+	return makeDeb(t, "rollcall-envoy")
 }
 
 func runBuildStep(dir string, env []string, command ...string) error {

@@ -22,7 +22,7 @@ func release(t *testing.T) (string, map[string][sha256.Size]byte) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "dist")
 	cmd := exec.CommandContext(t.Context(), "scripts/release.sh", dir)
-	// The package rollcall-envoy is slow to compress, so only envoyDeb builds it.
+	// The package rollcall-envoy is slow to compress, so only makeDeb builds it.
 	cmd.Env = append(os.Environ(), "SOURCE_DATE_EPOCH=1700000000", "VERSION=v1.2.3", "ENVOY_FORMATS=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
