@@ -22,7 +22,7 @@ var readmeCommands = map[string]string{
 	"make demo":                   "TestDemoStaysUpUntilInterrupted",
 	"make test":                   "TestMain",
 	"go install ./cmd/...":        "TestLongReadmePageInstallsWithGo",
-	"make release":                "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"make deb":                    "TestLongFromAnEmptyMachineToProduction",
 	"rollcall eds":                "TestReadmeQuickStart",
 	"rollcall upstream -p 8081":   "TestReadmeQuickStart",
 	"rollcall envoy run":          "TestReadmeQuickStart",
