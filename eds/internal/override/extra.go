@@ -206,8 +206,11 @@ func (o Override) withExtrasInMap() Override {
 // withExtrasInFields is the inverse of withExtrasInMap. It fails if the record has settings that belong in the other
 // one.
 func (o Override) withExtrasInFields() (Override, error) {
+	if o.Kind() != KindSettings {
+		return o, nil
+	}
 	if !o.isExtra() {
-		if _, extra := o.splitSettings(); !extra.Revoked && o.Kind() == KindSettings {
+		if _, extra := o.splitSettings(); !extra.Revoked {
 			return o, errors.New("it has extra settings, which belong in their own record")
 		}
 		return o, nil
