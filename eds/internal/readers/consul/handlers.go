@@ -190,7 +190,9 @@ func (s *Server) awaitVersion(
 		return version, errNoService
 	case key.kind == 0 && err != nil:
 		return version, &apiError{http.StatusBadRequest, err.Error()}
-	case !snap.Knowledge.HasSettled(), !s.opts.Snapshot().Knowledge.MayServe(): // An empty list would cause an outage.
+	// An empty or outdated list would cause an outage. snap is the last Snapshot that could be served, or an empty one
+	// if there was none, so only the latest Snapshot shows a pause.
+	case !snap.Knowledge.MayServe(), !s.opts.Snapshot().Knowledge.MayServe():
 		return version, errNoLeader
 	}
 	reader := s.readers.recordQuery(r, cmp.Or(version.service, key.service), q)

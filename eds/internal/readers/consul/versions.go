@@ -77,8 +77,8 @@ const (
 	checksList          // The checks of all endpoints.
 )
 
-// lookup returns the latest Snapshot and the list's version in it. An unknown service has the version of the list of
-// names, so that its readers wake up when it appears.
+// lookup returns the latest Snapshot that may be served, and the list's version in it. An unknown service has the
+// version of the list of names, so that its readers wake up when it appears.
 func (t *versionTable) lookup(key listKey) (*registry.Snapshot, listVersion) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
