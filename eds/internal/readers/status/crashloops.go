@@ -53,7 +53,12 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 
 // isAboutLostEndpoints reports whether f is a consequence of endpoints of its service being down.
 func isAboutLostEndpoints(f *client.Finding) bool {
-	return slices.Contains([]finding.Kind{finding.KindEmpty, finding.KindUnused, finding.KindPartialLoss, finding.KindEndpointLost, finding.KindVersionDown}, finding.Kind(f.Kind))
+	switch finding.Kind(f.Kind) {
+	case finding.KindEmpty, finding.KindUnused, finding.KindPartialLoss, finding.KindEndpointLost, finding.KindVersionDown:
+		return true
+	default:
+		return false
+	}
 }
 
 // attribute makes the finding with the given key the cause of the problems and notes that match.

@@ -31,7 +31,8 @@ type problemList[T any] struct {
 func (p problemList[T]) findingAt(i int) *client.Finding { return p.finding(&p.list[i]) }
 
 // sortByCause sets each problem's Because to its root cause, and returns the problems ordered so that each root cause
-// is followed by its effects. A root cause ranks at least as high as what callers suffer from it.
+// is followed by its effects. A root cause with an effect that callers notice is listed no later than that
+// effect would be by itself.
 func (p problemList[T]) sortByCause() []T {
 	causes := p.rootCauses()
 	rank := func(i int) int { return finding.Rank(p.findingAt(i).Kind) }

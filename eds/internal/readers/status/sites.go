@@ -70,8 +70,8 @@ func describeDownSite(now time.Time, site sitecheck.Report) client.Finding {
 	return f
 }
 
-// retiresSite reports whether d is a `rollcall retire` of the service behind a site that is down. That can be the only
-// finding that is left about the service. served lists the services that have an endpoint in service.
+// retiresSite reports whether f is about a site that is down, and d is a `rollcall retire` of the service behind it. f can
+// be the only finding that is left about the service. served lists the services that have an endpoint in service.
 func retiresSite(d dismissal.Dismissal, f client.Finding, served []string) bool {
 	isAboutService := f.Kind == string(finding.KindSiteDown) && f.Service != ""
 	return isAboutService && d.Matches(string(finding.KindEmpty), f.Service, "") && !slices.Contains(served, f.Service)
@@ -109,7 +109,8 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 			Because: s.causes.keyForIP(cmp.Or(mainAddresses[ip], ip)),
 			Dismiss: subject,
 			Text: fmt.Sprintf("DNS sends callers of %s to %s, but %s; check its Envoy and firewall, or take it out of DNS; "+
-				"if this is intended, run `%s`", listHosts(hosts[ip]), place, a.Reason, finding.DismissCommand(subject)),
+				"if this is intended, run `%s`",
+				joinFirst(maxListedPerKind, hosts[ip]), place, a.Reason, finding.DismissCommand(subject)),
 		})
 	}
 }
@@ -133,7 +134,7 @@ func (s *statusBuilder) checkLastHTTPSEnvoy(in Input) {
 		Since:   since,
 		Command: "rollcall clients",
 		Text: fmt.Sprintf("no HTTPS Envoy is connected to serve %s; the last one left %s ago",
-			listHosts(hosts), roundDuration(in.Now.Sub(since))),
+			joinFirst(maxListedPerKind, hosts), roundDuration(in.Now.Sub(since))),
 	}))
 }
 
@@ -168,7 +169,7 @@ func (s *statusBuilder) checkUnwatchedSites(in Input) {
 	s.addNote(alwaysListed, finding.KindNotWatched, dismissible(finding.KindNotWatched, client.Finding{
 		Since: latest,
 		Text: fmt.Sprintf("%s: not watched by the EDS server %s, because no check from there has ever passed (%s)",
-			listHosts(names), in.GossipAddr, strings.Join(reasons, "; ")),
+			joinFirst(maxListedPerKind, names), in.GossipAddr, strings.Join(reasons, "; ")),
 	}))
 }
 
@@ -190,11 +191,4 @@ func unwatchedAddresses(sites []sitecheck.Report) (addresses, reasons []string, 
 		}
 	}
 	return addresses, reasons[:min(len(reasons), maxListedPerKind)], latest
-}
-
-func listHosts(hosts []string) string {
-	if len(hosts) <= maxListedPerKind {
-		return strings.Join(hosts, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(hosts[:maxListedPerKind], ", "), len(hosts)-maxListedPerKind)
 }
