@@ -28,6 +28,23 @@ func onEachDepartureStream(t *testing.T, test func(t *testing.T, s *runningServe
 
 func patient() *Server { return newServer(Options{}, 10*patience) }
 
+// holdDeparturesOpen adds a client that acknowledges nothing, so that no departure of the service finishes until release.
+//
+// A test needs it to count the responses that follow the second step of a departure. If the departure finishes while the
+// server is building that step, the server cannot tell yet what the response holds, and harmlessly sends it again.
+func (s *Server) holdDeparturesOpen(t *testing.T, service string) (release func()) {
+	t.Helper()
+	c, ok := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
+	if !ok {
+		t.Fatal("the ledger has no room for another client")
+	}
+	c.Acks.Subscribe([]string{service})
+	return func() {
+		s.ledger.Close(c, false, time.Now())
+		s.publisher.CheckDeparturesSoon()
+	}
+}
+
 func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
@@ -64,6 +81,7 @@ func TestSecondDepartureIsSentAgain(t *testing.T) {
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
 		s.eventually(t, "the first is acknowledged", acked("web"))
+		s.holdDeparturesOpen(t, "web")
 		s.Update(settled(service("web", hostB)))
 		c.ack(next(t, c, "2", "web: "+hostA+" leaves, "+hostB))
 		c.ack(next(t, c, "3", "web: "+hostB))
@@ -88,8 +106,11 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		last := next(t, slow, "2", "web: "+hostA+" leaves, "+hostB)
 		quick.ack(next(t, quick, "3", "web: "+hostB)) // it need not wait
 		s.stillLeaves(t, "web", hostA+" leaves, "+hostB)
+		release := s.holdDeparturesOpen(t, "web")
 		slow.ack(last)
-		slow.ack(next(t, slow, "3", "web: "+hostB))
+		removal := next(t, slow, "3", "web: "+hostB)
+		release()
+		slow.ack(removal)
 		s.leaves(t, "web", hostB)
 		standing := func() ledger.AckStatus {
 			return s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr)

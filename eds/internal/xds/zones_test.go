@@ -65,10 +65,11 @@ func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
 			c.ack(r)
 			s.eventually(t, "the first is acknowledged", acked("web"))
 
+			s.holdDeparturesOpen(t, "web")
 			s.Update(settled(zoned("web", hostA, hostC)))
 			c.ack(next(t, c, "2", "web: "+hostA+", "+hostB+" leaves, "+hostC))
 			c.ack(next(t, c, "3", "web: "+hostA+", "+hostC))
-			s.eventually(t, "the third is acknowledged", acked("web"))
+			s.eventuallyAcked(t, "web", 1)
 			s.Update(settled(zoned("web", hostA, hostB, hostC)))
 			next(t, c, "4", "web: "+hostA+", "+hostB+", "+hostC)
 		})
