@@ -142,6 +142,19 @@ func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
 }
 
+func TestViewOfAnEndpointThatFailsRequestsShowsWhatTheyGot(t *testing.T) {
+	t.Parallel()
+	const text = "shop: all requests to 10.0.0.7:80 fail; they either get 5xx responses or cannot connect"
+	answers := emptyFleet(t)
+	addService(answers, "shop", callersGot(480, 240, 0, 4), shopHost("10.0.0.7", "1"), shopHost("10.0.0.8", "1"))
+	answers["edsservice/shop"] = answers["edsservice"].(object)["shop"]
+	answers["verdict"].(object)["problems"] = []object{{"kind": "lying", "service": "shop", "name": "10.0.0.7:80", "text": text}}
+	c := openFleet(t, answers, "")
+	c.until("document.querySelector('.headline') && click('all requests to', 'View')")
+	c.shows("240 requests got a 5xx")
+	c.shows(text)
+}
+
 func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
 	t.Parallel()
 	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"

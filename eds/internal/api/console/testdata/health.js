@@ -66,7 +66,8 @@ const tests = {
     is(linkToExplanation({ kind: 'site_down', service: 'shop', name: 'shop.example.org' }), '#/sites?q=shop.example.org')
     is(linkToExplanation({ kind: 'site_down', name: 'https' }), '#/sites')
     is(linkToExplanation({ kind: 'zone', name: 'eu/a' }), '#/machines?q=a')
-    is(linkToExplanation({ kind: 'lying', service: 'shop', name: '10.0.0.7:80' }), '#/services/shop/10.0.0.7%3A80')
+    is(linkToExplanation({ kind: 'lying', service: 'shop', name: '10.0.0.7:80' }), '#/services/shop')
+    is(linkToExplanation({ kind: 'crash_loop', service: 'shop', name: '10.0.0.7:80' }), '#/services/shop/10.0.0.7%3A80')
     is(linkToExplanation({ kind: 'disk' }), undefined)
   },
 }

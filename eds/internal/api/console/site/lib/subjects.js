@@ -49,6 +49,8 @@ export function linkToExplanation(finding) {
   // A name without a dot stands for all sites.
   if (kind === 'site_down' || kind === 'site_certificate') return link(['sites'], { q: name.includes('.') ? name : '' })
   if (!service) return undefined
+  // An endpoint's page explains its health checks. Only the service's page shows what real requests got.
+  const isAboutRequests = kind === 'lying' || kind === 'stalled'
   const isAboutEndpoint = /:\d+$/.test(name)
-  return link(isAboutEndpoint ? ['services', service, name] : ['services', service])
+  return link(isAboutEndpoint && !isAboutRequests ? ['services', service, name] : ['services', service])
 }
