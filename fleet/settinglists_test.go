@@ -26,7 +26,8 @@ func TestSettingListsAreCurrent(t *testing.T) {
 		{"../eds/internal/api/openapi.yaml", `(?m)(^ {8}\w+: \{ \$ref: "#/components/schemas/SettingInput" \}\n)+`, property("SettingInput")},
 		{"../eds/internal/api/openapi.yaml", `(?m)(^ {8}\w+: \{ \$ref: "#/components/schemas/SettingValue" \}\n)+`, property("SettingValue")},
 		{"../eds/internal/api/console/site/lib/httpsettings.js", `(?m)(^  \{ name: .*\n)+`, func(s fleet.HTTPSetting) string {
-			return fmt.Sprintf("  { name: '%s', hasLines: %t },\n", s.Name, s.Separator() == "\n")
+			help := strings.ReplaceAll(s.Help, "'", "’")
+			return fmt.Sprintf("  { name: '%s', hasLines: %t, help: '%s' },\n", s.Name, s.Separator() == "\n", help)
 		}},
 		{"../docs/guides/route-requests.md", "(?m)(^\\| `--[a-z-]+` \\| `\\w+` \\| `(false|off)` \\|.*\n)+", func(s fleet.HTTPSetting) string {
 			return fmt.Sprintf("| `--%s` | `%s` | `%s` | %s%s |\n", s.Flag(), s.Name, s.Default(), strings.ToUpper(s.Help[:1]), s.Help[1:])

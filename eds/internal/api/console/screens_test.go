@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
 // ago formats the time that was d before now.
@@ -153,6 +155,18 @@ func TestViewOfAnEndpointThatFailsRequestsShowsWhatTheyGot(t *testing.T) {
 	c.until("document.querySelector('.headline') && click('all requests to', 'View')")
 	c.shows("240 requests got a 5xx")
 	c.shows(text)
+}
+
+func TestSettingsDialogExplainsEveryField(t *testing.T) {
+	t.Parallel()
+	var settings []object
+	for _, name := range override.SettingNames {
+		settings = append(settings, object{"name": name, "value": "off", "source": "default"})
+	}
+	c := openShop(t, "#/services/shop", object{"settings/shop": object{"settings": settings}}, shopHost("10.0.0.7", "1"))
+	c.until("click('', 'Settings')")
+	c.shows("sticky keep each caller on one endpoint")
+	c.until(fmt.Sprintf("[...document.querySelectorAll('dialog label small')].filter(says).length === %d", len(settings)))
 }
 
 func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {

@@ -4,6 +4,7 @@
  * @typedef {object} HTTPSetting
  * @property {string} name - the name in the API
  * @property {boolean} hasLines - whether the value has one "Name: value" on each line
+ * @property {string} help - what the setting does, worded as the help text of its flag
  */
 
 /**
@@ -11,14 +12,14 @@
  * @type {HTTPSetting[]}
  */
 export const httpSettings = [
-  { name: 'strip_prefix', hasLines: false },
-  { name: 'internal', hasLines: false },
-  { name: 'sticky', hasLines: false },
-  { name: 'request_timeout', hasLines: false },
-  { name: 'retry_on', hasLines: false },
-  { name: 'headers', hasLines: true },
-  { name: 'compress', hasLines: false },
-  { name: 'canonical_host', hasLines: false },
+  { name: 'strip_prefix', hasLines: false, help: 'remove the route’s path prefix from requests, and send it in X-Forwarded-Prefix' },
+  { name: 'internal', hasLines: false, help: 'leave the service’s routes out of HTTPS listeners' },
+  { name: 'sticky', hasLines: false, help: 'keep each caller on one endpoint, with a cookie' },
+  { name: 'request_timeout', hasLines: false, help: 'limit the time from the end of a request to the end of its response' },
+  { name: 'retry_on', hasLines: false, help: 'retry idempotent requests on another endpoint after these status codes' },
+  { name: 'headers', hasLines: true, help: 'set these response headers, and remove those whose value is empty' },
+  { name: 'compress', hasLines: false, help: 'compress text responses with gzip, on HTTPS listeners' },
+  { name: 'canonical_host', hasLines: false, help: 'redirect the service’s other public hosts to this one' },
 ]
 
 /**

@@ -24,6 +24,19 @@ const flagOf = (name) => name.replaceAll('_', '-')
 /** hasLines reports whether a setting's value has one item on each line. @param {string} name */
 const hasLines = (name) => httpSettings.some((setting) => setting.name === name && setting.hasLines)
 
+// What each setting does, worded as in the help of `rollcall set`.
+const helpByName = new Map([
+  ['protocol', 'protocol that Envoy uses to connect to the endpoints: http1, h2 or https'],
+  ['lb_policy', 'load balancing policy, such as adaptive, round_robin or ring_hash'],
+  ['near', 'which endpoints clients prefer: zone (their zone, then their region), region, or off'],
+  ['warmup', 'time over which a new endpoint reaches its full weight'],
+  ['aperture', 'number of endpoints that each client receives, or off'],
+])
+for (const { name, help } of httpSettings) helpByName.set(name, help)
+
+/** @param {string} name */
+const labelOf = (name) => [flagOf(name), ' ', h('small', {}, helpByName.get(name))]
+
 /** hintOf says what applies while a field is empty. @param {Setting} setting */
 function hintOf({ value, source, declared, agree, of }) {
   if (declared) return `${declared} (${agree} of ${of} endpoints)`
@@ -63,7 +76,7 @@ export async function editSettings(app, service) {
     fields: (_, set) => [
       h('p', {}, 'A value overrides what the endpoints declare. Empty a field to remove its override. Write one header on each line, such as X-Frame-Options: DENY.'),
       h('p', { class: 'quiet' }, 'Headers, compression and the canonical host apply to the service’s host names, but not to its own name.'),
-      form.settings.map((setting) => h('label', { key: setting.name }, flagOf(setting.name), h(hasLines(setting.name) ? 'textarea' : 'input', {
+      form.settings.map((setting) => h('label', { key: setting.name }, labelOf(setting.name), h(hasLines(setting.name) ? 'textarea' : 'input', {
         value: form.values[setting.name],
         placeholder: hintOf(setting),
         oninput: (/** @type {{ target: HTMLInputElement }} */ e) => set({ values: { ...form.values, [setting.name]: e.target.value } }),
