@@ -169,6 +169,25 @@ func TestSettingsDialogExplainsEveryField(t *testing.T) {
 	c.until(fmt.Sprintf("[...document.querySelectorAll('dialog label small')].filter(says).length === %d", len(settings)))
 }
 
+func TestOverviewFitsThreeZonesOnALaptop(t *testing.T) {
+	t.Parallel()
+	var zones []object
+	for _, zone := range []string{"eu-west-1a", "eu-west-1b", "eu-west-1c"} {
+		zones = append(zones, object{"zone": zone, "served": 2, "of": 2})
+	}
+	overview := object{"at": ago(0), "every_s": 10, "services": []object{{
+		"name": "recommendations", "served": 6, "of": 7, "out": 1, "zones": zones, "bar": "uuuu", "done": []int{800, 900},
+		"last_minute": callersGot(4800, 1200, 0, 120), "set": []string{"10.0.0.7:80 drained", "warm-up 30s"},
+	}}}
+	c := openShop(t, "", object{"overview": overview})
+	c.shows("eu-west-1c")
+	for _, width := range []int64{1400, 1600} {
+		c.resize(width)
+		c.until(fmt.Sprintf("innerWidth === %d && "+
+			"[...document.querySelectorAll('.scroll')].every((table) => table.scrollWidth <= table.clientWidth)", width))
+	}
+}
+
 func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
 	t.Parallel()
 	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"
