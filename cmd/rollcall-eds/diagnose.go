@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -76,6 +77,8 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options, timeout
 		return err.Error() + " (--tls-ca must contain its CA, and --tls-name must match its name)"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "it does not use TLS (leave out --tls-ca)"
+	case errors.Is(err, os.ErrDeadlineExceeded) && speaksTLS(ctx, server):
+		return "it accepts connections but is slow to respond (its machine or this one may be overloaded)"
 	// In TLS 1.3, a server rejects a certificate after the client has finished its handshake, so the rejection
 	// arrives as a failed read or write.
 	case errors.As(err, new(tls.AlertError)),

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"encoding/pem"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -72,6 +73,24 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		if got := diagnoseServer(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}, time.Minute); !strings.Contains(got, tt.want) {
 			t.Errorf("%s with %+v: %s\nwant %s", tt.server, tt.tls, got, tt.want)
 		}
+	}
+}
+
+func TestSlowServerIsNotSaidToRejectTheCertificate(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.EnableHTTP2 = true
+	server.Config.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){
+		"h2": func(_ *http.Server, conn *tls.Conn, _ http.Handler) { _, _ = io.Copy(io.Discard, conn) },
+	}
+	server.StartTLS()
+	defer server.Close()
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got := diagnoseServer(t.Context(), server.Listener.Addr().String(), envoy.Options{TLS: envoy.TLS{CA: ca}}, 4*time.Second)
+	if !strings.Contains(got, "slow to respond") {
+		t.Errorf("the message is %q", got)
 	}
 }
 
