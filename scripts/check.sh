@@ -39,7 +39,7 @@ pages=$(grep '\.md$' <<<"$files" || true)
 doc_tests=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
 
 lint() { scripts/as-built.sh go vet "$@" && scripts/as-built.sh "$(go tool -n staticcheck)" "$@"; }
-lint -tags grpcnotrace,long,clients $packages & # This runs alongside the tests, because neither uses all CPUs.
+lint -tags grpcnotrace,long,clients,release $packages & # This runs alongside the tests, because neither uses all CPUs.
 linting=$! failed=0
 topics=$(scripts/topics.sh)
 others=$(grep -vxF "${topics//.\//$module/}" <<<"$packages"$'\n'"$doc_tests" | sort -u || true)

@@ -18,9 +18,9 @@ unformatted=$(gofmt -l $(git ls-files '*.go'))
 built=scripts/as-built.sh staticcheck=$(go tool -n staticcheck)
 $built go run ./internal/testutil/mixedlogic $(git ls-files '*.go') || fail "the conditions above are hard to read"
 $built go vet ./...
-$built go vet -tags grpcnotrace,long,clients ./e2e/... ./eds/internal/bench/fanout
+$built go vet -tags grpcnotrace,long,clients,release ./e2e/... ./eds/internal/bench/fanout
 $built "$staticcheck" ./...
-$built "$staticcheck" -tags grpcnotrace,long,clients ./e2e/... ./eds/internal/bench/fanout
+$built "$staticcheck" -tags grpcnotrace,long,clients,release ./e2e/... ./eds/internal/bench/fanout
 fixes=$($built go fix -diff ./... 2>/dev/null || true)
 [ -z "$fixes" ] || { echo "$fixes"; fail "go fix wants to change the above"; }
 go mod verify >/dev/null || fail "a module is not what go.sum says"

@@ -27,8 +27,8 @@ type callPattern struct {
 // ordinaryCalls is the least traffic for which rollcall promises to notice an outage.
 func ordinaryCalls() callPattern { return callPattern{[]string{"/"}, time.Second, 5 * time.Second} }
 
-// outsideCaller requests a site at one address, each time on a new connection. Unlike a localfleet.Load, it keeps its
-// rate while requests hang, as independent visitors do.
+// outsideCaller requests a site at one address, by default each time on a new connection. Unlike a localfleet.Load, it
+// keeps its rate while requests hang, as independent visitors do.
 type outsideCaller struct {
 	stop func()
 
@@ -37,13 +37,18 @@ type outsideCaller struct {
 }
 
 type finishedCall struct {
-	sent time.Time
-	err  error
+	sent, ended time.Time
+	err         error
 }
 
 // startCaller waits until the site has its certificate and an endpoint, and then starts a caller.
 func (p *productionFleet) startCaller(at siteAt, pattern callPattern) *outsideCaller {
-	transport, url := p.transportTo(at), "https://"+hostOfSite(at.site)
+	return p.startCallerWith(p.transportTo(at, ordinaryCalls().patience), at, pattern)
+}
+
+// startCallerWith is like startCaller, but connects with the given transport.
+func (p *productionFleet) startCallerWith(transport *http.Transport, at siteAt, pattern callPattern) *outsideCaller {
+	url := "https://" + hostOfSite(at.site)
 	p.await(at.site+" works at "+at.address, func() error {
 		return callOnce(p.T.Context(), transport, url+"/healthz", pattern.patience)
 	})
@@ -63,7 +68,7 @@ func (p *productionFleet) startCaller(at siteAt, pattern callPattern) *outsideCa
 				err := callOnce(ctx, transport, url+pattern.paths[i%len(pattern.paths)], pattern.patience)
 				c.mu.Lock()
 				defer c.mu.Unlock()
-				c.calls = append(c.calls, finishedCall{sent, err})
+				c.calls = append(c.calls, finishedCall{sent, time.Now(), err})
 			})
 		}
 	})
@@ -80,9 +85,9 @@ func awaitTick(ctx context.Context, ticks <-chan time.Time) bool {
 	}
 }
 
-// transportTo connects to the address for as long as DNS lists it for the site.
-func (p *productionFleet) transportTo(at siteAt) *http.Transport {
-	patience := ordinaryCalls().patience
+// transportTo connects to the address for as long as DNS lists it for the site. It waits for a connection and for
+// its TLS handshake for patience each.
+func (p *productionFleet) transportTo(at siteAt, patience time.Duration) *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives:   true,
 		TLSHandshakeTimeout: patience,

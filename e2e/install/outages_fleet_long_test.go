@@ -46,8 +46,8 @@ type siteAt struct{ site, address string }
 
 func hostOfSite(site string) string { return site + ".example.org" }
 
-// newProductionFleet follows the page up to the deploy of shop. app is the binary for the images.
-func newProductionFleet(t *testing.T, app string) *productionFleet {
+// rentProductionMachines returns a fleet on whose machines rollcall is not installed yet. app is the binary for the images.
+func rentProductionMachines(t *testing.T, app string) *productionFleet {
 	p := &productionFleet{callers: make(map[siteAt]*outsideCaller)}
 	p.Fleet = pebble.NewWithDNS(t, p.lookUp)
 	for host, address := range map[string]string{
@@ -57,7 +57,12 @@ func newProductionFleet(t *testing.T, app string) *productionFleet {
 	}
 	p.web1 = rent(p.Fleet, pebble.FirstServer, "web-1", app)
 	p.web2 = rent(p.Fleet, pebble.SecondServer, "web-2", app)
+	return p
+}
 
+// newProductionFleet follows the page up to the deploy of shop.
+func newProductionFleet(t *testing.T, app string) *productionFleet {
+	p := rentProductionMachines(t, app)
 	p.web1.sh(p.pageCommand("apt install"))
 	p.web2.sh(p.pageCommand("apt install"))
 	p.web1.sh(p.pageCommand("rollcall init --ip"))

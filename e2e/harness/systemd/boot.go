@@ -3,11 +3,15 @@ package systemd
 
 import (
 	"context"
+	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
@@ -34,4 +38,18 @@ func Boot(t *testing.T, options systemdhost.Options) *systemdhost.Machine {
 		t.Logf("the machine's journal (error: %v):\n%s\nits console:\n%s", err, journal, m.Kill())
 	})
 	return m
+}
+
+// ShutDown has systemd stop all units in their order, and waits until it has exited. The machine's Reboot starts it again.
+func ShutDown(t *testing.T, m *systemdhost.Machine) {
+	t.Helper()
+	must.Get(m.Run(harness.Context(t), "systemctl", "--no-block", "exit"))(t)
+	must.NoError(t, localfleet.Eventually(harness.ContextFor(t, 3*harness.Timeout), func(context.Context) error {
+		// The first process of a PID namespace becomes a zombie only after all the others are gone.
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.PID()))
+		if err == nil && !strings.Contains(string(status), "(zombie)") {
+			return fmt.Errorf("systemd still runs as process %d", m.PID())
+		}
+		return err
+	}))
 }

@@ -1,11 +1,16 @@
 // Command calls is both ends of calls between services.
 //
-// With the argument "serve", it serves HTTP and WebSockets on port 8080 and gRPC on port 9090, and has no graceful shutdown.
-// With "call", it calls them as the services cart and pay until SIGTERM. It prints each failure, and then the totals.
+// Its argument selects the behaviour:
+//
+//	serve     serves HTTP and WebSockets on port 8080 and gRPC on port 9090, and has no graceful shutdown
+//	graceful  is like serve, but on SIGTERM it closes its ports and finishes the calls in flight
+//	call      calls the services cart and pay until SIGTERM, and prints each failure and then the totals
+//	trace     is like call, but appends a line of JSON for each call to the file in its second argument
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -39,15 +44,26 @@ const (
 )
 
 func main() {
-	if os.Args[1] == "serve" {
-		log.Fatal(serve())
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	var err error
+	switch os.Args[1] {
+	case "serve":
+		stop()
+		err = serve(context.Background())
+	case "graceful":
+		err = serve(ctx)
+	case "call":
+		err = countCalls(ctx)
+	case "trace":
+		err = traceCalls(ctx, os.Args[2])
 	}
-	if err := callUntilStopped(); err != nil {
+	if err != nil {
 		log.Fatal(err)
 	}
 }
 
-func serve() error {
+// serve shuts down gracefully when ctx is done.
+func serve(ctx context.Context) error {
 	listener, err := net.Listen("tcp", ":9090")
 	if err != nil {
 		return err
@@ -60,32 +76,74 @@ func serve() error {
 	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(slowly))
 	healthpb.RegisterHealthServer(server, health.NewServer())
-	go func() { log.Fatal(server.Serve(listener)) }()
+	failed := make(chan error, 2)
+	go func() { failed <- server.Serve(listener) }()
 
 	http.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "cart, hops=%s.", r.Header.Get("X-Rollcall-Hops"))
 	})
 	http.HandleFunc("POST /", func(http.ResponseWriter, *http.Request) { time.Sleep(workTime) })
-	http.Handle("GET /echo", websocket.Handler(func(conn *websocket.Conn) {
-		time.Sleep(workTime)
-		_, _ = io.Copy(conn, conn)
-	}))
-	return http.ListenAndServe(":8080", nil)
+	var busy sync.WaitGroup // Shutdown does not wait for WebSockets.
+	http.HandleFunc("GET /echo", func(w http.ResponseWriter, r *http.Request) {
+		busy.Add(1)
+		defer busy.Done()
+		websocket.Handler(func(conn *websocket.Conn) {
+			time.Sleep(workTime)
+			_, _ = io.Copy(conn, conn)
+		}).ServeHTTP(w, r)
+	})
+	web := &http.Server{Addr: ":8080"}
+	go func() { failed <- web.ListenAndServe() }()
+
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	busy.Go(server.GracefulStop)
+	err = web.Shutdown(context.Background())
+	busy.Wait()
+	return err
 }
 
-func callUntilStopped() error {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
+func countCalls(ctx context.Context) error {
+	var total, failed atomic.Int64
+	err := callUntilStopped(ctx, func(kind string, _ time.Time, err error) {
+		total.Add(1)
+		if err != nil {
+			failed.Add(1)
+			log.Printf("%s: %v", kind, err)
+		}
+	})
+	fmt.Printf("%d of %d calls failed\n", failed.Load(), total.Load())
+	return err
+}
+
+func traceCalls(ctx context.Context, path string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return callUntilStopped(ctx, func(kind string, sent time.Time, err error) {
+		line := map[string]any{"kind": kind, "sent": sent, "ended": time.Now()}
+		if err != nil {
+			line["error"] = err.Error()
+		}
+		if err := json.NewEncoder(file).Encode(line); err != nil {
+			log.Fatal(err)
+		}
+	})
+}
+
+func callUntilStopped(ctx context.Context, report func(kind string, sent time.Time, err error)) error {
 	pay, err := grpc.NewClient("passthrough:///pay:50051", grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return err
 	}
 	defer pay.Close()
 	keepAlive, oneShot := &http.Transport{}, &http.Transport{DisableKeepAlives: true}
-	var (
-		total, failed atomic.Int64
-		callers       sync.WaitGroup
-	)
+	var callers sync.WaitGroup
 	for kind, call := range map[string]func() error{
 		"keep-alive":     func() error { return post(keepAlive, "http://cart:8080/") },
 		"new connection": func() error { return post(oneShot, "http://cart/") },
@@ -94,17 +152,13 @@ func callUntilStopped() error {
 	} {
 		callers.Go(func() {
 			for ctx.Err() == nil {
-				if err := call(); err != nil {
-					failed.Add(1)
-					log.Printf("%s: %v", kind, err)
-				}
-				total.Add(1)
+				sent := time.Now()
+				report(kind, sent, call())
 				time.Sleep(pause)
 			}
 		})
 	}
 	callers.Wait()
-	fmt.Printf("%d of %d calls failed\n", failed.Load(), total.Load())
 	return nil
 }
 
