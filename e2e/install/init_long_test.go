@@ -69,6 +69,7 @@ func rentTwoMachines(t *testing.T) (first, second *rentedMachine) {
 	prereq.Program(t, "iptables", "iptables")
 	app := filepath.Join(t.TempDir(), "release")
 	harness.GoBuild(t, "e2e/testdata/release", app)
+	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	systemd.Reserve(t)
 	f := pebble.New(t, pebble.FirstServer)
 	return rent(f, pebble.FirstServer, "web-1", app), rent(f, pebble.SecondServer, "web-2", app)

@@ -24,6 +24,7 @@ func rentSiteOnVPN(t *testing.T) *rentedMachine {
 	prereq.Program(t, "iptables", "iptables")
 	app := filepath.Join(t.TempDir(), "release")
 	harness.GoBuild(t, "e2e/testdata/release", app)
+	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	systemd.Reserve(t)
 	m := rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)
 	m.sh("ip address add " + vpnAddress + "/32 dev lo")

@@ -16,12 +16,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
 )
 
-// nfpmBinary returns the path of the program that builds packages.
+// nfpmBinary returns the path of the program that builds packages. It is built as in make deb, to share the build cache.
 func nfpmBinary(t *testing.T) string {
 	t.Helper()
 	return must.Get(harness.BuildOnce("nfpm", func(dir string) (string, error) {
 		path := filepath.Join(dir, "nfpm")
-		return path, runBuildStep("tools", nil, "go", "build", "-o", path, "github.com/goreleaser/nfpm/v2/cmd/nfpm")
+		return path, runBuildStep(".", nil, "scripts/as-built.sh", "go", "-C", "tools", "build", "-ldflags=-s", "-o", path,
+			"github.com/goreleaser/nfpm/v2/cmd/nfpm")
 	}))(t)
 }
 
@@ -44,13 +45,6 @@ func rollcallDeb(t *testing.T) string {
 	return makeDeb(t, "rollcall")
 }
 
-// releaseDeb returns the path of the package of an earlier release.
-func releaseDeb(t *testing.T, version string) string {
-	t.Helper()
-	dir := filepath.Dir(harness.Release(t, version))
-	return packageRollcall(t, dir, dir, version)
-}
-
 // envoyDeb returns the path of the package rollcall-envoy.
 func envoyDeb(t *testing.T) string {
 	t.Helper()
@@ -67,10 +61,11 @@ func runBuildStep(dir string, env []string, command ...string) error {
 	return nil
 }
 
-// packageRollcall builds an uncompressed deb from the packaging files of a checkout and from existing binaries, which
-// is much faster than make release. Its manual page and completions are empty.
-func packageRollcall(t *testing.T, checkout, binaries, version string) string {
+// releaseDeb returns the path of an uncompressed package of an earlier release, which it builds from that release's
+// packaging files and binaries. Its manual page and completions are empty.
+func releaseDeb(t *testing.T, version string) string {
 	t.Helper()
+	checkout := filepath.Dir(harness.Release(t, version))
 	nfpm := nfpmBinary(t)
 	const script = `mkdir -p "$BUILD/man" "$BUILD/completion"
 touch "$BUILD/man/rollcall.1.gz" "$BUILD"/completion/{bash,zsh,fish}
@@ -79,7 +74,7 @@ ln -s "$1" "$BUILD/linux-$ARCH"
 	return must.Get(harness.BuildOnce("deb-"+version, func(dir string) (string, error) {
 		deb := filepath.Join(dir, "rollcall_"+version+"_"+runtime.GOARCH+".deb")
 		env := []string{"ARCH=" + runtime.GOARCH, "VERSION=" + version, "BUILD=" + dir}
-		return deb, runBuildStep(checkout, env, "bash", "-ec", script, "package", binaries, nfpm, deb)
+		return deb, runBuildStep(checkout, env, "bash", "-ec", script, "package", checkout, nfpm, deb)
 	}))(t)
 }
 
