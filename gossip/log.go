@@ -55,6 +55,9 @@ func (w memberlistLogWriter) Write(p []byte) (int, error) {
 			level = slog.LevelDebug // The member has left, and other members are about to gossip that.
 		}
 	}
+	if strings.HasPrefix(msg, "memberlist: Push/Pull with ") {
+		level = slog.LevelWarn // The other member has usually just crashed, and the next exchange picks another.
+	}
 	if strings.HasSuffix(msg, ": operation was canceled") {
 		level = slog.LevelDebug // A dial was in progress when this member left.
 	}

@@ -160,6 +160,15 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 	}
 }
 
+func TestFailedExchangeWithACrashedMemberIsOnlyAWarning(t *testing.T) {
+	book := newLogRecorder(slog.LevelDebug)
+	newMemberlistLogger(book.logger(), newLogThrottle(), nil, nil).Print(
+		"[ERR] memberlist: Push/Pull with x failed: dial tcp 127.0.0.1:1: connect: connection refused")
+	if lines := book.grep("level=WARN"); len(lines) != 1 {
+		t.Errorf("want one warning, got %q", lines)
+	}
+}
+
 func TestThatAMemberThatLeavesIsSilentIsNoNews(t *testing.T) {
 	book := newLogRecorder(slog.LevelDebug)
 	out := newMemberlistLogger(book.logger(), newLogThrottle(), func(name string) bool { return name == "leaver" }, nil)
