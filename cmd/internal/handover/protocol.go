@@ -13,7 +13,7 @@
 //	supervisor → old generation  retire, which is answered with retired
 //	supervisor → Reload          ready, or failed
 //
-// If the new generation has failed, it is told to retire instead of the old one.
+// If the new generation has failed, the supervisor sends retire to the new generation, and the old generation keeps running.
 //
 // The supervisor keeps running its old binary after an upgrade, so every later release must speak this protocol. Unknown
 // kinds and fields are ignored.
