@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -80,6 +81,22 @@ func ChildOf(t *testing.T, parent int) int {
 	}
 	t.Fatalf("process %d has no child", parent)
 	panic("not reached")
+}
+
+// Suspend sends SIGSTOP to a process and waits until all its threads have stopped, because they can keep serving for a
+// while after the signal. Unlike localfleet.Process.Signal, it also works for a process that is not a child of the test.
+func Suspend(t *testing.T, pid int) {
+	t.Helper()
+	must.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+	must.NoError(t, localfleet.Eventually(Context(t), func(context.Context) error {
+		for _, path := range must.Get(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)))(t) {
+			status, err := os.ReadFile(path) // The thread may have exited.
+			if err == nil && !strings.Contains(string(status), "(stopped)") {
+				return fmt.Errorf("a thread of process %d is still running", pid)
+			}
+		}
+		return nil
+	}))
 }
 
 // ResidentKB returns the resident memory of a process.

@@ -29,8 +29,8 @@ func TestStoppedServiceBehindATCPListenerIsAProblemUntilItIsRetired(t *testing.T
 
 func TestProbeOfCallsReachesNoServiceOrLogAndNoticesAFrozenEnvoy(t *testing.T) {
 	harness.Parallel(t)
-	for name, path := range map[string]string{"newest": harness.EnvoyPath, "oldest": harness.FetchOldestEnvoy(t)} {
-		t.Run(name, func(t *testing.T) {
+	for version, path := range harness.SupportedEnvoys(t) {
+		t.Run(version, func(t *testing.T) {
 			harness.Parallel(t)
 			h := harness.New(t)
 			h.AddEDS()
@@ -68,7 +68,7 @@ func TestProbeOfCallsReachesNoServiceOrLogAndNoticesAFrozenEnvoy(t *testing.T) {
 			}
 
 			pid := harness.ChildOf(t, proxy.PID())
-			must.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+			harness.Suspend(t, pid)
 			if calls.Responds(t.Context(), listener) {
 				t.Error("a frozen Envoy passes the probe")
 			}
