@@ -31,7 +31,7 @@ func read(t *testing.T, path string) []byte {
 
 // The golden file has all metrics of the code.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
-	known := strings.Fields(string(read(t, "../internal/policy/testdata/metrics.golden")))
+	known := strings.Fields(string(read(t, "../internal/repocheck/testdata/metrics.golden")))
 	name := regexp.MustCompile(`\brollcall_[a-z_]+`)
 	for _, path := range []string{"prometheus/rules.yaml", "grafana/rollcall.json"} {
 		used := name.FindAllString(string(read(t, path)), -1)

@@ -19,12 +19,12 @@ unformatted=$([ -z "$go_files" ] || gofmt -l $go_files)
 [ -z "$unformatted" ] || { echo "check: gofmt wants to change: $unformatted" >&2; exit 1; }
 
 # Prints the directory of the package that a file belongs to. For a file other than Go source, that is the nearest
-# package above it, which embeds or reads it. The policy tests cover the files that have no package above them.
+# package above it, which embeds or reads it. The repository checks cover the files that have no package above them.
 package_dir() {
 	local dir
 	dir=$(dirname "$1")
 	while [ "$dir" != . ] && ! compgen -G "$dir/*.go" >/dev/null; do dir=$(dirname "$dir"); done
-	if [ "$dir" = . ]; then echo internal/policy; else echo "$dir"; fi
+	if [ "$dir" = . ]; then echo internal/repocheck; else echo "$dir"; fi
 }
 module=$(go list -m)
 touched=$(for f in $files; do package_dir "$f"; done | sort -u | sed "s|^|$module/|")

@@ -1,4 +1,4 @@
-package policy
+package repocheck
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ var public = []string{"client", "eds", "eds/edstest", "envoy", "fleet", "gossip"
 func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	for _, folder := range public {
-		golden.Check(t, "internal/policy/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
+		golden.Check(t, "internal/repocheck/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
 	}
 }
 

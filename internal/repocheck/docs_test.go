@@ -1,4 +1,4 @@
-package policy
+package repocheck
 
 import (
 	"io/fs"

@@ -1,4 +1,4 @@
-package policy
+package repocheck
 
 import (
 	"io/fs"
@@ -23,7 +23,7 @@ func TestNamesThatOthersDependOnStayAsTheyAre(t *testing.T) {
 		"headers.golden":   regexp.MustCompile(`"(X-Rollcall-[A-Za-z-]+)"`),
 		"variables.golden": regexp.MustCompile(`"(ROLLCALL_[A-Z_]+)`),
 	} {
-		golden.Check(t, "internal/policy/testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
+		golden.Check(t, "internal/repocheck/testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
 	}
 }
 

@@ -1,4 +1,4 @@
-package policy
+package repocheck
 
 import (
 	"bytes"
@@ -70,7 +70,7 @@ var terms = map[string]string{
 // rules reads architecture.rules: one rule for each folder.
 func rules(t *testing.T) map[string]rule {
 	t.Helper()
-	b, err := os.ReadFile("internal/policy/architecture.rules")
+	b, err := os.ReadFile("internal/repocheck/architecture.rules")
 	if err != nil {
 		t.Fatal(err)
 	}
