@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -209,7 +209,7 @@ var wantRemoval = target{median: 2500 * time.Millisecond, max: 4 * time.Second}
 // the xDS transport api.
 func killSetup(api string, killCount int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, api, 10, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, api, 10, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 10); err != nil {
 				return 0, err
@@ -236,7 +236,7 @@ func checkNoGuard(ctx context.Context, f *localfleet.Fleet) error {
 
 // killWithRetries kills ten upstreams, one after another, and counts the requests that fail despite Envoy's retries.
 func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "grpc", 10)
+	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		client := localfleet.NewClient(f.Addresses.Listener, true)
 		defer client.Close()
@@ -259,7 +259,7 @@ func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // removes the upstream or, if measureRecovery is set, until Envoy adds it again.
 func breakAndHealSetup(breakSignal, healSignal syscall.Signal, measureRecovery bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			p, err := fleet.StartFaulty(ctx)
 			if err != nil {
@@ -281,7 +281,7 @@ func breakAndHealSetup(breakSignal, healSignal syscall.Signal, measureRecovery b
 // pauseUpstreamSetup suspends one of ten upstreams for d, to simulate a process that is starved of CPU time.
 func pauseUpstreamSetup(d time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
+		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 		return func(ctx context.Context) (time.Duration, error) {
 			u := fleet.Upstreams[0]
 			fleet.Upstreams = append(fleet.Upstreams[1:], u)
@@ -298,7 +298,7 @@ func pauseUpstreamSetup(d time.Duration) setup {
 
 // flapSetup keeps starting and killing an upstream, and counts how often Envoy adds or removes it.
 func flapSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "grpc", 3)
+	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
 		n, err := fleet.Flap(ctx, time.Minute)
 		return encodeCount(n), err
@@ -306,7 +306,7 @@ func flapSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
+	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		stop, err := fleet.StartBusyLoops(16)
 		if err != nil {
@@ -322,7 +322,7 @@ func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error)
 // restarts repeatedly on the same port.
 func restartUpstreamSetup(samePort bool, pause time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "grpc", 5, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, "grpc", 5, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, err := fleet.Restart(ctx, samePort, pause, 10*time.Second)
 			fleet.Upstreams = append(fleet.Upstreams[1:], fleet.Upstreams[0])
@@ -332,13 +332,13 @@ func restartUpstreamSetup(samePort bool, pause time.Duration) setup {
 }
 
 // hostsTrial runs one trial of a row on hosts in network namespaces.
-type hostsTrial func(context.Context, *faults.Machines) (time.Duration, error)
+type hostsTrial func(context.Context, *scenarios.Machines) (time.Duration, error)
 
 // disconnectHost disconnects and reconnects a different host in each trial. The trial returns the time until Envoy
 // removes the host's upstream or, if measureRecovery is set, until Envoy adds it again.
 func disconnectHost(measureRecovery bool) hostsTrial {
 	next := 0
-	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	return func(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 		next = next%10 + 1
 		removalTime, recoveryTime, err := m.DisconnectAndReconnect(ctx, next)
 		if measureRecovery {
@@ -352,7 +352,7 @@ func disconnectHost(measureRecovery bool) hostsTrial {
 // against mass removal keeps them in service.
 var majorityHosts = []int{1, 2, 3, 4, 5, 6}
 
-func disconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+func disconnectMajority(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 	if err := m.Cut(ctx, true, majorityHosts...); err != nil {
 		return 0, err
 	}
@@ -366,7 +366,7 @@ func disconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration,
 	return encodeCount(lost), m.AwaitUnguarded(ctx)
 }
 
-func reconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+func reconnectMajority(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 	if err := m.Cut(ctx, true, majorityHosts...); err != nil {
 		return 0, err
 	}
@@ -384,7 +384,7 @@ func reconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, 
 // isolateServer disconnects host 0, which runs the EDS server and Envoy, for d. It counts the endpoints that Envoy
 // loses during that time or shortly afterwards.
 func isolateServer(d time.Duration) hostsTrial {
-	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	return func(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {
 			return 0, err
 		}
@@ -403,7 +403,7 @@ func isolateServer(d time.Duration) hostsTrial {
 // reconnectServer disconnects host 0, which runs the EDS server, for d. It measures the time from reconnecting it until
 // the server reports all upstreams as alive.
 func reconnectServer(d time.Duration) hostsTrial {
-	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	return func(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {
 			return 0, err
 		}
@@ -417,7 +417,7 @@ func reconnectServer(d time.Duration) hostsTrial {
 	}
 }
 
-func pauseServer(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+func pauseServer(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 	if err := m.EDS.Signal(syscall.SIGSTOP); err != nil {
 		return 0, err
 	}
@@ -433,7 +433,7 @@ func pauseServer(ctx context.Context, m *faults.Machines) (time.Duration, error)
 }
 
 func packetLoss(percent int) hostsTrial {
-	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	return func(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
 		if err := m.SetPacketLoss(ctx, percent); err != nil {
 			return 0, err
 		}
@@ -451,7 +451,7 @@ func (b *bench) setUpHosts(ctx context.Context, r row) (trial, func() error, err
 	if err != nil {
 		return nil, nil, err
 	}
-	m, err := faults.NewMachines(ctx, faults.Options{Binary: b.binary, Envoy: b.envoy, Dir: dir}, r.machines)
+	m, err := scenarios.NewMachines(ctx, scenarios.Options{Binary: b.binary, Envoy: b.envoy, Dir: dir}, r.machines)
 	if err != nil {
 		return nil, nil, err
 	}

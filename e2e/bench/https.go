@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -212,14 +212,14 @@ func envoyCPUDuring(ctx context.Context, p *localfleet.Process, do func(context.
 	if err != nil || envoyPID == 0 {
 		return 0, fmt.Errorf("%s runs no Envoy (%w)", p.Name, err)
 	}
-	before, err := faults.CPUTimeOfPID(envoyPID)
+	before, err := scenarios.CPUTimeOfPID(envoyPID)
 	if err != nil {
 		return 0, err
 	}
 	if err := do(ctx); err != nil {
 		return 0, err
 	}
-	after, err := faults.CPUTimeOfPID(envoyPID)
+	after, err := scenarios.CPUTimeOfPID(envoyPID)
 	return after - before, err
 }
 

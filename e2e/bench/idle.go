@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -48,7 +48,7 @@ func idleRows() []row {
 // the mean.
 func idleSetup(measureTotal func([]*localfleet.Upstream) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
+		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 		time.Sleep(2 * idleDuration) // Let the garbage from startup be collected.
 		return func(context.Context) (time.Duration, error) {
 			sum, err := measureTotal(fleet.Upstreams)
@@ -96,7 +96,7 @@ func cpuPerSecond(upstreams []*localfleet.Upstream) (time.Duration, error) {
 // totalCPUTime returns the combined CPU time of the upstreams.
 func totalCPUTime(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 	for _, u := range upstreams {
-		used, err := faults.CPUTime(u.Process)
+		used, err := scenarios.CPUTime(u.Process)
 		if err != nil {
 			return 0, err
 		}

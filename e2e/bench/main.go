@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
@@ -32,7 +32,7 @@ func main() {
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
 	baseCommit := flag.String("against", "", "build this commit and compare it with the working tree")
 	flag.Parse()
-	if isChild, err := faults.RunIfHelperProcess(); isChild {
+	if isChild, err := scenarios.RunIfHelperProcess(); isChild {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // registeredRows returns the benchmarks for applications that register themselves over HTTP. Such an application either
-// keeps its registration request open (faults.Held) or repeats it periodically (faults.Renewed). Each benchmark is one
+// keeps its registration request open (scenarios.Held) or repeats it periodically (scenarios.Renewed). Each benchmark is one
 // row of the results table, and its name has the form "event → what is measured".
 func registeredRows() []row {
 	const many = 10_000
@@ -25,13 +25,13 @@ func registeredRows() []row {
 			name:      "kill -9 of an application that holds its registration → last failed request",
 			want:      wantMax(50 * time.Millisecond),
 			maxTrials: 30,
-			setup:     killRegistered(faults.Held),
+			setup:     killRegistered(scenarios.Held),
 		},
 		{
 			name:      "kill -9 of an application that renews its registration → last failed request",
 			want:      wantMax(1050 * time.Millisecond),
 			maxTrials: 30,
-			setup:     killRegistered(faults.Renewed),
+			setup:     killRegistered(scenarios.Renewed),
 		},
 		{
 			name:      "rolling restart of 10 registered applications, 500 requests/s, no retries → failed",
@@ -45,14 +45,14 @@ func registeredRows() []row {
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
-			setup:     recoverySetup(faults.RegistrationRecovery{}),
+			setup:     recoverySetup(scenarios.RegistrationRecovery{}),
 		},
 		{
 			name:      "the same with a second server, data lost → changes in Envoy",
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
-			setup:     recoverySetup(faults.RegistrationRecovery{LoseData: true, Pair: true}),
+			setup:     recoverySetup(scenarios.RegistrationRecovery{LoseData: true, Pair: true}),
 		},
 		{
 			name:      fmt.Sprintf("%d registrations, each renewed once a minute → CPU time", many),
@@ -79,7 +79,7 @@ func registeredRows() []row {
 }
 
 func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "grpc", 2, "--no-retries")
+	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 2, "--no-retries")
 	if err != nil {
 		return nil, err
 	}
@@ -87,16 +87,16 @@ func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	u, err := faults.StartProgram(ctx, f, port)
+	u, err := scenarios.StartProgram(ctx, f, port)
 	return func(ctx context.Context) (time.Duration, error) {
-		return faults.MeasureRegistration(ctx, fleet.Fleet, u)
+		return scenarios.MeasureRegistration(ctx, fleet.Fleet, u)
 	}, err
 }
 
-// newSelfRegisteringFleet starts a fleet of n applications that register themselves. The mode is faults.Held or
-// faults.Renewed.
-func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, mode string, n int) (*faults.Fleet, error) {
-	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
+// newSelfRegisteringFleet starts a fleet of n applications that register themselves. The mode is scenarios.Held or
+// scenarios.Renewed.
+func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, mode string, n int) (*scenarios.Fleet, error) {
+	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
 		return nil, err
 	}
@@ -117,9 +117,9 @@ func killRegistered(mode string) setup {
 }
 
 func rollingRestartRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := newSelfRegisteringFleet(ctx, f, faults.Held, 10)
+	fleet, err := newSelfRegisteringFleet(ctx, f, scenarios.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
-		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
+		loads := scenarios.StartLoads(ctx, 500, f.Addresses.Listener)
 		if _, err := fleet.RollingRestart(ctx); err != nil {
 			loads.Stop()
 			return 0, err
@@ -130,7 +130,7 @@ func rollingRestartRegistered(ctx context.Context, f *localfleet.Fleet) (trial, 
 
 // recoverySetup kills and restarts an EDS server that has 1,000 registrations, and counts the changes to Envoy's
 // endpoints.
-func recoverySetup(r faults.RegistrationRecovery) setup {
+func recoverySetup(r scenarios.RegistrationRecovery) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
@@ -168,7 +168,7 @@ func baselineRenewals(n int) setup {
 
 func renewalTrial(n int, api *localfleet.API, server *localfleet.Process) trial {
 	return func(ctx context.Context) (time.Duration, error) {
-		used, took, err := faults.Renewals{
+		used, took, err := scenarios.Renewals{
 			Service:  "renewed",
 			Programs: n,
 			Requests: n / 2,
@@ -193,14 +193,14 @@ func unauthorizedSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) 
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
-		before, err := faults.HeapBytes(ctx, debug)
+		before, err := scenarios.HeapBytes(ctx, debug)
 		if err != nil {
 			return 0, err
 		}
-		if err := faults.SendUnauthorized(ctx, f.Addresses.HTTP, 200, 500); err != nil {
+		if err := scenarios.SendUnauthorized(ctx, f.Addresses.HTTP, 200, 500); err != nil {
 			return 0, err
 		}
-		after, err := faults.HeapBytes(ctx, debug)
+		after, err := scenarios.HeapBytes(ctx, debug)
 		return encodeCount((after - before) >> 10), err
 	}, nil
 }

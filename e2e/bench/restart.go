@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -16,7 +16,7 @@ import (
 // that Envoy lost.
 func restartRows() (all []row) {
 	for _, upstreams := range []int{5, 50} {
-		for _, r := range faults.RestartCases(upstreams) {
+		for _, r := range scenarios.RestartCases(upstreams) {
 			all = append(all,
 				row{
 					name:      r.String() + " → failed",
@@ -38,13 +38,15 @@ func restartRows() (all []row) {
 	return all
 }
 
-func failedRequests(_ faults.Restart, outcome faults.RestartResult) int { return len(outcome.Failed) }
+func failedRequests(_ scenarios.Restart, outcome scenarios.RestartResult) int {
+	return len(outcome.Failed)
+}
 
-func missingEndpoints(r faults.Restart, outcome faults.RestartResult) int {
+func missingEndpoints(r scenarios.Restart, outcome scenarios.RestartResult) int {
 	return r.Upstreams - outcome.MinEndpoints
 }
 
-func serverRestartSetup(r faults.Restart, computeResult func(faults.Restart, faults.RestartResult) int) setup {
+func serverRestartSetup(r scenarios.Restart, computeResult func(scenarios.Restart, scenarios.RestartResult) int) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			outcome, err := r.Run(ctx, f)

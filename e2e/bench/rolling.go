@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -80,9 +80,9 @@ func rollingRows() []row {
 }
 
 func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10, "--no-retries")
+	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) {
-		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
+		loads := scenarios.StartLoads(ctx, 500, f.Addresses.Listener)
 		for range 3 {
 			if _, err := fleet.RollingRestart(ctx); err != nil {
 				loads.Stop()
@@ -97,13 +97,13 @@ func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error
 // `rollcall run`. A trial fails if any request fails.
 func timeRollingRestart(useRun bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		if err != nil {
 			return nil, err
 		}
 		fleet.WrapWithRollcallRun = useRun
 		return func(ctx context.Context) (time.Duration, error) {
-			loads := faults.StartLoads(ctx, 200, f.Addresses.Listener)
+			loads := scenarios.StartLoads(ctx, 200, f.Addresses.Listener)
 			since := time.Now()
 			_, err := fleet.RollingRestart(ctx)
 			took := time.Since(since)
@@ -116,7 +116,7 @@ func timeRollingRestart(useRun bool) setup {
 }
 
 // stopAndCountFailures stops the loads and returns the number of failed requests.
-func stopAndCountFailures(loads faults.Loads) (time.Duration, error) {
+func stopAndCountFailures(loads scenarios.Loads) (time.Duration, error) {
 	sent, failed := loads.Stop()
 	fmt.Fprintf(os.Stderr, "%d requests, %d failed %v\n", sent, len(failed), errors.Join(failed[:min(len(failed), 5)]...))
 	return encodeCount(len(failed)), nil
@@ -136,14 +136,14 @@ func rollingRestartWithTwoServers(ctx context.Context, f *localfleet.Fleet) (tri
 		Addresses: addrs,
 		Pool:      f.Pool,
 	})
-	certPrefix, err := faults.NewPair(ctx, f, second, 10)
+	certPrefix, err := scenarios.NewPair(ctx, f, second, 10)
 	if err != nil {
 		second.Kill()
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
 		defer second.Kill()
-		loads := faults.StartLoads(ctx, 250, f.Addresses.Listener, addrs.Listener)
+		loads := scenarios.StartLoads(ctx, 250, f.Addresses.Listener, addrs.Listener)
 		restarted := make(chan error, 1)
 		go func() {
 			old := second.Processes()[0]
@@ -170,7 +170,7 @@ func rollingRestartWithTwoServers(ctx context.Context, f *localfleet.Fleet) (tri
 // exited.
 func drainSetup(untilExit bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 3); err != nil {
 				return 0, err
@@ -185,7 +185,7 @@ func drainSetup(untilExit bool) setup {
 }
 
 func inFlightSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
+	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
 
@@ -193,7 +193,7 @@ func inFlightSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // countUpdates is set, the number of updates that Envoy receives.
 func burstSetup(countUpdates bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
+		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, n, err := fleet.StartBurst(ctx, 100)
 			if countUpdates {

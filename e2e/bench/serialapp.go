@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -66,7 +66,7 @@ func latencyRow(servers, p, maxPercent int) row {
 
 // startBoth starts the given number of EDS servers and two copies of the application, one directly and one under
 // `rollcall run`.
-func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, wrapped faults.SerialApp, err error) {
+func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, wrapped scenarios.SerialApp, err error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return direct, wrapped, err
 	}
@@ -79,12 +79,12 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, w
 			return direct, wrapped, err
 		}
 	}
-	for _, s := range []*faults.SerialApp{&direct, &wrapped} {
+	for _, s := range []*scenarios.SerialApp{&direct, &wrapped} {
 		dir, err := os.MkdirTemp(f.Dir, "program-")
 		if err != nil {
 			return direct, wrapped, err
 		}
-		if *s, err = faults.NewSerialApp(dir, "python", 0); err != nil {
+		if *s, err = scenarios.NewSerialApp(dir, "python", 0); err != nil {
 			return direct, wrapped, err
 		}
 	}
@@ -108,11 +108,11 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, w
 
 // compareLatency returns the p-th percentile of the latency under `rollcall run`, as a percentage of the same
 // percentile without it.
-func compareLatency(ctx context.Context, direct, wrapped faults.SerialApp, p int) (time.Duration, error) {
+func compareLatency(ctx context.Context, direct, wrapped scenarios.SerialApp, p int) (time.Duration, error) {
 	const requests = 1000
 	var took [2][]time.Duration
 	for range requests {
-		for i, s := range []faults.SerialApp{direct, wrapped} {
+		for i, s := range []scenarios.SerialApp{direct, wrapped} {
 			c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
@@ -143,7 +143,7 @@ func serialAppDeathRow(name string, kill func(wrapper *localfleet.Process, appPI
 				if err != nil {
 					return 0, err
 				}
-				s, err := faults.NewSerialApp(dir, uuid.NewString(), 0)
+				s, err := scenarios.NewSerialApp(dir, uuid.NewString(), 0)
 				if err != nil {
 					return 0, err
 				}

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -90,7 +90,7 @@ func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	m := s.machines[0]
 	older, newer := m.Run(engines.RunCommand), m.Run(engines.RunCommand)
 	s.awaitContainers(older, newer)
-	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 5*harness.Timeout), s.client, 200)}
+	loads := scenarios.Loads{localfleet.StartLoad(harness.ContextFor(t, 5*harness.Timeout), s.client, 200)}
 	for range 10 {
 		newest := m.Run(engines.RunCommand)
 		s.awaitContainers(older, newer, newest)
@@ -117,9 +117,9 @@ func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
 	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
 	const long = 20 * time.Second
 	agent := harness.ChildOf(t, s.agents[0].PID())
-	before := must.Get(faults.CPUTimeOfPID(agent))(t)
+	before := must.Get(scenarios.CPUTimeOfPID(agent))(t)
 	time.Sleep(long) // CPU time is measured over this period.
-	used := (must.Get(faults.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
+	used := (must.Get(scenarios.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
 	memory := harness.ResidentKB(t, agent) / 1000
 	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
 	if memory > 60 || used > 200*time.Millisecond {

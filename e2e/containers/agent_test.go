@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -96,7 +96,7 @@ func TestContainersStayInServiceWhenOtherProcessesDie(t *testing.T) {
 	a, b := s.machines[0], s.machines[1]
 	a1 := a.Run(engines.RunCommand)
 	s.awaitContainers(a1)
-	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 2*harness.Timeout), s.client, 100)}
+	loads := scenarios.Loads{localfleet.StartLoad(harness.ContextFor(t, 2*harness.Timeout), s.client, 100)}
 	b1 := b.Run(engines.RunCommand)
 	s.awaitContainers(a1, b1)
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -63,7 +63,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		s.awaitContainers(replicas...)
 	}
 	deploys("1", "up.sh")
-	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 5*harness.Timeout), s.client.WithPost(), 200)}
+	loads := scenarios.Loads{localfleet.StartLoad(harness.ContextFor(t, 5*harness.Timeout), s.client.WithPost(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
 	}

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -63,7 +63,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	must.NoError(t, m.StartOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000").Await(harness.Context(t), m.API(eds).Ready))
 	p := m.StartOn(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
-		loads  faults.Loads
+		loads  scenarios.Loads
 		slow   []*localfleet.Client
 		admins []*localfleet.Admin
 	)

@@ -15,11 +15,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -135,7 +135,7 @@ func cpuTimes(t *testing.T, commands map[string]*localfleet.Process) map[string]
 		if string(harness.ReadFile(t, fmt.Sprintf("/proc/%d/comm", pid))) == "envoy\n" {
 			name = "Envoy"
 		}
-		times[name] += must.Get(faults.CPUTimeOfPID(pid))(t)
+		times[name] += must.Get(scenarios.CPUTimeOfPID(pid))(t)
 		for _, list := range must.Get(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)))(t) {
 			for child := range strings.FieldsSeq(string(harness.ReadFile(t, list))) {
 				add(name, must.Get(strconv.Atoi(child))(t))

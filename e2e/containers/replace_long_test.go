@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -72,7 +72,7 @@ func TestLongReplaceLosesNoRequest(t *testing.T) {
 			harness.AssertContains(t, replace(0, "TAG=1"), "so one will be started", "is in service on 1 client")
 			f.awaitImages("1", 0)
 			ctx := harness.ContextFor(t, 15*harness.Timeout)
-			loads := faults.Loads{
+			loads := scenarios.Loads{
 				localfleet.StartLoad(ctx, f.client.WithPost().WithPath("/2s"), 100),
 				localfleet.StartLoad(ctx, f.client.WithPost(), 20),
 			}
@@ -145,7 +145,7 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
-	loads := faults.Loads{localfleet.StartLoad(harness.ContextFor(t, 3*harness.Timeout), f.client.WithPost(), 50)}
+	loads := scenarios.Loads{localfleet.StartLoad(harness.ContextFor(t, 3*harness.Timeout), f.client.WithPost(), 50)}
 	loop := strings.ReplaceAll(docs.CodeBlockWith(t, docs.ContainersPage, "sh", "ssh "), "10.0.0.8", fleetMachine)
 	script := `ssh() { shift 2; "$@" && export ROLLCALL_SETTLE=1s; }` + "\n" + f.Renames.Replace(loop)
 	must.NoError(t, os.WriteFile(filepath.Join(f.Home, "update.sh"), []byte(script), 0o600))

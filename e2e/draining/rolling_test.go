@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 func TestARollingRestartLosesNoRequest(t *testing.T) {
@@ -16,7 +16,7 @@ func TestARollingRestartLosesNoRequest(t *testing.T) {
 		t.Run(api, func(t *testing.T) {
 			harness.Parallel(t)
 			f := harness.NewFaultFleet(t, api, 5)
-			loads := faults.StartLoads(harness.ContextFor(t, 3*time.Minute), 500, f.Addresses.Listener)
+			loads := scenarios.StartLoads(harness.ContextFor(t, 3*time.Minute), 500, f.Addresses.Listener)
 			for range 3 {
 				gone, err := f.RollingRestart(harness.ContextFor(t, 2*harness.Timeout))
 				harness.AssertMaxDuration(t, "SIGTERM → gone", 10*time.Second, must.Get(gone, err)(t))
@@ -29,9 +29,9 @@ func TestARollingRestartLosesNoRequest(t *testing.T) {
 func TestARollingRestartBesideARestartedEDSServerLosesNoRequest(t *testing.T) {
 	harness.Parallel(t)
 	first, second := harness.New(t), harness.New(t)
-	p, err := faults.NewPair(harness.Context(t), first.Local, second.Local, 4)
+	p, err := scenarios.NewPair(harness.Context(t), first.Local, second.Local, 4)
 	must.NoError(t, err)
-	loads := faults.StartLoads(harness.ContextFor(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
+	loads := scenarios.StartLoads(harness.ContextFor(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
 	restarted := make(chan error, 1)
 	go func() {
 		old := second.Processes()[0]
@@ -84,9 +84,9 @@ func TestUpstreamsThatStartTogetherAllGetRequests(t *testing.T) {
 func TestADrainWhoseEDSServerIsKilledLosesNoRequest(t *testing.T) {
 	harness.Parallel(t)
 	first, second := harness.New(t), harness.New(t)
-	p, err := faults.NewPair(harness.Context(t), first.Local, second.Local, 4)
+	p, err := scenarios.NewPair(harness.Context(t), first.Local, second.Local, 4)
 	must.NoError(t, err)
-	loads := faults.StartLoads(harness.ContextFor(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
+	loads := scenarios.StartLoads(harness.ContextFor(t, 3*time.Minute), 200, first.Addresses.Listener, second.Addresses.Listener)
 	harness.AwaitAnswers(t, 100, loads...)
 	leaving := p.Upstreams[0]
 	must.NoError(t, leaving.Signal(syscall.SIGTERM))

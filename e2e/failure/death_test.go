@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 func TestAKilledUpstreamGetsNoMoreRequests(t *testing.T) {
@@ -43,7 +43,7 @@ func TestProvenDeathsPassTheGuard(t *testing.T) {
 func TestRetriesHideKills(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
-	f, err := faults.NewFleet(harness.Context(t), h.Local, "grpc", 5)
+	f, err := scenarios.NewFleet(harness.Context(t), h.Local, "grpc", 5)
 	must.NoError(t, err)
 	load := h.StartLoad()
 	for range 10 {

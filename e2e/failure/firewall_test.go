@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 // A firewall rejects an EDS server's TCP connections to the upstreams. Gossip over UDP passes, so
@@ -19,7 +19,7 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 	}{{"tcp reset", 3}, {"icmp port-unreachable", 10}} {
 		t.Run(tt.with, func(t *testing.T) {
 			harness.Parallel(t) // with each other
-			m := harness.NewFaultMachines(t, faults.Options{}, tt.upstreams)
+			m := harness.NewFaultMachines(t, scenarios.Options{}, tt.upstreams)
 			ctx := harness.ContextFor(t, 2*harness.Timeout)
 			must.NoError(t, m.Reject(ctx, tt.with))
 			harness.AssertKeepsEndpoints(t, m, 5*time.Second)
@@ -43,7 +43,7 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 func TestAFirewallThatDropsTakesNoEndpointOut(t *testing.T) {
 	harness.Parallel(t)
 	const upstreams = 3
-	m := harness.NewFaultMachines(t, faults.Options{}, upstreams)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, upstreams)
 	ctx := harness.ContextFor(t, 2*harness.Timeout)
 	must.NoError(t, m.Drop(ctx))
 	must.NoError(t, m.AwaitGuarded(ctx, upstreams))
@@ -60,7 +60,7 @@ func TestAFirewallThatRejectsAllByDefaultTakesNoEndpointOut(t *testing.T) {
 	for family, ipv6 := range map[string]bool{"IPv4": false, "IPv6": true} {
 		t.Run(family, func(t *testing.T) {
 			harness.Parallel(t)
-			m := harness.NewFaultMachines(t, faults.Options{IPv6: ipv6, Mixed: true, SpareHosts: 1}, upstreams)
+			m := harness.NewFaultMachines(t, scenarios.Options{IPv6: ipv6, Mixed: true, SpareHosts: 1}, upstreams)
 			ctx := harness.ContextFor(t, 5*harness.Timeout)
 			must.NoError(t, m.StartServer(ctx, upstreams+1))
 			for _, apart := range [][]int{{1}, {2}, {3}, {1, 2, 3, 4}, {1, 2, 3, 4, 5, 6}} {

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 func TestSilentHostIsRemovedAndRestored(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 10)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 10)
 	var outs, backs []time.Duration
 	for i := range 10 {
 		out, back, err := m.DisconnectAndReconnect(harness.Context(t), 1+i)
@@ -32,7 +32,7 @@ func TestSilentHostIsRemovedAndRestored(t *testing.T) {
 
 func TestUnreachableMajorityStaysInService(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 10)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 10)
 	silent := []int{1, 2, 3, 4, 5, 6}
 	ctx := harness.ContextFor(t, 2*harness.Timeout)
 	must.NoError(t, m.Cut(ctx, true, silent...))
@@ -45,7 +45,7 @@ func TestUnreachableMajorityStaysInService(t *testing.T) {
 
 func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 10)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 10)
 	ctx := harness.ContextFor(t, 2*harness.Timeout)
 	must.NoError(t, m.Cut(ctx, true, 0))
 	harness.AssertKeepsEndpoints(t, m, 10*time.Second)
@@ -58,7 +58,7 @@ func TestPartitionedServerKeepsAllEndpoints(t *testing.T) {
 
 func TestLossyNetworkRemovesNoEndpoint(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 20)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 20)
 	ctx := harness.ContextFor(t, 2*harness.Timeout)
 	must.NoError(t, m.SetPacketLoss(ctx, 20))
 	harness.AssertKeepsEndpoints(t, m, 20*time.Second)
@@ -68,7 +68,7 @@ func TestLossyNetworkRemovesNoEndpoint(t *testing.T) {
 
 func TestSuspendedServerKeepsAllEndpoints(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 10)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 10)
 	must.NoError(t, m.EDS.Signal(syscall.SIGSTOP))
 	harness.AssertKeepsEndpoints(t, m, 5*time.Second)
 	must.NoError(t, m.EDS.Signal(syscall.SIGCONT))

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 // One EDS server cannot reach 4 of 10 hosts, which all other members reach. It gets neither probe
@@ -14,7 +14,7 @@ import (
 // are alive.
 func TestEndpointsThatOthersReachStayInService(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.NewFaultMachines(t, faults.Options{}, 10)
+	m := harness.NewFaultMachines(t, scenarios.Options{}, 10)
 	apart := []int{1, 2, 3, 4}
 	ctx := harness.ContextFor(t, 3*harness.Timeout)
 	must.NoError(t, m.Net.Partition(ctx, 0, apart...))

@@ -14,15 +14,15 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
 	harness.Parallel(t)
-	for _, r := range faults.RestartCases(5) {
+	for _, r := range scenarios.RestartCases(5) {
 		t.Run(r.String(), func(t *testing.T) { restartsAll(t, r) })
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -58,7 +58,7 @@ func (h *Fleet) RunPythonApp() *localfleet.Upstream {
 // AddUnregisteredApp starts an HTTP server that does not register itself.
 func (h *Fleet) AddUnregisteredApp() *localfleet.Upstream {
 	h.T.Helper()
-	app, err := faults.StartProgram(Context(h.T), h.Local, FreePort(h.T))
+	app, err := scenarios.StartProgram(Context(h.T), h.Local, FreePort(h.T))
 	if app != nil {
 		h.T.Cleanup(app.Kill)
 	}

@@ -4,24 +4,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // NewFaultFleet starts an EDS server, n upstreams and an Envoy without retries, for the faults that the tests share
 // with the benchmarks.
-func NewFaultFleet(t *testing.T, api string, n int) *faults.Fleet {
+func NewFaultFleet(t *testing.T, api string, n int) *scenarios.Fleet {
 	t.Helper()
-	return must.Get(faults.NewFleet(Context(t), New(t).Local, api, n, "--no-retries"))(t)
+	return must.Get(scenarios.NewFleet(Context(t), New(t).Local, api, n, "--no-retries"))(t)
 }
 
 // NewFaultMachines is like [NewFaultFleet], but gives each upstream its own network namespace.
-func NewFaultMachines(t *testing.T, opts faults.Options, n int) *faults.Machines {
+func NewFaultMachines(t *testing.T, opts scenarios.Options, n int) *scenarios.Machines {
 	t.Helper()
 	prereq.NetworkNamespaces(t)
 	opts.Binary, opts.Envoy, opts.Dir = Binary, EnvoyPath, t.TempDir()
-	m, err := faults.NewMachines(Context(t), opts, n)
+	m, err := scenarios.NewMachines(Context(t), opts, n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func NewFaultMachines(t *testing.T, opts faults.Options, n int) *faults.Machines
 }
 
 // AssertKeepsEndpoints fails the test if Envoy loses an endpoint within d.
-func AssertKeepsEndpoints(t *testing.T, m *faults.Machines, d time.Duration) {
+func AssertKeepsEndpoints(t *testing.T, m *scenarios.Machines, d time.Duration) {
 	t.Helper()
 	lost, err := m.WatchLosses(ContextFor(t, d+Timeout), d)
 	if must.Get(lost, err)(t) > 0 {
@@ -46,7 +46,7 @@ func AssertKeepsEndpoints(t *testing.T, m *faults.Machines, d time.Duration) {
 }
 
 // AssertNoneLost stops the loads and fails the test unless every request was answered.
-func AssertNoneLost(t *testing.T, loads faults.Loads) {
+func AssertNoneLost(t *testing.T, loads scenarios.Loads) {
 	t.Helper()
 	Eventually(t, loads.CheckEnough)
 	made, failed := loads.Stop()

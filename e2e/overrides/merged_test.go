@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -40,7 +40,7 @@ func TestMergedAddressIsOutWhileItsEndpointDrainsOrItsPortIsClosed(t *testing.T)
 	h.AwaitUpstreams(kept)
 
 	for _, gone := range []*localfleet.Upstream{stopped, killed, registered} {
-		successor := must.Get(faults.StartProgram(harness.Context(t), h.Local, gone.Port))(t)
+		successor := must.Get(scenarios.StartProgram(harness.Context(t), h.Local, gone.Port))(t)
 		t.Cleanup(successor.Kill)
 		h.AwaitUpstreams(kept, successor)
 		successor.Kill()

@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // registering is a fleet of n programs that register themselves by requests, behind an Envoy that hides no failure.
-func registering(t *testing.T, by string, n int) *faults.Fleet {
+func registering(t *testing.T, by string, n int) *scenarios.Fleet {
 	t.Helper()
 	f := harness.NewFaultFleet(t, "grpc", 0)
 	f.SelfRegistration = by
@@ -32,11 +32,11 @@ func registering(t *testing.T, by string, n int) *faults.Fleet {
 func TestProgramIsServedAsSoonAsItRegisters(t *testing.T) {
 	harness.Alone(t)
 	f := harness.NewFaultFleet(t, "grpc", 2)
-	u := must.Get(faults.StartProgram(harness.Context(t), f.Fleet, harness.FreePort(t)))(t)
+	u := must.Get(scenarios.StartProgram(harness.Context(t), f.Fleet, harness.FreePort(t)))(t)
 	t.Cleanup(u.Kill)
 	var took []time.Duration
 	for range 15 {
-		d, err := faults.MeasureRegistration(harness.Context(t), f.Fleet, u)
+		d, err := scenarios.MeasureRegistration(harness.Context(t), f.Fleet, u)
 		took = append(took, must.Get(d, err)(t))
 	}
 	slices.Sort(took)
@@ -51,9 +51,9 @@ func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
 		pair bool // there is another EDS server
 		most time.Duration
 	}{
-		"held":                          {faults.Held, false, 10 * 50 * time.Millisecond},
-		"renewed":                       {faults.Renewed, false, 10 * (interval + 50*time.Millisecond)},
-		"renewed, with two EDS servers": {faults.Renewed, true, 10 * (interval + 50*time.Millisecond)},
+		"held":                          {scenarios.Held, false, 10 * 50 * time.Millisecond},
+		"renewed":                       {scenarios.Renewed, false, 10 * (interval + 50*time.Millisecond)},
+		"renewed, with two EDS servers": {scenarios.Renewed, true, 10 * (interval + 50*time.Millisecond)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
@@ -76,11 +76,11 @@ func TestProgramThatRegisteredItselfGetsNoRequestAfterItsDeath(t *testing.T) {
 
 func TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest(t *testing.T) {
 	harness.Parallel(t)
-	for _, by := range []string{faults.Held, faults.Renewed} {
+	for _, by := range []string{scenarios.Held, scenarios.Renewed} {
 		t.Run(by, func(t *testing.T) {
 			harness.Parallel(t)
 			f := registering(t, by, 5)
-			loads := faults.StartLoads(harness.ContextFor(t, 3*time.Minute), 500, f.Addresses.Listener)
+			loads := scenarios.StartLoads(harness.ContextFor(t, 3*time.Minute), 500, f.Addresses.Listener)
 			gone, err := f.RollingRestart(harness.ContextFor(t, 2*harness.Timeout))
 			harness.AssertMaxDuration(t, "SIGTERM → gone", 10*time.Second, must.Get(gone, err)(t))
 			harness.AssertNoneLost(t, loads)
@@ -90,7 +90,7 @@ func TestRollingRestartOfProgramsThatRegisterThemselvesLosesNoRequest(t *testing
 
 func TestRestartOfAnEDSServerLosesNoProgramThatRegisteredItself(t *testing.T) {
 	harness.Parallel(t)
-	for name, r := range map[string]faults.RegistrationRecovery{
+	for name, r := range map[string]scenarios.RegistrationRecovery{
 		"with its disk":                          {},
 		"without its disk beside another server": {LoseData: true, Pair: true},
 		"without its disk alone":                 {LoseData: true, ReregisterAfter: 12 * time.Second},
@@ -111,7 +111,7 @@ func TestRenewalsTakeLittleProcessorTime(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	eds := h.AddEDS("--http-rate", "0")
-	used, took, err := faults.Renewals{Service: h.Service, Programs: 500, Requests: 2000, Rate: 1_000_000}.Run(harness.ContextFor(t, 3*harness.Timeout), h.API, eds)
+	used, took, err := scenarios.Renewals{Service: h.Service, Programs: 500, Requests: 2000, Rate: 1_000_000}.Run(harness.ContextFor(t, 3*harness.Timeout), h.API, eds)
 	must.NoError(t, err)
 	t.Logf("2000 renewals: %s of processor time in %s", used, took)
 	if most := 10 * 12 * time.Second / 20; used > most {
@@ -145,10 +145,10 @@ func TestUnauthenticatedRegistrationsDoNotGrowTheServersMemory(t *testing.T) {
 			}
 			must.Get(h.StartEDS(args...))(t)
 			h.Eventually("the server runs", h.API.Ready)
-			must.NoError(t, faults.SendUnauthorized(harness.Context(t), h.Addresses.HTTP, 200, 5)) // what is made once
-			before := must.Get(faults.HeapBytes(harness.Context(t), debug))(t)
-			must.NoError(t, faults.SendUnauthorized(harness.ContextFor(t, 2*harness.Timeout), h.Addresses.HTTP, 200, 100))
-			after := must.Get(faults.HeapBytes(harness.Context(t), debug))(t)
+			must.NoError(t, scenarios.SendUnauthorized(harness.Context(t), h.Addresses.HTTP, 200, 5)) // what is made once
+			before := must.Get(scenarios.HeapBytes(harness.Context(t), debug))(t)
+			must.NoError(t, scenarios.SendUnauthorized(harness.ContextFor(t, 2*harness.Timeout), h.Addresses.HTTP, 200, 100))
+			after := must.Get(scenarios.HeapBytes(harness.Context(t), debug))(t)
 			t.Logf("the heap went from %d to %d KB", before>>10, after>>10)
 			if after > before+2<<20 {
 				t.Errorf("strangers have left %d KB", (after-before)>>10)

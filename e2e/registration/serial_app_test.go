@@ -11,19 +11,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func singleApp(h *harness.Fleet, pause float64) faults.SerialApp {
+func singleApp(h *harness.Fleet, pause float64) scenarios.SerialApp {
 	h.T.Helper()
-	return must.Get(faults.NewSerialApp(h.T.TempDir(), "python", pause))(h.T)
+	return must.Get(scenarios.NewSerialApp(h.T.TempDir(), "python", pause))(h.T)
 }
 
 // runUnderRollcall runs it with `rollcall run`.
-func runUnderRollcall(h *harness.Fleet, s faults.SerialApp, flags ...string) *localfleet.Process {
+func runUnderRollcall(h *harness.Fleet, s scenarios.SerialApp, flags ...string) *localfleet.Process {
 	h.T.Helper()
 	p := must.Get(s.Run(h.Local, flags...))(h.T)
 	h.T.Cleanup(func() {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -22,7 +22,7 @@ import (
 func TestProcessOutsideTheAllowedCIDRCannotJoinEvenWithTheKey(t *testing.T) {
 	harness.Parallel(t)
 	s := newSecrets(t)
-	m := harness.NewFaultMachines(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
+	m := harness.NewFaultMachines(t, scenarios.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
 	must.NoError(t, m.StartUpstream(3, "--join", m.Net.Addr(1)+":7946"))
 	harness.Eventually(t, func(ctx context.Context) error {

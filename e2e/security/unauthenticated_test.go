@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 )
 
 // beginning is the start of an encrypted message with its length. memberlist 0.7.0 reads the whole
@@ -24,7 +24,7 @@ func beginning(fleet string, size int) []byte {
 func TestUnauthenticatedGossipConnectionsCostLittleAndBlockNoMember(t *testing.T) {
 	harness.Parallel(t)
 	s := newSecrets(t)
-	m := harness.NewFaultMachines(t, faults.Options{MemberFlags: s.member(), SpareHosts: 2}, 2)
+	m := harness.NewFaultMachines(t, scenarios.Options{MemberFlags: s.member(), SpareHosts: 2}, 2)
 	const stranger, newcomer = 3, 4
 	const rss = "process_resident_memory_bytes"
 	before := must.Get(harness.Metric(harness.Context(t), m.API, rss))(t)

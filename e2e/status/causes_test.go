@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -25,7 +25,7 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 	const blocked, edge = 1, 3 // The hosts on either side of the firewall.
 	defaults := localfleet.DefaultAddresses()
 	_, xdsPort, _ := net.SplitHostPort(defaults.XDS)
-	m := harness.NewFaultMachines(t, faults.Options{SpareHosts: 1, ServerFlags: []string{"--xds", "0.0.0.0:" + xdsPort}}, 2)
+	m := harness.NewFaultMachines(t, scenarios.Options{SpareHosts: 1, ServerFlags: []string{"--xds", "0.0.0.0:" + xdsPort}}, 2)
 	ctx := harness.ContextFor(t, 5*harness.Timeout)
 	must.NoError(t, m.StartUpstream(blocked, "-p", "8081", "--gossip", m.Net.Addr(blocked)+":7947"))
 	must.Get(m.AwaitEndpointCount(ctx, 3))(t)

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -27,7 +27,7 @@ func TestServersOfTwoVersionsAgreeAfterConflictingWrites(t *testing.T) {
 		for _, port := range []*int{&deleted, &updated, &moved, &reloaded, &drained, &contested} {
 			*port = f.AddUnregisteredApp().Port
 		}
-		path := func(port int) string { return faults.RegistrationPath(f.Service, localfleet.LoopbackAddr(port)) }
+		path := func(port int) string { return scenarios.RegistrationPath(f.Service, localfleet.LoopbackAddr(port)) }
 		put := func(server, port int, body string) { f.RequestAt(f.APIs[server], http.MethodPut, path(port), body) }
 		deregister := func(server, port int, body string) {
 			must.Get(f.APIs[server].Expect(harness.Context(t), http.StatusNoContent, http.MethodDelete, path(port), body))(t)

@@ -6,9 +6,9 @@ import (
 	"net/http"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -16,7 +16,7 @@ import (
 func registerByHTTP(f *mixed.Fleet, api *localfleet.API) mixed.Endpoint {
 	f.T.Helper()
 	app := f.AddUnregisteredApp()
-	path := faults.RegistrationPath(f.Service, localfleet.LoopbackAddr(app.Port))
+	path := scenarios.RegistrationPath(f.Service, localfleet.LoopbackAddr(app.Port))
 	f.RequestAt(api, http.MethodPut, path, "")
 	return mixed.Endpoint{Upstream: app, Deregister: func() {
 		var result client.Deregistration

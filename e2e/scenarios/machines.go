@@ -1,7 +1,7 @@
-// Package faults injects faults into a fleet of real processes, on loopback or in network namespaces, and reports their
+// Package scenarios injects faults into a fleet of real processes, on loopback or in network namespaces, and reports their
 // effect on Envoy. The end-to-end tests inject each fault a few times, and the benchmarks repeat it many times to
 // measure it.
-package faults
+package scenarios
 
 import (
 	"context"
