@@ -17,17 +17,17 @@ from .run import Run
 YEARS_AHEAD = 30
 
 
-def check(run: Run, recorded: Path) -> None:
+def check(run: Run, release: str, recorded: Path) -> None:
     stopped = json.loads((recorded / "manifest.json").read_text())["stopped"]
     future = stopped + YEARS_AHEAD * 365 * DAY
-    copy = run.folder / f"{recorded.name}-future"
+    copy = run.folder / f"{release}-future"
     prepare(run, recorded, copy, future)
     earliest_year = time.gmtime(future - 2 * DAY).tm_year
     for file in sorted(f for f in copy.rglob("*") if f.is_file()):
         content = file.read_bytes()
         stale = [f"a date in {year}" for year in years(file, content) if year < earliest_year]
         stale += [f"the Unix time {value}" for value in unix_times(content, stopped)]
-        name = f"{recorded.name}/{file.relative_to(copy)}"
+        name = f"{release}/{file.relative_to(copy)}"
         run.holds(not stale, f"expiry: {name} keeps {', '.join(stale[:3])} when it is moved: extend kept/prepare.py")
 
 

@@ -12,11 +12,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from .run import HERE, Run, last
+from .run import Run, last
 
-RELEASES = HERE / "releases"
-# The times in a compressed archive cannot be moved, so a backup is kept next to its release instead of inside it.
-BACKUP_SUFFIX = "-backup.tar.gz"
 DIRECTORY_PLACEHOLDER = "@FLEET@"
 DAY = 24 * 60 * 60
 TOKEN_PREFIX = "rollcall_join_"
@@ -43,7 +40,7 @@ def prepare(run: Run, recorded: Path, copy: Path, stopped: int) -> Any:
 
     redate = subprocess.run([run.bin / "redate", copy, str(seconds)], capture_output=True, text=True)
     if redate.returncode != 0:
-        raise ValueError(f"the certificates of {recorded.name} cannot be moved in time: {last(redate.stderr)}")
+        raise ValueError(f"the certificates of {copy.name} cannot be moved in time: {last(redate.stderr)}")
 
     moved = json.loads((copy / "manifest.json").read_text())
     ca = (copy / "machines" / "eds-1" / "ca.pem").read_text()
