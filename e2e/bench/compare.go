@@ -12,6 +12,8 @@ import (
 	"slices"
 	"text/tabwriter"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 )
 
 // rounds is the number of trials per build in a comparison.
@@ -123,26 +125,26 @@ func buildCommit(ctx context.Context, commit, dir string) (string, error) {
 	if err := os.Mkdir(tree, 0o700); err != nil {
 		return "", err
 	}
-	if err := runCommand(ctx, "", "git", "archive", "--output", archive, commit); err != nil {
+	if err := runCommand(ctx, "git", "archive", "--output", archive, commit); err != nil {
 		return "", err
 	}
-	if err := runCommand(ctx, "", "tar", "-xf", archive, "-C", tree); err != nil {
+	if err := runCommand(ctx, "tar", "-xf", archive, "-C", tree); err != nil {
 		return "", err
 	}
 	return buildTree(ctx, tree)
 }
 
-// buildTree builds a source tree with its own Makefile and returns the path of rollcall.
+// buildTree builds a source tree with its own Makefile and returns the path of rollcall. The working tree gets the same
+// toolchain as the base, so that the comparison does not measure a difference between Go versions.
 func buildTree(ctx context.Context, tree string) (string, error) {
-	if err := runCommand(ctx, tree, "make", "build"); err != nil {
-		return "", err
+	if out, err := binaries.WithReleaseToolchain(ctx, "make", "-C", tree, "build").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make build in %s: %w\n%s", tree, err, out)
 	}
 	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))
 }
 
-func runCommand(ctx context.Context, dir, name string, args ...string) error {
+func runCommand(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s %s: %w\n%s", name, cmp.Or(args...), err, out)
 	}
