@@ -14,9 +14,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
+// fromEachRelease runs a test for each of [harness.UpgradedReleases].
+func fromEachRelease(t *testing.T, test func(t *testing.T, version string)) {
+	for _, version := range harness.UpgradedReleases() {
+		t.Run("from "+version, func(t *testing.T) {
+			harness.Parallel(t)
+			test(t, version)
+		})
+	}
+}
+
 func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 	harness.Parallel(t)
-	oldDeb := releaseDeb(t, "0.3.0")
+	fromEachRelease(t, upgradeEditedInstallation)
+}
+
+func upgradeEditedInstallation(t *testing.T, version string) {
+	oldDeb := releaseDeb(t, version)
 	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	m, sh := bootEmptyMachine(t)
 	copyPackages(t, m, "/root")
@@ -55,10 +69,14 @@ func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 }
 
 // TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
-// 0.3.0. Each has an EDS server, an Envoy, a container and an application under rollcall run.
+// an earlier release. Each has an EDS server, an Envoy, a container and an application under rollcall run.
 func TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
 	harness.Parallel(t)
-	oldDeb := releaseDeb(t, "0.3.0")
+	fromEachRelease(t, upgradeAndDowngradeLoadedFleet)
+}
+
+func upgradeAndDowngradeLoadedFleet(t *testing.T, version string) {
+	oldDeb := releaseDeb(t, version)
 	first, second := rentTwoMachines(t)
 	machines := []*rentedMachine{first, second}
 
@@ -77,15 +95,19 @@ systemctl enable --quiet --now rollcall-eds rollcall-agent rollcall-envoy rollca
 docker run -d -p %[1]s::8080 -l rollcall.service=shop -l rollcall.health=/ my/shop`, m.host))
 	}
 	second.awaitSuccess("rollcall route set shop.example.org shop --wait")
-	first.sh("rollcall set shop --request-timeout 2m --wait; rollcall merge legacy 10.0.0.9:80 --reason 'not migrated'; rollcall invite")
+	first.sh("rollcall merge legacy 10.0.0.9:80 --reason 'not migrated'; rollcall invite")
 
 	// The containers' endpoints are registrations, which keep their UUIDs.
-	const records = `rollcall export --server $HOST
+	records := `rollcall export --server $HOST
 rollcall audit --server $HOST -o json | grep -c '"legacy"'
 rollcall machines --server $HOST -o json | grep '"name"' | sort
 rollcall hosts shop --server $HOST -o json | python3 -c 'import json, sys
 print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] if "registered" in h])'
-[ $HOST != 10.0.0.5 ] || rollcall invitations --server $HOST -o json | grep '"id"'`
+`
+	if version != "0.2.0" { // That release has no service settings, and cannot list invitations.
+		first.sh("rollcall set shop --request-timeout 2m --wait")
+		records += `[ $HOST != 10.0.0.5 ] || rollcall invitations --server $HOST -o json | grep '"id"'`
+	}
 	recordsOf := func(m *rentedMachine) string { return m.sh("HOST=" + m.host + "\n" + records) }
 	stored := make(map[*rentedMachine]string)
 	awaitHealth := func() {
@@ -126,10 +148,15 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 		m.sh("systemctl restart rollcall-agent; rollcall rolling-restart rollcall@shop")
 		assertNothingLost()
 	}
+	canReload := harness.CompareVersions(version, "0.5.0") >= 0
 	for _, m := range machines {
-		assertNoFailures[m]()
-		m.sh("systemctl restart rollcall-envoy")
-		moveCallersTo(m)
+		if canReload {
+			m.sh("systemctl reload rollcall-envoy")
+		} else {
+			assertNoFailures[m]()
+			m.sh("systemctl restart rollcall-envoy")
+			moveCallersTo(m)
+		}
 		assertNothingLost()
 	}
 
