@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .fleet import Fleet
+from .mixed_sites import DISMISSED
 
 Records = dict[str, dict[str, Any]]  # Entries by kind, and then by a key that identifies the entry.
 
@@ -28,9 +29,10 @@ def records(fleet: Fleet) -> Records:
         "routes": by((without(route, "since", "clients") for route in routes), "host", "prefix"),
         "registrations": {
             f"{name} {host['id']}": registration(host)
-            for name in REGISTERED
+            for name in [*REGISTERED, DISMISSED]
             for host in services.get(name, {}).get("hosts", [])
         },
+        "settings": {name: fleet.get(f"/settings/{name}") for name in services.keys() & {"mail", DISMISSED}},
         "Consul services": json.loads(fleet.ask_plain("consul", "GET", "/v1/agent/services")[2]),
         "Consul checks": {key: without(check, "Status", "Output") for key, check in checks.items()},
     }
@@ -46,7 +48,7 @@ def without(entry: Mapping[str, Any], *fields: str) -> dict[str, Any]:
 
 def registration(host: Mapping[str, Any]) -> dict[str, Any]:
     """Returns what was registered. The state and the time of the last renewal are those of the running server."""
-    stored = without(host, "state", "cause", "since", "liveness", "load", "acked", "registered")
+    stored = without(host, "state", "cause", "cause_code", "since", "liveness", "load", "acked", "registered")
     return {**stored, "registered": {"by": host.get("registered", {}).get("by")}}
 
 
