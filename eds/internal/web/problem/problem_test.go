@@ -10,8 +10,10 @@ func TestProblemIsWrittenAsADocument(t *testing.T) {
 	for status, retry := range map[int]string{400: "", 429: "1", 503: "1"} {
 		w := httptest.NewRecorder()
 		Errorf(status, "weight is %d & <too large>\xff", 7).Write(w)
-		const want = `,"detail":"weight is 7 & <too large>\ufffd"}` + "\n" // what is no UTF-8 is replaced
-		if got := w.Body.String(); w.Code != status || w.Header().Get("Content-Type") != contentType || w.Header().Get("Retry-After") != retry || !strings.HasSuffix(got, want) {
+		// Invalid UTF-8 is replaced with U+FFFD, which Go 1.26 escapes and Go 1.27 does not.
+		const want = `,"detail":"weight is 7 & <too large>\ufffd"}` + "\n"
+		got := strings.ReplaceAll(w.Body.String(), "\ufffd", `\ufffd`)
+		if w.Code != status || w.Header().Get("Content-Type") != contentType || w.Header().Get("Retry-After") != retry || !strings.HasSuffix(got, want) {
 			t.Errorf("%d: %d %v %s", status, w.Code, w.Header(), got)
 		}
 	}
