@@ -10,13 +10,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
@@ -75,8 +75,7 @@ func newGRPCEnv() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "export GRPC_XDS_BOOTSTRAP='%s'\n",
-				strings.ReplaceAll(file, "'", `'\''`))
+			_, err = fmt.Fprintf(c.OutOrStdout(), "export GRPC_XDS_BOOTSTRAP=%s\n", shellword.QuoteAlways(file))
 			return err
 		},
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 )
 
 // isPackagedStateDir reports whether dir belongs to a packaged unit. No other directory is ever offered for deletion,
@@ -46,5 +47,5 @@ func printUndoOfStateDirs(out io.Writer, p plan, m machine) {
 
 // quotePath returns path as one word of a shell, on one line.
 func quotePath(path string) string {
-	return "'" + strings.ReplaceAll(client.Printable(path), "'", `'\''`) + "'"
+	return shellword.QuoteAlways(client.Printable(path))
 }

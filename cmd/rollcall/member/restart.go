@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
@@ -67,7 +68,7 @@ func restartEach(ctx context.Context, out io.Writer, units []string) error {
 		if err := systemd.Restart(ctx, unit); err != nil {
 			fmt.Fprintln(out, "failed")
 			return fmt.Errorf("%s: %w\nNot restarted: %s\nTo continue: rollcall rolling-restart %s",
-				unit, err, joinOrNone(units[i+1:]), shellQuote(units[i:]))
+				unit, err, joinOrNone(units[i+1:]), quoteUnits(units[i:]))
 		}
 		fmt.Fprintln(out, "started after", time.Since(start).Round(10*time.Millisecond))
 	}
@@ -81,5 +82,11 @@ func joinOrNone(units []string) string {
 	return strings.Join(units, " ")
 }
 
-// shellQuote quotes unit names for a shell, because they may contain backslashes.
-func shellQuote(units []string) string { return "'" + strings.Join(units, "' '") + "'" }
+// quoteUnits quotes unit names for a shell, because they may contain backslashes.
+func quoteUnits(units []string) string {
+	quoted := make([]string, len(units))
+	for i, unit := range units {
+		quoted[i] = shellword.QuoteAlways(unit)
+	}
+	return strings.Join(quoted, " ")
+}

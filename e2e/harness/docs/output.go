@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -87,7 +88,7 @@ func (p Output) Await(t *testing.T, home string) {
 	ctx := harness.Context(t)
 	var mismatch error
 	err := localfleet.Eventually(ctx, func(context.Context) error {
-		process := harness.Terminal(t, home, `sh -c '`+strings.ReplaceAll(p.Command, `'`, `'\''`)+`'`)
+		process := harness.Terminal(t, home, "sh -c "+shellword.Quote(p.Command))
 		defer os.Remove(process.LogFile) // A failure reports the last attempt only.
 		if _ = process.Wait(ctx); ctx.Err() != nil && mismatch != nil {
 			return mismatch // The output of an attempt that was cut short would hide the real difference.

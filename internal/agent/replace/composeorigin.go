@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
@@ -279,7 +280,7 @@ func (s composeSelection) prefix(needed map[string]string) string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		if variables[name] != "" {
-			text.WriteString(name + "=" + shellWords([]string{variables[name]}) + " ")
+			text.WriteString(name + "=" + shellword.Quote(variables[name]) + " ")
 		}
 	}
 	return text.String()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -45,7 +46,7 @@ func (d droppedRoutes) describe() string {
 	var names, commands, added []string
 	for _, route := range slices.SortedFunc(maps.Keys(d), fleet.Route.Compare) {
 		names = append(names, route.String())
-		commands = append(commands, "rollcall route set "+shellWords([]string{route.String(), d[route].service}))
+		commands = append(commands, "rollcall route set "+shellword.Join([]string{route.String(), d[route].service}))
 		for _, other := range d[route].added {
 			added = append(added, other.String())
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 )
 
 // checkReportedEnvoys reports the Envoys that keep exiting or cannot accept connections. An Envoy's figures cover all
@@ -21,7 +22,7 @@ func (s *statusBuilder) checkReportedEnvoys(envoys []client.ReportedEnvoy) {
 			Since: e.ProblemSince,
 			Text: fmt.Sprintf("Envoy %s (%s, listener %s) %s",
 				ledger.ShortLabel(ledger.Label(e.Node, e.Machine)), e.Address, e.Listener, e.Problem),
-			Command: "rollcall clients --node " + finding.QuoteWord(e.Node),
+			Command: "rollcall clients --node " + shellword.Quote(e.Node),
 		}))
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 )
 
 // roundDuration rounds d to a precision that is useful to a human reader.
@@ -22,11 +24,10 @@ func roundDuration(d time.Duration) time.Duration {
 // names are untrusted. A name that needs quotes also gets "--" in front, so that it cannot be read as a flag. No flag
 // can follow it then.
 func shellQuote(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-	if !strings.HasPrefix(name, "-") && strings.Trim(name, plain) == "" {
+	if !strings.HasPrefix(name, "-") && shellword.Quote(name) == name {
 		return name
 	}
-	return "-- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	return "-- " + shellword.QuoteAlways(name)
 }
 
 // joinFirst lists up to limit items, and counts the rest.
