@@ -36,6 +36,10 @@ test-clients: setup build envoy
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,clients -run ^TestClients -parallel 2 -timeout 15m $(ARGS)" \
 		scripts/test.sh $$(scripts/topics.sh '^func TestClients')
 
+# Compiles the libraries for Windows and macOS, and the commands with the newest supported Go.
+test-portability:
+	ARGS="$(ARGS)" scripts/test-portability.sh
+
 # Upgrades a loaded fleet from the previous release's packages, and does routine work on it. Run it before each release,
 # because it is too slow for .ci/run.
 test-release: setup build envoy
@@ -85,8 +89,9 @@ FUZZTIME ?= 5m
 fuzz:
 	scripts/fuzz.sh $(FUZZTIME)
 
+# The linters use the oldest supported Go, because their findings differ between versions.
 lint:
-	scripts/lint.sh
+	scripts/with-go.sh oldest scripts/lint.sh
 
 # Checks that Envoy, gRPC clients, memberlist and others behave as rollcall assumes. To check one of them, run for example
 # make assumptions PROGRAM=envoy ENVOY=/path/to/envoy. See assumptions/README.md.

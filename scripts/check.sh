@@ -38,7 +38,11 @@ packages=$(go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports
 pages=$(grep '\.md$' <<<"$files" || true)
 doc_tests=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
 
-lint() { scripts/as-built.sh go vet "$@" && scripts/as-built.sh "$(go tool -n staticcheck)" "$@"; }
+with_oldest_go() { scripts/with-go.sh oldest "$@"; }
+lint() {
+	with_oldest_go scripts/as-built.sh go vet "$@" &&
+		with_oldest_go scripts/as-built.sh "$(with_oldest_go go tool -n staticcheck)" "$@"
+}
 lint -tags grpcnotrace,long,clients,release $packages & # This runs alongside the tests, because neither uses all CPUs.
 linting=$! failed=0
 topics=$(scripts/topics.sh)

@@ -13,7 +13,7 @@ git ls-files -z | while IFS= read -r -d '' f; do
 	7f454c46 | cffaedfe | cefaedfe | cafebabe | 4d5a????) fail "$f is tracked and an executable binary" ;;
 	esac
 done
-unformatted=$(gofmt -l $(git ls-files '*.go'))
+unformatted=$("$(go env GOROOT)/bin/gofmt" -l $(git ls-files '*.go'))
 [ -z "$unformatted" ] || fail "gofmt wants to change: $unformatted"
 built=scripts/as-built.sh staticcheck=$(go tool -n staticcheck)
 $built go run ./internal/testutil/mixedlogic $(git ls-files '*.go') || fail "the conditions above are hard to read"

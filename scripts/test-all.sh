@@ -18,5 +18,5 @@ if [ $failed -eq 0 ]; then
 fi
 echo
 echo "test-all: these tests and packages failed:"
-grep -E $'^( *--- FAIL: |FAIL\t|panic: )' "$log" || echo "no test ran to a result; see the errors above"
+grep -E $'^( *(---|===) FAIL: |FAIL\t|panic: )' "$log" || echo "no test ran to a result; see the errors above"
 exit 1

@@ -9,7 +9,7 @@ unset ROLLCALL_TEST_ALL
 # Most of the time goes into compiling and linking, which take a quarter less CPU time when they collect garbage less
 # often.
 test_short() {
-	scripts/as-built.sh go test -short -vet=off -ldflags=-s -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' "$@"
+	scripts/as-built.sh scripts/go-test.sh -short -vet=off -ldflags=-s -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB' "$@"
 }
 
 # Topics without smoke tests are left out, because they would be linked only to run nothing, unless -run selects tests.

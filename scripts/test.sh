@@ -11,8 +11,8 @@ cd "$(dirname "$0")/.."
 export ROLLCALL_TEST_ALL=1
 
 # Many tests wait for timers and sockets, so it takes several packages at once to keep the machine busy.
-test_plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 30m ${ARGS:-} "$@"; }
-test_with_race() { go test -p 5 -race -vet=off -trimpath -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
+test_plain() { CGO_ENABLED=0 scripts/go-test.sh -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 30m ${ARGS:-} "$@"; }
+test_with_race() { scripts/go-test.sh -p 5 -race -vet=off -trimpath -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
 
 # Succeeds if a package has tests and shares state between goroutines. One-time initialisation with sync.Once and its
 # variants does not count.

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTestsAreRankedWithoutTheWaitForTheirTurn(t *testing.T) {
+	const events = `
+{"Action":"attr","Package":"p","Test":"TestQueued","Key":"waited","Value":"1m30s"}
+{"Action":"attr","Package":"p","Test":"TestQueued/serial","Key":"waited","Value":"8s"}
+{"Action":"pass","Package":"p","Test":"TestQueued/serial","Elapsed":9}
+{"Action":"pause","Package":"p","Test":"TestQueued/parallel"}
+{"Action":"attr","Package":"p","Test":"TestQueued/parallel","Key":"waited","Value":"4s"}
+{"Action":"pass","Package":"p","Test":"TestQueued/parallel","Elapsed":7}
+{"Action":"pass","Package":"p","Test":"TestQueued","Elapsed":100}
+{"Action":"fail","Package":"p","Test":"TestSlow","Elapsed":20}
+{"Action":"fail","Package":"p","Elapsed":120}
+`
+	const want = `slowest tests:
+   20.0 s  p TestSlow
+    3.0 s  p TestQueued/parallel
+    2.0 s  p TestQueued
+1 passed, 1 failed, 0 skipped
+`
+	var got strings.Builder
+	if err := run(strings.NewReader(events), &got); err != nil {
+		t.Fatal(err)
+	}
+	if got.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &got, want)
+	}
+}
