@@ -22,8 +22,7 @@ test-all: setup build envoy
 check:
 	scripts/check.sh $(BASE)
 
-# The long end-to-end tests, the simulations in virtual time with the race detector, the tests of the benchmarks, and each
-# fuzz target for two seconds.
+# The long end-to-end tests, the tests of the benchmarks, and each fuzz target for two seconds.
 test-long: setup build envoy
 	scripts/setup.sh long
 	scripts/fuzz.sh 2s unguided
@@ -40,12 +39,11 @@ test-clients: setup build envoy
 test-portability:
 	ARGS="$(ARGS)" scripts/test-portability.sh
 
-# Upgrades a loaded fleet from the previous release's packages, and does routine work on it. Run it before each release,
-# because it is too slow for .ci/run.
+# The tests that are too slow for .ci/run, which e2e/README.md lists. Run them before each release.
 test-release: setup build envoy
 	scripts/setup.sh long
-	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,long,release -run ^TestRelease -count=1 -v -timeout 60m $(ARGS)" \
-		scripts/test.sh ./e2e/install
+	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test-release.sh
+	scripts/with-go.sh newest $(MAKE) test BIN=$(BIN)/newest-go
 
 # Checks that programs and data from earlier releases still work. See compat/README.md.
 compat:

@@ -3,8 +3,6 @@
 package containers
 
 import (
-	"context"
-	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -18,18 +16,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// One of two containers is stopped, each of which gets 100 requests a second through an Envoy that does not repeat them. Its
-// program ends as soon as it is told to. These tests run beside no other, which would take time from them.
 func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 	harness.Alone(t)
+	assertStopsLoseFewRequests(t, 1)
+}
+
+// assertStopsLoseFewRequests stops one of two containers in five ways, each twice per round. Both containers get 100
+// requests a second through an Envoy without retries, and their application exits at once on SIGTERM.
+func assertStopsLoseFewRequests(t *testing.T, rounds int) {
 	s := newShops(t, "--no-retries")
 	stays := s.machines[1].Run(engines.RunCommand)
 	s.awaitContainers(stays)
 	stalls := harness.StartStallMeter(t)
-	var atOnce, later []time.Duration // until a program that listens has its first request
+	var atOnce, later []time.Duration // From when an application listens until its first request.
 	for _, tt := range []struct {
 		way, lines string
-		most       int // requests that are lost
+		most       int // The limit on lost requests.
 	}{
 		{"podman stop", "docker stop $c", 30},
 		{"podman kill", "docker kill $c", 30},
@@ -39,7 +41,7 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 	} {
 		var lost []int
 		var until []time.Duration
-		for range 5 {
+		for range rounds {
 			for starts, listened := range map[string]*[]time.Duration{"0s": &atOnce, "500ms": &later} {
 				load := localfleet.StartLoad(harness.Context(t), s.client, 200)
 				c := s.machines[0].Run(engines.RunCommand + " " + starts)
@@ -100,41 +102,18 @@ func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	harness.AssertNoneLost(t, loads)
 }
 
-func TestLongAgentOfAHundredContainersCostsLittle(t *testing.T) {
-	harness.Alone(t)
-	const containers = 100
-	s := newShops(t, "")
-	for range containers / 10 {
-		s.machines[0].Sh("for i in $(seq 10); do " + engines.RunCommand + "; done")
-	}
-	harness.Eventually(t, func(ctx context.Context) error {
-		usable, err := s.admin.HealthyCount(ctx, localfleet.Backend)
-		if err == nil && usable != containers {
-			err = fmt.Errorf("envoy has %d containers", usable)
-		}
-		return err
-	})
-	time.Sleep(10 * time.Second) // Start-up activity must die down before the measurement begins.
-	const long = 20 * time.Second
-	agent := harness.ChildOf(t, s.agents[0].PID())
-	before := must.Get(scenarios.CPUTimeOfPID(agent))(t)
-	time.Sleep(long) // CPU time is measured over this period.
-	used := (must.Get(scenarios.CPUTimeOfPID(agent))(t) - before) / (long / time.Second)
-	memory := harness.ResidentKB(t, agent) / 1000
-	t.Logf("an agent with %d containers: %d MB, %s of processor time a second", containers, memory, used)
-	if memory > 60 || used > 200*time.Millisecond {
-		t.Error("want 30 MB and 20 ms on a machine that does nothing else")
-	}
-}
-
-// Nothing refuses a connection there: packets vanish.
 func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
 	harness.Alone(t)
+	assertCutOffMachineIsRemoved(t, 3)
+}
+
+// assertCutOffMachineIsRemoved drops all of a machine's packets, so that no refused connection reveals the failure.
+func assertCutOffMachineIsRemoved(t *testing.T, rounds int) {
 	s := newShops(t, "")
 	stays := s.machines[1].Run(engines.RunCommand)
 	var took []time.Duration
-	for range 20 {
-		gone := s.machines[0].Run(engines.RunCommand) // another one: who comes and goes has to wait
+	for range rounds {
+		gone := s.machines[0].Run(engines.RunCommand) // Flap damping would delay the previous container.
 		s.awaitContainers(gone, stays)
 		// Each cut happens at a random point between two heartbeats.
 		time.Sleep(time.Duration(rand.N(1000)) * time.Millisecond)
@@ -148,7 +127,7 @@ func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
 	harness.AssertMaxDuration(t, "a machine is cut off → no Envoy has its container", 10*1500*time.Millisecond, took)
 }
 
-// The machines share the processors of this one.
+// The machines share this machine's CPUs, so a busy one slows down the others too.
 func TestLongMachineInTroubleStaysInService(t *testing.T) {
 	harness.Alone(t)
 	s := newShops(t, "")

@@ -37,7 +37,7 @@ func TestBackupPageCommandsAreCovered(t *testing.T) {
 		"rollcall dismiss restored":           same,
 		"rollcall join 10.0.0.6":              other,
 		"systemctl stop rollcall-eds":         "TestPackagedUsersCannotObtainTheCAKey",
-		"systemctl enable --now rollcall-eds": "TestLongReleaseIsReproducibleAndCanBeInstalled",
+		"systemctl enable --now rollcall-eds": "TestReleaseIsReproducibleAndCanBeInstalled",
 		"systemctl start rollcall-eds":        "TestPackagedUsersCannotObtainTheCAKey",
 	})
 }

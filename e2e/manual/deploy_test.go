@@ -11,15 +11,15 @@ import (
 
 // deployCommands maps each command on the pages about installation to the test that runs it.
 var deployCommands = map[string]string{
-	"dpkg -i dist/rollcall_*_amd64.deb":       "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"systemctl enable --now rollcall-eds":     "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"rollcall ping":                           "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"systemctl enable --now rollcall@example": "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"systemctl enable --now rollcall-agent":   "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"dpkg --purge rollcall":                   "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"dpkg -i dist/rollcall_*_amd64.deb":       "TestReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall-eds":     "TestReleaseIsReproducibleAndCanBeInstalled",
+	"rollcall ping":                           "TestReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall@example": "TestReleaseIsReproducibleAndCanBeInstalled",
+	"systemctl enable --now rollcall-agent":   "TestReleaseIsReproducibleAndCanBeInstalled",
+	"dpkg --purge rollcall":                   "TestReleaseIsReproducibleAndCanBeInstalled",
 
-	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestLongReleaseIsReproducibleAndCanBeInstalled",
-	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestLongReleaseIsReproducibleAndCanBeInstalled",
+	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestReleaseIsReproducibleAndCanBeInstalled",
+	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestReleaseIsReproducibleAndCanBeInstalled",
 
 	"make envoy": "TestDownloadedEnvoyCanBeInstalled",
 	"install -m 755 ~/.cache/rollcall/envoy-1.40.0/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",

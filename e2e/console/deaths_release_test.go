@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && release
 
 package console
 
@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// Thirty deaths, one after the other: the worst is what an operator may have to wait for.
-func TestLongConsoleShowsEveryDeath(t *testing.T) {
+// The slowest of thirty deaths shows how long an operator may have to wait.
+func TestReleaseConsoleShowsEveryDeath(t *testing.T) {
 	harness.Alone(t)
 	h := harness.New(t)
 	h.AddEDS()

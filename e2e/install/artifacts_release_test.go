@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && release
 
 package install
 
@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-// release builds all that is released, and returns the folder and what each file has.
+// release builds the files of a release, and returns their directory and their checksums.
 func release(t *testing.T) (string, map[string][sha256.Size]byte) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "dist")
@@ -40,7 +40,7 @@ func release(t *testing.T) (string, map[string][sha256.Size]byte) {
 	return dir, must.Get(files, err)(t)
 }
 
-func TestLongReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
+func TestReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 	harness.Parallel(t)
 	dir, first := release(t)
 	for name, most := range map[string]int64{
@@ -74,11 +74,11 @@ func TestLongReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 	}
 }
 
-// imageRuns has an engine run the image as the page says.
+// imageRuns runs the image with the manual's commands.
 func imageRuns(t *testing.T, image []byte) {
 	m, sh := bootEmptyMachine(t)
 	must.NoError(t, m.Write(harness.Context(t), "/root/dist/rollcall_1.2.3_image_amd64.tar", 0o644, image))
-	// Podman takes the commands of Docker. Its own groups want a capability that this machine may lack.
+	// Podman accepts Docker's commands. Its cgroups need a capability that this machine may lack.
 	sh("podman --version # Debian: podman")
 	sh("ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers")
 	must.NoError(t, m.Write(harness.Context(t), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
@@ -97,7 +97,7 @@ func imageRuns(t *testing.T, image []byte) {
 func installs(t *testing.T, deb []byte) {
 	m, sh := bootEmptyMachine(t)
 	must.NoError(t, m.Write(harness.Context(t), "/root/dist/rollcall_1.2.3_amd64.deb", 0o644, deb))
-	sh("rm -f /var/lib/man-db/auto-update") // of the manual pages of this whole machine
+	sh("rm -f /var/lib/man-db/auto-update") // Otherwise dpkg would index all of the machine's man pages.
 	start := time.Now()
 	sh(docs.CodeBlockWith(t, docs.InstallationReference, "sh", "dpkg -i"))
 	t.Log("installed and serving after", time.Since(start))

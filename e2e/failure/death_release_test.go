@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && release
 
 package failure
 
@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
-func TestLongBusyMachineRemovesNoEndpoint(t *testing.T) {
+func TestReleaseBusyMachineRemovesNoEndpoint(t *testing.T) {
 	harness.Alone(t)
 	busyMachineRemovesNone(t, 30*time.Second)
 }
