@@ -19,13 +19,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/autohttps"
-	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/autohttps"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/sds"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/sds"
 )
 
 // Every line has --check or fails before anything starts, so no CA is contacted.

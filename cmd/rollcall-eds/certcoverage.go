@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
-	"github.com/rollcall-fleet/rollcall/internal/envoyreport"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyreport"
 )
 
 const reportTimeout = 3 * time.Second

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	envoyprocess "github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/envoyreport"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyreport"
 )
 
 var routineIsNoProblem = &invariant{"`rollcall status` reports no problem while processes restart cleanly."}

@@ -20,9 +20,9 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds"
-	"github.com/rollcall-fleet/rollcall/internal/autohttps"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/autohttps"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/simnet"
 )

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/handover"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/handover"
 )
 
 const patience = time.Minute

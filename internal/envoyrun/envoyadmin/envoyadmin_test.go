@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/envoyadmin"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 func TestOnlyAPlainAdminAddressIsRead(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCertificatesThatEarlierReleasesSavedAreLoaded(t *testing.T) {
-	installations, err := filepath.Glob("../../compat/installations/*/envoy/https")
+	installations, err := filepath.Glob("../../../compat/installations/*/envoy/https")
 	if err != nil || len(installations) == 0 {
 		t.Fatalf("found no recorded installation: %v", err)
 	}

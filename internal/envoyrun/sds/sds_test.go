@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/sds"
 )
 
 func TestRejectedSecretIsReportedAndNotSentAgain(t *testing.T) {
