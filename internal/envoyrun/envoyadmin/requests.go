@@ -94,21 +94,16 @@ func Get(ctx context.Context, admin, path string) (string, error) {
 	return call(ctx, http.MethodGet, admin, path)
 }
 
+// call sends one request on a connection of its own.
 func call(ctx context.Context, method, admin, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+admin+path, http.NoBody)
+	c := Client{Address: admin, transport: http.Transport{DisableKeepAlives: true}}
+	body, err := c.open(ctx, method, path)
 	if err != nil {
 		return "", err
 	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return "", fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s %s: %s", method, path, resp.Status)
-	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
-	return string(body), err
+	defer body.Close()
+	text, err := io.ReadAll(io.LimitReader(body, maxResponseSize))
+	return string(text), err
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strconv"
 	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 const (
@@ -43,14 +45,14 @@ func (c *clusterCounters) add(stat string, value uint64) {
 type histogram [latencyBuckets]uint64
 
 // readClusterCounters returns the counters of each cluster that has had a request.
-func (a adminClient) readClusterCounters(ctx context.Context) (map[string]clusterCounters, error) {
-	stats, err := a.openStats(ctx, "Counters", clusterCountersFilter)
+func readClusterCounters(ctx context.Context, admin *envoyadmin.Client) (map[string]clusterCounters, error) {
+	stats, err := admin.OpenStats(ctx, "Counters", clusterCountersFilter)
 	if err != nil {
 		return nil, err
 	}
 	defer stats.Close()
 	clusters := make(map[string]clusterCounters)
-	err = scanStats(stats, func(name, text string) {
+	err = envoyadmin.ScanStats(stats, func(name, text string) {
 		if value, err := strconv.ParseUint(text, 10, 64); err == nil {
 			cluster, stat := splitStatName(name)
 			counters := clusters[cluster]
@@ -71,14 +73,14 @@ func (a adminClient) readClusterCounters(ctx context.Context) (map[string]cluste
 }
 
 // readLatencies returns the latency histogram of each cluster. Envoy updates its histograms only every 5 seconds.
-func (a adminClient) readLatencies(ctx context.Context) (map[string]histogram, error) {
-	stats, err := a.openStats(ctx, "Histograms", latencyFilter)
+func readLatencies(ctx context.Context, admin *envoyadmin.Client) (map[string]histogram, error) {
+	stats, err := admin.OpenStats(ctx, "Histograms", latencyFilter)
 	if err != nil {
 		return nil, err
 	}
 	defer stats.Close()
 	clusters := make(map[string]histogram)
-	err = scanStats(stats, func(name, text string) {
+	err = envoyadmin.ScanStats(stats, func(name, text string) {
 		if h, ok := parseHistogram(text); ok {
 			cluster, _ := splitStatName(name)
 			clusters[cluster] = h

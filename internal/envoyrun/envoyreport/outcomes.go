@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 // maxReportedServices keeps a report below the 1 MiB that the servers accept. The counts of the other services wait for a
@@ -39,15 +40,15 @@ func newOutcomeMeter(serviceOf map[string]string) *outcomeMeter {
 }
 
 // measure returns the outcomes since its last result. It returns nil if there are none, or if Envoy does not answer.
-func (m *outcomeMeter) measure(ctx context.Context, admin adminClient) *client.EnvoyOutcomes {
-	counters, err := admin.readClusterCounters(ctx)
+func (m *outcomeMeter) measure(ctx context.Context, admin *envoyadmin.Client) *client.EnvoyOutcomes {
+	counters, err := readClusterCounters(ctx, admin)
 	if err != nil {
 		return nil
 	}
 	if m.isIdle && maps.Equal(counters, m.counters) {
 		return nil
 	}
-	latencies, err := admin.readLatencies(ctx) // After an error, a later report catches up on the latency.
+	latencies, err := readLatencies(ctx, admin) // After an error, a later report catches up on the latency.
 	outcomes := m.advance(counters, latencies)
 	m.counters = counters
 	m.isIdle = outcomes == nil && err == nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 func TestOutcomesAreReadFromEnvoysStatistics(t *testing.T) {
@@ -36,7 +37,8 @@ cluster.xds_cluster.upstream_rq_total: 2
 		io.WriteString(w, stats[r.FormValue("type")])
 	}))
 	defer server.Close()
-	admin := adminClient{transport: server.Client().Transport, address: server.Listener.Addr().String()}
+	admin := &envoyadmin.Client{Address: server.Listener.Addr().String()}
+	defer admin.Close()
 	meter := newOutcomeMeter(map[string]string{"service_backend": "blog", "cache": ""})
 	want := &client.EnvoyOutcomes{Sequence: 1, Services: map[string]client.OutcomeCounts{
 		"blog":    {Requests: 1},

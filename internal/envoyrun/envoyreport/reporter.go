@@ -14,10 +14,13 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 const (
+	// statsTimeout limits all the requests for one sample together.
+	statsTimeout = 2 * time.Second
 	// sendTimeout limits a regular report. Together with statsTimeout, it is short enough that no report is late.
 	sendTimeout = 3 * time.Second
 	// exitTimeout limits the last report, because Envoy's supervisor cannot restart it until the command has exited.
@@ -122,25 +125,23 @@ func isDenial(err error) bool {
 // reportRegularly sends a report as soon as ready yields the address of Envoy's admin interface, and at every interval
 // until ctx is done.
 func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan string) {
-	// This keeps its connection open, because an Envoy at its limit of files or connections could not accept a new one.
-	transport := &http.Transport{}
-	defer transport.CloseIdleConnections()
+	admin := new(envoyadmin.Client)
+	defer admin.Close()
 	tick := time.NewTimer(untilNextReport(time.Now()))
 	defer tick.Stop()
-	admin := ""
 	failures := 0
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case admin = <-ready:
+		case admin.Address = <-ready:
 		case <-tick.C:
 			tick.Reset(untilNextReport(time.Now()))
 		}
 		if len(r.Servers()) == 0 {
 			continue
 		}
-		r.takeSample(ctx, adminClient{transport: transport, address: admin}, pid)
+		r.takeSample(ctx, admin, pid)
 		err := r.sendToAll(ctx, sendTimeout, nil)
 		if err == nil || ctx.Err() != nil {
 			failures = 0
@@ -169,13 +170,13 @@ func untilNextReport(now time.Time) time.Duration {
 
 // takeSample adds a sample to the window. It repeats the previous counts if Envoy does not provide them, because the
 // open files matter most when Envoy cannot answer. admin has no address until Envoy is ready.
-func (r *reporter) takeSample(ctx context.Context, admin adminClient, pid int) {
+func (r *reporter) takeSample(ctx context.Context, admin *envoyadmin.Client, pid int) {
 	s := sample{at: time.Now(), counts: r.samples.latest().counts}
 	s.openFiles, s.fileLimit = readOpenFiles(pid)
-	if admin.address != "" {
+	if admin.Address != "" {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
-		if counts, err := admin.readCounts(ctx); err == nil {
+		if counts, err := readCounts(ctx, admin); err == nil {
 			s.counts = counts
 		}
 		r.outcomes = r.meter.measure(ctx, admin)

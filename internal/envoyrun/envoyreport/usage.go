@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 // countersFilter makes Envoy send only the counters that addCounter uses.
@@ -70,8 +71,8 @@ func increase(before, after uint64) uint64 {
 }
 
 // readCounts fetches the counters of Envoy's listeners.
-func (a adminClient) readCounts(ctx context.Context) (client.EnvoyCounts, error) {
-	stats, err := a.openStats(ctx, "Counters", countersFilter)
+func readCounts(ctx context.Context, admin *envoyadmin.Client) (client.EnvoyCounts, error) {
+	stats, err := admin.OpenStats(ctx, "Counters", countersFilter)
 	if err != nil {
 		return client.EnvoyCounts{}, err
 	}
@@ -81,7 +82,7 @@ func (a adminClient) readCounts(ctx context.Context) (client.EnvoyCounts, error)
 
 // parseCounts sums lines such as "http.http.no_route: 3" over all listeners that serve callers.
 func parseCounts(stats io.Reader) (counts client.EnvoyCounts, err error) {
-	err = scanStats(stats, func(name, text string) {
+	err = envoyadmin.ScanStats(stats, func(name, text string) {
 		if value, err := strconv.ParseUint(text, 10, 64); err == nil {
 			addCounter(&counts, name, value)
 		}
