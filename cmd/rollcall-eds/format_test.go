@@ -6,9 +6,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
-// gRPC clients read the bootstrap file, and the next release reads generationNote at a reload.
+// gRPC clients read the bootstrap file.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
-		grpcBootstrap{}, grpcServer{}, grpcCredentials{}, grpcTLS{}, grpcNode{}, grpcLocality{}, generationNote{}, servedNames{},
+		grpcBootstrap{}, grpcServer{}, grpcCredentials{}, grpcTLS{}, grpcNode{}, grpcLocality{},
 	)
 }

@@ -1,4 +1,4 @@
-package main
+package envoyrun
 
 import (
 	"context"
@@ -114,7 +114,7 @@ func (w *certWatcher) checkNames(previous servedNames, mayBeEmpty bool) error {
 		return fmt.Errorf(wouldLose+", so correct --tls-dir first: %w", lost, w.startupLoadErr)
 	case lostAutomatic != "" && w.auto != nil:
 		return fmt.Errorf(wouldLose+", because none is saved in %s and no EDS server has sent one: check rollcall status",
-			lostAutomatic, siteKeysDir())
+			lostAutomatic, w.auto.keysDir)
 	case lost != "" && isEmpty:
 		return fmt.Errorf(wouldLose+" until the CA has issued one: if you accept that, restart Envoy", lost)
 	case isEmpty && w.auto == nil && !mayBeEmpty:

@@ -1,14 +1,12 @@
-package main
+package envoyrun
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +16,6 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/certdir"
@@ -31,32 +28,33 @@ import (
 // certPollInterval is how often --tls-dir is scanned for changes.
 const certPollInterval = time.Second
 
-// newCertWatcher creates the watcher for --https and --tls-dir, and points o at the files that it will write. Without those
-// flags it returns nil, which is a valid watcher that does nothing. apis returns the EDS servers' API addresses.
-func (h *httpsFlags) newCertWatcher(o *envoy.Options, apis func() []string) (*certWatcher, error) {
-	if !h.isEnabled() {
+// newCertWatcher creates the watcher for --https and --tls-dir, and points o.Bootstrap at its files and sockets. Without
+// HTTPS it returns nil, which is a valid watcher that does nothing.
+func newCertWatcher(o *Options) (*certWatcher, error) {
+	if o.Bootstrap.HTTPS == nil {
 		return nil, nil
 	}
 	dir, err := makePrivateDir("rollcall-https-*")
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
-	w := &certWatcher{logger: new(cli.LogFlags).Logger(), dir: dir, secrets: sds.New(), stop: func() {}}
+	w := &certWatcher{logger: o.Logger, dir: dir, secrets: sds.New(), stop: func() {}}
 	if w.secretsSocket, err = dir.listen("secrets"); err != nil {
 		w.close()
 		return nil, fmt.Errorf("open a socket for Envoy's certificates: %w", err)
 	}
-	if h.isAuto {
-		if w.auto, err = openAutoCerts(*o, apis, dir, w.logger); err != nil {
+	https := *o.Bootstrap.HTTPS // The original belongs to the caller of Run.
+	if o.AutoHTTPS {
+		if w.auto, err = openAutoCerts(*o, dir); err != nil {
 			w.close()
 			return nil, err
 		}
-		h.https.ChallengesSocket = w.auto.challenges.Addr().String()
+		https.ChallengesSocket = w.auto.challenges.Addr().String()
 	}
-	w.certificates = certdir.New(string(h.dir), w.logger)
-	h.https.SecretsSocket = w.secretsSocket.Addr().String()
-	o.HTTPS = &h.https
-	o.Followed.Listeners = w.listenersPath()
+	w.certificates = certdir.New(o.TLSDir, w.logger)
+	https.SecretsSocket = w.secretsSocket.Addr().String()
+	o.Bootstrap.HTTPS = &https
+	o.Bootstrap.Followed.Listeners = w.listenersPath()
 	return w, nil
 }
 
@@ -79,7 +77,7 @@ type certWatcher struct {
 	admin               atomic.Value // Address of Envoy's admin interface, set once Envoy is ready.
 	stop                func()       // Stops the goroutines that start launched.
 
-	generation     *envoyGeneration            // Nil without --reload-socket.
+	generation     *generation                 // Nil without --reload-socket.
 	served         atomic.Pointer[servedNames] // The names in the certificates that Envoy was last given.
 	startupLoadErr error                       // The files of --tls-dir that could not be loaded at startup.
 }
@@ -131,7 +129,7 @@ func (w *certWatcher) updateEnvoy(o envoy.Options) error {
 
 // start passes the certificates to Envoy, and keeps them up to date until ctx is done. It reports certificate
 // problems to one of the EDS server APIs that apis returns.
-func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string, g *envoyGeneration) error {
+func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string, g *generation) error {
 	if w == nil {
 		return nil
 	}
@@ -222,11 +220,6 @@ func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Op
 		return fmt.Sprintf("https://%s once --tls-dir has a certificate", o.Listener), nil
 	}
 	return "", listenerError("--listen", o.Listener)
-}
-
-// listenerError explains why Envoy is not listening on the address given by flag.
-func listenerError(flag string, addr netip.AddrPort) error {
-	return cmp.Or(checkAddressFree(flag, addr), fmt.Errorf("envoy has not opened %s %s: see its log above", flag, addr))
 }
 
 // watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems differs from

@@ -1,4 +1,4 @@
-package main
+package envoyrun
 
 import "github.com/KimMachineGun/automemlimit/memlimit"
 

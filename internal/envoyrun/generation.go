@@ -1,19 +1,16 @@
-package main
+package envoyrun
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
@@ -24,14 +21,15 @@ import (
 // default fetch timeout of 15 s, after which Envoy would accept connections without having endpoints.
 const ownBootstrapTimeout = 12 * time.Second
 
-// envoyGeneration is what `rollcall envoy run` does in addition when a supervisor has started it (see package handover).
+// generation is what `rollcall envoy run` does in addition when a supervisor has started it (see package handover).
 //
 // The kernel gives a successor connections as soon as its Envoy listens. So whatever can be checked is checked before Envoy
 // starts, and a successor that fails later retires like an old generation instead of exiting.
-type envoyGeneration struct {
+type generation struct {
 	*handover.Generation
 	admin    *envoyadmin.Proxy
 	previous generationNote
+	stderr   io.Writer
 
 	isListening atomic.Bool   // Whether Envoy has become ready, and so may have connections.
 	tookOver    chan struct{} // Closed when a successor has taken over.
@@ -47,22 +45,22 @@ type generationNote struct {
 }
 
 // updateNote changes a part of the note, and keeps the rest.
-func (g *envoyGeneration) updateNote(change func(*generationNote)) error {
+func (g *generation) updateNote(change func(*generationNote)) error {
 	g.noteMu.Lock()
 	defer g.noteMu.Unlock()
 	change(&g.note)
 	return g.LeaveNote(g.note)
 }
 
-func (g *envoyGeneration) refuseReloads() error {
+func (g *generation) refuseReloads() error {
 	return g.updateNote(func(note *generationNote) { note.CannotRetire = true })
 }
 
 // errRetired is why a generation stops watching its certificates after another has taken over.
 var errRetired = errors.New("another generation has taken over")
 
-// runAsGeneration calls r.run, and carries out the supervisor's orders in the meantime.
-func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
+// runAsGeneration calls r.configureAndRun, and carries out the supervisor's orders in the meantime.
+func (r *runner) runAsGeneration(ctx context.Context) error {
 	link, err := handover.Join()
 	if err != nil {
 		return err
@@ -78,12 +76,11 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 	}
 	admin := envoyadmin.NewProxy()
 	defer admin.Close()
-	r.generation = &envoyGeneration{Generation: link, admin: admin, previous: previous, tookOver: make(chan struct{})}
-	r.opts.SkipDrain = link.Quit()
+	r.generation = &generation{Generation: link, admin: admin, previous: previous, stderr: r.Stderr, tookOver: make(chan struct{})}
 
 	var following sync.WaitGroup
 	defer following.Wait()
-	ctx, stop := context.WithCancel(c.Context())
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	untilRetired, stopWatching := context.WithCancelCause(ctx)
 	defer stopWatching(nil)
@@ -102,19 +99,18 @@ func (r *envoyRunCommand) runAsGeneration(c *cobra.Command) error {
 			r.generation.retire(ctx, func() { stopWatching(errRetired) })
 		}
 	})
-	c.SetContext(ctx)
-	return r.run(untilRetired, c)
+	return r.configureAndRun(ctx, untilRetired)
 }
 
 // retire closes the listeners, calls onRetired, and returns when Envoy can be stopped. Envoy stays a client of the EDS servers
 // until then, so drains and --wait include the requests on its remaining connections.
-func (g *envoyGeneration) retire(ctx context.Context, onRetired func()) {
+func (g *generation) retire(ctx context.Context, onRetired func()) {
 	g.admin.Retire()
 	if !g.isListening.Load() {
 		return
 	}
 	if err := envoyadmin.CloseListeners(ctx, g.admin.Target()); err != nil {
-		fmt.Fprintf(cli.Stderr, "rollcall: stopping the old Envoy, because it does not close its listeners: %v\n", err)
+		fmt.Fprintf(g.stderr, "rollcall: stopping the old Envoy, because it does not close its listeners: %v\n", err)
 		return
 	}
 	g.ReportRetired()
@@ -123,7 +119,7 @@ func (g *envoyGeneration) retire(ctx context.Context, onRetired func()) {
 }
 
 // isCandidate reports whether the process was started by a reload, and has not taken over. g may be nil.
-func (g *envoyGeneration) isCandidate() bool {
+func (g *generation) isCandidate() bool {
 	if g == nil {
 		return false
 	}
@@ -136,15 +132,15 @@ func (g *envoyGeneration) isCandidate() bool {
 }
 
 // checkBeforeStart returns an error if a successor lacks a port or a certificate.
-func (g *envoyGeneration) checkBeforeStart(ctx context.Context, o envoy.Options, tlsDir string, watcher *certWatcher) error {
+func (g *generation) checkBeforeStart(ctx context.Context, o envoy.Options, tlsDir string, watcher *certWatcher) error {
 	return errors.Join(checkAddressesFree(o), watcher.requireNames(ctx, g.previous.Names, awaitsFirstCertificate(o, tlsDir)))
 }
 
 // prepare moves Envoy's admin interface behind the proxy, whose address is public. The first generation opens that address at
 // once, as Envoy itself would. A successor leaves it to the old generation for now.
-func (g *envoyGeneration) prepare(ctx context.Context, opts *envoy.RunOptions, public netip.AddrPort) error {
+func (g *generation) prepare(ctx context.Context, opts *envoy.RunOptions, public netip.AddrPort) error {
 	if !g.IsSuccessor() && repeatsReloadArgs(ctx, opts.Path) {
-		fmt.Fprintf(cli.Stderr, "rollcall: this Envoy cannot be reloaded: remove --config-yaml and --drain-time-s from %s, "+
+		fmt.Fprintf(g.stderr, "rollcall: this Envoy cannot be reloaded: remove --config-yaml and --drain-time-s from %s, "+
 			"and restart it\n", opts.Path)
 		return g.refuseReloads()
 	}
@@ -162,7 +158,7 @@ func (g *envoyGeneration) prepare(ctx context.Context, opts *envoy.RunOptions, p
 	return g.openAdmin(public)
 }
 
-func (g *envoyGeneration) openAdmin(public netip.AddrPort) error {
+func (g *generation) openAdmin(public netip.AddrPort) error {
 	listener, err := handover.Listen(public)
 	if err != nil {
 		return opterr.ListenError("--admin", public, err)
@@ -173,7 +169,7 @@ func (g *envoyGeneration) openAdmin(public netip.AddrPort) error {
 
 // takeOver must be called when Envoy is ready. It reports whether this generation now serves. A successor does so only if
 // listenerErr is nil and Envoy has all of its configuration, which being ready does not imply.
-func (g *envoyGeneration) takeOver(ctx context.Context, public netip.AddrPort, listenerErr error) bool {
+func (g *generation) takeOver(ctx context.Context, public netip.AddrPort, listenerErr error) bool {
 	g.isListening.Store(true)
 	if !g.IsSuccessor() {
 		return true
@@ -195,7 +191,7 @@ func (g *envoyGeneration) takeOver(ctx context.Context, public netip.AddrPort, l
 }
 
 // runOwnBootstrap runs Envoy with the file of --bootstrap.
-func (g *envoyGeneration) runOwnBootstrap(ctx context.Context, opts envoy.RunOptions) error {
+func (g *generation) runOwnBootstrap(ctx context.Context, opts envoy.RunOptions) error {
 	public, err := envoyadmin.ReadAddress(opts.BootstrapFile)
 	switch {
 	case err != nil && g.IsSuccessor():
@@ -218,19 +214,4 @@ func (g *envoyGeneration) runOwnBootstrap(ctx context.Context, opts envoy.RunOpt
 	}
 	opts.Ready = func(string) { g.takeOver(ctx, public, nil) }
 	return runEnvoy(ctx, opts)
-}
-
-// checkPlainListener returns an error if an Envoy without HTTPS has only its TCP listeners, as when the EDS servers send none.
-func checkPlainListener(ctx context.Context, admin string, o envoy.Options) error {
-	if o.HTTPS != nil {
-		return nil
-	}
-	list, err := envoyadmin.Get(ctx, admin, "/listeners")
-	if err != nil {
-		return fmt.Errorf("list Envoy's listeners: %w", err)
-	}
-	if strings.Count(list, "\n") <= len(o.TCP) {
-		return listenerError("--listen", o.Listener)
-	}
-	return nil
 }
