@@ -1,6 +1,7 @@
 package reload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -23,6 +24,7 @@ import (
 type reloadable struct {
 	*harness.Fleet
 	socket, config string
+	binary         string // The rollcall that start runs. The default is the current build.
 	supervisor     *localfleet.Process
 }
 
@@ -48,7 +50,7 @@ func (r *reloadable) start(settings string) {
 	r.configure(settings)
 	r.supervisor = harness.Start(r.T, localfleet.Command{
 		Name: "envoy",
-		Path: harness.Binary,
+		Path: cmp.Or(r.binary, harness.Binary),
 		Args: []string{"envoy", "run", "--config", r.config, "--reload-socket", r.socket},
 		Env:  []string{"ENVOY=" + harness.EnvoyPath},
 	})
@@ -109,9 +111,13 @@ func TestWaitsAndDrainsIncludeTheOldEnvoy(t *testing.T) {
 	must.NoError(t, ws.Ping())
 	must.NoError(t, ws.Close())
 	harness.AwaitExit(t, registrar, 0)
-	r.Eventually("the old Envoy exits", func(context.Context) error {
-		if syscall.Kill(oldEnvoy, 0) == nil {
-			return fmt.Errorf("process %d exists", oldEnvoy)
+	r.awaitGone("the old Envoy exits", oldEnvoy)
+}
+
+func (r *reloadable) awaitGone(what string, pid int) {
+	r.Eventually(what, func(context.Context) error {
+		if syscall.Kill(pid, 0) == nil {
+			return fmt.Errorf("process %d exists", pid)
 		}
 		return nil
 	})
