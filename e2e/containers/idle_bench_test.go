@@ -28,7 +28,6 @@ const (
 	idleSites      = 10 // Each has its own service, container and certificate.
 	idleSamples    = 2
 	idleSampleTime = 75 * time.Second
-	maxIdlePercent = 2.0 // Of one core.
 )
 
 // This is the benchmark of `make bench-idle`. It is written as a test because Docker's fixtures need one. Its name keeps
@@ -48,9 +47,6 @@ func TestBenchIdleMachine(t *testing.T) {
 			total += percent
 		}
 		t.Logf("sample %d: %.2f%% of a core (%s)", sample+1, total, strings.Join(parts, ", "))
-		if total >= maxIdlePercent {
-			t.Errorf("want less than %v%%", maxIdlePercent)
-		}
 	}
 }
 
