@@ -2,7 +2,7 @@
 # CONTRIBUTING.md and e2e/README.md describe the other targets.
 
 .PHONY: demo deb release test test-all check test-long test-clients test-release compat build envoy setup lint bench \
-	bench-against bench-peers bench-fanout bench-gossip bench-dns bench-agents bench-idle fuzz audit assumptions \
+	bench-against bench-peers bench-fanout bench-gossip bench-agents bench-idle fuzz audit assumptions \
 	screenshots soak sim
 
 demo: build envoy
@@ -134,11 +134,6 @@ bench-idle: build envoy
 	scripts/setup.sh long
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,long -run ^TestBenchIdleMachine -count=1 -v $(ARGS)" \
 		scripts/test.sh ./e2e/containers
-
-# Compares the DNS server with CoreDNS, using the same records.
-bench-dns:
-	scripts/setup.sh dns
-	go run ./eds/internal/bench/dns
 
 # Applies random faults to a fleet of real processes for half an hour, and checks that it recovers from each. Needs root,
 # ip, nft, iptables and podman. To repeat a run, pass for example ARGS="-seed 7 -duration 10m".

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks for the system packages that make test-all needs. As root on Debian or Ubuntu it installs the missing ones, and
-# elsewhere it lists them. The argument "long", "dns", "peers" or "clients" adds those of make test-long,
-# make bench-dns, make bench-peers or make test-clients.
+# elsewhere it lists them. The argument "long", "peers" or "clients" adds those of make test-long,
+# make bench-peers or make test-clients.
 set -euo pipefail
 
 need() { command -v "$1" >/dev/null 2>&1 || missing+=("$2"); }
@@ -45,9 +45,6 @@ if [ "${1:-}" = peers ]; then
 	need caddy caddy
 	need wrk wrk
 	need h2load nghttp2-client
-fi
-if [ "${1:-}" = dns ]; then
-	need dnsperf dnsperf
 fi
 if [ "${1:-}" = clients ]; then
 	need npm npm

@@ -1,5 +1,5 @@
-// Command coredns is CoreDNS with only the plugins that the tests and benchmarks use. It builds much faster than the
-// full CoreDNS.
+// Command coredns is CoreDNS with only a few plugins, for the tests of DNS. It builds much faster than the full
+// CoreDNS.
 package main
 
 import (
