@@ -13,21 +13,19 @@ import (
 const (
 	// Limit on the latency, as a multiple of the latency of changing an endpoint. If a route is sent too, it is a
 	// multiple of the time that writing as many bytes to plain TCP connections takes.
-	maxAddTimeRatio    = 3.0
-	maxAddBlocked      = 2 * time.Millisecond
-	minAddCPUAdvantage = 10.0 // How many times less CPU time than LinearCache with MuxCache.
-	maxAddMemoryRatio  = 2.0  // Relative to clients that subscribe only to endpoints.
+	maxAddTimeRatio   = 3.0
+	maxAddBlocked     = 2 * time.Millisecond
+	maxAddMemoryRatio = 2.0 // Relative to clients that subscribe only to endpoints.
 )
 
-// addResult holds the measurements for one server and one set of subscribed resource types.
+// addResult holds the measurements for one set of subscribed resource types.
 type addResult struct {
 	// Results for changing one endpoint, which is the baseline, and for adding a service.
 	changed, added result
 }
 
 // measureAddedService measures how long a new service takes to reach all clients. It runs rollcall with clients that
-// subscribe to endpoints only, to clusters too, and to routes too. For comparison, it runs go-control-plane (the server
-// kind "mux") with clients that subscribe to endpoints and clusters.
+// subscribe to endpoints only, to clusters too, and to routes too.
 func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{dataSize: dataSize{scaled(b, 1_000), 10}, clients: scaled(b, 1_000)}
 	endpoints := []string{resource.EndpointType}
@@ -36,19 +34,18 @@ func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 	fmt.Fprintf(w, "\n%d delta ADS streams, %d services of %d endpoints, one added\n", f.clients, f.Services, f.Endpoints)
 	measured := make(map[string]*addResult)
 	for _, variant := range []struct {
-		name, kind string
-		types      []string
-		trials     int
+		name   string
+		types  []string
+		trials int
 	}{
-		{"endpoints", "rollcall", endpoints, 20},
-		{"clusters", "rollcall", clusters, 20},
-		{"routes", "rollcall", routes, 20},
-		{"mux", "mux", clusters, 5},
+		{"endpoints", endpoints, 20},
+		{"clusters", clusters, 20},
+		{"routes", routes, 20},
 	} {
 		f.types = variant.types
-		measurements, err := f.measureAdd(ctx, b, variant.kind, scaled(b, variant.trials))
+		measurements, err := f.measureAdd(ctx, b, scaled(b, variant.trials))
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", variant.name, variant.kind, err)
+			return fmt.Errorf("%s: %w", variant.name, err)
 		}
 		measured[variant.name] = measurements
 	}
@@ -61,23 +58,20 @@ func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 }
 
 func printAddResults(w io.Writer, measured map[string]*addResult, rawWrites []time.Duration) {
-	ours, routes, mux, endpointsOnly := measured["clusters"], measured["routes"], measured["mux"], measured["endpoints"]
+	clusters, routes, endpointsOnly := measured["clusters"], measured["routes"], measured["endpoints"]
 	report := func(what string, r *result) {
 		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what,
 			formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
 	}
 	report("one endpoint changed, EDS only", &endpointsOnly.changed)
-	report("one endpoint changed", &ours.changed)
-	report("cluster and endpoints of a new service", &ours.added)
-	report("the same, LinearCache and MuxCache", &mux.added)
+	report("one endpoint changed", &clusters.changed)
+	report("cluster and endpoints of a new service", &clusters.added)
 	report("cluster, endpoints and route", &routes.added)
 	fmt.Fprintf(w, "  %-43s %s\n",
 		fmt.Sprintf("just writing those %d KB to each stream", routes.added.size>>10), formatPercentiles(rawWrites))
 	printVerdict(w, "latency relative to an endpoint change, at most", maxAddTimeRatio,
-		medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
-	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
-	printVerdict(w, "CPU time of LinearCache and MuxCache relative to rollcall, at least", minAddCPUAdvantage,
-		medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
+		medianRatio(clusters.added.latencies, clusters.changed.latencies) <= maxAddTimeRatio)
+	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(clusters.added.blocked, 99) <= maxAddBlocked)
 	printVerdict(w, "latency with the route relative to just writing, at most",
 		maxAddTimeRatio, medianRatio(routes.added.latencies, rawWrites) <= maxAddTimeRatio)
 	printVerdict(w, "memory relative to EDS only, at most", maxAddMemoryRatio,
@@ -86,9 +80,9 @@ func printAddResults(w io.Writer, measured map[string]*addResult, rawWrites []ti
 
 // measureAdd alternates between changing an endpoint and adding a service, which it then removes again. Each change has
 // a new mark, the number by which the clients recognize it.
-func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials int) (*addResult, error) {
+func (f fanOut) measureAdd(ctx context.Context, b *bench, trials int) (*addResult, error) {
 	measurements := new(addResult)
-	return measurements, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
+	return measurements, b.withServer(ctx, "rollcall", f, func(c *serverProcess, clients *clientGroup) error {
 		for i := range trials {
 			mark := 2*i + 1
 			if err := measurements.changed.measure(c, clients,

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestMain lets the test's own binary be the server's process.
+// TestMain lets the test binary run as the server process.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "-serve" {
 		if err := serveCommands(context.Background(), os.Args[2], os.Stdin, os.Stdout); err != nil {
@@ -31,9 +31,9 @@ func TestEveryRowIsMeasuredInShort(t *testing.T) {
 	if err := run(ctx, &out, bench{short: true}, ""); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	for _, want := range []string{"linear", "snapshot", "rollcall", "LinearCache / rollcall", "SnapshotCache / rollcall", "messages per stream at most", "MB more at most", "% of a core at most", "LinearCache and MuxCache", "just writing", "3 zones", "burst", "stops reading", "pollers", "Envoys", "lean"} {
+	for _, want := range []string{"1 services of 50 endpoints", "narrow windows", "delta streams", "rollcall", "messages per stream at most", "MB more at most", "% of a core at most", "of a new service", "just writing", "3 zones", "burst", "stops reading", "pollers", "Envoys", "lean"} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("nothing of %q in\n%s", want, out.String())
+			t.Errorf("the output lacks %q:\n%s", want, out.String())
 		}
 	}
 }

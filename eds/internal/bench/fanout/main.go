@@ -1,7 +1,5 @@
-// Command fanout measures the cost of pushing a change to many xDS clients. It compares rollcall's server with
-// go-control-plane's SnapshotCache and LinearCache, and prints the results and their ratios. The servers take turns,
-// each in a child process, while the simulated clients run in this process. Each scenario is called a row. Some rows
-// use real Envoys.
+// Command fanout measures the cost of pushing a change to many xDS clients. The server runs in a child process, while
+// the simulated clients run in this process. Each scenario is called a row. Some rows use real Envoys.
 //
 // It is not a test, and fails only if a client never receives a change. Run it with `make bench-fanout` on an otherwise
 // idle machine.
@@ -25,7 +23,7 @@ import (
 
 func main() {
 	serve := flag.String("serve", "", "run this kind of server, controlled over stdin (used internally): "+
-		"rollcall, tenth, alike, near, linear, mux, snapshot or writer")
+		"rollcall, tenth, alike, near or writer")
 	profile := flag.String("profile", "", "directory in which to write a CPU profile of each server process")
 	short := flag.Bool("short", false, "use fewer clients and trials, to finish in a minute; results are not meaningful")
 	only := flag.String("rows", "", "measure only the rows whose name matches this regular expression")

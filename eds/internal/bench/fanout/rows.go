@@ -37,63 +37,48 @@ type fanOut struct {
 	types              []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
 	zoned              bool     // Clients report their zone.
 	smallWindowClients int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
-	// The kinds of server to compare. See newServer.
-	kinds   []string
-	trials  map[string]int // Trials per round, by kind of server.
-	targets targets
+	trials             int      // Trials per round.
+	withRawWrites      bool     // The time for plain TCP writes of the same size is printed too.
+	targets            targets
 }
 
 // targets holds a row's performance targets on two cores. Zero means no target.
 type targets struct {
-	latency, cpu, blocked          time.Duration
-	peak                           int     // Peak memory in MB.
-	minSpeedup, minMemoryAdvantage float64 // Factors relative to LinearCache.
-	// Relative to LinearCache's time. If set, the time for raw writes of the same size is printed too.
-	maxTimeRatio float64
+	latency, cpu, blocked time.Duration
+	peak                  int // Peak memory in MB.
 }
-
-var comparedKinds = []string{"snapshot", "linear", "rollcall"}
 
 var rows = []row{
 	fanOut{
 		dataSize: dataSize{1, 1_000},
 		clients:  1_000,
-		kinds:    comparedKinds,
-		trials:   map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
+		trials:   30,
 		targets:  targets{latency: 150 * time.Millisecond, peak: 100},
 	}.row(),
 	fanOut{
-		dataSize: dataSize{1, 10_000},
-		clients:  1_000,
-		kinds:    comparedKinds,
-		trials:   map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
-		targets: targets{
-			latency:            500 * time.Millisecond,
-			peak:               100,
-			minMemoryAdvantage: 5,
-			maxTimeRatio:       0.55,
-		},
+		dataSize:      dataSize{1, 10_000},
+		clients:       1_000,
+		trials:        10,
+		withRawWrites: true,
+		targets:       targets{latency: 500 * time.Millisecond, peak: 100},
 	}.row(),
 	fanOut{
 		dataSize:           dataSize{1, 10_000},
 		clients:            1_000,
 		smallWindowClients: 1_000,
-		kinds:              comparedKinds[1:],
-		trials:             map[string]int{"linear": 5, "rollcall": 5},
-		targets:            targets{peak: 100, minMemoryAdvantage: 5},
+		trials:             5,
+		targets:            targets{peak: 100},
 	}.row(),
 	fanOut{
 		dataSize: dataSize{1_000, 10},
 		clients:  1_000,
 		delta:    true,
-		kinds:    comparedKinds[1:],
-		trials:   map[string]int{"linear": 10, "rollcall": 30},
+		trials:   30,
 		targets: targets{
-			latency:    150 * time.Millisecond,
-			cpu:        100 * time.Millisecond,
-			blocked:    5 * time.Millisecond,
-			peak:       160,
-			minSpeedup: 5,
+			latency: 150 * time.Millisecond,
+			cpu:     100 * time.Millisecond,
+			blocked: 5 * time.Millisecond,
+			peak:    160,
 		},
 	}.row(),
 	{"1,000 delta ADS streams, one of 1,000 services added", measureAddedService},
@@ -131,32 +116,23 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 	roundCount := rounds
 	if b.short {
 		f.clients, f.Endpoints, f.Services, roundCount = f.clients/20, max(f.Endpoints/20, 1), max(f.Services/20, 1), 1
+		f.trials = 2
 	}
-	results := make(map[string]*result)
-	for _, kind := range f.kinds {
-		results[kind] = new(result)
-	}
+	r := new(result)
 	for range roundCount {
-		for _, kind := range f.kinds {
-			trials := f.trials[kind]
-			if b.short {
-				trials = 2
-			}
-			if err := f.measure(ctx, b, kind, trials, results[kind]); err != nil {
-				return fmt.Errorf("%s: %w", kind, err)
-			}
+		if err := f.measure(ctx, b, "rollcall", f.trials, r); err != nil {
+			return err
 		}
 	}
-	f.print(w, results)
-	if f.targets.maxTimeRatio == 0 {
+	f.print(w, r)
+	if !f.withRawWrites {
 		return nil
 	}
-	rawWrites, err := b.measureRawWrites(f.clients, results["rollcall"].size, f.trials["rollcall"])
+	rawWrites, err := b.measureRawWrites(f.clients, r.size, f.trials)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  just writing those %d KB to each stream: %s\n",
-		results["rollcall"].size>>10, formatPercentiles(rawWrites))
+	fmt.Fprintf(w, "  just writing those %d KB to each stream: %s\n", r.size>>10, formatPercentiles(rawWrites))
 	return nil
 }
 

@@ -59,7 +59,7 @@ type reply struct {
 	Acked     time.Time     // When the last client acknowledged.
 }
 
-// server is one of the xDS server implementations being compared.
+// server is rollcall's xDS server, or the baseline that only writes bytes.
 type server interface {
 	// serve serves clients until ctx is done.
 	serve(ctx context.Context, lis net.Listener) error
@@ -68,22 +68,6 @@ type server interface {
 	// change sets the mark on a service's first endpoint. It returns the time at which it had prepared the change and
 	// was about to publish it.
 	change(service, mark int) (time.Time, error)
-}
-
-// ackTracker is a server that knows what its clients have acknowledged.
-type ackTracker interface {
-	// addEndpoint adds an endpoint to the only service, and returns the time just before it published the change.
-	addEndpoint() (time.Time, error)
-	// waitForAcks waits until the given number of clients have acknowledged the latest change, and returns the time at
-	// which it saw that.
-	waitForAcks(clients int) (time.Time, error)
-}
-
-// serviceAdder is a server that can add and remove whole services, including their clusters.
-type serviceAdder interface {
-	// addService adds a service named markText(mark), and returns the time just before it published the change.
-	addService(mark int) (time.Time, error)
-	removeService(mark int) error
 }
 
 func newServer(kind string) (server, error) {
@@ -98,16 +82,10 @@ func newServer(kind string) (server, error) {
 		return newZoned(zoneaware.Off), nil
 	case "near": // The same with zone-aware routing.
 		return newZoned(zoneaware.Zone), nil
-	case "linear": // This kind and the next two are go-control-plane's caches.
-		return newLinear(), nil
-	case "mux":
-		return newMux(), nil
-	case "snapshot":
-		return newSnapshot(), nil
 	case "writer": // A baseline that only writes bytes to TCP connections.
 		return new(rawWriter), nil
 	}
-	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near, linear, mux, snapshot or writer", kind)
+	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near or writer", kind)
 }
 
 // serveCommands is the main function of a server process. It reads commands and executes them until its input is
@@ -167,23 +145,23 @@ func execute(s server, cmd command) (response reply) {
 			response.At = r.burst(cmd.Service, cmd.Mark, cmd.Times)
 		}
 	case doAdd:
-		if adder, ok := s.(serviceAdder); ok {
-			response.At, err = adder.addService(cmd.Mark)
+		if r, ok := s.(*rollcallServer); ok {
+			response.At, err = r.addService(cmd.Mark)
 			response.Blocked = time.Since(response.At)
 		}
 	case doRemove:
-		if adder, ok := s.(serviceAdder); ok {
-			err = adder.removeService(cmd.Mark)
+		if r, ok := s.(*rollcallServer); ok {
+			err = r.removeService(cmd.Mark)
 		}
 	case doStats:
 		response, err = stats()
 	case doAddEndpoint:
-		if tracker, ok := s.(ackTracker); ok {
-			response.At, err = tracker.addEndpoint()
+		if r, ok := s.(*rollcallServer); ok {
+			response.At, err = r.addEndpoint()
 		}
 	case doAcked:
-		if tracker, ok := s.(ackTracker); ok {
-			response.Acked, err = tracker.waitForAcks(cmd.Clients)
+		if r, ok := s.(*rollcallServer); ok {
+			response.Acked, err = r.waitForAcks(cmd.Clients)
 		}
 	}
 	if err != nil {

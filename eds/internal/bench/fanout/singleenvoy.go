@@ -48,7 +48,6 @@ type envoySetup struct {
 // service again.
 func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 	setups := []envoySetup{
-		{name: "LinearCache", kind: "linear"},
 		{name: "rollcall", kind: "rollcall"},
 		{name: "rollcall, lean", kind: "rollcall", lean: true},
 		{
@@ -74,12 +73,12 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 					"the server's CPU %.1f ms, its memory %d MB\n", setup.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
-		// The targets compare the last two setups with plain rollcall, which is costs[1].
+		// The targets compare the last two setups with plain rollcall, which is costs[0].
 		if endpoints == 10_000 {
 			printVerdict(w, "Envoy's CPU time with lean metadata relative to all metadata, at most",
-				maxLeanCPURatio, float64(costs[2].cpu) <= maxLeanCPURatio*float64(costs[1].cpu))
+				maxLeanCPURatio, float64(costs[1].cpu) <= maxLeanCPURatio*float64(costs[0].cpu))
 			printVerdict(w, "Envoy's CPU time with 10% of the endpoints relative to all, at most", maxApertureCPURatio,
-				float64(costs[3].cpu) <= maxApertureCPURatio*float64(costs[1].cpu))
+				float64(costs[2].cpu) <= maxApertureCPURatio*float64(costs[0].cpu))
 		}
 	}
 	return b.measureRapidJoins(ctx, w)

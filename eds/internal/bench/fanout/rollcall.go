@@ -4,26 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"time"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
-	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
-	endpointservicev3 "github.com/envoyproxy/go-control-plane/envoy/service/endpoint/v3"
-	"github.com/envoyproxy/go-control-plane/pkg/cache/types"
-	cachev3 "github.com/envoyproxy/go-control-plane/pkg/cache/v3"
-	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
-	"github.com/envoyproxy/go-control-plane/pkg/server/delta/v3"
-	"github.com/envoyproxy/go-control-plane/pkg/server/sotw/v3"
 	"github.com/google/uuid"
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
@@ -40,7 +27,7 @@ const memberID = "00000000-0000-4000-8000-000000000001"
 
 func serviceName(service int) string { return fmt.Sprintf("s%d", service) }
 
-// markText returns the text form of a mark, a number that identifies one change. The servers in this file put it in a
+// markText returns the text form of a mark, a number that identifies one change. The server puts it in a
 // tag of a service's first endpoint, where the clients look for it to tell that the change has arrived.
 func markText(n int) string { return fmt.Sprintf("%s%07d", markPrefix, n) }
 
@@ -49,7 +36,7 @@ func endpointAddr(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 100 + byte(i>>16), byte(i >> 8), byte(i)}), 8080)
 }
 
-// rollcallServer runs rollcall's own xDS server. The benchmark compares it with libraryServer.
+// rollcallServer runs rollcall's xDS server.
 type rollcallServer struct {
 	*xds.Server
 	clients     *ledger.Ledger
@@ -218,121 +205,4 @@ func (r *rollcallServer) allAcked(clients int) bool {
 		}
 	}
 	return len(list) == clients
-}
-
-// newAssignment returns the resource that go-control-plane's caches serve. It has the same fields that rollcall sends.
-func newAssignment(serviceIndex, endpointCount, mark int) *endpointv3.ClusterLoadAssignment {
-	group := &endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(uint32(endpointCount))}
-	for i := range endpointCount {
-		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(false)}
-		if i == 0 {
-			lb["mark"] = structpb.NewStringValue(markText(mark))
-		}
-		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{
-			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
-				Address: &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
-					Address:       endpointAddr(i).Addr().String(),
-					PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(endpointAddr(i).Port())},
-				}}},
-			}},
-			HealthStatus:        corev3.HealthStatus_HEALTHY,
-			LoadBalancingWeight: wrapperspb.UInt32(1),
-			Metadata: &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{
-				"envoy.lb": {Fields: lb},
-				"rollcall": {Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(memberID)}},
-			}},
-		})
-	}
-	return &endpointv3.ClusterLoadAssignment{
-		ClusterName: serviceName(serviceIndex),
-		Endpoints:   []*endpointv3.LocalityLbEndpoints{group},
-	}
-}
-
-// libraryServer runs go-control-plane's server with one of that library's caches.
-type libraryServer struct {
-	cache         cachev3.Cache
-	endpointCount int
-	// setAssignments stores assignments in the cache. A SnapshotCache uses the mark as the snapshot's version.
-	setAssignments func(changed map[string]types.Resource, mark int) error
-
-	changes int        // Number of changes, counting the initial load.
-	acks    ackCounter // Counts only state-of-the-world streams.
-}
-
-func newLinear() *libraryServer {
-	linear := cachev3.NewLinearCache(resource.EndpointType)
-	return &libraryServer{cache: linear, setAssignments: func(changed map[string]types.Resource, _ int) error {
-		return linear.UpdateResources(changed, nil)
-	}}
-}
-
-// newSnapshot returns a server with a SnapshotCache in which all clients share one snapshot.
-func newSnapshot() *libraryServer {
-	all := make(map[string]types.Resource)
-	snapshots := cachev3.NewSnapshotCache(false, oneNode{}, nil)
-	return &libraryServer{cache: snapshots, setAssignments: func(changed map[string]types.Resource, mark int) error {
-		list := make([]types.Resource, 0, len(all))
-		maps.Copy(all, changed)
-		for _, r := range all {
-			list = append(list, r)
-		}
-		snap, err := cachev3.NewSnapshot(fmt.Sprint(mark),
-			map[resource.Type][]types.Resource{resource.EndpointType: list})
-		if err != nil {
-			return err
-		}
-		return snapshots.SetSnapshot(context.Background(), oneNode{}.ID(nil), snap)
-	}}
-}
-
-// oneNode maps all clients to the same node ID, so that they share a snapshot.
-type oneNode struct{}
-
-// ID implements cachev3.NodeHash.
-func (oneNode) ID(*corev3.Node) string { return "all" }
-
-func (l *libraryServer) serve(ctx context.Context, lis net.Listener) error {
-	s := grpc.NewServer(grpc.MaxConcurrentStreams(10_000))
-	service := xdsServices{sotw: sotw.NewServer(ctx, l.cache, &l.acks), delta: delta.NewServer(ctx, l.cache, nil)}
-	endpointservicev3.RegisterEndpointDiscoveryServiceServer(s, service)
-	discoveryv3.RegisterAggregatedDiscoveryServiceServer(s, service)
-	context.AfterFunc(ctx, s.Stop)
-	return s.Serve(lis)
-}
-
-type xdsServices struct {
-	endpointservicev3.UnimplementedEndpointDiscoveryServiceServer
-	discoveryv3.UnimplementedAggregatedDiscoveryServiceServer
-	sotw  sotw.Server
-	delta delta.Server
-}
-
-func (e xdsServices) StreamEndpoints(stream endpointservicev3.EndpointDiscoveryService_StreamEndpointsServer) error {
-	return e.sotw.StreamHandler(stream, resource.EndpointType)
-}
-
-func (e xdsServices) DeltaEndpoints(stream endpointservicev3.EndpointDiscoveryService_DeltaEndpointsServer) error {
-	return e.delta.DeltaStreamHandler(stream, resource.EndpointType)
-}
-
-func (e xdsServices) DeltaAggregatedResources(
-	stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer,
-) error {
-	return e.delta.DeltaStreamHandler(stream, resource.AnyType)
-}
-
-func (l *libraryServer) load(size dataSize) error {
-	l.endpointCount, l.changes = size.Endpoints, 1
-	all := make(map[string]types.Resource)
-	for i := range size.Services {
-		all[serviceName(i)] = newAssignment(i, size.Endpoints, 0)
-	}
-	return l.setAssignments(all, 0)
-}
-
-func (l *libraryServer) change(service, mark int) (time.Time, error) {
-	changed := map[string]types.Resource{serviceName(service): newAssignment(service, l.endpointCount, mark)}
-	at := time.Now()
-	return at, l.setAssignments(changed, mark)
 }
