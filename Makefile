@@ -121,7 +121,7 @@ bench-fanout: setup envoy
 # Measures 1,000 real members in virtual time, a model of larger pools, and 1,000 machines with agents. It needs about
 # 25 minutes of one core and 6 GB of memory.
 bench-gossip:
-	go test ./gossip -count=1 -timeout 3h -v -run 'NoEventIsLost|TheModelSays' -members 1000 -modelled 10,100,300,1000
+	go test ./gossip -count=1 -timeout 3h -v -run 'NoEventIsLost|ModelMatchesRealMembers' -members 1000 -modelled 10,100,300,1000
 	go run ./gossip/internal/bench
 	go test ./eds -count=1 -v -run AllServersKnowSoon -machines 1000
 

@@ -17,17 +17,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-func TestStrangersAreNotLetInAndTheLogSaysWhy(t *testing.T) {
+func TestMemberWithWrongKeyOrFleetIsRejectedAndTheLogSaysWhy(t *testing.T) {
 	t.Parallel()
 	one, two := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 16)
 	for _, c := range []struct {
-		name        string
-		pool, other Options
-		joiner, ear string // what the two sides log
+		name             string
+		pool, other      Options
+		joiner, receiver string // The log lines expected from the joining member and from the pool.
 	}{
 		{"another key", Options{Keys: [][]byte{one}}, Options{Keys: [][]byte{two}}, "it has a different gossip key", "could decrypt"},
 		{"no key", Options{Keys: [][]byte{one}}, Options{}, "this process has none: pass --gossip-key-file", "not encrypted"},
-		{"a key too many", Options{}, Options{Keys: [][]byte{one}}, "it has no gossip key and this process has one", "encryption is not configured"},
+		{"an unexpected key", Options{}, Options{Keys: [][]byte{one}}, "it has no gossip key and this process has one", "encryption is not configured"},
 		{"another fleet", Options{}, Options{Fleet: "blue"}, "it belongs to another fleet: this process has --fleet blue", `unacceptable label \"blue\"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -41,15 +41,15 @@ func TestStrangersAreNotLetInAndTheLogSaysWhy(t *testing.T) {
 				c.joiner = "most likely because " + c.joiner
 			}
 			outside.wait(t, "level=WARN", c.joiner)
-			inside.wait(t, "level=ERROR", c.ear)
-			outside.wait(t, "level=DEBUG", c.joiner) // it continues to try, quietly
+			inside.wait(t, "level=ERROR", c.receiver)
+			outside.wait(t, "level=DEBUG", c.joiner) // Further attempts are logged at debug level.
 			for _, one := range []*Pool{p, q} {
 				if ms := one.Members(); len(ms) != 1 {
-					t.Errorf("a stranger was let in: %+v", ms)
+					t.Errorf("a member with the wrong key or fleet was admitted: %+v", ms)
 				}
 			}
 			if n := len(outside.grep("level=WARN", "still trying")); n != 1 {
-				t.Errorf("warned %d times of the same, want once", n)
+				t.Errorf("the warning was logged %d times, want once", n)
 			}
 		})
 	}
@@ -82,7 +82,7 @@ func startRawMemberlist(t *testing.T, p *Pool, name string, meta []byte) *member
 	return list
 }
 
-func TestMembersThatCannotBeUnderstoodAreQuarantined(t *testing.T) {
+func TestMembersWithInvalidNameOrMetadataAreQuarantined(t *testing.T) {
 	t.Parallel()
 	good, err := fleet.Encode(upstreamMember())
 	if err != nil {
@@ -95,10 +95,10 @@ func TestMembersThatCannotBeUnderstoodAreQuarantined(t *testing.T) {
 		want       string
 	}{
 		{"garbage", id, []byte("\x00\xffgarbage"), "metadata is not UTF-8"},
-		{"nothing", id, nil, "not a JSON object"},
+		{"no metadata", id, nil, "not a JSON object"},
 		{"a later format version", id, []byte(`{"v":99}`), "format version 99"},
 		{"a bad address", id, bytes.Replace(good, []byte("127.0.0.1:8081"), []byte("0.0.0.0:8081"), 1), "every interface"},
-		{"a name that is no uuid", "web-1", good, `name "web-1" is not a uuid`},
+		{"a name that is not a uuid", "web-1", good, `name "web-1" is not a uuid`},
 		{"a uuid in another spelling", strings.ToUpper(id), good, "is not a uuid"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -113,21 +113,21 @@ func TestMembersThatCannotBeUnderstoodAreQuarantined(t *testing.T) {
 				t.Errorf("the reason is %q, want one that says %q", m.Quarantine, c.want)
 			}
 			if port := stranger.LocalNode().Port; m.Gossip.Port() != port {
-				t.Errorf("it gossips at %s, want port %d", m.Gossip, port)
+				t.Errorf("the member's gossip address is %s, want port %d", m.Gossip, port)
 			}
 			if m.Role != "" || m.Service != "" || m.Endpoint.Addr.IsValid() {
-				t.Errorf("what it says is believed: %+v", m)
+				t.Errorf("the quarantined member's metadata was used: %+v", m)
 			}
 			log.wait(t, "level=WARN", "quarantined", want.String())
 			if n := len(log.grep("level=WARN", "quarantined", want.String())); n != 1 {
-				t.Errorf("it was logged %d times, want once", n)
+				t.Errorf("the quarantine was logged %d times, want once", n)
 			}
 			awaitMember(t, p, other.Self().ID, hasLiveness(fleet.Alive))
 		})
 	}
 }
 
-func TestAQuarantinedMemberThatMendsItsWaysIsBelieved(t *testing.T) {
+func TestQuarantineIsLiftedWhenMetadataBecomesValid(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{})
 	m := upstreamMember()
@@ -156,7 +156,7 @@ func TestAQuarantinedMemberThatMendsItsWaysIsBelieved(t *testing.T) {
 	awaitMember(t, p, m.ID, func(m fleet.Member) bool { return m.Quarantine == "" && m.Service == "myservice" })
 }
 
-func TestWhoClaimsAnIDThatIsTakenIsIgnoredAndLogged(t *testing.T) {
+func TestClaimToAnIDInUseIsIgnoredAndLogged(t *testing.T) {
 	t.Parallel()
 	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger()})

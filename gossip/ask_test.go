@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// startAnsweringServer is an EDS server that answers questions so.
+// startAnsweringServer starts an EDS server that passes queries to answer.
 func startAnsweringServer(t *testing.T, answer func(context.Context, []byte) []byte, seeds ...*Pool) *Pool {
 	t.Helper()
 	return open(t, Options{
@@ -34,19 +34,19 @@ func TestAnEDSServerAnswersAnother(t *testing.T) {
 		question := bytes.Repeat([]byte{'x'}, size)
 		got, err := q.Ask(t.Context(), &to, question)
 		if err != nil || !bytes.Equal(got, echo(t.Context(), question)) {
-			t.Errorf("a question of %d bytes has an answer of %d, %v", size, len(got), err)
+			t.Errorf("a query of %d bytes got an answer of %d bytes and the error %v", size, len(got), err)
 		}
 	}
 	if _, err := q.Ask(t.Context(), &to, make([]byte, maxQuerySize+1)); err == nil {
-		t.Error("more than the bound is sent")
+		t.Error("a query over the size limit was sent")
 	}
 	if n := len(q.pendingQueries.byNonce); n != 0 {
-		t.Errorf("%d questions are left", n)
+		t.Errorf("%d queries are still pending, want 0", n)
 	}
 }
 
-// A server of an earlier version ignores the kind, one without Answer stands for it.
-func TestQuestionWithoutAnAnswerEndsInTime(t *testing.T) {
+// A server without Options.Answer behaves like one of an earlier release, which ignores queries.
+func TestUnansweredQueryTimesOut(t *testing.T) {
 	t.Parallel()
 	p := startAnsweringServer(t, nil)
 	q := startAnsweringServer(t, nil, p)
@@ -54,7 +54,7 @@ func TestQuestionWithoutAnAnswerEndsInTime(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := q.Ask(ctx, &to, nil); !errors.Is(err, errNoAnswer) {
-		t.Errorf("%v", err)
+		t.Errorf("Ask = %v, want errNoAnswer", err)
 	}
 	_ = q.Close()
 	if _, err := q.Ask(t.Context(), &to, nil); !errors.Is(err, ErrClosed) {
@@ -64,22 +64,22 @@ func TestQuestionWithoutAnAnswerEndsInTime(t *testing.T) {
 
 func TestOnlyOtherEDSServersAreAnswered(t *testing.T) {
 	t.Parallel()
-	p := startAnsweringServer(t, func(context.Context, []byte) []byte { t.Error("it is answered"); return nil })
+	p := startAnsweringServer(t, func(context.Context, []byte) []byte { t.Error("the query was answered"); return nil })
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
 	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
-	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
+	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "an unknown member": uuid.New(), "the server itself": p.id} {
 		err := p.dispatch(message.Message{Kind: message.ServerQuery, Member: p.id, Sender: sender, Body: make([]byte, nonceSize)})
 		if !errors.Is(err, errNotServer) {
 			t.Errorf("%s: %v", who, err)
 		}
 	}
 	if !message.ServerQuery.IsServerOnly() || !message.ServerAnswer.IsServerOnly() {
-		t.Error("where EDS servers have a key, questions and answers are not signed with it")
+		t.Error("queries and answers do not require the EDS servers' signature")
 	}
 }
 
-// Another member's answer does not count, and neither does a second one.
-func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
+// An answer from another member is ignored, and so is a second answer.
+func TestOnlyTheFirstAnswerOfTheQueriedServerIsAccepted(t *testing.T) {
 	var q pendingQueries
 	asked, nonce := uuid.New(), [nonceSize]byte{1}
 	answer := q.add(nonce, asked, message.ServerAnswer)
@@ -87,7 +87,8 @@ func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
 		{Kind: message.ServerAnswer, Sender: uuid.New(), Body: append(nonce[:], "other"...)},
 		{Kind: message.ServerAnswer, Sender: asked, Body: append(make([]byte, nonceSize), "another question"...)},
 		{Kind: message.ServerAnswer, Sender: asked, Body: nonce[:3]},
-		{Kind: message.LeaveAnswer, Sender: asked, Body: append(nonce[:], "of another kind"...)}, // which needs no signature
+		// This kind needs no signature.
+		{Kind: message.LeaveAnswer, Sender: asked, Body: append(nonce[:], "of another kind"...)},
 		{Kind: message.ServerAnswer, Sender: asked, Body: append(nonce[:], "first"...)},
 		{Kind: message.ServerAnswer, Sender: asked, Body: append(nonce[:], "second"...)},
 	} {
@@ -98,8 +99,8 @@ func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
 	}
 }
 
-// A stop does not wait for an answer that takes long.
-func TestStopEndsAnswersUnderWay(t *testing.T) {
+// Close must not wait for a slow answer.
+func TestCloseCancelsAnswersInProgress(t *testing.T) {
 	t.Parallel()
 	asked := make(chan struct{})
 	p := startAnsweringServer(t, func(ctx context.Context, _ []byte) []byte { close(asked); <-ctx.Done(); return nil })
@@ -119,22 +120,22 @@ func TestStopEndsAnswersUnderWay(t *testing.T) {
 	}
 }
 
-func TestQuestionsThatAreTooManyAreDropped(t *testing.T) {
+func TestQueriesOverTheConcurrencyLimitAreDropped(t *testing.T) {
 	t.Parallel()
 	p := startAnsweringServer(t, echo)
 	q := startAnsweringServer(t, nil, p)
 	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
 	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	if !p.answerSlots.TryAcquire(maxConcurrentAnswers) {
-		t.Fatal("there is no room for as many as are answered at once")
+		t.Fatal("cannot acquire all answer slots")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := q.Ask(ctx, &to, nil); !errors.Is(err, errNoAnswer) {
-		t.Errorf("one more: %v", err)
+		t.Errorf("Ask over the limit = %v, want errNoAnswer", err)
 	}
 	p.answerSlots.Release(maxConcurrentAnswers)
 	if _, err := q.Ask(t.Context(), &to, nil); err != nil {
-		t.Errorf("once there is room: %v", err)
+		t.Errorf("Ask with free slots = %v, want nil", err)
 	}
 }

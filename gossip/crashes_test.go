@@ -34,7 +34,7 @@ func TestCrashesReachTheServerAndSurviveAnnouncements(t *testing.T) {
 	awaitMember(t, server, m.ID, func(m fleet.Member) bool { return m.Crashes == nil })
 }
 
-func TestOnlyAFinalReportOfCrashesLasts(t *testing.T) {
+func TestCrashReportExpiresUnlessItIsFinal(t *testing.T) {
 	for _, final := range []bool{false, true} {
 		ms, n := newTestMembers(t), node(t, 7, fleet.Healthy)
 		id, began := uuid.MustParse(n.Name), time.Now()

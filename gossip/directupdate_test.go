@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// withAnnouncement is n's node with another word of its own, and that word.
+// withAnnouncement returns a copy of n with changed metadata, and the member that this metadata describes.
 func withAnnouncement(t *testing.T, n *memberlist.Node, revision uint64, change func(*fleet.Member)) (*memberlist.Node, fleet.Member) {
 	t.Helper()
 	m := newTestMembers(t).decodeNode(n)
@@ -32,10 +32,10 @@ func withWeight(w uint32) func(*fleet.Member) {
 
 func setDraining(m *fleet.Member) { m.Endpoint.Health = fleet.Draining }
 
-func TestALaterWordOutranksAnEarlierOneWhicheverWayItCame(t *testing.T) {
+func TestHighestRevisionWinsBetweenGossipAndDirectUpdates(t *testing.T) {
 	first := node(t, 2, fleet.Healthy)
-	second, word2 := withAnnouncement(t, first, 2, withWeight(2))
-	third, word3 := withAnnouncement(t, first, 3, withWeight(3))
+	second, update2 := withAnnouncement(t, first, 2, withWeight(2))
+	third, update3 := withAnnouncement(t, first, 3, withWeight(3))
 	_, eds := withAnnouncement(t, first, 9, func(m *fleet.Member) {
 		*m = fleet.Member{ID: m.ID, Role: fleet.RoleEDS, Version: m.Version, Started: m.Started, Revision: m.Revision}
 	})
@@ -44,40 +44,40 @@ func TestALaterWordOutranksAnEarlierOneWhicheverWayItCame(t *testing.T) {
 		weight uint32
 		is     fleet.Liveness
 	}{
-		"a word is taken":                    {func(ms *memberTable) { ms.applyDirectUpdate(word2) }, 2, fleet.Alive},
-		"older gossip does not undo it":      {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(first) }, 2, fleet.Alive},
-		"nor does an older word":             {func(ms *memberTable) { ms.applyDirectUpdate(word3); ms.applyDirectUpdate(word2) }, 3, fleet.Alive},
-		"nor an older word newer gossip":     {func(ms *memberTable) { ms.NotifyUpdate(third); ms.applyDirectUpdate(word2) }, 3, fleet.Alive},
-		"newer gossip does":                  {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(third) }, 3, fleet.Alive},
-		"the same by gossip changes nothing": {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyUpdate(second) }, 2, fleet.Alive},
+		"a direct update is applied":         {func(ms *memberTable) { ms.applyDirectUpdate(update2) }, 2, fleet.Alive},
+		"older gossip is ignored":            {func(ms *memberTable) { ms.applyDirectUpdate(update2); ms.NotifyUpdate(first) }, 2, fleet.Alive},
+		"an older update is ignored":         {func(ms *memberTable) { ms.applyDirectUpdate(update3); ms.applyDirectUpdate(update2) }, 3, fleet.Alive},
+		"an update behind gossip is ignored": {func(ms *memberTable) { ms.NotifyUpdate(third); ms.applyDirectUpdate(update2) }, 3, fleet.Alive},
+		"newer gossip is applied":            {func(ms *memberTable) { ms.applyDirectUpdate(update2); ms.NotifyUpdate(third) }, 3, fleet.Alive},
+		"equal gossip changes nothing":       {func(ms *memberTable) { ms.applyDirectUpdate(update2); ms.NotifyUpdate(second) }, 2, fleet.Alive},
 		"a role does not change":             {func(ms *memberTable) { ms.applyDirectUpdate(eds) }, 1, fleet.Alive},
-		"the dead say nothing":               {func(ms *memberTable) { ms.NotifyLeave(first); ms.applyDirectUpdate(word2) }, 1, fleet.Dead},
-		"a death keeps the last word":        {func(ms *memberTable) { ms.applyDirectUpdate(word2); ms.NotifyLeave(first) }, 2, fleet.Dead},
-		"nothing is heard after the end":     {func(ms *memberTable) { ms.close(); ms.applyDirectUpdate(word2) }, 1, fleet.Alive},
+		"a dead member's update is ignored":  {func(ms *memberTable) { ms.NotifyLeave(first); ms.applyDirectUpdate(update2) }, 1, fleet.Dead},
+		"a death keeps the last update":      {func(ms *memberTable) { ms.applyDirectUpdate(update2); ms.NotifyLeave(first) }, 2, fleet.Dead},
+		"an update after close is ignored":   {func(ms *memberTable) { ms.close(); ms.applyDirectUpdate(update2) }, 1, fleet.Alive},
 	} {
 		ms := newTestMembers(t)
 		ms.NotifyJoin(first)
 		c.play(ms)
 		got := ms.byName[first.Name].Member
 		if got.Endpoint.Weight != c.weight || got.Liveness != c.is || got.Gossip != nodeAddr(first) || got.Role != fleet.RoleUpstream {
-			t.Errorf("%s: it is %+v, want weight %d, %s", name, got, c.weight, c.is)
+			t.Errorf("%s: the member is %+v, want weight %d, %s", name, got, c.weight, c.is)
 		}
 	}
 }
 
-func TestWhoSaidThatItDrainsHasLeftAlthoughGossipHasNotSaidSo(t *testing.T) {
+func TestDrainKnownOnlyByDirectUpdateMakesADepartureALeave(t *testing.T) {
 	ms := newTestMembers(t)
 	n := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(n)
-	_, word := withAnnouncement(t, n, 1, setDraining)
-	ms.applyDirectUpdate(word)
-	ms.NotifyLeave(n) // with the metadata from before
+	_, update := withAnnouncement(t, n, 1, setDraining)
+	ms.applyDirectUpdate(update)
+	ms.NotifyLeave(n) // The node still has the metadata from before the drain.
 	if got := ms.byName[n.Name].Liveness; got != fleet.Left || ms.departed != 1 {
-		t.Errorf("it is %s, %d gone, want left and one", got, ms.departed)
+		t.Errorf("the member is %s and %d have departed, want left and 1", got, ms.departed)
 	}
 }
 
-func TestAWordOfAStrangerIsIgnored(t *testing.T) {
+func TestDirectUpdateFromAnUnknownMemberIsIgnored(t *testing.T) {
 	ms := newTestMembers(t)
 	ms.applyDirectUpdate(ms.decodeNode(node(t, 2, fleet.Healthy)))
 	if n := len(ms.list()); n != 1 {
@@ -85,8 +85,8 @@ func TestAWordOfAStrangerIsIgnored(t *testing.T) {
 	}
 }
 
-// An announcement by gossip alone takes up to half a second, a word milliseconds.
-func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
+// An announcement takes up to half a second by gossip, but only milliseconds as a direct update.
+func TestEDSServerReceivesAChangeAtOnceAndSendsAReceipt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 61)
 		server := fleet.Member{ID: upstreamMember().ID, Role: fleet.RoleEDS, Version: fleet.FormatVersion, Started: time.Now()}
@@ -108,7 +108,7 @@ func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 			awaitMember(t, b, b.id, func(self fleet.Member) bool { return self.Revision == revision })
 		}
 		if best > 100*time.Millisecond {
-			t.Errorf("the quickest of five took %s", best)
+			t.Errorf("the fastest of five announcements took %s, want at most 100ms", best)
 		}
 		m, _ := find(a, b.id)
 		if err := a.SendReceipt(&m, fleet.Receipt{Revision: revision, State: fleet.ReceiptServing, Clients: 2}); err != nil {
@@ -122,7 +122,7 @@ func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 		case <-time.After(30 * time.Second):
 			t.Fatal("no receipt")
 		}
-		for range 2 * receiptQueueSize { // without a reader: it must not block
+		for range 2 * receiptQueueSize { // Nothing reads these receipts, and receive must not block.
 			b.receive(message.Message{Kind: message.Receipt, Member: b.id, Sender: a.id, Body: fleet.EncodeReceipt(fleet.Receipt{State: fleet.ReceiptGone})}.Encode())
 		}
 		if n := len(b.Receipts()); n != receiptQueueSize {
@@ -131,7 +131,7 @@ func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 	})
 }
 
-func TestAWordAgainstItselfIsUrgent(t *testing.T) {
+func TestDirectUpdateThatTakesAnEndpointOutOfServiceIsUrgent(t *testing.T) {
 	ms := newTestMembers(t)
 	n := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(n)
@@ -142,8 +142,8 @@ func TestAWordAgainstItselfIsUrgent(t *testing.T) {
 		{withWeight(2), false}, {setDraining, true}, {setDraining, false}, {withWeight(2), false},
 		{func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, true},
 	} {
-		_, word := withAnnouncement(t, n, uint64(revision+2), c.change)
-		ms.applyDirectUpdate(word)
+		_, update := withAnnouncement(t, n, uint64(revision+2), c.change)
+		ms.applyDirectUpdate(update)
 		urgent := false
 		select {
 		case <-ms.urgent:
@@ -151,7 +151,7 @@ func TestAWordAgainstItselfIsUrgent(t *testing.T) {
 		default:
 		}
 		if urgent != c.urgent {
-			t.Errorf("word %d: urgent %v", revision, urgent)
+			t.Errorf("update %d: urgent = %v, want the opposite", revision, urgent)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// A tool that joins the pool as a member without an endpoint, and reads who is there.
+// This tool joins the pool as a member without an endpoint, and lists the members.
 func Example() {
 	pool, err := gossip.Start(gossip.Options{
 		Member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion},

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
-// Keys are changed on members of different versions.
-func TestKeyMessagesKeepTheirFormOnTheWire(t *testing.T) {
+// A key rotation must work across members of different releases.
+func TestKeyMessagesKeepTheirWireFormat(t *testing.T) {
 	nonce := uuid.UUID{1, 15: 2}
 	query := KeyQuery{Op: UseKey, Fingerprint: Fingerprint{3, 4}, nonce: nonce}
 	answer := KeyAnswer{Keys: []Fingerprint{{5, 6}, {7, 8}}, Saved: SavedToFile, Problem: "disk"}
@@ -20,7 +20,7 @@ func TestKeyMessagesKeepTheirFormOnTheWire(t *testing.T) {
 }
 
 // EDS servers read the reports of members of other versions.
-func TestReportsKeepTheirFormOnTheWire(t *testing.T) {
+func TestReportsKeepTheirWireFormat(t *testing.T) {
 	var lines strings.Builder
 	for _, h := range []fleet.Health{fleet.Healthy, fleet.Unhealthy, fleet.Draining} {
 		fmt.Fprintf(&lines, "%x\n", Report{Revision: 1 << 40, Health: h}.encode())

@@ -19,10 +19,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// TestMain waits longer than goleak would: memberlist lets a probe that is under
-// way at its shutdown run to the end.
+// TestMain retries the leak check, because memberlist lets a probe in progress finish after its shutdown.
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "16") // such tests wait for sockets, not for a processor
+	_ = flag.Set("test.parallel", "16") // The tests mostly wait for sockets, and use little CPU time.
 	code := m.Run()
 	var err error
 	for range 20 {
@@ -47,7 +46,7 @@ func upstreamMember() fleet.Member {
 
 // logRecorder collects log lines.
 type logRecorder struct {
-	level   slog.Level // what is below is not collected
+	level   slog.Level // The lowest level that is recorded.
 	mu      sync.Mutex
 	lines   []string
 	changed chan struct{}
@@ -72,7 +71,7 @@ func (b *logRecorder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// grep returns the lines that hold all of words.
+// grep returns the lines that contain all of words.
 func (b *logRecorder) grep(words ...string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,7 +88,7 @@ next:
 	return found
 }
 
-// wait returns once a line holds all of words.
+// wait waits for a line that contains all of words.
 func (b *logRecorder) wait(t *testing.T, words ...string) {
 	t.Helper()
 	await(t, b.changed, func() bool { return len(b.grep(words...)) > 0 }, func() string {
@@ -97,7 +96,7 @@ func (b *logRecorder) wait(t *testing.T, words ...string) {
 	})
 }
 
-// await looks again at each signal until ok.
+// await waits until ok returns true, and checks it again after each signal.
 func await(t *testing.T, signal <-chan struct{}, ok func() bool, complaint func() string) {
 	t.Helper()
 	late := time.After(30 * time.Second)
@@ -110,8 +109,7 @@ func await(t *testing.T, signal <-chan struct{}, ok func() bool, complaint func(
 	}
 }
 
-// open starts a pool that the test closes. Options that are not set are those of
-// a member on loopback.
+// open starts a pool that is closed when the test ends. By default, its member is an upstream on loopback.
 func open(t *testing.T, opts Options) *Pool {
 	t.Helper()
 	if opts.Member.ID == uuid.Nil {
@@ -142,7 +140,7 @@ func seedOf(ps ...*Pool) []string {
 func find(p *Pool, id uuid.UUID) (fleet.Member, bool) {
 	p.members.mu.Lock()
 	defer p.members.mu.Unlock()
-	for _, r := range p.members.byName { // a name is no id where the member is quarantined
+	for _, r := range p.members.byName { // A quarantined member's name may differ from its ID.
 		if r.ID == id && !r.hidden {
 			return *r.Member, true
 		}
@@ -150,7 +148,7 @@ func find(p *Pool, id uuid.UUID) (fleet.Member, bool) {
 	return fleet.Member{}, false
 }
 
-// awaitMember waits until p's record of id is as wanted, and returns it.
+// awaitMember waits until p's record of id satisfies want, and returns the record.
 func awaitMember(t *testing.T, p *Pool, id uuid.UUID, want func(fleet.Member) bool) fleet.Member {
 	t.Helper()
 	var m fleet.Member
@@ -158,7 +156,7 @@ func awaitMember(t *testing.T, p *Pool, id uuid.UUID, want func(fleet.Member) bo
 		var ok bool
 		m, ok = find(p, id)
 		return ok && want(m)
-	}, func() string { return fmt.Sprintf("%s is never seen as wanted: %+v", id, p.Members()) })
+	}, func() string { return fmt.Sprintf("member %s did not reach the expected state: %+v", id, p.Members()) })
 	return m
 }
 
@@ -168,7 +166,7 @@ func hasLiveness(l fleet.Liveness) func(fleet.Member) bool {
 
 func keysOf(keys ...ed25519.PublicKey) []ed25519.PublicKey { return keys }
 
-// eventually waits for what signals nothing itself.
+// eventually polls a condition that has no channel to wait on.
 func eventually(t *testing.T, ok func() bool, complaint string) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -189,7 +187,7 @@ func noAdmission() admission {
 	return o.admission(&rejectionCounters{})
 }
 
-// newKey makes a key from a byte, so that tests are alike each time.
+// newKey derives a key from b, so that tests are deterministic.
 func newKey(b byte) (ed25519.PrivateKey, ed25519.PublicKey) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{b}, ed25519.SeedSize))
 	return key, key.Public().(ed25519.PublicKey)

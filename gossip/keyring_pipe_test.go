@@ -11,7 +11,7 @@ import (
 )
 
 // As with --gossip-key-file <(vault kv get …): the pipe is empty once the keys are read.
-func TestKeysFromAPipeAreNoProblem(t *testing.T) {
+func TestKeyFileThatIsAPipeIsNotReportedAsAProblem(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -25,9 +25,9 @@ func TestKeysFromAPipeAreNoProblem(t *testing.T) {
 	}
 	p := &Pool{keyring: newKeyring(ring, fmt.Sprintf("/dev/fd/%d", r.Fd()), slog.New(slog.DiscardHandler))}
 	if problem := p.KeyFileProblem(); problem != "" {
-		t.Errorf("the problem is %q", problem)
+		t.Errorf("KeyFileProblem = %q, want none", problem)
 	}
 	if saved, err := p.keyring.apply(KeyQuery{Op: UseKey, Fingerprint: FingerprintOf(keys[1])}); saved != NoFile || err != nil {
-		t.Errorf("another key is saved as %v, %v", saved, err)
+		t.Errorf("switching the key returned %v, %v, want NoFile", saved, err)
 	}
 }

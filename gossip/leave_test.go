@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// As when the containers of a machine are stopped together.
-func TestMembersThatLeaveAtOnceDoNotWaitForEachOther(t *testing.T) {
+// This happens when all containers of a machine are stopped together.
+func TestMembersThatLeaveTogetherDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 5)
 		pools := w.fleet(2)
@@ -21,19 +21,19 @@ func TestMembersThatLeaveAtOnceDoNotWaitForEachOther(t *testing.T) {
 			leaving.Go(func() {
 				start := time.Now()
 				if err := p.Leave(t.Context()); err != nil || time.Since(start) > 3*time.Second {
-					t.Errorf("one left after %s with error %v", time.Since(start), err)
+					t.Errorf("Leave took %s and returned %v, want nil within 3s", time.Since(start), err)
 				}
 			})
 		}
 		leaving.Wait()
-		if said := w.book.grep("could not confirm"); len(said) > 0 {
+		if said := w.logs.grep("could not confirm"); len(said) > 0 {
 			t.Error(said)
 		}
 	})
 }
 
-// The message of leaving reaches no member, which is no reason to report a failed stop.
-func TestAMemberLeavesWithoutAnErrorWhenNoOtherHearsOfIt(t *testing.T) {
+// A leave message that reaches no member must not make the shutdown fail.
+func TestUnconfirmedLeaveIsAWarningAndNotAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 6)
 		pools := w.fleet(3)
@@ -43,13 +43,13 @@ func TestAMemberLeavesWithoutAnErrorWhenNoOtherHearsOfIt(t *testing.T) {
 		if err := pools[2].Leave(ctx); err != nil {
 			t.Error(err)
 		}
-		if len(w.book.grep("level=WARN", "could not confirm")) == 0 {
-			t.Error("it is not logged")
+		if len(w.logs.grep("level=WARN", "could not confirm")) == 0 {
+			t.Error("no warning about the unconfirmed leave was logged")
 		}
 	})
 }
 
-func TestLeaveHurriesOnceItsContextIsDone(t *testing.T) {
+func TestLeaveReturnsPromptlyWhenItsContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 3)
 		pools := w.fleet(3)
@@ -59,7 +59,7 @@ func TestLeaveHurriesOnceItsContextIsDone(t *testing.T) {
 		start := time.Now()
 		_ = pools[2].Leave(ctx)
 		if took := time.Since(start); took > 100*time.Millisecond {
-			t.Errorf("it took %s", took)
+			t.Errorf("Leave took %s, want at most 100ms", took)
 		}
 	})
 }

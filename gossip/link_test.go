@@ -28,10 +28,10 @@ func openLink(t *testing.T, of Options) (server, member *Pool, l *Link) {
 	awaitMember(t, member, server.Self().ID, hasLiveness(fleet.Alive))
 	m := awaitMember(t, server, member.Self().ID, hasLiveness(fleet.Alive))
 	var err error
-	eventually(t, func() bool { // a busy machine answers the offer too late
+	eventually(t, func() bool { // On a busy machine, the answer to the offer may come too late.
 		l, err = server.Link(t.Context(), &m)
 		return !errors.Is(err, ErrNoLink)
-	}, "the member does not say that it takes links")
+	}, "the member did not accept the offer of a link")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func report(t *testing.T, l *Link) Report {
 	return r
 }
 
-func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
+func TestLinkCarriesReportsAndAnnouncements(t *testing.T) {
 	key, pub := newKey(1)
 	a, b := bytes.Repeat([]byte{1}, 16), bytes.Repeat([]byte{2}, 32)
 	for name, opts := range map[string]Options{
@@ -63,7 +63,7 @@ func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
 			t.Parallel()
 			server, member, l := openLink(t, opts)
 			if r := report(t, l); r != (Report{Revision: 1, Health: fleet.Healthy}) {
-				t.Errorf("it reports %+v", r)
+				t.Errorf("the report is %+v, want revision 1 and healthy", r)
 			}
 			m := member.Self()
 			m.Endpoint.Health = fleet.Unhealthy
@@ -71,19 +71,19 @@ func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r := report(t, l); r != (Report{Revision: 2, Health: fleet.Unhealthy}) {
-				t.Errorf("it reports %+v", r)
+				t.Errorf("the report is %+v, want revision 2 and unhealthy", r)
 			}
-			// The word goes ahead of the report on the same stream, or soon after.
+			// The direct update uses the same stream, and may arrive just after the report.
 			go l.Read()
 			awaitMember(t, server, m.ID, func(m fleet.Member) bool { return m.Endpoint.Health == fleet.Unhealthy })
 		})
 	}
 }
 
-// linkEnded is what a member logs when it tells an EDS server that it is alive.
+// linkEnded is logged by a member that has lost its link, and so starts telling the EDS server that it is alive.
 const linkEnded = "link from an EDS server closed"
 
-func TestBothEndsNoticeThatALinkEnds(t *testing.T) {
+func TestBothEndsNoticeAClosedLink(t *testing.T) {
 	t.Run("server", func(t *testing.T) {
 		t.Parallel()
 		log := newLogRecorder(slog.LevelDebug)
@@ -98,17 +98,17 @@ func TestBothEndsNoticeThatALinkEnds(t *testing.T) {
 		m, _ := find(server, member.Self().ID)
 		go member.Close()
 		if _, err := l.Read(); err == nil {
-			t.Fatal("the server does not notice")
+			t.Fatal("the server did not notice that the link was closed")
 		}
-		eventually(t, func() bool { // its port closes a moment later
+		eventually(t, func() bool { // The member's port closes a moment later.
 			_, err := server.Link(t.Context(), &m)
 			return errors.Is(err, syscall.ECONNREFUSED)
 		}, "a link to a member that has gone is not refused")
 	})
 }
 
-// A server that links again, since its own end broke, is not lost by that.
-func TestANewLinkTakesThePlaceOfAnOldOne(t *testing.T) {
+// A server reconnects when its end of a link breaks. The member must not conclude that the server is lost.
+func TestNewLinkReplacesTheOldLink(t *testing.T) {
 	t.Parallel()
 	log := newLogRecorder(slog.LevelDebug)
 	server, member, old := openLink(t, Options{Logger: log.logger()})
@@ -120,16 +120,16 @@ func TestANewLinkTakesThePlaceOfAnOldOne(t *testing.T) {
 	defer l.Close()
 	report(t, l)
 	if _, err := old.Read(); err == nil {
-		t.Error("the old one still stands")
+		t.Error("the old link is still open")
 	}
 	if lost := log.grep(linkEnded); len(lost) > 0 {
 		t.Error(lost)
 	}
 }
 
-// A member that was stopped for a while may hold a server for dead that is not. The server
-// cannot hear of it until it lets the link in.
-func TestAServerThatIsHeldForDeadGetsALink(t *testing.T) {
+// A member that was paused may wrongly consider a server dead. The server receives nothing from that member until the
+// member accepts its link.
+func TestLinkIsAcceptedFromAServerDeclaredDead(t *testing.T) {
 	t.Parallel()
 	server, member, old := openLink(t, Options{})
 	old.Close()
@@ -160,11 +160,11 @@ func TestOnlyEDSServersGetLinks(t *testing.T) {
 	m := awaitMember(t, q, p.Self().ID, hasLiveness(fleet.Alive))
 	if l, err := q.Link(t.Context(), &m); err == nil {
 		l.Close()
-		t.Error("an upstream has a link to another one")
+		t.Error("an upstream opened a link to another upstream")
 	}
 }
 
-// An older version ignores the offer; a connection would be an error in its log.
+// A member of an earlier release ignores the offer, and would log a connection as an error.
 func TestAMemberThatDoesNotAnswerTheOfferIsNotDialed(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{Member: edsMember()})
@@ -176,12 +176,12 @@ func TestAMemberThatDoesNotAnswerTheOfferIsNotDialed(t *testing.T) {
 	m := upstreamMember()
 	m.Gossip = ln.Addr().(*net.TCPAddr).AddrPort()
 	if _, err := p.Link(t.Context(), &m); !errors.Is(err, ErrNoLink) {
-		t.Errorf("the error is %v", err)
+		t.Errorf("Link = %v, want ErrNoLink", err)
 	}
 	_ = ln.(*net.TCPListener).SetDeadline(time.Now().Add(100 * time.Millisecond))
 	if conn, err := ln.Accept(); err == nil {
 		conn.Close()
-		t.Error("it was dialed")
+		t.Error("the member was dialed")
 	}
 }
 
@@ -209,15 +209,14 @@ func TestLinksWorkThroughARotationOfKeys(t *testing.T) {
 	}
 }
 
-// A peer that opens connections and sends nothing, or begins a link and stops there,
-// must not keep the others out.
-func TestStrangersConnectionsAreBounded(t *testing.T) {
+// A peer that opens connections and sends nothing, or abandons its handshakes, must not block other peers.
+func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	t.Parallel()
 	server, member, _ := openLink(t, Options{Bounds: Bounds{MaxConnections: 40}})
 	m, _ := find(server, member.Self().ID)
 	addr := m.Gossip.String()
 	const most = 40
-	var later []net.Conn // than as many silent ones as there is room for
+	var later []net.Conn // The connections opened after the idle ones have filled all slots.
 	for i := range most + 2*maxQueued {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -236,7 +235,7 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.unrouted) >= most/2
-	}, "no connection waits")
+	}, "too few connections are waiting to be routed")
 	s.mu.Lock()
 	open := len(s.unrouted)
 	s.mu.Unlock()
@@ -244,14 +243,14 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 	shaking := len(member.links.handshakes)
 	member.links.mu.Unlock()
 	if open > most || len(s.slots) > most+maxQueued || shaking > maxHandshakesPerAddr {
-		t.Errorf("%d connections are open, %d with those that wait, %d handshakes are under way", open, len(s.slots), shaking)
+		t.Errorf("a limit is exceeded: %d open connections, %d including the queue, %d handshakes", open, len(s.slots), shaking)
 	}
-	for _, conn := range later { // else there are as many rounds of them to wait for
+	for _, conn := range later { // Otherwise the test would wait for each batch of them to time out.
 		_ = conn.Close()
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	for { // the bounds in time let it in
+	for { // The link succeeds once the idle connections have timed out.
 		l, err := server.Link(ctx, &m)
 		if err == nil {
 			report(t, l)
@@ -264,7 +263,7 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// connFrom is a connection from an address.
+// connFrom is a connection with a chosen remote address.
 type connFrom struct {
 	net.Conn
 	from string
@@ -289,13 +288,13 @@ func TestHandshakesOfOneAddressLeaveRoomForOthers(t *testing.T) {
 	}
 	server := &connFrom{nil, "10.0.0.1"}
 	if !l.beginHandshake(server) {
-		t.Error("another address is kept out")
+		t.Error("a handshake from another address was rejected")
 	}
 	l.endHandshake(server)
 }
 
-// Whatever number of addresses begin handshakes and leave them there, one more gets its turn,
-// and keeps it until as many have come after it as there are places.
+// However many addresses abandon handshakes, a new address gets a slot. It keeps the slot until maxHandshakes newer
+// handshakes have begun.
 func TestHandshakesOfManyAddressesLeaveRoomForOthers(t *testing.T) {
 	for _, addrs := range []int{maxHandshakes / maxHandshakesPerAddr, maxHandshakes, 5 * maxHandshakes} {
 		l := newLinkTable(link.Identity{})
@@ -309,20 +308,20 @@ func TestHandshakesOfManyAddressesLeaveRoomForOthers(t *testing.T) {
 		here, there := net.Pipe()
 		server := &connFrom{here, "10.0.0.1"}
 		if !l.beginHandshake(server) {
-			t.Errorf("%d addresses keep out another one", addrs)
+			t.Errorf("%d addresses blocked the handshake of a new address", addrs)
 		}
 		if flood(maxHandshakes - 1); len(l.handshakes) != maxHandshakes {
 			t.Errorf("%d handshakes are under way", len(l.handshakes))
 		}
 		_ = there.SetReadDeadline(time.Now().Add(time.Millisecond))
 		if _, err := there.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("%d addresses ended the handshake of another one: %v", addrs, err)
+			t.Errorf("%d addresses evicted the handshake of a new address: %v", addrs, err)
 		}
 		l.close()
 	}
 }
 
-func TestReportsThatCannotBeReadAreRefused(t *testing.T) {
+func TestReportsRoundTripAndMalformedOnesAreRejected(t *testing.T) {
 	for _, h := range []fleet.Health{fleet.Healthy, fleet.Unhealthy, fleet.Draining, fleet.Hanging} {
 		want := Report{Revision: 1 << 60, Health: h}
 		if got, err := decodeReport(want.encode()); err != nil || got != want {

@@ -19,7 +19,7 @@ import (
 func (w *simNetwork) openNamed(lookup lookupFunc, seeds ...string) *Pool {
 	w.t.Helper()
 	bind := w.addr()
-	p, err := start(Options{Member: upstreamMember(), Bind: bind, Seeds: seeds, Transport: w.net.Transport(bind), Logger: w.book.logger()}, lookup)
+	p, err := start(Options{Member: upstreamMember(), Bind: bind, Seeds: seeds, Transport: w.net.Transport(bind), Logger: w.logs.logger()}, lookup)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func (w *simNetwork) openNamed(lookup lookupFunc, seeds ...string) *Pool {
 	return p
 }
 
-// Go's resolver asks the second nameserver after the first one was silent for 5 s.
+// Go's resolver queries the second nameserver only after the first has timed out, which takes 5 s.
 func TestSlowLookupStillFindsTheSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 21)
@@ -41,7 +41,7 @@ func TestSlowLookupStillFindsTheSeed(t *testing.T) {
 			}
 		}, "seeds.example")
 		w.within(21*time.Second, "the seed is joined as soon as its address is known", all([]*Pool{a, p}, fleet.Alive, 2))
-		if n := len(w.book.grep("level=WARN", "no nameserver has answered yet")); n != 1 {
+		if n := len(w.logs.grep("level=WARN", "no nameserver has answered yet")); n != 1 {
 			t.Errorf("%d warnings of a slow look-up, want 1", n)
 		}
 	})
@@ -62,7 +62,7 @@ func TestLookupThatHangsDelaysNoOtherSeed(t *testing.T) {
 			return nil, ctx.Err()
 		}, "hanging.example", a.Self().Gossip.String(), "good.example")
 		w.within(time.Second, "the other seeds are joined", all([]*Pool{a, b, p}, fleet.Alive, 3))
-		w.within(35*time.Second, "the look-up ends", func() bool { return len(w.book.grep("level=WARN", "cannot be resolved")) > 0 })
+		w.within(35*time.Second, "the look-up ends", func() bool { return len(w.logs.grep("level=WARN", "cannot be resolved")) > 0 })
 		time.Sleep(3 * time.Minute)
 		if most.Load() != 1 {
 			t.Errorf("%d look-ups of one name at a time", most.Load())
@@ -96,7 +96,7 @@ func TestNameThatResolvesDifferentlyEachTimeIsLookedUpOnceARound(t *testing.T) {
 	})
 }
 
-func TestAddressesOutliveNameserversButNotNames(t *testing.T) {
+func TestSeedAddressesAreKeptAfterDNSFailuresExceptNotFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		addr := []netip.Addr{netip.MustParseAddr("10.0.0.1")}
 		var err error
@@ -118,10 +118,10 @@ func TestAddressesOutliveNameserversButNotNames(t *testing.T) {
 			}
 		}
 		for _, step := range []struct {
-			name  string
-			err   error
-			addrs int
-			news  bool
+			name    string
+			err     error
+			addrs   int
+			changed bool
 		}{
 			{"the first answer", nil, 1, true},
 			{"the same again", nil, 1, false},
@@ -130,16 +130,16 @@ func TestAddressesOutliveNameserversButNotNames(t *testing.T) {
 			{"the name is back", nil, 1, true},
 			{"no such name", &net.DNSError{IsNotFound: true}, 0, true},
 		} {
-			got, news := look(step.err)
-			if len(got.addrs) != step.addrs || news != step.news || !errors.Is(got.err, step.err) {
-				t.Errorf("%s: %+v, news %t", step.name, got, news)
+			got, changed := look(step.err)
+			if len(got.addrs) != step.addrs || changed != step.changed || !errors.Is(got.err, step.err) {
+				t.Errorf("%s: the result is %+v, changed = %t", step.name, got, changed)
 			}
 		}
 	})
 }
 
-// A name may get its address later, and only some of its addresses may be of use.
-func TestNamesOfSeedsOnOtherMachinesAreReportedByAMemberOnLoopback(t *testing.T) {
+// This is only a warning, because a name may resolve later, and some of its addresses may be reachable.
+func TestMemberOnLoopbackWarnsOfASeedNameOnAnotherMachine(t *testing.T) {
 	t.Parallel()
 	a, log := open(t, Options{}), newLogRecorder(slog.LevelInfo)
 	at := a.Self().Gossip

@@ -34,7 +34,7 @@ func newTestMembers(t *testing.T) *memberTable {
 	return ms
 }
 
-func TestDeadMembersAreTriedForHoursAndThoseThatLeftAreNot(t *testing.T) {
+func TestDeadMembersAreRetriedForHoursButNotMembersThatLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ms := newTestMembers(t)
 		dead, left := node(t, 2, fleet.Healthy), node(t, 3, fleet.Draining)
@@ -55,7 +55,7 @@ func TestDeadMembersAreTriedForHoursAndThoseThatLeftAreNot(t *testing.T) {
 	})
 }
 
-func TestAnAddressThatIsInUseAgainIsNotTried(t *testing.T) {
+func TestReusedAddressOfADeadMemberIsNotRetried(t *testing.T) {
 	ms := newTestMembers(t)
 	old := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(old)
@@ -63,14 +63,14 @@ func TestAnAddressThatIsInUseAgainIsNotTried(t *testing.T) {
 	ms.NotifyLeave(old)
 	alive, dead := ms.addresses()
 	if addr := netip.MustParseAddrPort("10.0.0.2:7946"); !alive[addr] || len(dead) != 0 {
-		t.Errorf("alive are %v, to try are %v", alive, dead)
+		t.Errorf("the live addresses are %v and the addresses to retry are %v, want the reused address to be live only", alive, dead)
 	}
 	if n := ms.countOthers(); n != 1 {
-		t.Errorf("%d others, want the new one", n)
+		t.Errorf("%d other members are alive, want only the new member", n)
 	}
 }
 
-func TestGoneMembersAreBounded(t *testing.T) {
+func TestNumberOfDepartedMembersIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ms := newTestMembers(t)
 		first := node(t, 2, fleet.Healthy)
@@ -82,16 +82,16 @@ func TestGoneMembersAreBounded(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if len(ms.byName) != maxDeparted+1 || ms.departed != maxDeparted {
-			t.Errorf("%d members are kept, %d of them gone, want this one and %d", len(ms.byName), ms.departed, maxDeparted)
+			t.Errorf("%d members are kept, of which %d have departed, want the local member and %d departed", len(ms.byName), ms.departed, maxDeparted)
 		}
 		oldest := uuid.NewSHA1(uuid.Nil, fmt.Append(nil, 0)).String()
 		if _, ok := ms.byName[oldest]; ok {
-			t.Error("the one that is gone for longest was kept")
+			t.Error("the oldest departed member was kept")
 		}
 	})
 }
 
-func TestAMemberOwnsWhatItWasTold(t *testing.T) {
+func TestMemberTableCopiesMemberlistsData(t *testing.T) {
 	ms := newTestMembers(t)
 	n := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(n)
@@ -99,39 +99,39 @@ func TestAMemberOwnsWhatItWasTold(t *testing.T) {
 	clear(n.Addr)
 	for _, m := range ms.list() {
 		if m.Service != "myservice" || m.Gossip.Addr() == netip.IPv4Unspecified() {
-			t.Errorf("the member changed with memberlist's memory: %+v", m)
+			t.Errorf("the member shares memory with memberlist's node: %+v", m)
 		}
 	}
 }
 
 // A direct update is not signed: unless gossip confirms it, it is dropped.
-func TestAWordThatGossipDoesNotBearOutIsTakenBack(t *testing.T) {
+func TestDirectUpdateIsRolledBackUnlessGossipConfirmsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ms := newTestMembers(t)
 		n := node(t, 2, fleet.Healthy)
 		ms.NotifyJoin(n)
 		said, _ := ms.find(uuid.MustParse(n.Name))
-		word := *said
-		word.Revision, word.Endpoint.Health = math.MaxUint64-9, fleet.Draining
-		ms.applyDirectUpdate(word)
-		for range 2 { // gossip repeats itself meanwhile
+		update := *said
+		update.Revision, update.Endpoint.Health = math.MaxUint64-9, fleet.Draining
+		ms.applyDirectUpdate(update)
+		for range 2 { // Gossip keeps repeating the old metadata.
 			if got, _ := ms.find(said.ID); got.Endpoint.Health != fleet.Draining {
-				t.Fatalf("the word is not heeded: %+v", got)
+				t.Fatalf("the direct update was not applied: %+v", got)
 			}
 			ms.NotifyUpdate(n)
-			time.Sleep(directUpdateTTL / 2) // and so does who made it up
-			word.Revision++
-			ms.applyDirectUpdate(word)
+			time.Sleep(directUpdateTTL / 2) // The forger keeps sending updates too.
+			update.Revision++
+			ms.applyDirectUpdate(update)
 		}
 		ms.sweep(time.Now())
 		if got, _ := ms.find(said.ID); got.Endpoint.Health != fleet.Healthy || got.Revision != said.Revision {
-			t.Errorf("after %s it is %+v", directUpdateTTL, got)
+			t.Errorf("the update was not rolled back after %s: %+v", directUpdateTTL, got)
 		}
 	})
 }
 
-// memberlist hands over old news of members that are gone, in every exchange.
-func TestOldNewsOfKnownMembersTakesNoRoomFromNewOnes(t *testing.T) {
+// In every exchange, memberlist delivers stale alive messages about departed members.
+func TestStaleAliveMessagesDoNotUseUpTheJoinRate(t *testing.T) {
 	ms := newTestMembers(t)
 	ms.MaxMembers, ms.MaxMembersPerAddr, ms.joinTokens = 10, 10, 10
 	gone := node(t, 2, fleet.Healthy)

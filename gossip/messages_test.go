@@ -18,15 +18,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
-func TestPingIsAnsweredByTheMemberItIsFor(t *testing.T) {
+func TestPingIsAnsweredOnlyByTheAddressedMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 19)
-		p, q := w.open(Options{}), w.open(Options{}) // they have not met, and need not
+		p, q := w.open(Options{}), w.open(Options{}) // Ping does not require the members to know each other.
 		if !p.Ping(t.Context(), q.id, q.Self().Gossip) {
 			t.Error("a member does not answer")
 		}
 		if p.Ping(t.Context(), uuid.New(), q.Self().Gossip) {
-			t.Error("a member answers for another one")
+			t.Error("a member answered a ping for another ID")
 		}
 		addr := q.Self().Gossip
 		_ = q.Close()
@@ -35,7 +35,7 @@ func TestPingIsAnsweredByTheMemberItIsFor(t *testing.T) {
 		}
 		_ = p.Close()
 		if p.Ping(t.Context(), p.id, addr) {
-			t.Error("a closed pool pings")
+			t.Error("Ping succeeded on a closed pool")
 		}
 	})
 }
@@ -47,27 +47,27 @@ func TestPingWaitsForTheProbeTimeoutOrItsContext(t *testing.T) {
 			p := w.open(Options{Profile: profile})
 			start := time.Now()
 			if p.Ping(t.Context(), uuid.New(), w.addr()) {
-				t.Error("no member answers, but the ping is answered")
+				t.Error("Ping to an unused address succeeded")
 			}
 			if took := time.Since(start); took != profile.Config().ProbeTimeout {
-				t.Errorf("%s: it took %s", profile, took)
+				t.Errorf("%s: Ping took %s, want the probe timeout", profile, took)
 			}
 			start = time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 			p.Ping(ctx, uuid.New(), w.addr())
 			cancel()
 			if took := time.Since(start); took != 20*time.Millisecond {
-				t.Errorf("%s: with a deadline in 20 ms it took %s", profile, took)
+				t.Errorf("%s: Ping with a deadline of 20ms took %s", profile, took)
 			}
 		}
 		p := w.pools[0]
 		if p.Ping(t.Context(), uuid.New(), netip.AddrPort{}) {
-			t.Error("no address, but an answer")
+			t.Error("Ping without an address succeeded")
 		}
 	})
 }
 
-// spoof has an outsider tell each of pools that victim is dead.
+// spoof sends each of pools a forged message that declares victim dead.
 func (w *simNetwork) spoof(victim uuid.UUID, incarnation uint32, pools ...*Pool) {
 	stranger := w.net.Transport(w.addr())
 	for _, p := range pools {
@@ -87,43 +87,43 @@ func signalled(c <-chan struct{}) bool {
 	}
 }
 
-func TestAMemberIsToldThatItIsMissingAndIsBackWhenAnnouncedAnew(t *testing.T) {
+func TestMissingMemberIsNotifiedAndRecoversByReannouncing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 22)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		observer, victim := pools[0], pools[1]
-		w.net.Loss(victim.Self().Gossip, 1) // it does not hear that it is dead, and so does not object
+		w.net.Loss(victim.Self().Gossip, 1) // The victim must not learn of its death, or it would refute it.
 		w.spoof(victim.id, 7, observer)
-		w.within(time.Second, "the observer holds it for dead", func() bool { return count(observer, fleet.Dead) == 1 })
+		w.within(time.Second, "the observer declares the victim dead", func() bool { return count(observer, fleet.Dead) == 1 })
 		m, _ := find(observer, victim.id)
 		if signalled(victim.Missing()) {
-			t.Error("it was notified before")
+			t.Error("the victim was notified before TellMissing")
 		}
 		if err := observer.TellMissing(&m); err != nil {
 			t.Fatal(err)
 		}
-		w.within(100*time.Millisecond, "it is notified", func() bool { return signalled(victim.Missing()) })
+		w.within(100*time.Millisecond, "the victim is notified", func() bool { return signalled(victim.Missing()) })
 		w.net.Loss(victim.Self().Gossip, 0)
-		for range 10 { // until its incarnation is above the spoofed one
+		for range 10 { // Raise the victim's incarnation above the spoofed one.
 			if err := victim.Reannounce(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		w.within(time.Second, "it is back", func() bool {
+		w.within(time.Second, "the victim is alive again", func() bool {
 			m, _ := find(observer, victim.id)
 			return m.Liveness == fleet.Alive
 		})
 	})
 }
 
-// All packets are lost, so that the member cannot object to its death.
-func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
+// All packets are lost, so that the member cannot refute its death.
+func TestServerLearnsOfTheDrainOfAMemberDeclaredDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 24)
 		eds := w.open(Options{Member: edsMember()})
 		member := w.open(Options{Seeds: seedOf(eds)})
-		w.within(time.Second, "they meet", func() bool { return count(eds, fleet.Alive) == 2 && count(member, fleet.Alive) == 2 })
+		w.within(time.Second, "both see each other", func() bool { return count(eds, fleet.Alive) == 2 && count(member, fleet.Alive) == 2 })
 		time.Sleep(time.Minute)
 		w.net.Loss(member.Self().Gossip, 1)
 		// Without any latency, the server's join could overtake the member's own hand-over of the update to memberlist.
@@ -131,7 +131,7 @@ func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
 		w.spoof(member.id, 1, eds)
 		synctest.Wait()
 		if count(eds, fleet.Dead) != 1 {
-			t.Fatal("the server does not hold the member for dead")
+			t.Fatal("the server has not declared the member dead")
 		}
 		w.net.Loss(eds.Self().Gossip, 1)
 		m := member.Self()
@@ -139,47 +139,47 @@ func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
 		if _, err := member.Announce(m); err != nil {
 			t.Fatal(err)
 		}
-		w.within(100*time.Millisecond, "it drains", func() bool {
+		w.within(100*time.Millisecond, "the server sees the member alive and draining", func() bool {
 			m, _ := find(eds, member.id)
 			return m.Liveness == fleet.Alive && m.Endpoint.Health == fleet.Draining
 		})
 	})
 }
 
-func TestADeathOfTheHighestIncarnationNeedsANewID(t *testing.T) {
+func TestMemberDeclaredDeadAtTheHighestIncarnationNeedsANewID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 23)
 		pools := w.fleet(4)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 4))
 		rest, victim := pools[:3], pools[3]
 		w.spoof(victim.id, math.MaxUint32, rest...)
-		w.within(time.Second, "all hold it for dead", all(rest, fleet.Dead, 1))
+		w.within(time.Second, "all declare the victim dead", all(rest, fleet.Dead, 1))
 		if err := victim.Reannounce(); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(20 * time.Second)
 		if !all(rest, fleet.Dead, 1)() {
-			t.Fatal("it came back by itself: a new id is not needed")
+			t.Fatal("the victim recovered without a new ID")
 		}
 		m := victim.Self()
 		m.ID = uuid.New()
 		again := w.open(Options{Member: m, Remembered: addrs(rest)})
 		_ = victim.Close()
-		w.within(2*time.Second, "it is back under a new id", all(append(rest, again), fleet.Alive, 4))
+		w.within(2*time.Second, "the victim is alive under a new ID", all(append(rest, again), fleet.Alive, 4))
 	})
 }
 
-func TestTellMissingSaysWhyItCannotTell(t *testing.T) {
+func TestTellMissingReturnsAnErrorIfItCannotSend(t *testing.T) {
 	t.Parallel()
 	p, q := open(t, Options{}), open(t, Options{})
 	gone := q.Self()
 	_ = q.Close()
 	if err := p.TellMissing(&gone); err == nil {
-		t.Error("no member could be notified, and no error")
+		t.Error("TellMissing to a closed member succeeded")
 	}
 	gone.Gossip = netip.AddrPort{}
 	if err := p.TellMissing(&gone); err == nil {
-		t.Error("nowhere to tell, and no error")
+		t.Error("TellMissing without an address succeeded")
 	}
 	_ = p.Close()
 	if err := p.TellMissing(&gone); !errors.Is(err, ErrClosed) {
@@ -190,7 +190,7 @@ func TestTellMissingSaysWhyItCannotTell(t *testing.T) {
 	}
 }
 
-func TestMessagesForOthersAndUnknownOnesAreIgnored(t *testing.T) {
+func TestMalformedAndMisaddressedMessagesAreIgnored(t *testing.T) {
 	t.Parallel()
 	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger()})
@@ -202,7 +202,7 @@ func TestMessagesForOthersAndUnknownOnesAreIgnored(t *testing.T) {
 	}
 	log.wait(t, "level=WARN", "ignored a message that cannot be read")
 	if signalled(p.Missing()) {
-		t.Error("it takes itself for missing")
+		t.Error("Missing was signalled")
 	}
 }
 
@@ -219,8 +219,8 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// A member that is held for dead is to know whether a new id would be believed.
-func TestHeardIsWhetherPacketsReachTheServersAndTheAccuser(t *testing.T) {
+// A member that was declared dead uses Heard to decide whether rejoining under a new ID would help.
+func TestHeardReportsWhetherPacketsReachTheServersAndTheAccuser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
@@ -242,7 +242,7 @@ func TestHeardIsWhetherPacketsReachTheServersAndTheAccuser(t *testing.T) {
 		lost := accuser.Self().Gossip
 		w.net.Cut(lost)
 		w.within(time.Minute, "the other server is lost", func() bool { return count(member, fleet.Dead) == 1 })
-		heard(true, "a lost server does not count")
+		heard(true, "a dead server is ignored")
 		m := member.Self()
 		w.net.Heal(lost)
 		w.net.Loss(lost, 1)

@@ -25,28 +25,28 @@ func openUnjoined(t *testing.T, seeds ...*Pool) *Pool {
 	return p
 }
 
-func TestAnOpenPoolTriesItsSeedsAndAnswersOnceItJoins(t *testing.T) {
+func TestOpenPoolContactsSeedsAndAnswersAfterJoin(t *testing.T) {
 	t.Parallel()
 	q := startAnsweringServer(t, nil)
 	p := openUnjoined(t, q)
 	select {
 	case <-p.Joined():
-		t.Error("it has joined already")
+		t.Error("the pool joined before Join was called")
 	case <-time.After(100 * time.Millisecond):
 	}
 	p.Join(nil, echo)
 	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
 	if got, err := q.Ask(t.Context(), &to, []byte("a")); err != nil || string(got) != "re: a" {
-		t.Errorf("it answers %q, %v", got, err)
+		t.Errorf("Ask = %q, %v, want the echo", got, err)
 	}
-	if err := openUnjoined(t, q).Leave(t.Context()); err != nil { // as after a failed start
+	if err := openUnjoined(t, q).Leave(t.Context()); err != nil { // A server does this after a failed start.
 		t.Errorf("leave without joining: %v", err)
 	}
 }
 
-// A member tells an EDS server that it is alive until that is back in the pool, which may be before it joins.
-func TestAnOpenPoolHearsMembersBeforeItJoins(t *testing.T) {
+// Members keep telling a lost EDS server that they are alive, so a restarted server may receive that before Join.
+func TestOpenPoolLearnsOfMembersBeforeJoin(t *testing.T) {
 	t.Parallel()
 	p, q := openUnjoined(t), startAnsweringServer(t, echo)
 	if err := q.sendStillAlive(p.Self().Gossip); err != nil {
@@ -57,6 +57,6 @@ func TestAnOpenPoolHearsMembersBeforeItJoins(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := q.Ask(ctx, &to, nil); err == nil {
-		t.Error("it answers before it can")
+		t.Error("the pool answered a query before Join")
 	}
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// healLimit is how long after the end of a partition every member sees the full
-// pool again, however long it lasted.
+// healLimit is the time within which every member must see the full pool after a partition of any length.
 const healLimit = 15 * time.Second
 
 func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
@@ -22,15 +21,15 @@ func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
 	const short, long, longest = 2 * time.Second, time.Minute, 3 * time.Minute
 	for _, c := range []struct {
 		name  string
-		seeds []int // which members are the seeds of all
-		cut   []int // who is parted from the rest, but not from each other
+		seeds []int // Indexes of the members that all members use as seeds.
+		cut   []int // Indexes of the members that are cut off from the rest, but not from each other.
 		lasts []time.Duration
 		on    []Profile
 	}{
 		{"one side has the seeds", []int{0, 1}, span(n/2, n), []time.Duration{short, long, longest}, []Profile{LAN}},
 		{"both sides have a seed", []int{0, n - 1}, span(n/2, n), []time.Duration{short, long}, []Profile{LAN}},
 		{"the only seed is alone", []int{0}, span(0, 1), []time.Duration{short, long, longest}, []Profile{LAN}},
-		{"who is no seed is alone", []int{0}, span(n-1, n), []time.Duration{short, long}, []Profile{LAN}},
+		{"a non-seed is alone", []int{0}, span(n-1, n), []time.Duration{short, long}, []Profile{LAN}},
 		{"no member has seeds", nil, span(n/2, n), []time.Duration{long}, []Profile{LAN}},
 		{"another profile", []int{0, 1}, span(n/2, n), []time.Duration{long}, []Profile{WAN, Fast}},
 	} {
@@ -46,7 +45,7 @@ func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
 						w.net.Cut(addrs(cut)...)
 						time.Sleep(lasts)
 						if lasts == longest && !all(cut, fleet.Alive, len(cut))() {
-							t.Error("the parts still see each other")
+							t.Error("the two sides still see each other")
 						}
 						w.net.Heal(addrs(cut)...)
 						took := w.within(healLimit, "all see each other again", all(pools, fleet.Alive, n))
@@ -58,8 +57,8 @@ func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
 	}
 }
 
-// pool starts n members, all of which have those numbered seeds for seeds; without
-// any they remember those that started before.
+// pool starts n members, which use the members at the given indexes as seeds. Without seeds, each member remembers the
+// members that started before it.
 func (w *simNetwork) pool(profile Profile, n int, seeds []int) []*Pool {
 	binds := make([]string, n)
 	opts := make([]Options, n)
@@ -98,11 +97,11 @@ func TestAPartitionHealsWithoutSeeds(t *testing.T) {
 				w := newSimNetwork(t, 4)
 				pools := w.fleet(7)
 				w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 7))
-				lost := pools[4:] // the seed stays on the other side, but is not needed
+				lost := pools[4:] // The seed stays on the other side, but is not needed.
 				w.net.Cut(addrs(lost)...)
 				time.Sleep(lasts)
 				if lasts > 30*time.Second && !all(lost, fleet.Alive, len(lost))() {
-					t.Error("the parts still see each other")
+					t.Error("the two sides still see each other")
 				}
 				w.net.Heal(addrs(lost)...)
 				took := w.within(15*time.Second, "all see each other again", all(pools, fleet.Alive, 7))

@@ -40,7 +40,7 @@ func TestALoneMemberListsItselfAndHasNotJoined(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{})
 	if ms := p.Members(); len(ms) != 1 || ms[0].ID != p.Self().ID || ms[0].Gossip.Port() == 0 {
-		t.Errorf("members are %+v, want this one alone, at the bound port", ms)
+		t.Errorf("members are %+v, want only the local member, at the bound port", ms)
 	}
 	select {
 	case <-p.Joined():
@@ -81,17 +81,17 @@ func TestAnAnnouncementReachesTheOthers(t *testing.T) {
 	}
 	awaitMember(t, b, m.ID, func(m fleet.Member) bool { return m.Endpoint.Weight == 50 })
 	if again, err := b.Announce(m); err != nil || again != revision {
-		t.Errorf("the same again is revision %d, %v, want %d", again, err, revision)
+		t.Errorf("an unchanged announcement got revision %d, %v, want %d", again, err, revision)
 	}
-	m.Revision = revision + 1 // as one that wants new answers says it
+	m.Revision = revision + 1 // A member raises its revision to request new receipts.
 	again, err := b.Announce(m)
 	if err != nil || again <= revision {
-		t.Errorf("the same with a higher revision is revision %d, %v, want one above %d", again, err, revision)
+		t.Errorf("an announcement with a raised revision got revision %d, %v, want more than %d", again, err, revision)
 	}
 	awaitMember(t, a, m.ID, func(m fleet.Member) bool { return m.Revision == again })
 }
 
-func TestAnnounceRefusesWhatCannotBeAnnounced(t *testing.T) {
+func TestAnnounceRejectsAChangedIDAndOversizedMetadata(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{})
 	other := p.Self()
@@ -109,7 +109,7 @@ func TestAnnounceRefusesWhatCannotBeAnnounced(t *testing.T) {
 	}
 }
 
-func TestAMemberThatLeavesHasLeft(t *testing.T) {
+func TestMemberThatLeavesIsListedAsLeft(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
@@ -118,14 +118,14 @@ func TestAMemberThatLeavesHasLeft(t *testing.T) {
 	if err := b.Leave(t.Context()); err != nil {
 		t.Error(err)
 	}
-	awaitMember(t, a, b.Self().ID, func(m fleet.Member) bool { // a has been told, and may not have read it
+	awaitMember(t, a, b.Self().ID, func(m fleet.Member) bool { // Pool a may not have processed the message yet.
 		if m.Liveness == fleet.Dead {
-			t.Error("a member that leaves is taken for dead")
+			t.Error("a member that left was declared dead")
 		}
 		return m.Liveness == fleet.Left
 	})
 	if err := errors.Join(b.Close(), b.Leave(t.Context())); err != nil {
-		t.Errorf("ending it again: %v", err)
+		t.Errorf("Close and Leave after Leave: %v", err)
 	}
 	if _, err := b.Announce(change(b.Self())); !errors.Is(err, ErrClosed) {
 		t.Error("a pool that was left can still announce")
@@ -137,7 +137,7 @@ func change(m fleet.Member) fleet.Member {
 	return m
 }
 
-func TestAMemberThatGoesWithoutAWordIsDead(t *testing.T) {
+func TestMemberThatClosesWithoutLeavingIsDeclaredDead(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
@@ -148,7 +148,7 @@ func TestAMemberThatGoesWithoutAWordIsDead(t *testing.T) {
 	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Dead))
 }
 
-func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
+func TestUnreachableSeedIsJoinedWhenItStarts(t *testing.T) {
 	t.Parallel()
 	port, err := localfleet.FreePort()
 	if err != nil {
@@ -166,7 +166,7 @@ func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
 	}
 }
 
-func TestAHostNameIsASeed(t *testing.T) {
+func TestSeedCanBeAHostName(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	_, port, _ := net.SplitHostPort(a.Self().Gossip.String())
@@ -174,7 +174,7 @@ func TestAHostNameIsASeed(t *testing.T) {
 	awaitMember(t, b, a.Self().ID, hasLiveness(fleet.Alive))
 }
 
-func TestAnAddressThatCannotBeHadIsNamed(t *testing.T) {
+func TestStartReportsAnAddressInUse(t *testing.T) {
 	t.Parallel()
 	addr := open(t, Options{}).Self().Gossip
 	_, err := Start(Options{Member: upstreamMember(), Bind: addr})
@@ -183,7 +183,7 @@ func TestAnAddressThatCannotBeHadIsNamed(t *testing.T) {
 	}
 }
 
-func TestASeedThatHangsDoesNotHoldUpTheEnd(t *testing.T) {
+func TestHungSeedDoesNotDelayLeave(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -201,7 +201,7 @@ func TestASeedThatHangsDoesNotHoldUpTheEnd(t *testing.T) {
 	cancel()
 	_ = p.Leave(ctx)
 	if took := time.Since(start); took > 2*time.Second {
-		t.Errorf("it took %s, want milliseconds: the time-out of the seed is 3 s", took)
+		t.Errorf("Leave took %s, want much less than the seed's timeout of 3s", took)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestStartRefusesBadOptions(t *testing.T) {
 			p, err := Start(opts)
 			if err == nil {
 				_ = p.Close()
-				t.Fatal("it started")
+				t.Fatal("Start succeeded, want an error")
 			}
 			for _, w := range c.want {
 				if !strings.Contains(err.Error(), w) {

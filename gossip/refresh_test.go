@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRefreshBringsWhatAMemberHasMissed(t *testing.T) {
+func TestRefreshFetchesMissedChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 6)
 		server := fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Version: fleet.FormatVersion, Started: time.Now()}
@@ -19,7 +19,7 @@ func TestRefreshBringsWhatAMemberHasMissed(t *testing.T) {
 		paused.Refresh()
 		synctest.Wait()
 		if paused.Refreshed().Before(asked) {
-			t.Error("a member that is alone has not missed anything")
+			t.Error("Refresh did not complete at once in a pool with one member")
 		}
 		others := []*Pool{w.open(Options{Seeds: seedOf(paused)}), w.open(Options{Seeds: seedOf(paused)})}
 		pools := append(others, paused)
@@ -30,7 +30,7 @@ func TestRefreshBringsWhatAMemberHasMissed(t *testing.T) {
 		w.net.Heal(addrs(pools[2:])...)
 		asked = time.Now()
 		paused.Refresh()
-		w.within(50*time.Millisecond, "it knows the new member", func() bool { m, ok := find(paused, late.id); return ok && m.Liveness == fleet.Alive })
+		w.within(50*time.Millisecond, "the paused server knows the new member", func() bool { m, ok := find(paused, late.id); return ok && m.Liveness == fleet.Alive })
 		if paused.Refreshed().Before(asked) {
 			t.Errorf("refreshed at %v, want after %v", paused.Refreshed(), asked)
 		}

@@ -16,17 +16,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
-// recordedNetwork is three members with a gossip key, of which what the last one sends is kept,
-// and an outsider without a key.
+// recordedNetwork has three members with a gossip key, and an attacker without the key.
 type recordedNetwork struct {
 	*testing.T
-	pools    []*Pool // the last one is recorded
+	pools    []*Pool // The last member's outgoing traffic is recorded.
 	tape     *memnet.Tape
 	stranger memberlist.Transport
 }
 
 func playTape(t *testing.T, f func(*recordedNetwork)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the race detector of Go 1.26 crashes in bubbles with many timers
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // Go 1.26's race detector crashes in bubbles with many timers.
 	synctest.Test(t, func(t *testing.T) {
 		network, keys := memnet.New(1), [][]byte{bytes.Repeat([]byte{1}, 32)}
 		at := func(n byte) netip.AddrPort {
@@ -36,7 +35,7 @@ func playTape(t *testing.T, f func(*recordedNetwork)) {
 		for i, transport := range []memberlist.Transport{network.Transport(at(1)), network.Transport(at(2)), w.tape} {
 			member := upstreamMember()
 			if i == 0 {
-				member = edsMember() // which receives each change directly, too
+				member = edsMember() // An EDS server also receives direct updates.
 			}
 			p, err := Start(Options{Member: member, Bind: at(byte(i + 1)), Transport: transport, Keys: keys,
 				Seeds: []string{at(1).String()}, Logger: slog.New(slog.DiscardHandler)})
@@ -51,13 +50,13 @@ func playTape(t *testing.T, f func(*recordedNetwork)) {
 			if _, err := w.last().Announce(m); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(20 * time.Second) // so that it exchanges its state now and then
+			time.Sleep(20 * time.Second) // The recording must include push/pull exchanges.
 		}
 		f(w)
 		for _, p := range w.pools {
 			_ = p.Close()
 		}
-		time.Sleep(time.Minute) // memberlist's last probes end
+		time.Sleep(time.Minute) // Let memberlist's last probes finish.
 	})
 }
 
@@ -70,17 +69,17 @@ func (w *recordedNetwork) replay() {
 	}
 }
 
-// seen is the recorded member as another one has it.
+// seen returns the given pool's view of the recorded member.
 func (w *recordedNetwork) seen(by *Pool) fleet.Member {
 	w.Helper()
 	m, ok := find(by, w.last().id)
 	if !ok {
-		w.Fatal("it is not known")
+		w.Fatal("the recorded member is unknown")
 	}
 	return m
 }
 
-func TestAReplayChangesNothingOfAMemberThatIsThere(t *testing.T) {
+func TestReplayDoesNotChangeALiveMember(t *testing.T) {
 	playTape(t, func(w *recordedNetwork) {
 		var before []fleet.Member
 		for _, p := range w.pools[:2] {
@@ -96,20 +95,21 @@ func TestAReplayChangesNothingOfAMemberThatIsThere(t *testing.T) {
 	})
 }
 
-func TestAReplayBringsNobodyBackWhoLeft(t *testing.T) {
+func TestReplayDoesNotReviveAMemberThatLeft(t *testing.T) {
 	playTape(t, func(w *recordedNetwork) {
-		w.tape.Stop() // its last words are what an attacker leaves out
+		w.tape.Stop() // An attacker would omit the leave messages.
 		if err := w.last().Leave(w.Context()); err != nil {
 			w.Fatal(err)
 		}
-		for _, later := range []time.Duration{time.Second, 20 * time.Second, 5 * time.Minute} { // memberlist forgets after half a minute, the pool after hours
+		// memberlist forgets a member after 30 s, and the pool after hours.
+		for _, later := range []time.Duration{time.Second, 20 * time.Second, 5 * time.Minute} {
 			time.Sleep(later)
 			w.replay()
 			for i := range 600 {
 				time.Sleep(100 * time.Millisecond)
 				for _, p := range w.pools[:2] {
 					if m := w.seen(p); m.Liveness == fleet.Alive && (m.Endpoint.Health != fleet.Draining || i > 300) {
-						w.Errorf("%s after the replay it is seen as %+v", time.Duration(i)*100*time.Millisecond, m)
+						w.Errorf("%s after the replay, the member is seen as %+v", time.Duration(i)*100*time.Millisecond, m)
 						return
 					}
 				}

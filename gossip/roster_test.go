@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestARosterIsWhatOneMadeAnewWouldBe(t *testing.T) {
+func TestPatchedRosterEqualsARebuiltRoster(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var r roster
 		byName := make(map[string]*memberRecord)
@@ -27,14 +27,14 @@ func TestARosterIsWhatOneMadeAnewWouldBe(t *testing.T) {
 			}
 			got := r.snapshot(byName)
 			if want := (&roster{}).snapshot(byName); !slices.EqualFunc(got, want, (*fleet.Member).Equal) {
-				t.Fatalf("the roster is %v, made again %v", got, want)
+				t.Fatalf("the patched roster is %v, want %v", got, want)
 			}
 			if !slices.EqualFunc(before, kept, (*fleet.Member).Equal) {
-				t.Fatal("what a reader holds was written to")
+				t.Fatal("an earlier snapshot was modified")
 			}
 			before, kept = got, slices.Clone(got)
 			if grown := append(got, &fleet.Member{}); len(got) > 0 && &grown[0] == &got[0] {
-				t.Fatal("a reader that appends writes where the next one reads")
+				t.Fatal("appending to a snapshot writes to the shared array")
 			}
 		}
 	})

@@ -19,14 +19,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// virtualAddress is an address at which no member gossips. Streams to it end at a member.
+// virtualAddress is an address that forwards streams to a member, as a load balancer does.
 type virtualAddress struct {
 	addr   string
 	behind atomic.Pointer[netip.AddrPort]
 	joins  atomic.Int32
 }
 
-// virtualAddress makes one that members reach which start from now on.
+// virtualAddress creates a virtual address. Only members that start after this call can reach it.
 func (w *simNetwork) virtualAddress(behind *Pool) *virtualAddress {
 	v := &virtualAddress{addr: "10.9.9.9:7946"}
 	v.lead(behind)
@@ -51,7 +51,7 @@ func (t throughVirtualAddress) DialTimeout(addr string, timeout time.Duration) (
 	return t.Transport.DialTimeout(addr, timeout)
 }
 
-func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
+func TestJoinsToAVirtualSeedBackOffWhileThePoolIsStable(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 23)
@@ -59,7 +59,7 @@ func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
 		lost := w.open(Options{Seeds: seedOf(server)})
 		virtual := w.virtualAddress(server)
 		p := w.open(Options{Seeds: []string{virtual.addr}})
-		w.within(10*time.Second, "the pool is met", all([]*Pool{server, lost, p}, fleet.Alive, 3))
+		w.within(10*time.Second, "all see each other", all([]*Pool{server, lost, p}, fleet.Alive, 3))
 		joinsIn := func(d time.Duration) int32 {
 			before := virtual.joins.Load()
 			time.Sleep(d)
@@ -82,9 +82,9 @@ func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
 	})
 }
 
-// An EDS server that knows no other member ends, and the next one is behind the same virtual
-// address. Nothing but the members' seeds leads to it.
-func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
+// An EDS server without seeds exits, and its replacement starts behind the same virtual address. The members can find
+// the replacement only through their seed.
+func TestReplacementServerBehindAVirtualAddressIsFoundQuickly(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, c := range []struct {
 		upstreams int
@@ -101,11 +101,11 @@ func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
 				for range c.upstreams {
 					upstreams = append(upstreams, w.open(Options{Seeds: []string{virtual.addr}}))
 				}
-				w.within(10*time.Second, "the pool is whole", all(w.pools, fleet.Alive, 1+c.upstreams))
-				time.Sleep(2 * time.Minute) // the seed rests
+				w.within(10*time.Second, "all see each other", all(w.pools, fleet.Alive, 1+c.upstreams))
+				time.Sleep(2 * time.Minute) // Let the joins to the seed back off.
 				if c.crashes {
 					_ = server.Close()
-					for _, p := range upstreams { // as the end of its connection shows at once
+					for _, p := range upstreams { // A closed link would tell each member of the loss at once.
 						p.members.markServerLost(lostServer{id: server.id, gossip: server.Self().Gossip})
 					}
 				} else if err := server.Leave(t.Context()); err != nil {
@@ -114,21 +114,21 @@ func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
 				time.Sleep(c.away)
 				next := w.open(Options{Member: edsMember()})
 				virtual.lead(next)
-				took := w.within(3*time.Second, "the next server knows all", func() bool {
+				took := w.within(3*time.Second, "the new server knows all upstreams", func() bool {
 					return !slices.ContainsFunc(upstreams, func(p *Pool) bool { m, ok := find(next, p.id); return !ok || m.Liveness != fleet.Alive })
 				})
-				t.Logf("after %s", took)
+				t.Logf("the new server knew all upstreams after %s", took)
 			})
 		})
 	}
 }
 
-// A join exchanges all members: in a large pool they take turns.
-func TestSeedsOfALargePoolAreNotJoinedByAllAtOnce(t *testing.T) {
+// A join exchanges the whole member list, so the members of a large pool must stagger their joins.
+func TestJoinsToASeedAreStaggeredInALargePool(t *testing.T) {
 	prereq.LongSimulation(t)
 	const members, each = 1000, 50 * time.Millisecond
 	seed, start := netip.MustParseAddrPort("10.9.9.9:7946"), time.Now()
-	joins := make([]int, 60) // in each second after a loss
+	joins := make([]int, 60) // The number of joins in each second after a member is lost.
 	for range members {
 		r := seedBackoffs{seed: {next: start.Add(maxSeedBackoff), delay: maxSeedBackoff}}
 		r.expedite(start, members*each)
@@ -140,6 +140,6 @@ func TestSeedsOfALargePoolAreNotJoinedByAllAtOnce(t *testing.T) {
 		}
 	}
 	if most := slices.Max(joins); most > 60 || joins[0]+joins[1]+joins[2] == 0 {
-		t.Errorf("joins in each second: %v, want some at once, about 20, and never many more", joins)
+		t.Errorf("joins per second: %v, want some in the first 3s, and never more than 60", joins)
 	}
 }

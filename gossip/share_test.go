@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// server is a member that takes what others share with it.
+// server starts an EDS server that sends to got whatever other servers share with it.
 func server(t *testing.T, got chan []byte, seeds ...*Pool) *Pool {
 	t.Helper()
 	return open(t, Options{
@@ -27,7 +27,7 @@ func server(t *testing.T, got chan []byte, seeds ...*Pool) *Pool {
 	})
 }
 
-func TestAnEDSServerSharesWithAnotherUpToTheBound(t *testing.T) {
+func TestShareDeliversDataUpToTheSizeLimit(t *testing.T) {
 	t.Parallel()
 	got := make(chan []byte, 1)
 	p := server(t, got)
@@ -40,40 +40,40 @@ func TestAnEDSServerSharesWithAnotherUpToTheBound(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b := <-got; !bytes.Equal(b, want) {
-			t.Errorf("of %d bytes %d came", size, len(b))
+			t.Errorf("shared %d bytes, but received %d different bytes", size, len(b))
 		}
 	}
 	if err := q.Share(&to, make([]byte, MaxShare+1)); err == nil {
-		t.Error("more than the bound is sent")
+		t.Error("data over the size limit was sent")
 	}
 }
 
-func TestWhatNoEDSServerSentIsNotTaken(t *testing.T) {
+func TestShareIsAcceptedOnlyFromOtherEDSServers(t *testing.T) {
 	got := make(chan []byte, 1)
 	p := server(t, got)
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
 	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
-	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
+	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "an unknown member": uuid.New(), "the server itself": p.id} {
 		err := p.dispatch(message.Message{Kind: message.Share, Member: p.id, Sender: sender, Body: []byte("x")})
 		if err == nil || !strings.Contains(err.Error(), "only EDS servers") {
 			t.Errorf("%s: %v", who, err)
 		}
 	}
 	if len(got) > 0 {
-		t.Error("it was taken")
+		t.Error("the shared data was accepted")
 	}
 }
 
-// An EDS server that has just been started shares before it is known: no fault of any member.
-func TestShareOfAnUnknownMemberIsNoWarning(t *testing.T) {
+// It is normal for an EDS server that has just started to share data before the others know it.
+func TestShareFromAnUnknownMemberIsLoggedAtDebugLevel(t *testing.T) {
 	t.Parallel()
 	log := newLogRecorder(slog.LevelDebug)
-	p := open(t, Options{Logger: log.logger(), Shared: func(*fleet.Member, []byte) { t.Error("it was taken") }})
+	p := open(t, Options{Logger: log.logger(), Shared: func(*fleet.Member, []byte) { t.Error("the shared data was accepted") }})
 	p.receive(message.Message{Kind: message.Share, Member: p.id, Sender: uuid.New(), Body: []byte("x")}.Encode())
 	log.wait(t, "level=DEBUG", "ignored a message from an unknown member")
 }
 
-func TestOnlyWhatIsSharedMayBeLong(t *testing.T) {
+func TestShareMessagesHaveALargerSizeLimit(t *testing.T) {
 	for kind := message.Missing; kind <= message.Share; kind++ {
 		_, err := message.Decode(message.Message{Kind: kind, Body: make([]byte, message.MaxSize)}.Encode())
 		if long := kind == message.Share; (err == nil) != long {
@@ -81,6 +81,6 @@ func TestOnlyWhatIsSharedMayBeLong(t *testing.T) {
 		}
 	}
 	if _, err := message.Decode(message.Message{Kind: message.Share, Body: make([]byte, MaxShare+1)}.Encode()); err == nil {
-		t.Error("there is no bound")
+		t.Error("a message larger than MaxShare was accepted")
 	}
 }

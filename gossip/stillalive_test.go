@@ -15,9 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// A server that is killed and started again at its address, with nothing on disk, knows
-// all members a moment after the others have noticed.
-func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
+// A server restarts at the same address without any saved state. It must know all members soon after they notice the
+// restart.
+func TestRestartedServerQuicklyLearnsOfAllMembers(t *testing.T) {
 	for _, n := range []int{3, 30} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 				for range n {
 					members = append(members, w.open(Options{Seeds: seedOf(server)}))
 				}
-				w.within(10*time.Second, "all know all", func() bool {
+				w.within(10*time.Second, "all see each other", func() bool {
 					for _, p := range members {
 						if p.members.countOthers() != n {
 							return false
@@ -38,10 +38,10 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 				})
 				_ = server.Close()
 				again := w.open(Options{Member: edsMember(), Bind: addr})
-				for _, p := range members { // as the end of its connection shows at once
+				for _, p := range members { // A closed link would tell each member of the loss at once.
 					p.members.markServerLost(lostServer{id: server.id, gossip: addr})
 				}
-				took := w.within(3*time.Second, "the server knows all", func() bool {
+				took := w.within(3*time.Second, "the server knows all members", func() bool {
 					for _, p := range members {
 						if m, ok := again.members.find(p.id); !ok || m.Liveness != fleet.Alive {
 							return false
@@ -49,13 +49,13 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 					}
 					return true
 				})
-				t.Logf("after %s", took)
+				t.Logf("the server knew all members after %s", took)
 			})
 		})
 	}
 }
 
-// Members that know no other have only themselves to report.
+// These members do not know each other, so the server has to join each of them.
 func TestServerJoinsEveryMemberThatItDoesNotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
@@ -64,14 +64,14 @@ func TestServerJoinsEveryMemberThatItDoesNotKnow(t *testing.T) {
 		for range 20 {
 			w.open(Options{}).members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
 		}
-		w.within(5*time.Second, "the server knows all", func() bool { return server.members.countOthers() == 20 })
+		w.within(5*time.Second, "the server knows all members", func() bool { return server.members.countOthers() == 20 })
 	})
 }
 
-// The kernel ends the connections of a process that crashes, and refuses new ones to its port.
-func TestMemberKnowsACrashedServerForDeadBeforeGossipDoes(t *testing.T) {
+// The kernel closes the connections of a crashed process, and refuses new connections to its port.
+func TestLinkedMemberDetectsAServerCrashBeforeGossip(t *testing.T) {
 	for _, back := range []bool{false, true} {
-		t.Run(fmt.Sprintf("back at once: %t", back), func(t *testing.T) {
+		t.Run(fmt.Sprintf("restarted at once: %t", back), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newSimNetwork(t, 1)
 				server := w.open(Options{Member: edsMember()})
@@ -87,22 +87,22 @@ func TestMemberKnowsACrashedServerForDeadBeforeGossipDoes(t *testing.T) {
 				if back {
 					w.open(Options{Member: edsMember(), Bind: server.Self().Gossip})
 				}
-				w.within(time.Second, "it is dead", func() bool { return count(member, fleet.Dead) == 1 })
+				w.within(time.Second, "the linked member declares the server dead", func() bool { return count(member, fleet.Dead) == 1 })
 				if count(other, fleet.Dead) != 0 {
-					t.Error("gossip knows it by now")
+					t.Error("gossip has already detected the crash")
 				}
-				w.within(30*time.Second, "gossip knows it", func() bool { return count(other, fleet.Dead) == 1 })
+				w.within(30*time.Second, "gossip detects the crash", func() bool { return count(other, fleet.Dead) == 1 })
 				time.Sleep(2 * directUpdateTTL)
 				if m, _ := find(member, server.id); m.Liveness != fleet.Dead || m.Since.Sub(crash) > time.Second {
-					t.Errorf("later it is %s since %s after the crash", m.Liveness, m.Since.Sub(crash))
+					t.Errorf("the server became %s %s after the crash, want dead within 1s", m.Liveness, m.Since.Sub(crash))
 				}
 			})
 		})
 	}
 }
 
-// A firewall, too, ends connections and refuses them.
-func TestServerThatGossipKeepsAliveIsNotDeadForLong(t *testing.T) {
+// A firewall can also close and refuse connections, which looks like a crash.
+func TestServerCrashIsRolledBackUnlessGossipConfirmsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
@@ -110,16 +110,16 @@ func TestServerThatGossipKeepsAliveIsNotDeadForLong(t *testing.T) {
 		w.within(10*time.Second, "both see each other", all(w.pools, fleet.Alive, 2))
 		member.members.markServerCrashed(lostServer{server.id, server.Self().Gossip, time.Now()})
 		if count(member, fleet.Dead) != 1 {
-			t.Fatal("it is not dead")
+			t.Fatal("the server was not declared dead")
 		}
-		w.within(directUpdateTTL+4*rejoinInterval, "it is alive again", all(w.pools, fleet.Alive, 2))
+		w.within(directUpdateTTL+4*rejoinInterval, "the server is alive again", all(w.pools, fleet.Alive, 2))
 		if n := member.members.countOthers(); n != 1 {
 			t.Errorf("there are %d others, want 1", n)
 		}
 	})
 }
 
-func TestLostServerIsToldUntilItIsBackAndNotForLong(t *testing.T) {
+func TestStillAliveIsRetriedUntilTheServerReturnsOrItTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
 		early, late := w.open(Options{}), w.open(Options{})
@@ -127,19 +127,19 @@ func TestLostServerIsToldUntilItIsBackAndNotForLong(t *testing.T) {
 		early.members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
 		time.Sleep(stillAliveTimeout - 3*time.Second)
 		server := w.open(Options{Member: edsMember(), Bind: addr})
-		w.within(3*time.Second, "it is notified once it is back", func() bool { return server.members.countOthers() == 1 })
+		w.within(3*time.Second, "the server is notified after its return", func() bool { return server.members.countOthers() == 1 })
 		gone := w.addr()
 		late.members.markServerLost(lostServer{id: uuid.New(), gossip: gone})
 		time.Sleep(stillAliveTimeout + time.Second)
 		other := w.open(Options{Member: edsMember(), Bind: gone})
 		time.Sleep(time.Minute)
 		if other.members.countOthers() != 0 {
-			t.Error("a server that was away for longer was still told")
+			t.Error("a server that returned after the timeout was still notified")
 		}
 	})
 }
 
-func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
+func TestInvalidStillAliveMessagesCauseNoJoin(t *testing.T) {
 	body := func(addr string) []byte {
 		b, err := netip.MustParseAddrPort(addr).MarshalBinary()
 		if err != nil {
@@ -151,7 +151,7 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember(), Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}}})
 		upstream := w.open(Options{Seeds: seedOf(server)})
-		w.within(time.Second, "both are there", func() bool { return server.members.countOthers() == 1 })
+		w.within(time.Second, "the server knows the upstream", func() bool { return server.members.countOthers() == 1 })
 		queued := func(p *Pool, id uuid.UUID, b []byte) int {
 			_ = p.onStillAlive(message.Message{Kind: message.StillAlive, Member: id, Sender: id, Body: b})
 			return len(p.joinQueue)
@@ -160,24 +160,24 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 			"an upstream is notified":        queued(upstream, uuid.New(), body("10.0.0.9:1")),
 			"the member is known":            queued(server, upstream.id, body("10.0.0.9:1")),
 			"the network is not allowed":     queued(server, uuid.New(), body("10.1.0.9:1")),
-			"the address is none":            queued(server, uuid.New(), []byte("nonsense")),
+			"the address is malformed":       queued(server, uuid.New(), []byte("nonsense")),
 			"the address is every interface": queued(server, uuid.New(), body("0.0.0.0:1")),
 		} {
 			if n != 0 {
-				t.Errorf("%s: an address waits to be joined", what)
+				t.Errorf("%s: a join was queued", what)
 			}
 		}
-		for i := range 10 * joinQueueSize { // a flood; no member is at any of them
+		for i := range 10 * joinQueueSize { // Flood the server with addresses that have no member.
 			_ = server.onStillAlive(message.Message{Kind: message.StillAlive, Member: uuid.New(), Sender: uuid.New(), Body: body(fmt.Sprintf("10.0.%d.%d:1", 1+i/200, 1+i%200))})
 		}
 		if n := len(server.joinQueue); n > joinQueueSize {
-			t.Errorf("%d addresses wait", n)
+			t.Errorf("%d joins are queued, want at most joinQueueSize", n)
 		}
 	})
 }
 
-// earlyCaller has another member call this one when memberlist listens, before it has added
-// this process to its members: that is when it asks for the address for the second time.
+// earlyCaller runs call when memberlist is already listening, but has not yet added the local member. At that moment,
+// memberlist asks for the advertised address for the second time.
 type earlyCaller struct {
 	memberlist.Transport
 	asked int
@@ -191,7 +191,7 @@ func (e *earlyCaller) FinalAdvertiseAddr(ip string, port int) (net.IP, int, erro
 	return e.Transport.FinalAdvertiseAddr(ip, port)
 }
 
-func TestServerThatIsCalledWhileItStartsJoinsTheCallerLater(t *testing.T) {
+func TestStillAliveDuringStartupIsHandledAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
 		member, addr := w.open(Options{}), w.addr()
@@ -203,7 +203,7 @@ func TestServerThatIsCalledWhileItStartsJoinsTheCallerLater(t *testing.T) {
 		}
 		server := w.open(Options{Member: edsMember(), Bind: addr, Panicked: func(where string) { t.Errorf("a panic in %s", where) }})
 		if n := server.members.countOthers(); n != 0 {
-			t.Errorf("it knows %d members when it has just started", n)
+			t.Errorf("the server knows %d other members right after its start, want 0", n)
 		}
 		w.within(3*time.Second, "the server knows the caller", func() bool { return server.members.countOthers() == 1 })
 	})

@@ -30,7 +30,7 @@ func openSockets(t *testing.T) *socketTransport {
 
 func (s *socketTransport) addr() string { return s.tcp.Addr().String() }
 
-// A packet must stay as it came while later ones are read.
+// Reading later packets must not overwrite an earlier packet.
 func TestPacketsDoNotShareTheirBytes(t *testing.T) {
 	from, to := openSockets(t), openSockets(t)
 	sent := [][]byte{[]byte("first"), bytes.Repeat([]byte("x"), 60_000), []byte("last!")}
@@ -51,12 +51,12 @@ func TestPacketsDoNotShareTheirBytes(t *testing.T) {
 			t.Errorf("packet %d has %d bytes in a buffer of %d, %d were sent", i, len(p.Buf), cap(p.Buf), len(sent[i]))
 		}
 		if p.From.String() != from.addr() {
-			t.Errorf("it is from %s, want %s", p.From, from.addr())
+			t.Errorf("the packet is from %s, want %s", p.From, from.addr())
 		}
 	}
 }
 
-func TestShutdownWaitsForNobodyToTakeWhatCame(t *testing.T) {
+func TestShutdownDoesNotWaitForUnreadPacketsOrStreams(t *testing.T) {
 	from, to := openSockets(t), openSockets(t)
 	if _, err := from.WriteTo([]byte("unread"), to.addr()); err != nil {
 		t.Fatal(err)
@@ -74,11 +74,11 @@ func TestShutdownWaitsForNobodyToTakeWhatCame(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Fatal("it hangs")
+		t.Fatal("Shutdown did not return")
 	}
 }
 
-func TestATakenPortIsNamedWithItsOption(t *testing.T) {
+func TestPortInUseIsReportedWithItsOption(t *testing.T) {
 	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -86,13 +86,13 @@ func TestATakenPortIsNamedWithItsOption(t *testing.T) {
 	defer udp.Close()
 	taken := udp.LocalAddr().(*net.UDPAddr).AddrPort()
 	if _, err := listen(t.Context(), taken, log.New(t.Output(), "", 0)); err == nil || !strings.Contains(err.Error(), "option Bind "+taken.String()) {
-		t.Fatalf("the error is %v", err)
+		t.Fatalf("listen = %v, want an error that mentions the option and the address", err)
 	}
 	var s socketTransport
 	if err := s.bind(taken); err == nil {
-		t.Fatal("it is bound twice")
+		t.Fatal("bind succeeded on a port in use")
 	}
-	if s.tcp == nil { // another process has the TCP port
+	if s.tcp == nil { // Another process has the TCP port.
 		return
 	}
 	if _, err := s.tcp.Accept(); !errors.Is(err, net.ErrClosed) {
@@ -100,9 +100,9 @@ func TestATakenPortIsNamedWithItsOption(t *testing.T) {
 	}
 }
 
-// A peer that connects and leaves without sending, such as a member that is stopped just
-// then, is no stranger of another fleet.
-func TestAStreamWithoutAWordIsNoError(t *testing.T) {
+// A peer may connect and disconnect without sending anything, for example because it is being stopped. It must not be
+// logged as a member of another fleet.
+func TestEmptyStreamLogsNoError(t *testing.T) {
 	lines := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Member: upstreamMember(), Bind: loopback, Fleet: "blue", Logger: lines.logger()})
 	say := func(what string) {
@@ -123,6 +123,6 @@ func TestAStreamWithoutAWordIsNoError(t *testing.T) {
 	say("hello, unlabelled")
 	lines.wait(t, "level=ERROR", "unacceptable label")
 	if loud := lines.grep("level=ERROR"); len(loud) != 1 {
-		t.Errorf("there are %d errors, want the unlabelled stream alone:\n%s", len(loud), strings.Join(loud, "\n"))
+		t.Errorf("%d errors were logged, want only the error for the unlabelled stream:\n%s", len(loud), strings.Join(loud, "\n"))
 	}
 }

@@ -72,10 +72,10 @@ func TestAnAgentSpeaksHTTPWithAnEDSServerThroughATunnel(t *testing.T) {
 			got, err := io.ReadAll(answer.Body)
 			from, echo, _ := bytes.Cut(got, []byte("\n"))
 			if err != nil || !bytes.Equal(echo, sent) {
-				t.Errorf("%d bytes come back as %d: %v", len(sent), len(echo), err)
+				t.Errorf("sent %d bytes and received %d: %v", len(sent), len(echo), err)
 			}
 			if host, _, _ := net.SplitHostPort(string(from)); host != agent.Self().Gossip.Addr().String() {
-				t.Errorf("it comes from %s, the agent gossips at %s", from, agent.Self().Gossip)
+				t.Errorf("the request came from %s, want the IP of the agent's gossip address %s", from, agent.Self().Gossip)
 			}
 		})
 	}
@@ -86,16 +86,16 @@ func TestOnlyAnAgentOfThePoolOpensATunnel(t *testing.T) {
 	to := server.Self()
 	if c, err := upstream.Tunnel(t.Context(), &to); err == nil {
 		c.Close()
-		t.Error("an upstream has one")
+		t.Error("an upstream opened a tunnel")
 	}
 	stranger := open(t, Options{Member: agentMember(), Fleet: "another"})
 	if c, err := stranger.Tunnel(t.Context(), &to); err == nil {
 		c.Close()
-		t.Error("an agent of another fleet has one")
+		t.Error("an agent of another fleet opened a tunnel")
 	}
 }
 
-func TestTheLastTunnelOfAnAgentIsTheOneThatCounts(t *testing.T) {
+func TestNewTunnelOfAnAgentReplacesItsOldTunnel(t *testing.T) {
 	server, agent := startTunnelPair(t, Options{}, agentMember(), http.NotFoundHandler())
 	to := server.Self()
 	first, err := agent.Tunnel(t.Context(), &to)
@@ -110,12 +110,12 @@ func TestTheLastTunnelOfAnAgentIsTheOneThatCounts(t *testing.T) {
 	defer second.Close()
 	_ = first.SetDeadline(time.Now().Add(10 * time.Second))
 	if _, err := first.Read(make([]byte, 1)); err == nil {
-		t.Error("the first one still stands")
+		t.Error("the first tunnel is still open")
 	}
 }
 
-// Who has lost the pool's key keeps no way in.
-func TestTunnelsEndWhenAKeyIsRemoved(t *testing.T) {
+// An agent that has only the removed key must not keep its access through an open tunnel.
+func TestTunnelsAreClosedWhenAKeyIsRemoved(t *testing.T) {
 	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	server, agent := startTunnelPair(t, Options{Keys: [][]byte{next, old}}, agentMember(), http.NotFoundHandler())
 	to := server.Self()
@@ -132,12 +132,12 @@ func TestTunnelsEndWhenAKeyIsRemoved(t *testing.T) {
 	ask(t, server, KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(old)}, 2)
 	_ = tunnel.SetDeadline(time.Now().Add(10 * time.Second))
 	if _, err := tunnel.Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("the tunnel stands: %v", err)
+		t.Errorf("the tunnel is still open: %v", err)
 	}
 	open()
 }
 
-func TestServerThatStopsAnswersWhatIsUnderWay(t *testing.T) {
+func TestRequestInATunnelFinishesDuringShutdown(t *testing.T) {
 	asked, stops := make(chan struct{}), make(chan struct{})
 	server := open(t, Options{Member: edsMember()})
 	web := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -166,7 +166,7 @@ func TestServerThatStopsAnswersWhatIsUnderWay(t *testing.T) {
 	}
 	defer answer.Body.Close()
 	if said, err := io.ReadAll(answer.Body); string(said) != "done" {
-		t.Errorf("it answers %q, %v", said, err)
+		t.Errorf("the response is %q, %v, want done", said, err)
 	}
 	if err := <-stopped; err != nil {
 		t.Error(err)

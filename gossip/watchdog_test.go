@@ -21,15 +21,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
+func TestWatchdogFiresWhenACheckHangs(t *testing.T) {
 	for name, c := range map[string]struct {
-		hangs time.Duration // at the third check
+		hangs time.Duration // The duration of the third check.
 		want  bool
 	}{
-		"prompt":             {0, false},
-		"slow":               {watchdogMaxTicks*watchdogInterval - time.Millisecond, false},
-		"much too slow":      {watchdogMaxTicks*watchdogInterval + 2*watchdogInterval, true},
-		"hanging, nearly so": {time.Hour, true},
+		"prompt":           {0, false},
+		"slow":             {watchdogMaxTicks*watchdogInterval - time.Millisecond, false},
+		"much too slow":    {watchdogMaxTicks*watchdogInterval + 2*watchdogInterval, true},
+		"hung for an hour": {time.Hour, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,13 +41,13 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 						time.Sleep(c.hangs)
 					}
 				}}
-				defer time.Sleep(2 * time.Hour) // the check that hangs ends
+				defer time.Sleep(2 * time.Hour) // This lets the hanging check return.
 				start := time.Now()
 				if got := w.run(ctx); got != c.want {
-					t.Errorf("after %d checks it says %t", checks.Load(), got)
+					t.Errorf("run returned the wrong result after %d checks: %t", checks.Load(), got)
 				}
 				if took := time.Since(start); c.want && took > 15*time.Second {
-					t.Errorf("it took %s", took)
+					t.Errorf("the watchdog fired after %s, want at most 15s", took)
 				}
 				if n := checks.Load(); !c.want && n < 500 {
 					t.Errorf("%d checks in 10 minutes", n)
@@ -111,9 +111,8 @@ func TestWatchdogDoesNotMistakeARunnableGoroutineForADeadlock(t *testing.T) {
 	}
 }
 
-// A process that was stopped in the middle of a check finds that the time is
-// long over when it continues.
-func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
+// A process that is paused during a check finds, when it resumes, that the time limit has long passed.
+func TestWatchdogDoesNotMistakeAPauseForADeadlock(t *testing.T) {
 	const inside = "ROLLCALL_TEST_PAUSE"
 	// The check fills most of each interval, so that a pause is likely to interrupt it.
 	w := watchdog{interval: 20 * time.Millisecond, maxTicks: 20, check: func() { time.Sleep(15 * time.Millisecond) }}
@@ -124,7 +123,7 @@ func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 			_, _ = io.Copy(io.Discard, os.Stdin)
 		}()
 		if w.run(ctx) {
-			t.Error("it barks at a pause")
+			t.Error("the watchdog fired because of a pause")
 		}
 		return
 	}
@@ -155,12 +154,12 @@ func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 	}
 }
 
-// blockingHandler is a log handler that hangs once it gets a line with text. memberlist logs,
-// and calls its delegates, under its lock.
+// blockingHandler is a log handler that blocks on a message that contains text. That deadlocks memberlist, which holds
+// its lock while it logs and calls its delegates.
 type blockingHandler struct {
 	slog.Handler
 	text    string
-	jammed  chan struct{} // receives when it hangs
+	jammed  chan struct{} // A signal that the handler has blocked.
 	release chan struct{}
 }
 
@@ -172,7 +171,7 @@ func (j blockingHandler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-func TestADeadlockOfMemberlistIsReportedAndEndsAllWaiting(t *testing.T) {
+func TestMemberlistDeadlockIsReportedAndUnblocksAllCalls(t *testing.T) {
 	t.Parallel()
 	handler := blockingHandler{Handler: slog.NewTextHandler(io.Discard, nil), text: "member is quarantined", jammed: make(chan struct{}, 1), release: make(chan struct{})}
 	t.Cleanup(func() { close(handler.release) })
@@ -183,16 +182,17 @@ func TestADeadlockOfMemberlistIsReportedAndEndsAllWaiting(t *testing.T) {
 	<-handler.jammed
 
 	self := change(p.Self())
-	if _, err := p.Announce(self); err != nil { // not noticed yet, and it waits for nothing
+	if _, err := p.Announce(self); err != nil { // The deadlock is not detected yet, and Announce does not block.
 		t.Errorf("an announcement gives %v", err)
 	}
 	p.stopWatchdog()
 	p.watchdogWG.Wait()
-	p.startWatchdog(watchdog{check: func() { p.memberlist.NumMembers() }, interval: 20 * time.Millisecond, maxTicks: 5}) // in place of the one that takes ten seconds
+	// The default watchdog would take ten seconds.
+	p.startWatchdog(watchdog{check: func() { p.memberlist.NumMembers() }, interval: 20 * time.Millisecond, maxTicks: 5})
 	select {
 	case err := <-p.Failed():
 		if !errors.Is(err, ErrWedged) {
-			t.Errorf("it failed with %v", err)
+			t.Errorf("the pool failed with %v, want ErrWedged", err)
 		}
 	case <-time.After(time.Minute):
 		t.Fatal("the deadlock is not reported")
@@ -213,9 +213,9 @@ func TestADeadlockOfMemberlistIsReportedAndEndsAllWaiting(t *testing.T) {
 			t.Fatal("a call on a wedged pool does not return")
 		}
 	}
-	p.Ping(t.Context(), q.id, q.Self().Gossip) // whatever it says
+	p.Ping(t.Context(), q.id, q.Self().Gossip) // Ping must return, but its result does not matter.
 	if n := len(p.Members()); n != 3 {
-		t.Errorf("it lists %d members, want what was known before", n)
+		t.Errorf("the pool lists %d members, want the 3 from before the deadlock", n)
 	}
 	if err := p.Close(); err != nil {
 		t.Error(err)

@@ -30,7 +30,7 @@ func (r *recorder) Write(b []byte) (int, error) {
 }
 
 // Members and EDS servers of different versions open streams to each other.
-func TestStreamsKeepTheirFormOnTheWire(t *testing.T) {
+func TestStreamsKeepTheirWireFormat(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	sign := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))
 	key := keys("0123456789abcdef")

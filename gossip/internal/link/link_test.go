@@ -24,8 +24,8 @@ func keys(all ...string) func() [][]byte {
 
 func everyone(uuid.UUID) bool { return true }
 
-// shake has server dial member over two ends of a connection.
-func shake(t *testing.T, server, member Identity, known func(uuid.UUID) bool) (s, m *Conn, serverErr, memberErr error) {
+// runHandshake runs both sides of a handshake, in which server dials member.
+func runHandshake(t *testing.T, server, member Identity, known func(uuid.UUID) bool) (s, m *Conn, serverErr, memberErr error) {
 	t.Helper()
 	here, there := pair(t)
 	done := make(chan struct{})
@@ -46,7 +46,7 @@ func shake(t *testing.T, server, member Identity, known func(uuid.UUID) bool) (s
 	return s, m, serverErr, memberErr
 }
 
-// pair is a connection over loopback, with the bounds that callers set.
+// pair returns both ends of a loopback connection, with deadlines as real callers set them.
 func pair(t *testing.T) (here, there net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -69,7 +69,7 @@ func pair(t *testing.T) (here, there net.Conn) {
 	return here, there
 }
 
-func TestHandshakeProvesBothEnds(t *testing.T) {
+func TestHandshakeAuthenticatesBothEnds(t *testing.T) {
 	_, right, _ := ed25519.GenerateKey(nil)
 	_, wrong, _ := ed25519.GenerateKey(nil)
 	pub := right.Public().(ed25519.PublicKey)
@@ -77,7 +77,7 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
 		server, member Identity
 		known          func(uuid.UUID) bool
-		wantServer     error // nil: any error will do if wantMember is set
+		wantServer     error // If this is nil and wantMember is set, the server's error is not checked.
 		wantMember     error
 	}{
 		"no keys":                              {server: Identity{Keys: keys()}, member: Identity{Keys: keys()}},
@@ -100,20 +100,20 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 			if tt.known == nil {
 				tt.known = everyone
 			}
-			s, m, serverErr, memberErr := shake(t, tt.server, tt.member, tt.known)
+			s, m, serverErr, memberErr := runHandshake(t, tt.server, tt.member, tt.known)
 			switch {
 			case tt.wantServer != nil || tt.wantMember != nil:
 				if (tt.wantServer != nil && !errors.Is(serverErr, tt.wantServer)) || (tt.wantMember != nil && !errors.Is(memberErr, tt.wantMember)) {
-					t.Errorf("the errors are %v and %v", serverErr, memberErr)
+					t.Errorf("unexpected errors: %v at the server, %v at the member", serverErr, memberErr)
 				}
 				if memberErr == nil {
-					t.Error("the member is content")
+					t.Error("the member accepted the handshake")
 				}
 			case serverErr != nil || memberErr != nil:
-				t.Errorf("it fails: %v and %v", serverErr, memberErr)
+				t.Errorf("the handshake failed: %v at the server, %v at the member", serverErr, memberErr)
 			default:
 				if s.Peer != tt.member.ID || m.Peer != tt.server.ID {
-					t.Errorf("the ends are %s and %s", s.Peer, m.Peer)
+					t.Errorf("wrong peer IDs: %s at the server, %s at the member", s.Peer, m.Peer)
 				}
 				converse(t, s, m)
 				converse(t, m, s)
@@ -129,7 +129,7 @@ func converse(t *testing.T, from, to *Conn) {
 			t.Fatal(err)
 		}
 		if got, err := to.Read(); err != nil || !bytes.Equal(got, body) {
-			t.Fatalf("%d bytes arrive as %d: %v", len(body), len(got), err)
+			t.Fatalf("sent %d bytes and received %d: %v", len(body), len(got), err)
 		}
 	}
 	if err := from.Write(make([]byte, maxFrameBody+1)); err == nil || !strings.Contains(err.Error(), "1025") {
@@ -142,14 +142,14 @@ func TestStreamForAnotherMemberIsRefused(t *testing.T) {
 	here, there := pair(t)
 	go func() {
 		if _, err := server.Dial(here, uuid.New()); err == nil {
-			t.Error("the server is content")
+			t.Error("Dial succeeded with the wrong member ID")
 		}
 	}()
 	if _, err := io.ReadFull(there, make([]byte, len(Preamble))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := member.Accept(there, everyone); !errors.Is(err, ErrID) {
-		t.Errorf("the error is %v", err)
+		t.Errorf("Accept = %v, want ErrID", err)
 	}
 	there.Close()
 }
@@ -165,8 +165,8 @@ func (c *tap) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// What was recorded of one stream is of no use in another, nor twice in the same.
-func TestRecordedBytesAreRefused(t *testing.T) {
+// Recorded bytes must be rejected both in a new stream and in the stream that they came from.
+func TestReplayedFramesAndHandshakesAreRejected(t *testing.T) {
 	key := keys("0123456789abcdef")
 	server, member := Identity{ID: uuid.New(), Keys: key}, Identity{ID: uuid.New(), Keys: key}
 	here, there := pair(t)
@@ -192,7 +192,7 @@ func TestRecordedBytesAreRefused(t *testing.T) {
 	}
 	frame := recorded.wrote[len(recorded.wrote)-1]
 	if bytes.Contains(frame, []byte("once")) {
-		t.Error("the frame can be read")
+		t.Error("the frame is not encrypted")
 	}
 	if _, err := here.Write(frame); err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func TestRecordedBytesAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := m.Read(); err == nil {
-		t.Error("a frame is taken twice")
+		t.Error("a replayed frame was accepted")
 	}
 
 	again, other := pair(t)
@@ -212,7 +212,7 @@ func TestRecordedBytesAreRefused(t *testing.T) {
 		io.Copy(io.Discard, again)
 	}()
 	if _, err := accept(other); !errors.Is(err, ErrKey) {
-		t.Errorf("a recorded handshake: %v", err)
+		t.Errorf("Accept of a replayed handshake = %v, want ErrKey", err)
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// A third party may pass on what both ends say: it would have the server take a link of the member for a tunnel, in whose place it
-// comes.
-func TestProofForALinkIsNoneForATunnel(t *testing.T) {
+// An attacker who relays the handshake could otherwise make the server mistake a member's link for a tunnel, which
+// would replace the real tunnel.
+func TestLinkHandshakeIsNotValidForATunnel(t *testing.T) {
 	server, member := Identity{ID: uuid.UUID{1}, Keys: keys("0123456789abcdef")}, Identity{ID: uuid.UUID{2}, Keys: keys("0123456789abcdef")}
 	for _, isLink := range []bool{false, true} {
 		here, there := pair(t)
@@ -25,7 +25,7 @@ func TestProofForALinkIsNoneForATunnel(t *testing.T) {
 			}
 		}()
 		if _, err := server.DialTunnel(here, member.ID); isLink != errors.Is(err, ErrKey) || (!isLink && err != nil) {
-			t.Errorf("the member has taken a link: %t, and the server a tunnel: %v", isLink, err)
+			t.Errorf("the member answered as for a link: %t, and DialTunnel = %v", isLink, err)
 		}
 	}
 }

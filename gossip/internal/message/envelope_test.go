@@ -9,19 +9,19 @@ import (
 	"github.com/google/uuid"
 )
 
-// newKey makes a key from a byte, so that tests are alike each time.
+// newKey derives a key from b, so that tests are deterministic.
 func newKey(b byte) (ed25519.PrivateKey, ed25519.PublicKey) {
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{b}, ed25519.SeedSize))
 	return key, key.Public().(ed25519.PublicKey)
 }
 
-func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
+func TestServerMessageMustBeSignedForItsReceiver(t *testing.T) {
 	t.Parallel()
 	key, pub := newKey(1)
 	forged, _ := newKey(2)
 	server, self := uuid.New(), uuid.New()
 	receipt := Message{Kind: Receipt, Member: self, Sender: server, Body: []byte("a receipt")}
-	word := Message{Kind: DirectUpdate, Member: server, Sender: server}
+	update := Message{Kind: DirectUpdate, Member: server, Sender: server}
 	seal := func(e *Envelopes, receiver uuid.UUID, m Message) []byte { return e.Seal(receiver, m) }
 	changed := seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, self, receipt)
 	changed[len(changed)-5]++
@@ -35,8 +35,8 @@ func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
 		{"signed with another key", seal(&Envelopes{Fleet: "rollcall", SigningKey: forged}, self, receipt), ErrUnsigned},
 		{"signed for another member", seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, uuid.New(), receipt), ErrUnsigned},
 		{"signed for another fleet", seal(&Envelopes{Fleet: "blue", SigningKey: key}, self, receipt), ErrUnsigned},
-		{"changed on the way", changed, ErrUnsigned},
-		{"a member's own word", seal(&Envelopes{Fleet: "rollcall"}, self, word), nil},
+		{"modified in transit", changed, ErrUnsigned},
+		{"a direct update", seal(&Envelopes{Fleet: "rollcall"}, self, update), nil},
 	} {
 		e := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}
 		m, err := e.Open(c.b)
@@ -49,11 +49,11 @@ func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
 	}
 	trusting := Envelopes{Fleet: "rollcall", Self: self}
 	if _, err := trusting.Open(seal(&Envelopes{Fleet: "rollcall", SigningKey: key}, self, receipt)); err != nil {
-		t.Errorf("who knows no key reads a signed message anyway: %v", err)
+		t.Errorf("a member without trusted keys rejected a signed message: %v", err)
 	}
 }
 
-func TestAMessageIsBelievedOnce(t *testing.T) {
+func TestReplayedMessageIsRejected(t *testing.T) {
 	t.Parallel()
 	key, pub := newKey(1)
 	self, server := uuid.New(), uuid.New()
@@ -63,14 +63,14 @@ func TestAMessageIsBelievedOnce(t *testing.T) {
 	for range replayWindowSize + 10 {
 		sent = append(sent, from.Seal(self, Message{Kind: Missing, Member: self, Sender: server}))
 	}
-	for _, i := range []int{1, 0, 2} { // they may overtake each other
+	for _, i := range []int{1, 0, 2} { // Messages may arrive out of order.
 		if _, err := to.Open(sent[i]); err != nil {
 			t.Fatalf("message %d: %v", i, err)
 		}
 	}
 	for _, i := range []int{0, 1, 2} {
 		if _, err := to.Open(sent[i]); !errors.Is(err, ErrReplayed) {
-			t.Errorf("message %d is believed twice: %v", i, err)
+			t.Errorf("replay of message %d: got %v, want ErrReplayed", i, err)
 		}
 	}
 	for _, b := range sent[4:] {
@@ -79,9 +79,9 @@ func TestAMessageIsBelievedOnce(t *testing.T) {
 		}
 	}
 	if _, err := to.Open(sent[3]); !errors.Is(err, ErrReplayed) {
-		t.Errorf("what is older than the window is believed: %v", err)
+		t.Errorf("a message older than the replay window: got %v, want ErrReplayed", err)
 	}
 	if n := len(to.seen[server]); n != replayWindowSize {
-		t.Errorf("%d counts are kept, want %d", n, replayWindowSize)
+		t.Errorf("%d sequence numbers are kept, want %d", n, replayWindowSize)
 	}
 }

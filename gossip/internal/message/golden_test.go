@@ -11,7 +11,7 @@ import (
 )
 
 // Members of different versions read each other's messages.
-func TestMessagesKeepTheirFormOnTheWire(t *testing.T) {
+func TestMessagesKeepTheirWireFormat(t *testing.T) {
 	t.Parallel()
 	key, _ := newKey(1)
 	member, sender, receiver := uuid.UUID{1, 15: 2}, uuid.UUID{3, 15: 4}, uuid.UUID{5, 15: 6}

@@ -20,12 +20,12 @@ func TestTheSameSeedGivesTheSameTimes(t *testing.T) {
 			t.Errorf("%s: the same seed gives %v and %v", name, f(a), f(b))
 		}
 		if b.Seed++; f(a) == f(b) {
-			t.Errorf("%s: another seed gives the same, %v", name, f(a))
+			t.Errorf("%s: another seed gives the same times, %v", name, f(a))
 		}
 	}
 }
 
-func TestMoreKnowLater(t *testing.T) {
+func TestPercentilesOfPropagationTimeAreOrdered(t *testing.T) {
 	for _, n := range []int{3, 10, 300} {
 		for name, f := range map[string]func(Options) Times{"change": Change, "join": Join, "crash": Crash} {
 			got := f(options(n))
@@ -36,23 +36,23 @@ func TestMoreKnowLater(t *testing.T) {
 	}
 }
 
-func TestACrashIsNotBelievedSoonerThanASuspicionTakes(t *testing.T) {
+func TestCrashIsNotDetectedBeforeTheSuspicionTimeout(t *testing.T) {
 	o := options(100)
 	least := o.Config.ProbeInterval + time.Duration(o.Config.SuspicionMult)*2*o.Config.ProbeInterval
 	for range 20 {
 		if got := Crash(o); got.Half < least {
-			t.Errorf("half know after %s, the earliest is %s", got.Half, least)
+			t.Errorf("half of the members detect the crash after %s, want at least %s", got.Half, least)
 		}
 		o.Seed++
 	}
 }
 
-func TestAWordThatIsSentTooSeldomWaitsForPushPull(t *testing.T) {
+func TestOverloadedGossipFallsBackToPushPull(t *testing.T) {
 	o := options(1000)
 	quiet := Median(o, 5, Change)
 	o.RumorSize, o.RumorRate = 180, 10*Options{Config: o.Config, Members: 1000, RumorSize: 180}.MaxRumorRate()
 	if busy := Median(o, 5, Change); busy.All < 4*quiet.All {
-		t.Errorf("all know after %s, and after %s when ten times as much is said as there is room for", quiet.All, busy.All)
+		t.Errorf("a change spreads in %s when idle and in %s at ten times the capacity, want at least four times as long", quiet.All, busy.All)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestRetransmissionsAndPushPullFollowMemberlist(t *testing.T) {
 	}{{9, 4, 30 * time.Second}, {32, 8, 30 * time.Second}, {33, 8, 60 * time.Second}, {1000, 16, 180 * time.Second}} {
 		o := options(c.members)
 		if o.Retransmits() != c.sends || o.pushPullInterval() != c.every {
-			t.Errorf("%d members: each word is sent %d times, a push/pull each %s, want %d and %s", c.members, o.Retransmits(), o.pushPullInterval(), c.sends, c.every)
+			t.Errorf("%d members: %d retransmissions and a push/pull every %s, want %d and %s", c.members, o.Retransmits(), o.pushPullInterval(), c.sends, c.every)
 		}
 	}
 }

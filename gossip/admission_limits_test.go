@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
-// forge sends packets to p as an outsider.
+// forge sends packets to p from a socket that belongs to no member.
 func forge(t *testing.T, p *Pool, packets func(send func([]byte))) {
 	t.Helper()
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(p.Self().Gossip))
@@ -35,11 +35,11 @@ func TestOversizedMetadataIsQuarantined(t *testing.T) {
 		send(swimwire.Alive(DefaultFleet, id.String(), netip.MustParseAddrPort("127.0.0.1:9"), 1, bytes.Repeat([]byte("x"), 40_000)))
 	})
 	if m := awaitMember(t, p, id, hasLiveness(fleet.Alive)); m.Quarantine == "" || m.Role != "" {
-		t.Errorf("it is believed: %+v", m)
+		t.Errorf("the oversized metadata was accepted: %+v", m)
 	}
 }
 
-func TestAFloodOfJoinsIsSlowedDown(t *testing.T) {
+func TestJoinsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Bounds: Bounds{MaxMembers: 10}}
 		if err := o.Bounds.prepare(); err != nil {
@@ -48,7 +48,7 @@ func TestAFloodOfJoinsIsSlowedDown(t *testing.T) {
 		self := node(t, 1, fleet.Healthy)
 		ms := newMemberTable(self.Name, slog.New(slog.DiscardHandler), newLogThrottle(), o.admission(&rejectionCounters{}))
 		ms.NotifyJoin(self)
-		comes := func() bool {
+		tryJoin := func() bool {
 			n := node(t, 2, fleet.Draining)
 			if ms.NotifyAlive(n) != nil {
 				return false
@@ -57,23 +57,23 @@ func TestAFloodOfJoinsIsSlowedDown(t *testing.T) {
 			ms.NotifyLeave(n)
 			return true
 		}
-		let := 0
+		admitted := 0
 		for range 1000 {
-			if comes() {
-				let++
+			if tryJoin() {
+				admitted++
 			}
 		}
-		if let != 10 || ms.rejections.overJoinRate.Load() != 990 {
-			t.Errorf("%d were let in at once, %d refused", let, ms.rejections.overJoinRate.Load())
+		if admitted != 10 || ms.rejections.overJoinRate.Load() != 990 {
+			t.Errorf("%d joins were admitted and %d rejected, want 10 and 990", admitted, ms.rejections.overJoinRate.Load())
 		}
 		time.Sleep(time.Minute)
-		if !comes() {
-			t.Error("a minute later no member is let in")
+		if !tryJoin() {
+			t.Error("joins are still rejected a minute later")
 		}
 	})
 }
 
-func TestOneAddressHoldsSoManyMembers(t *testing.T) {
+func TestMembersPerAddressAreLimited(t *testing.T) {
 	t.Parallel()
 	o := Options{Bounds: Bounds{MaxMembersPerAddr: 3}}
 	if err := o.Bounds.prepare(); err != nil {
@@ -90,27 +90,27 @@ func TestOneAddressHoldsSoManyMembers(t *testing.T) {
 		}
 	}
 	if len(in) != 3 || ms.rejections.overMaxPerAddr.Load() != 2 {
-		t.Fatalf("%d were let in", len(in))
+		t.Fatalf("%d members were admitted, want 3 admitted and 2 rejected", len(in))
 	}
 	if ms.NotifyAlive(in[0]) != nil {
-		t.Error("who is in is refused when it says something")
+		t.Error("an update from an admitted member was rejected")
 	}
 	if ms.NotifyAlive(node(t, 3, fleet.Healthy)) != nil {
 		t.Error("another address is refused")
 	}
 	ms.NotifyLeave(in[0])
 	if ms.NotifyAlive(node(t, 2, fleet.Healthy)) != nil {
-		t.Error("the place of one that is gone is not free")
+		t.Error("a departed member still counts towards the limit")
 	}
 }
 
-func TestMembersFromElsewhereAreNotLetIn(t *testing.T) {
+func TestMembersOutsideTheAllowedCIDRsAreRejected(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}})
 	open(t, Options{Seeds: seedOf(p)})
 	eventually(t, func() bool { return p.Refused().Strangers > 0 }, "no member is refused")
 	if n := len(p.Members()); n != 1 {
-		t.Errorf("%d members", n)
+		t.Errorf("the pool has %d members, want 1", n)
 	}
 	near := open(t, Options{Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}})
 	q := open(t, Options{Seeds: seedOf(near)})

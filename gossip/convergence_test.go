@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-func TestSurvivorsAgreeAfterAnyHistory(t *testing.T) {
+func TestSurvivorsAgreeAfterRandomJoinsLeavesAndCrashes(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 13)
@@ -51,7 +51,7 @@ func TestSurvivorsAgreeAfterAnyHistory(t *testing.T) {
 	})
 }
 
-// free returns the address of a member that is gone, else a new one.
+// free returns the address of a departed member, or a new address if there is none.
 func (w *simNetwork) free(live []*Pool) netip.AddrPort {
 	taken := addrs(live)
 	for _, p := range w.pools {
