@@ -53,7 +53,7 @@ func TestHiddenHealthHandlerIsReported(t *testing.T) {
 	}
 }
 
-func TestLogNamesOptionsToProgramsAndFlagsToCommands(t *testing.T) {
+func TestLogAdvisesOptionsInTheLibraryAndFlagsInCommands(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{Keys: [][]byte{make([]byte, 32)}})
 	for want, ctx := range map[string]context.Context{
@@ -70,11 +70,11 @@ func TestLogNamesOptionsToProgramsAndFlagsToCommands(t *testing.T) {
 	}
 }
 
-func TestErrorNamesTheOptionOfAMissingFile(t *testing.T) {
+func TestErrorForAMissingFileMentionsItsOption(t *testing.T) {
 	t.Parallel()
 	_, err := upstream.Register(t.Context(), listen(t), shop, upstream.WithEDSKeyFile(filepath.Join(t.TempDir(), "none")))
 	wantError(t, err, "WithEDSKeyFile")
 	if !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%v has lost its cause", err)
+		t.Errorf("%v does not wrap fs.ErrNotExist", err)
 	}
 }

@@ -10,24 +10,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Two EDS servers, of which the first is lost as the drain begins or before. Its only Envoy has a
-// request in flight, and finds the second one after a second.
-func TestDrainOfAProgramWaitsForRequestsThatALostServerKnewOf(t *testing.T) {
+// The first of two EDS servers is lost before the drain or as it begins. Its only Envoy has a request in flight, and
+// reconnects to the second server after one second.
+func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
-		before   time.Duration // from the loss to the drain
-		ends     time.Duration // the request, after the loss
-		answered bool          // the first server knew of no request
-		library  bool          // the endpoint counts its requests itself
-		alone    bool          // there is no second server
-		want     time.Duration // of the drain, after the loss
+		before   time.Duration // Time from the loss to the start of the drain.
+		ends     time.Duration // Time from the loss to the end of the request.
+		answered bool          // The first server had reported that no request is in flight.
+		library  bool          // The endpoint counts its own requests.
+		alone    bool          // There is no second server.
+		want     time.Duration // Time from the loss to the end of the drain.
 	}{
-		{name: "it ends late", ends: 20 * time.Second, want: 20 * time.Second},
+		{name: "a long request", ends: 20 * time.Second, want: 20 * time.Second},
 		{name: "the server was lost before", before: 3 * time.Second, ends: 20 * time.Second, want: 20 * time.Second},
-		{name: "it ends soon", ends: 2 * time.Second, want: fastFailoverTime},
+		{name: "a short request", ends: 2 * time.Second, want: fastFailoverTime},
 		{name: "the server was lost long ago", before: fastFailoverTime, want: fastFailoverTime},
-		{name: "the server had said that there is none", answered: true, want: fastFailoverTime},
-		{name: "a server with rollcall's library", library: true, ends: 20 * time.Second, want: fastFailoverTime},
+		{name: "the server had reported no requests", answered: true, want: fastFailoverTime},
+		{name: "an application with rollcall's library", library: true, ends: 20 * time.Second, want: fastFailoverTime},
 		{name: "no server is left", alone: true, ends: 20 * time.Second, want: fastFailoverTime},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestDrainOfAProgramWaitsForRequestsThatALostServerKnewOf(t *testing.T) {
 					time.Sleep(drainPollInterval)
 				}
 				if took := time.Since(since); took < tt.want || took > tt.want+2*drainPollInterval {
-					t.Errorf("it ends %v after the loss, want %v", took, tt.want)
+					t.Errorf("the drain finished %v after the loss, want %v", took, tt.want)
 				}
 			})
 		})

@@ -15,8 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// A whole program: it serves until it receives a signal, and no request is lost
-// when that happens.
+// This complete application serves until it receives a signal, and then stops without losing a request.
 func ExampleListenAndServe() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -29,7 +28,7 @@ func ExampleListenAndServe() {
 	}
 }
 
-// Register alone, for a server that the program runs itself.
+// Use Register if your application runs its server itself.
 func ExampleRegister() {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -50,7 +49,7 @@ func ExampleRegister() {
 	// Output: myservice 50 healthy
 }
 
-// The file is all that a program needs to join a pool that has a key.
+// An application needs only the key file to join an encrypted pool.
 func ExampleWithKeyFile() {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -60,7 +59,7 @@ func ExampleWithKeyFile() {
 	defer ln.Close()
 
 	reg, err := upstream.Register(context.Background(), ln, upstream.Service{Name: "myservice"},
-		upstream.WithKeyFile("testdata/gossip-keys")) // made by: rollcall keygen gossip
+		upstream.WithKeyFile("testdata/gossip-keys")) // Create this file with `rollcall keygen gossip`.
 	if err != nil {
 		log.Print(err)
 		return
@@ -71,7 +70,7 @@ func ExampleWithKeyFile() {
 	// Output: encrypted: true
 }
 
-// A listener on every interface says nothing of where clients reach it.
+// Use WithAdvertise if clients cannot use the listener's address, for example because it listens on every interface.
 func ExampleWithAdvertise() {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +91,7 @@ func ExampleWithAdvertise() {
 	// Output: 192.0.2.7:80
 }
 
-// Serving until a context ends, with a change of weight on the way.
+// This server runs until its context is cancelled, and changes its weight while it runs.
 func ExampleRegistration_Serve() {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -111,7 +110,7 @@ func ExampleRegistration_Serve() {
 		if err := reg.SetWeight(100); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
-		stop() // the request in flight finishes anyway
+		stop() // The request in flight still finishes.
 	})
 	go http.Post("http://"+ln.Addr().String()+"/promote", "", nil)
 
@@ -122,7 +121,7 @@ func ExampleRegistration_Serve() {
 	// 100 draining
 }
 
-// A program that cannot serve says so, and gets no requests until it can again.
+// An application that reports itself unhealthy gets no requests until it reports itself healthy again.
 func ExampleRegistration_SetHealthy() {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// may lists the modules whose code ends up in a program that registers itself:
-// this one, memberlist, and what memberlist needs.
-var may = []string{
+// allowedModules lists the modules that may be linked into an application that registers itself: rollcall, memberlist,
+// and their essential dependencies.
+var allowedModules = []string{
 	"github.com/rollcall-fleet/rollcall",
 	"github.com/google/uuid",
 	"github.com/hashicorp/memberlist",
@@ -27,11 +27,11 @@ var may = []string{
 	"golang.org/x/net",
 	"golang.org/x/sync",
 	"golang.org/x/sys",
-	"golang.org/x/time", // rate alone: 500 lines
+	"golang.org/x/time", // Only the package rate is used, which has 500 lines.
 }
 
-// mayOwn lists this module's packages among them.
-var mayOwn = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/limit/fairsem", "internal/util/panics", "internal/limit/logthrottle", "cmd/internal/hello", "internal/latejoin", "internal/util/latest", "internal/sys/localaddr", "internal/sys/hostos", "internal/config/opterr", "internal/limit/ratelimit", "internal/config/reload", "internal/auth/keyfile", "internal/util/swimwire", "internal/util/sanitize", "internal/config/textfile", "internal/config/userinput", "internal/sys/openconns", "internal/healthcheck", "internal/sys/atomicfile", "internal/util/plural", "internal/util/backoff", "internal/util/draintime", "upstream"}
+// allowedOwnPackages lists the packages of this module that such an application may link.
+var allowedOwnPackages = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/limit/fairsem", "internal/util/panics", "internal/limit/logthrottle", "cmd/internal/hello", "internal/latejoin", "internal/util/latest", "internal/sys/localaddr", "internal/sys/hostos", "internal/config/opterr", "internal/limit/ratelimit", "internal/config/reload", "internal/auth/keyfile", "internal/util/swimwire", "internal/util/sanitize", "internal/config/textfile", "internal/config/userinput", "internal/sys/openconns", "internal/healthcheck", "internal/sys/atomicfile", "internal/util/plural", "internal/util/backoff", "internal/util/draintime", "upstream"}
 
 func TestRegisteringPullsInMemberlistAndLittleElse(t *testing.T) {
 	t.Parallel()
@@ -43,10 +43,10 @@ func TestRegisteringPullsInMemberlistAndLittleElse(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		module, pkg, ok := strings.Cut(strings.TrimSpace(line), " ")
 		if !ok {
-			continue // of the standard library
+			continue // Packages of the standard library have no module.
 		}
-		own, isOwn := strings.CutPrefix(pkg, may[0]+"/")
-		if !slices.Contains(may, module) || (isOwn && !slices.Contains(mayOwn, own)) {
+		own, isOwn := strings.CutPrefix(pkg, allowedModules[0]+"/")
+		if !slices.Contains(allowedModules, module) || (isOwn && !slices.Contains(allowedOwnPackages, own)) {
 			t.Errorf("upstream depends on %s", pkg)
 		}
 	}

@@ -13,27 +13,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// piped is a listener with the connections that are in it.
-type piped chan net.Conn
+// chanListener is a listener that accepts the connections sent to the channel.
+type chanListener chan net.Conn
 
-func (p piped) Accept() (net.Conn, error) {
+func (p chanListener) Accept() (net.Conn, error) {
 	if conn, ok := <-p; ok {
 		return conn, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (p piped) Close() error { close(p); return nil }
+func (p chanListener) Close() error { close(p); return nil }
 
-func (piped) Addr() net.Addr { return &net.TCPAddr{} }
+func (chanListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func TestServerEndsAsSoonAsItsLastRequest(t *testing.T) {
+func TestShutdownReturnsAsSoonAsTheLastRequestFinishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, release := make(chan struct{}), make(chan struct{})
 		srv := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { close(began); <-release })}
 		open := trackConns(srv)
 		client, server := net.Pipe()
-		ln := make(piped, 1)
+		ln := make(chanListener, 1)
 		ln <- server
 		go func() { _ = srv.Serve(ln) }()
 		answered := make(chan error, 1)
@@ -45,14 +45,14 @@ func TestServerEndsAsSoonAsItsLastRequest(t *testing.T) {
 		<-began
 		ended := make(chan error, 1)
 		go func() { ended <- open.shutdown(context.Background(), srv) }()
-		time.Sleep(600 * time.Millisecond) // after that http.Server looks every 500 ms, next at 1.0 s
+		time.Sleep(600 * time.Millisecond) // By now, http.Server polls only every 500 ms, and its next poll is at 1 s.
 		close(release)
 		released := time.Now()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(released); took > 10*time.Millisecond {
-			t.Errorf("it ended %s after its last request", took)
+			t.Errorf("shutdown returned %s after the last request, want at most 10ms", took)
 		}
 		if err := <-answered; err != nil {
 			t.Error(err)
@@ -60,8 +60,8 @@ func TestServerEndsAsSoonAsItsLastRequest(t *testing.T) {
 	})
 }
 
-// EDS servers keep a connection for their probes, which delays no stop.
-func TestOnlyConnectionsOfClientsAreWaitedFor(t *testing.T) {
+// EDS servers keep a connection open for their health checks, which must not delay a shutdown.
+func TestLingerIgnoresHealthCheckConnections(t *testing.T) {
 	for _, c := range []struct {
 		path         string
 		closes, want time.Duration
@@ -76,7 +76,7 @@ func TestOnlyConnectionsOfClientsAreWaitedFor(t *testing.T) {
 			srv := &http.Server{Handler: r.Handler(http.NotFoundHandler())}
 			open := trackConns(srv)
 			client, server := net.Pipe()
-			ln := make(piped, 1)
+			ln := make(chanListener, 1)
 			ln <- server
 			go func() { _ = srv.Serve(ln) }()
 			if _, err := io.WriteString(client, "GET "+c.path+" HTTP/1.1\r\nHost: shop\r\n\r\n"); err != nil {
@@ -89,7 +89,7 @@ func TestOnlyConnectionsOfClientsAreWaitedFor(t *testing.T) {
 			began := time.Now()
 			open.wait(t.Context())
 			if took := time.Since(began); took != c.want {
-				t.Errorf("%s: a connection that closes after %s is waited for %s, want %s", c.path, c.closes, took, c.want)
+				t.Errorf("%s: with a connection that closes after %s, the wait took %s, want %s", c.path, c.closes, took, c.want)
 			}
 			closed.Stop()
 			_, _ = client.Close(), srv.Close()

@@ -45,7 +45,8 @@ func (k *keptOpen) ask(path string) error {
 	return err
 }
 
-// drained starts a server, lets clients connect, and drains it, which ends after since.
+// drained starts a server, calls connect, and drains the server. The returned time is just before the receipt that
+// completes the drain.
 func drained(t *testing.T, connect func(net.Addr)) (ln *heldListener, served chan error, since time.Time) {
 	t.Helper()
 	o := observe(t, gossip.Options{})
@@ -55,8 +56,8 @@ func drained(t *testing.T, connect func(net.Addr)) (ln *heldListener, served cha
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(stop)
 	served = make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: says("own")}) }()
-	o.meet(t, reg)
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondWith("own")}) }()
+	o.awaitJoin(t, reg)
 	connect(ln.Addr())
 	stop()
 	o.await(t, reg.ID(), "draining", draining)
@@ -65,8 +66,8 @@ func drained(t *testing.T, connect func(net.Addr)) (ln *heldListener, served cha
 	return ln, served, since
 }
 
-// An Envoy's worker may send a request after its main thread has said that the
-// endpoint is gone: it is answered, and the server ends once the connection does.
+// An Envoy worker may send a request after Envoy's main thread has acknowledged the removal. The server must answer
+// that request, and stop once the connection is closed.
 func TestAClientMayUseItsConnectionUntilItClosesIt(t *testing.T) {
 	t.Parallel()
 	for {
@@ -81,27 +82,27 @@ func TestAClientMayUseItsConnectionUntilItClosesIt(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		closing, err, took := ln.isClosing(), k.ask("/"), time.Since(since)
 		_ = k.conn.Close()
-		receive(t, ln.closing, "the listener's end")
-		if err := receive(t, served, "Serve's end"); err != nil {
+		receive(t, ln.closing, "the listener to close")
+		if err := receive(t, served, "Serve to return"); err != nil {
 			t.Errorf("Serve = %v, want nil", err)
 		}
 		switch {
 		case !closing && err == nil:
 			return
-		case took < time.Second: // it waits for that long
+		case took < time.Second: // The server lingers for one second, so a slower attempt proves nothing.
 			t.Fatalf("a late request: %v; the listener is closing: %t", err, closing)
 		}
 	}
 }
 
-func TestAClientThatKeepsItsConnectionIsNotWaitedForWithoutEnd(t *testing.T) {
+func TestLingerTimesOutIfAClientKeepsItsConnection(t *testing.T) {
 	t.Parallel()
 	_, served, _ := drained(t, func(addr net.Addr) {
 		if err := keepOpen(t, addr).ask("/"); err != nil {
 			t.Fatal(err)
 		}
 	})
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }

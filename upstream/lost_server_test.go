@@ -14,23 +14,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Two EDS servers, of which the first dies without a word as the drain begins. A count is
-// of Envoys: served by each before, and by the second one after so long.
+// The first of two EDS servers is lost as the drain begins. The fields first and second are the numbers of Envoys that
+// each server had before that.
 func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		first, second int
 		liveness      fleet.Liveness
-		came          []int // of the second server's receipts, a second apart
+		came          []int // The numbers of Envoys in the second server's receipts, one second apart.
 		want          time.Duration
 		known         bool
 	}{
-		{name: "they came to the other one", first: 2, second: 1, liveness: fleet.Dead, came: []int{1, 3}, want: fastFailoverTime, known: true},
-		{name: "they come late", first: 1, second: 1, liveness: fleet.Dead, came: []int{1, 1, 1, 1, 1, 1, 2}, want: 6 * time.Second, known: true},
-		{name: "one never comes", first: 2, second: 1, liveness: fleet.Dead, came: []int{2}, want: slowFailoverTime},
-		{name: "it had none", second: 1, liveness: fleet.Dead, came: []int{1}, want: fastFailoverTime, known: true},
-		{name: "it said that it goes", first: 2, second: 1, liveness: fleet.Left, came: []int{1}, want: fastFailoverTime, known: true},
-		{name: "none is lost", first: 2, second: 1, liveness: fleet.Alive, came: []int{1}, want: 0, known: true},
+		{name: "the Envoys fail over", first: 2, second: 1, liveness: fleet.Dead, came: []int{1, 3}, want: fastFailoverTime, known: true},
+		{name: "an Envoy fails over late", first: 1, second: 1, liveness: fleet.Dead, came: []int{1, 1, 1, 1, 1, 1, 2}, want: 6 * time.Second, known: true},
+		{name: "an Envoy never fails over", first: 2, second: 1, liveness: fleet.Dead, came: []int{2}, want: slowFailoverTime},
+		{name: "the lost server had no Envoys", second: 1, liveness: fleet.Dead, came: []int{1}, want: fastFailoverTime, known: true},
+		{name: "the server left gracefully", first: 2, second: 1, liveness: fleet.Left, came: []int{1}, want: fastFailoverTime, known: true},
+		{name: "no server is lost", first: 2, second: 1, liveness: fleet.Alive, came: []int{1}, want: 0, known: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,23 +59,23 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 				if took := time.Since(began); took != tt.want {
-					t.Errorf("it took %v, want %v", took, tt.want)
+					t.Errorf("the drain took %v, want %v", took, tt.want)
 				}
 				if (st.unaccounted == nil) != tt.known || (!tt.known && (!errors.Is(st.unaccounted, ErrNotDrained) || !strings.Contains(st.unaccounted.Error(), "1 of its Envoys"))) {
-					t.Errorf("unknown is %v", st.unaccounted)
+					t.Errorf("unexpected result for unaccounted clients: %v", st.unaccounted)
 				}
 			})
 		})
 	}
 }
 
-// One of two EDS servers crashes, and its only Envoy comes to the other one before gossip has noticed. A new
-// process may be at its address by then. Later drains take as long as otherwise.
+// One of two EDS servers crashes, and its only Envoy fails over before gossip detects the crash. A new server may
+// already be at the same address. Drains that begin after the failover time must not be delayed.
 func TestDrainWaitsForEnvoysOnlySoonAfterAnEDSServerHasCrashed(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		for _, after := range []time.Duration{1, 5, 9, 14, 22} {
 			after *= time.Second
-			t.Run(fmt.Sprintf("%v, back %t", after, back), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%v, restarted %t", after, back), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					l, crash := newReceiptLedger(), time.Now()
 					crashed := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: crash, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
@@ -96,7 +96,7 @@ func TestDrainWaitsForEnvoysOnlySoonAfterAnEDSServerHasCrashed(t *testing.T) {
 						time.Sleep(drainPollInterval)
 					}
 					if took := time.Since(began); took != max(0, fastFailoverTime-after) || st.unaccounted != nil {
-						t.Errorf("it took %v, and ends with %v", took, st.unaccounted)
+						t.Errorf("the drain took %v with the error %v, want the rest of the failover time and no error", took, st.unaccounted)
 					}
 				})
 			})
@@ -104,15 +104,15 @@ func TestDrainWaitsForEnvoysOnlySoonAfterAnEDSServerHasCrashed(t *testing.T) {
 	}
 }
 
-// gRPC programs stay with an EDS server that has died, unless its address has others, too.
-func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
+// A gRPC application fails over only if the address of its EDS server also leads to other servers.
+func TestDrainDoesNotWaitForGRPCClientsThatDoNotFailOver(t *testing.T) {
 	for name, tt := range map[string]struct {
-		came int // of the two programs, to the other server
+		came int // How many of the two applications fail over.
 		want string
 	}{
-		"they stay":      {want: "2 of its gRPC programs have not reached another and may still call this endpoint (it had caller at 10.0.0.7, caller at 10.0.0.8)"},
-		"one of them":    {came: 1, want: "1 of its gRPC programs"},
-		"they come over": {came: 2},
+		"neither fails over": {want: "2 of its gRPC programs have not reached another and may still call this endpoint (it had caller at 10.0.0.7, caller at 10.0.0.8)"},
+		"one fails over":     {came: 1, want: "1 of its gRPC programs"},
+		"both fail over":     {came: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -120,7 +120,8 @@ func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
 				l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 3, Programs: 2, Behind: "caller at 10.0.0.7, caller at 10.0.0.8"})
 				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1})
 				began := time.Now()
-				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 2, Clients: 1 + tt.came, Programs: tt.came}) // with its Envoy
+				// The lost server's Envoy always fails over.
+				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 2, Clients: 1 + tt.came, Programs: tt.came})
 				members := []*fleet.Member{
 					{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
 					{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive, Since: began},
@@ -131,18 +132,18 @@ func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
 					st = l.progress(members, 2, began)
 				}
 				if took := time.Since(began); took != fastFailoverTime {
-					t.Errorf("it took %v, want %v", took, fastFailoverTime)
+					t.Errorf("the drain took %v, want %v", took, fastFailoverTime)
 				}
 				if (st.unaccounted == nil) != (tt.want == "") || (st.unaccounted != nil && !strings.Contains(st.unaccounted.Error(), tt.want)) {
-					t.Errorf("it ends with %v, want %q", st.unaccounted, tt.want)
+					t.Errorf("the drain's error is %v, want %q", st.unaccounted, tt.want)
 				}
 			})
 		})
 	}
 }
 
-// All clients were at the first of two EDS servers. They are at the other one before gossip has noticed.
-func TestDrainCountsClientsOnceThatMoveToAServerWithoutAny(t *testing.T) {
+// All clients were connected to the first of two EDS servers, and fail over before gossip detects its crash.
+func TestDrainDoesNotDoubleCountClientsThatMoveToAnIdleServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
 		two := fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2, Programs: 1, Behind: "caller at 10.0.0.7"}
@@ -160,7 +161,7 @@ func TestDrainCountsClientsOnceThatMoveToAServerWithoutAny(t *testing.T) {
 		two.State, two.Revision = fleet.ReceiptGone, 2
 		l.record(two)
 		if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
-			t.Errorf("waits for %q, %v: want none, both have let go", st.waitingFor, st.unaccounted)
+			t.Errorf("the drain waits for %q with the error %v, although both clients have acknowledged it", st.waitingFor, st.unaccounted)
 		}
 	})
 }
@@ -169,17 +170,17 @@ func TestServersThatWereLostLongAgoAreForgotten(t *testing.T) {
 	now := time.Now()
 	s := classifyServers([]*fleet.Member{{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: now.Add(-slowFailoverTime)}}, now)
 	if len(s.lost) != 0 || s.fastFailoverBy.After(now) {
-		t.Errorf("%+v", s)
+		t.Errorf("the server still delays drains: %+v", s)
 	}
 }
 
-// An EDS server is killed and started again at its address, once and again, and its only
-// Envoy follows it. Then the upstream drains.
-func TestDrainCountsAnEnvoyOnceThatFollowsARestartedServer(t *testing.T) {
+// An EDS server is killed and restarted once or twice, and its only Envoy reconnects each time. Then the upstream
+// drains.
+func TestDrainDoesNotDoubleCountTheEnvoyOfARestartedServer(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
-		address  string        // of the new server
-		noticed  time.Duration // from the new server's first receipt until gossip notices the death
+		address  string        // The new server's address.
+		noticed  time.Duration // Time from the new server's first receipt until gossip detects the crash.
 		restarts int
 	}{
 		{name: "gossip notices late", address: "127.0.0.1:7946", noticed: 3 * time.Second, restarts: 1},
@@ -200,20 +201,20 @@ func TestDrainCountsAnEnvoyOnceThatFollowsARestartedServer(t *testing.T) {
 					members = append(members, last)
 					l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 				}
-				time.Sleep(fastFailoverTime + 3*time.Second) // until its Envoys are waited for no longer
+				time.Sleep(fastFailoverTime + 3*time.Second) // Let the failover time of the lost server pass.
 				began := time.Now()
 				l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptGone, Revision: 2, Clients: 1})
 				if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
-					t.Errorf("waits for %q, %v: want none, the Envoy has let go", st.waitingFor, st.unaccounted)
+					t.Errorf("the drain waits for %q with the error %v, although the Envoy has acknowledged it", st.waitingFor, st.unaccounted)
 				}
 			})
 		})
 	}
 }
 
-// A weight that changes after the death of another server has this one count again, with
-// the Envoys that came from there.
-func TestDrainGoesByTheCountBeforeTheDeath(t *testing.T) {
+// If the weight changes after one server has died, the surviving server sends a new receipt. Its count already includes
+// the Envoys that have failed over.
+func TestDrainUsesTheClientCountsFromBeforeAServerDied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
 		l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2})
@@ -227,16 +228,16 @@ func TestDrainGoesByTheCountBeforeTheDeath(t *testing.T) {
 		began := time.Now()
 		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 3})
 		if st := l.progress(members, 3, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
-			t.Errorf("waits for %q, %v: want none", st.waitingFor, st.unaccounted)
+			t.Errorf("the drain waits for %q with the error %v, want neither", st.waitingFor, st.unaccounted)
 		}
 		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptGone, Revision: 3, Clients: 2})
 		if st := l.progress(members, 3, began); st.unaccounted == nil {
-			t.Error("an Envoy that never came is not missed")
+			t.Error("an Envoy that never failed over was not reported")
 		}
 	})
 }
 
-func TestReceiptsOfInventedServersAreBounded(t *testing.T) {
+func TestReceiptsFromUnknownServersAreLimited(t *testing.T) {
 	l, server := newReceiptLedger(), uuid.New()
 	members := []*fleet.Member{{ID: server, Role: fleet.RoleEDS, Liveness: fleet.Alive}}
 	for i := range 10_000 {
@@ -248,6 +249,6 @@ func TestReceiptsOfInventedServersAreBounded(t *testing.T) {
 		l.record(r)
 	}
 	if a, b := len(l.receipts), len(l.samples); a > maxReceipts || b > maxReceipts || l.receipts[server].Revision != 1 {
-		t.Errorf("%d and %d are kept, the member's is %+v", a, b, l.receipts[server])
+		t.Errorf("%d receipts and %d samples are kept, and the real server's receipt is %+v", a, b, l.receipts[server])
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Between two pools no member hears that the server drains, but its answers say so, and
-// it serves until the drain timeout is over.
-func TestAStopBetweenTwoPoolsServesAWhile(t *testing.T) {
+// While the upstream rejoins under a new ID, it has no open pool in which to announce a drain. It must fail its health
+// checks instead, and keep serving until the drain timeout.
+func TestStopWhileRejoiningFailsHealthChecksAndKeepsServing(t *testing.T) {
 	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -33,14 +33,14 @@ func TestAStopBetweenTwoPoolsServesAWhile(t *testing.T) {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		resp, err := http.Get("http://" + ln.Addr().String() + "/healthz")
 		if err != nil {
-			t.Fatalf("it stopped serving: %v", err)
+			t.Fatalf("the server stopped too early: %v", err)
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode == http.StatusServiceUnavailable {
 			break
 		}
 		if time.Since(began) > enough/2 {
-			t.Fatalf("its health is %s still", resp.Status)
+			t.Fatalf("the health check still returns %s, want 503", resp.Status)
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()

@@ -23,7 +23,7 @@ import (
 
 func dead(m fleet.Member) bool { return m.Liveness == fleet.Dead }
 
-// spoof has a stranger tell those at to that victim is dead.
+// spoof sends the given members a forged message that declares victim dead.
 func spoof(t *testing.T, victim fleet.Member, incarnation uint32, to ...fleet.Member) {
 	t.Helper()
 	for _, m := range to {
@@ -39,20 +39,20 @@ func spoof(t *testing.T, victim fleet.Member, incarnation uint32, to ...fleet.Me
 	}
 }
 
-// renew tells reg that it is missing until it has another id. Where a busy machine answers its ping
-// too late, it keeps the old one for half a minute before it tries again.
-func (o observer) renew(t *testing.T, reg *upstream.Registration) {
+// forceNewID tells reg that it is missing until reg changes its ID. If a ping times out on a busy machine, reg keeps
+// its old ID for 30 s before it tries again.
+func (o observer) forceNewID(t *testing.T, reg *upstream.Registration) {
 	t.Helper()
 	m := reg.Member()
 	// The sleep paces a bounded poll.
 	for end := time.Now().Add(5 * time.Minute); reg.ID() == m.ID; time.Sleep(100 * time.Millisecond) {
 		if err := o.TellMissing(&m); time.Now().After(end) {
-			t.Fatalf("it keeps its id: %v", err)
+			t.Fatalf("the upstream did not change its ID: %v", err)
 		}
 	}
 }
 
-func TestAMemberThatIsHeldForDeadComesBackUnderANewID(t *testing.T) {
+func TestMemberDeclaredDeadRejoinsUnderANewID(t *testing.T) {
 	for name, fixed := range map[string]bool{"any gossip port": false, "a fixed gossip port": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -68,22 +68,22 @@ func TestAMemberThatIsHeldForDeadComesBackUnderANewID(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			serve(t, ln, reg.Handler(says("own")))
-			first.meet(t, reg)
+			serve(t, ln, reg.Handler(respondWith("own")))
+			first.awaitJoin(t, reg)
 			old := second.await(t, reg.ID(), "alive", alive)
 
 			spoof(t, old, math.MaxUint32, first.Self(), second.Self())
 			first.await(t, old.ID, "dead", dead)
-			first.renew(t, reg)
+			first.forceNewID(t, reg)
 			for _, o := range []observer{first, second} {
 				m := o.await(t, reg.ID(), "alive", alive)
 				if m.Endpoint.Addr != old.Endpoint.Addr || m.Endpoint.Health != fleet.Healthy || !m.Started.After(old.Started) {
-					t.Errorf("it is back as %+v, was %+v", m, old)
+					t.Errorf("the member rejoined as %+v, and was %+v", m, old)
 				}
 				if fixed != (m.Gossip == old.Gossip) {
-					t.Errorf("it gossips at %s, before at %s", m.Gossip, old.Gossip)
+					t.Errorf("the gossip address is %s, and was %s", m.Gossip, old.Gossip)
 				}
-				o.await(t, old.ID, "dead, not gone on its own accord", dead)
+				o.await(t, old.ID, "dead, not left", dead)
 			}
 			for _, path := range []string{"/", "/healthz"} {
 				if a := get(t, ln.Addr(), path); a.status != 200 || a.header.Get(fleet.IDHeader) != reg.ID().String() {
@@ -96,7 +96,7 @@ func TestAMemberThatIsHeldForDeadComesBackUnderANewID(t *testing.T) {
 			if err := reg.SetWeight(7); err != nil {
 				t.Fatal(err)
 			}
-			first.await(t, reg.ID(), "of weight 7", func(m fleet.Member) bool { return m.Endpoint.Weight == 7 })
+			first.await(t, reg.ID(), "weight 7", func(m fleet.Member) bool { return m.Endpoint.Weight == 7 })
 			id := reg.ID()
 			if err := reg.Close(); err != nil {
 				t.Fatal(err)
@@ -111,59 +111,59 @@ func TestAMemberThatIsHeldForDeadComesBackUnderANewID(t *testing.T) {
 	}
 }
 
-// A member that does not hear of its death, and so does not object, is notified.
-func TestAMemberThatIsToldOnceKeepsItsID(t *testing.T) {
+// A member is told that it is missing if it has not refuted its death. It first tries to announce itself again.
+func TestMemberKeepsItsIDWhenFirstReportedMissing(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed())
-	m := o.meet(t, reg)
+	m := o.awaitJoin(t, reg)
 	if err := o.TellMissing(&m); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.TellMissing(&m); err != nil { // its word is on its way
+	if err := o.TellMissing(&m); err != nil { // The new announcement is still in transit.
 		t.Fatal(err)
 	}
 	time.Sleep(500 * time.Millisecond) // The ID must not change in the time that rejoining would take.
 	if reg.ID() != m.ID {
-		t.Error("it has a new id")
+		t.Error("the member changed its ID")
 	}
 }
 
-func TestServeEndsWhenTheRegistrationIsClosedWhileItIsToldThatItIsMissing(t *testing.T) {
+func TestServeStopsCleanlyWhileTheMemberIsReportedMissing(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	ln := listen(t)
 	reg := register(t, ln, shop, o.seed(), upstream.WithDrainTimeout(0))
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: says("own")}) }()
-	m := o.meet(t, reg)
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondWith("own")}) }()
+	m := o.awaitJoin(t, reg)
 	if err := o.TellMissing(&m); err != nil {
 		t.Fatal(err)
 	}
 	stop()
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }
 
-// jam is a log handler that hangs at the first line with text.
-type jam struct {
+// blockingHandler is a log handler that blocks on a message that contains text.
+type blockingHandler struct {
 	slog.Handler
 	text    string
 	release chan struct{}
 }
 
-func (j jam) Handle(_ context.Context, r slog.Record) error {
+func (j blockingHandler) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, j.text) {
 		<-j.release
 	}
 	return nil
 }
 
-func TestServeEndsWhenMemberlistHasDeadlocked(t *testing.T) {
+func TestServeReturnsWhenMemberlistHasDeadlocked(t *testing.T) {
 	t.Parallel()
-	handler := jam{Handler: slog.NewTextHandler(io.Discard, nil), text: "Refuting a dead message", release: make(chan struct{})}
+	handler := blockingHandler{Handler: slog.NewTextHandler(io.Discard, nil), text: "Refuting a dead message", release: make(chan struct{})}
 	t.Cleanup(func() { close(handler.release) })
 	ln := listen(t)
 	reg, err := upstream.Register(t.Context(), ln, shop, upstream.WithLogger(slog.New(handler)))
@@ -171,8 +171,8 @@ func TestServeEndsWhenMemberlistHasDeadlocked(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(t.Context(), &http.Server{Handler: says("own")}) }()
-	spoof(t, reg.Member(), math.MaxUint32, reg.Member()) // which memberlist logs under its lock
+	go func() { served <- reg.Serve(t.Context(), &http.Server{Handler: respondWith("own")}) }()
+	spoof(t, reg.Member(), math.MaxUint32, reg.Member()) // memberlist logs its refutation while it holds its lock.
 	select {
 	case err := <-served:
 		if !errors.Is(err, gossip.ErrWedged) {

@@ -29,7 +29,7 @@ func TestThePoolSeesWhatIsRegistered(t *testing.T) {
 	ln := listen(t)
 	reg := register(t, ln, shop, o.seed(), upstream.WithHealthPath("/ready"))
 
-	m := o.meet(t, reg)
+	m := o.awaitJoin(t, reg)
 	want := fleet.Endpoint{
 		Addr: netip.MustParseAddrPort(ln.Addr().String()), Weight: 50, Canary: true,
 		Locality: fleet.Locality{Region: "us-central1", Zone: "us-central1-a"},
@@ -46,7 +46,7 @@ func TestThePoolSeesWhatIsRegistered(t *testing.T) {
 		t.Errorf("Member = %+v, the pool sees %+v", self, m)
 	}
 	if self.Gossip.Addr() != want.Addr.Addr() || self.Gossip.Port() == 0 {
-		t.Errorf("gossips at %s, want a port at the listener's IP", self.Gossip)
+		t.Errorf("the gossip address is %s, want a port at the listener's IP", self.Gossip)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestRoutesAndProtocolAreAnnounced(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithRoute("Shop.example.org/api/", "shop.example.org/api"), upstream.WithRoute("x"), upstream.WithProtocol(fleet.ProtocolH2))
-	m := o.meet(t, reg)
+	m := o.awaitJoin(t, reg)
 	if want := []fleet.Route{{Host: "shop.example.org", Prefix: "/api"}, {Host: "x", Prefix: "/"}}; !slices.Equal(m.Routes, want) || m.Protocol != fleet.ProtocolH2 {
 		t.Errorf("the pool sees routes %v and protocol %q, want %v", m.Routes, m.Protocol, want)
 	}
@@ -83,11 +83,11 @@ func TestDefaultsOfAService(t *testing.T) {
 	}
 }
 
-func TestChangesAreSeen(t *testing.T) {
+func TestEndpointChangesReachThePool(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(0))
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 	tags := map[string]string{"version": "3", "track": "beta"}
 	health := func(want fleet.Health) func(fleet.Endpoint) bool {
 		return func(e fleet.Endpoint) bool { return e.Health == want }
@@ -102,7 +102,7 @@ func TestChangesAreSeen(t *testing.T) {
 		{"no tags", func() error { return reg.SetTags(nil) }, func(e fleet.Endpoint) bool { return e.Tags == nil }},
 		{"unhealthy", func() error { return reg.SetHealthy(false) }, health(fleet.Unhealthy)},
 		{"draining", func() error {
-			if err := reg.Drain(t.Context()); !errors.Is(err, upstream.ErrNotDrained) { // no EDS server answers
+			if err := reg.Drain(t.Context()); !errors.Is(err, upstream.ErrNotDrained) { // No EDS server sends a receipt.
 				return err
 			}
 			return nil
@@ -148,12 +148,12 @@ func TestTheCallersTagsAreCopied(t *testing.T) {
 	}
 }
 
-func TestCloseLeavesThePoolAndTheListener(t *testing.T) {
+func TestCloseLeavesThePoolAndKeepsTheListenerOpen(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	ln := listen(t)
 	reg := register(t, ln, shop, o.seed())
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 
 	var wg sync.WaitGroup
 	for range 3 {
@@ -176,20 +176,20 @@ func TestCloseLeavesThePoolAndTheListener(t *testing.T) {
 	}
 }
 
-func TestSeedsThatAreAwayAreTriedUntilTheyCome(t *testing.T) {
+func TestUnreachableSeedIsRetriedUntilItStarts(t *testing.T) {
 	t.Parallel()
 	addr := netip.MustParseAddrPort(freeAddr(t).String())
 	reg := register(t, listen(t), shop, upstream.WithSeeds(addr.String()))
 	o := observe(t, gossip.Options{Bind: addr})
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 }
 
-func TestKeyAndFleetAreThePools(t *testing.T) {
+func TestKeyAndFleetOptionsApplyToGossip(t *testing.T) {
 	t.Parallel()
 	key := []byte("0123456789abcdef")
 	o := observe(t, gossip.Options{Fleet: "blue", Keys: [][]byte{key}})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithFleet("blue"), upstream.WithKeys(key))
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 }
 
 func TestKeyFileIsEnoughToJoinAPoolWithAKey(t *testing.T) {
@@ -201,12 +201,12 @@ func TestKeyFileIsEnoughToJoinAPoolWithAKey(t *testing.T) {
 	}
 	o := observe(t, gossip.Options{Keys: keys})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithKeyFile(file))
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 }
 
 func TestAListenerOnEveryInterfaceIsRegisteredAtTheAdvertisedAddress(t *testing.T) {
 	t.Parallel()
-	ln := everywhere{listen(t)}
+	ln := wildcardListener{listen(t)}
 	port := netip.MustParseAddrPort(ln.Listener.Addr().String()).Port()
 	for advertise, want := range map[string]uint16{"127.0.0.1:0": port, "[::ffff:127.0.0.1]:80": 80} {
 		reg := register(t, ln, shop, upstream.WithAdvertise(netip.MustParseAddrPort(advertise)))
@@ -214,12 +214,12 @@ func TestAListenerOnEveryInterfaceIsRegisteredAtTheAdvertisedAddress(t *testing.
 			t.Errorf("advertising %s, the endpoint is %s, want %s", advertise, reg.Member().Endpoint.Addr, want)
 		}
 		if ip := reg.Member().Gossip.Addr(); ip != netip.MustParseAddr("127.0.0.1") {
-			t.Errorf("gossips at %s, want 127.0.0.1", ip)
+			t.Errorf("the gossip IP is %s, want 127.0.0.1", ip)
 		}
 	}
 }
 
-func TestRegisterRefuses(t *testing.T) {
+func TestRegisterRejectsInvalidArguments(t *testing.T) {
 	t.Parallel()
 	taken := listen(t)
 	unix, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
@@ -246,7 +246,7 @@ func TestRegisterRefuses(t *testing.T) {
 		"a reserved tag":         {svc: with(func(s *upstream.Service) { s.Tags = map[string]string{"az": "x"} }), want: `tag "az" is reserved`},
 		"too much metadata":      {svc: with(func(s *upstream.Service) { s.Name, s.Region, s.Zone = long, long, long }), want: "more than are left (of 512, "},
 		"no room to drain":       {svc: with(func(s *upstream.Service) { s.Tags = tagsOf(400) }), want: "more than are left (of 512, "},
-		"every interface":        {ln: everywhere{taken}, want: "is on every interface: set option WithAdvertise"},
+		"every interface":        {ln: wildcardListener{taken}, want: "is on every interface: set option WithAdvertise"},
 		"advertising all":        {opt: upstream.WithAdvertise(anywhere), want: "means every interface"},
 		"a unix socket":          {ln: unix, want: "is not on an IP address and port"},
 		"a relative health path": {opt: upstream.WithHealthPath("healthz"), want: "must begin with a slash"},
@@ -273,13 +273,13 @@ func TestRegisterRefuses(t *testing.T) {
 			wantError(t, err, tc.want)
 			wantError(t, err, `register service "`+svc.Name+`": `)
 			if reg != nil {
-				t.Error("there is a registration beside the error")
+				t.Error("a registration was returned along with the error")
 			}
 		})
 	}
 }
 
-// tagsOf are tags with n bytes of text.
+// tagsOf returns tags whose values have n bytes in total.
 func tagsOf(n int) map[string]string {
 	return map[string]string{"a": strings.Repeat("x", n/2), "b": strings.Repeat("x", n-n/2)}
 }
@@ -288,7 +288,7 @@ func TestTagsThatLeaveNoRoomForLaterStatesAreRefused(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(0))
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 	accepted := 0
 	for n := 300; n < 400; n++ {
 		if err := reg.SetTags(tagsOf(n)); err != nil {
@@ -301,14 +301,14 @@ func TestTagsThatLeaveNoRoomForLaterStatesAreRefused(t *testing.T) {
 		t.Fatalf("the longest tags that are accepted have %d bytes", accepted)
 	}
 	if got := len(reg.Member().Endpoint.Tags["b"]); got != accepted-accepted/2 {
-		t.Errorf("after the refusal the tags are others: b has %d bytes", got)
+		t.Errorf("the rejected call changed the tags: b has %d bytes", got)
 	}
 	if err := errors.Join(reg.SetWeight(fleet.MaxWeight), reg.SetHealthy(false), reg.Drain(t.Context())); err != nil && !errors.Is(err, upstream.ErrNotDrained) {
 		t.Error(err)
 	}
 }
 
-func TestARefusedListenerStaysOpen(t *testing.T) {
+func TestListenerStaysOpenIfRegisterFails(t *testing.T) {
 	t.Parallel()
 	ln := listen(t)
 	if _, err := upstream.Register(t.Context(), ln, upstream.Service{}); err == nil {
@@ -317,7 +317,7 @@ func TestARefusedListenerStaysOpen(t *testing.T) {
 	wantAccepting(t, ln)
 }
 
-func TestRegisterMindsItsContext(t *testing.T) {
+func TestRegisterFailsIfItsContextIsCancelled(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -330,7 +330,7 @@ func TestTheLastOfConcurrentChangesIsAnnounced(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed())
-	o.meet(t, reg)
+	o.awaitJoin(t, reg)
 	var wg sync.WaitGroup
 	for i := range uint32(3) {
 		wg.Go(func() {
@@ -346,14 +346,14 @@ func TestTheLastOfConcurrentChangesIsAnnounced(t *testing.T) {
 	})
 }
 
-// everywhere is a listener that says it is on every interface, without being so.
-type everywhere struct{ net.Listener }
+// wildcardListener reports a wildcard address, although it listens only on loopback.
+type wildcardListener struct{ net.Listener }
 
-func (e everywhere) Addr() net.Addr {
+func (e wildcardListener) Addr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv6unspecified, Port: e.Listener.Addr().(*net.TCPAddr).Port}
 }
 
-// wantAccepting fails unless ln takes a connection.
+// wantAccepting fails the test unless ln accepts a connection.
 func wantAccepting(t *testing.T, ln net.Listener) {
 	t.Helper()
 	var d net.Dialer

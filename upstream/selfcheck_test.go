@@ -21,14 +21,14 @@ func TestGRPCServerIsRecognised(t *testing.T) {
 	reg := register(t, ln, shop, o.seed())
 	go func() { _ = server.Serve(ln) }()
 	t.Cleanup(server.Stop)
-	m := o.await(t, reg.ID(), "asked for its health by gossip", func(m fleet.Member) bool { return alive(m) && m.Probe.Kind == fleet.ProbeNone })
+	m := o.await(t, reg.ID(), "alive without a probe", func(m fleet.Member) bool { return alive(m) && m.Probe.Kind == fleet.ProbeNone })
 	if m.Protocol != fleet.ProtocolH2 || m.Endpoint.Health != fleet.Healthy {
 		t.Errorf("the pool sees %+v", m)
 	}
 }
 
-// A program that serves by itself has to answer the health checks, too.
-func TestFailingHealthCheckIsInTheLogOfTheProgram(t *testing.T) {
+// An application that runs its own server must also answer the health checks.
+func TestFailingSelfCheckIsLogged(t *testing.T) {
 	t.Parallel()
 	for name, answers := range map[string]bool{"with the handler": true, "without it": false} {
 		t.Run(name, func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestFailingHealthCheckIsInTheLogOfTheProgram(t *testing.T) {
 			// The sleep paces a bounded poll.
 			for deadline := time.Now().Add(patience); !warned(); time.Sleep(10 * time.Millisecond) {
 				if time.Now().After(deadline) {
-					t.Fatalf("the log has\n%s", log)
+					t.Fatalf("the log has no warning about the health check:\n%s", log)
 				}
 			}
 		})

@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-func TestHealthzSaysWhatIsAnnounced(t *testing.T) {
+func TestHealthzReflectsTheEndpointsHealth(t *testing.T) {
 	t.Parallel()
 	ln := listen(t)
 	var broken atomic.Bool
@@ -35,8 +35,8 @@ func TestHealthzSaysWhatIsAnnounced(t *testing.T) {
 		body   string
 	}{
 		{"registered", func() error { return nil }, 200, "ok"},
-		{"at fault", func() error { broken.Store(true); return nil }, 503, "no database"},
-		{"mended", func() error { broken.Store(false); return nil }, 200, "ok"},
+		{"check fails", func() error { broken.Store(true); return nil }, 503, "no database"},
+		{"check recovers", func() error { broken.Store(false); return nil }, 200, "ok"},
 		{"unhealthy", func() error { return reg.SetHealthy(false) }, 503, "unhealthy"},
 		{"draining", func() error { return reg.Drain(t.Context()) }, 503, "draining"},
 		{"undrained", reg.Undrain, 503, "unhealthy"},
@@ -64,7 +64,7 @@ func TestHandlerAnswersTheHealthPathOnly(t *testing.T) {
 		want string
 	}{
 		"the health path":          {upstream.WithHealthPath("/ready%20now?deep=1"), "/ready%20now?deep=1", "ok"},
-		"its other spelling":       {upstream.WithHealthPath("/ready?deep=1"), "/read%79", "ok"},
+		"a percent-encoded path":   {upstream.WithHealthPath("/ready?deep=1"), "/read%79", "ok"},
 		"another path":             {upstream.WithHealthPath("/ready"), "/healthz", "own"},
 		"the default":              {upstream.WithProbe(fleet.ProbeHTTP), "/healthz", "ok"},
 		"a server probed over TCP": {upstream.WithProbe(fleet.ProbeTCP), "/healthz", "own"},
@@ -73,7 +73,7 @@ func TestHandlerAnswersTheHealthPathOnly(t *testing.T) {
 			t.Parallel()
 			ln := listen(t)
 			reg := register(t, ln, shop, tc.opt)
-			serve(t, ln, reg.Handler(says("own")))
+			serve(t, ln, reg.Handler(respondWith("own")))
 			a := get(t, ln.Addr(), tc.path)
 			if a.status != 200 || a.body != tc.want {
 				t.Errorf("%s: %d %q, want 200 %q", tc.path, a.status, a.body, tc.want)
@@ -85,13 +85,13 @@ func TestHandlerAnswersTheHealthPathOnly(t *testing.T) {
 	}
 }
 
-func TestADrainingServerServes(t *testing.T) {
+func TestDrainingServerStillAnswersRequests(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	ln := listen(t)
 	reg := register(t, ln, shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
-	serve(t, ln, reg.Handler(says("own")))
-	o.meet(t, reg)
+	serve(t, ln, reg.Handler(respondWith("own")))
+	o.awaitJoin(t, reg)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	drained := make(chan error, 1)
@@ -104,11 +104,10 @@ func TestADrainingServerServes(t *testing.T) {
 		t.Errorf("/: %d %q, want 200 own", a.status, a.body)
 	}
 	cancel()
-	receive(t, drained, "Drain's end")
+	receive(t, drained, "Drain to return")
 }
 
-// The listener is watched rather than the clock: what must come before the
-// server stops accepting is awaited while it cannot stop.
+// The listener's Close blocks until the test releases it, so the order of events does not depend on timing.
 func TestTheServerStopsAcceptingOnlyOnceNoEnvoySendsRequests(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
@@ -116,15 +115,15 @@ func TestTheServerStopsAcceptingOnlyOnceNoEnvoySendsRequests(t *testing.T) {
 	reg := register(t, ln, shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: says("own")}) }()
-	o.meet(t, reg)
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondWith("own")}) }()
+	o.awaitJoin(t, reg)
 
 	var requests sync.WaitGroup
 	requests.Go(func() {
 		// The sleep paces the requests, which continue until the listener closes.
 		for ; !ln.isClosing(); time.Sleep(10 * time.Millisecond) {
 			if _, err := tryGet(t.Context(), ln.Addr(), "/"); err != nil && !ln.isClosing() {
-				t.Errorf("a request on the way out: %v", err)
+				t.Errorf("a request failed during the drain: %v", err)
 			}
 		}
 	})
@@ -135,11 +134,11 @@ func TestTheServerStopsAcceptingOnlyOnceNoEnvoySendsRequests(t *testing.T) {
 		t.Error("the listener closes before the EDS server has answered")
 	}
 	o.receipt(t, reg.ID(), fleet.ReceiptGone, "")
-	receive(t, ln.closing, "the listener's end")
+	receive(t, ln.closing, "the listener to close")
 	close(ln.release)
 	o.await(t, reg.ID(), "left", left)
 	requests.Wait()
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 	if _, err := tryGet(t.Context(), ln.Addr(), "/"); err == nil {
@@ -155,8 +154,8 @@ func TestRequestsInFlightFinish(t *testing.T) {
 	begun, release := make(chan struct{}), make(chan struct{})
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: holds(begun, release)}) }()
-	o.meet(t, reg)
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondOnRelease(begun, release)}) }()
+	o.awaitJoin(t, reg)
 	answered := make(chan answer, 1)
 	go func() {
 		a, err := tryGet(context.Background(), ln.Addr(), "/")
@@ -179,7 +178,7 @@ func TestRequestsInFlightFinish(t *testing.T) {
 	if a := receive(t, answered, "the answer"); a.status != 200 || a.body != "done" {
 		t.Errorf("the request in flight got %d %q", a.status, a.body)
 	}
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }
@@ -191,7 +190,7 @@ func TestRequestsThatDoNotFinishAreCutOff(t *testing.T) {
 	begun, never := make(chan struct{}), make(chan struct{})
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: holds(begun, never)}) }()
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondOnRelease(begun, never)}) }()
 	answered := make(chan error, 1)
 	go func() {
 		_, err := tryGet(context.Background(), ln.Addr(), "/")
@@ -199,7 +198,7 @@ func TestRequestsThatDoNotFinishAreCutOff(t *testing.T) {
 	}()
 	receive(t, begun, "the request")
 	stop()
-	err := receive(t, served, "Serve's end")
+	err := receive(t, served, "Serve to return")
 	wantError(t, err, "still open 50ms after the drain, and cut off: 1 connection with requests, 0 upgraded connections")
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Serve = %v, want context.DeadlineExceeded in it", err)
@@ -209,32 +208,32 @@ func TestRequestsThatDoNotFinishAreCutOff(t *testing.T) {
 	}
 }
 
-func TestServeEndsWhenTheServerStopsByItself(t *testing.T) {
+func TestServeReturnsWhenItsListenerFails(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
 	ln := listen(t)
 	reg := register(t, ln, shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(context.Background(), &http.Server{Handler: says("own")}) }()
-	o.meet(t, reg)
+	go func() { served <- reg.Serve(context.Background(), &http.Server{Handler: respondWith("own")}) }()
+	o.awaitJoin(t, reg)
 	ln.Close()
-	if err := receive(t, served, "Serve's end"); !errors.Is(err, net.ErrClosed) {
+	if err := receive(t, served, "Serve to return"); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Serve = %v, want net.ErrClosed", err)
 	}
 	o.await(t, reg.ID(), "left", left)
 }
 
-func TestCloseSparesServeItsDrainWait(t *testing.T) {
+func TestServeSkipsTheDrainAfterClose(t *testing.T) {
 	t.Parallel()
 	reg := register(t, listen(t), shop, upstream.WithDrainTimeout(time.Hour))
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- reg.Serve(ctx, &http.Server{Handler: says("own")}) }()
+	go func() { served <- reg.Serve(ctx, &http.Server{Handler: respondWith("own")}) }()
 	if err := reg.Close(); err != nil {
 		t.Fatal(err)
 	}
 	stop()
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }
@@ -247,7 +246,7 @@ func TestListenAndServe(t *testing.T) {
 	served := make(chan error, 1)
 	var log logBuffer
 	go func() {
-		served <- upstream.ListenAndServe(ctx, &http.Server{Addr: addr.String(), Handler: says("own")}, shop, o.seed(),
+		served <- upstream.ListenAndServe(ctx, &http.Server{Addr: addr.String(), Handler: respondWith("own")}, shop, o.seed(),
 			upstream.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	}()
 	log.await(t, "msg=registered") // Until then, a drain has no EDS server to wait for.
@@ -260,20 +259,20 @@ func TestListenAndServe(t *testing.T) {
 	}
 	stop()
 	o.receipt(t, m.ID, fleet.ReceiptGone, "")
-	if err := receive(t, served, "ListenAndServe's end"); err != nil {
+	if err := receive(t, served, "ListenAndServe to return"); err != nil {
 		t.Errorf("ListenAndServe = %v, want nil", err)
 	}
 	o.await(t, m.ID, "left", left)
 }
 
-func TestListenAndServeNamesAnAddressThatIsTaken(t *testing.T) {
+func TestListenAndServeReportsAnAddressInUse(t *testing.T) {
 	t.Parallel()
 	addr := listen(t).Addr().String()
 	err := upstream.ListenAndServe(t.Context(), &http.Server{Addr: addr}, shop)
 	wantError(t, err, addr)
 }
 
-func TestListenAndServeGivesUpWhatItCannotRegister(t *testing.T) {
+func TestListenAndServeClosesItsListenerIfRegisterFails(t *testing.T) {
 	t.Parallel()
 	addr := freeAddr(t)
 	err := upstream.ListenAndServe(t.Context(), &http.Server{Addr: addr.String()}, upstream.Service{})
@@ -284,7 +283,7 @@ func TestListenAndServeGivesUpWhatItCannotRegister(t *testing.T) {
 	}
 }
 
-// serve serves h on ln for the length of the test.
+// serve serves h on ln until the test ends.
 func serve(t *testing.T, ln net.Listener, h http.Handler) {
 	t.Helper()
 	srv := &http.Server{Handler: h}
@@ -292,16 +291,16 @@ func serve(t *testing.T, ln net.Listener, h http.Handler) {
 	go func() { served <- srv.Serve(ln) }()
 	t.Cleanup(func() {
 		srv.Close()
-		receive(t, served, "the server's end")
+		receive(t, served, "the server to stop")
 	})
 }
 
-func says(body string) http.Handler {
+func respondWith(body string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(body)) })
 }
 
-// holds answers "done" after release is closed, having told begun of the request.
-func holds(begun chan<- struct{}, release <-chan struct{}) http.Handler {
+// respondOnRelease signals each request on begun, and answers "done" once release is closed.
+func respondOnRelease(begun chan<- struct{}, release <-chan struct{}) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		begun <- struct{}{}
 		select {
@@ -312,10 +311,10 @@ func holds(begun chan<- struct{}, release <-chan struct{}) http.Handler {
 	})
 }
 
-// heldListener reports the first Close, and does not close before release.
+// heldListener signals the first call to Close, and blocks it until release is closed.
 type heldListener struct {
 	net.Listener
-	closing chan struct{} // closed by the first Close
+	closing chan struct{} // The first call to Close closes this channel.
 	release chan struct{}
 }
 
@@ -336,7 +335,7 @@ func (l *heldListener) isClosing() bool {
 	}
 }
 
-// freeAddr is an address on which nothing listens, and that the kernel gives to no other test.
+// freeAddr returns an unused address that no other test will get.
 func freeAddr(t *testing.T) net.Addr {
 	t.Helper()
 	port, err := localfleet.FreePort()

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// A library runs in a program that is not its own: signals, flags and the exit are
-// not its own, and two registrations share nothing.
-func TestTheLibraryLeavesTheProcessAlone(t *testing.T) {
+// Signals, flags and exiting belong to the application, not to the library. Package variables are forbidden too, so
+// that two registrations share no state.
+func TestLibraryHasNoProcessWideSideEffects(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -49,11 +49,11 @@ func TestTheLibraryLeavesTheProcessAlone(t *testing.T) {
 		}
 	}
 	if looked < 5 {
-		t.Errorf("only %d files were looked at", looked)
+		t.Errorf("only %d files were checked", looked)
 	}
 }
 
-// onlyErrors fails the test on a package variable that is no error.
+// onlyErrors fails the test if d declares a package variable that is not an error.
 func onlyErrors(t *testing.T, file string, d *ast.GenDecl) {
 	t.Helper()
 	for _, spec := range d.Specs {

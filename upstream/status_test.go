@@ -13,7 +13,7 @@ import (
 func TestStatusSaysWhatKeepsAnEndpointOutOfService(t *testing.T) {
 	alone := register(t, listen(t), upstream.Service{Name: "web"})
 	if p := alone.Status().Problem(); !strings.Contains(p, "no seed") {
-		t.Errorf("alone: %q", p)
+		t.Errorf("without seeds, the problem is %q", p)
 	}
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), upstream.Service{Name: "web"}, upstream.WithSeeds(o.Self().Gossip.String()), upstream.WithUnhealthy())
@@ -32,7 +32,7 @@ func TestStatusSaysWhatKeepsAnEndpointOutOfService(t *testing.T) {
 	}
 	until("")
 	if s := reg.Status(); !s.Joined || s.EDSServers != 1 || s.Members != 2 || s.Encrypted || s.Signed || s.Ready {
-		t.Errorf("%+v", s)
+		t.Errorf("unexpected status: %+v", s)
 	}
 	m := reg.Member()
 	if err := o.SendReceipt(&m, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: "no service key"}); err != nil {

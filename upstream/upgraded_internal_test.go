@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestEndedUpgradedConnectionsAreNotKept(t *testing.T) {
+func TestClosedUpgradedConnectionsArePruned(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

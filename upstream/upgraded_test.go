@@ -14,9 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// upgrades takes the connection over and sends back what it is sent, until either side
-// closes it or the server asks for the end by closing asked.
-func upgrades(asked <-chan struct{}) http.Handler {
+// upgradeAndEcho hijacks the connection and echoes its input, until the client disconnects or asked is closed.
+func upgradeAndEcho(asked <-chan struct{}) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		conn, rw, err := http.NewResponseController(w).Hijack()
 		if err != nil {
@@ -76,7 +75,7 @@ func serving(t *testing.T, ln net.Listener, srv *http.Server, timeout time.Durat
 	return stop, served
 }
 
-// overTLS makes ln one for TLS, and dial a client of it.
+// overTLS wraps ln in TLS, and also returns a function that wraps a client's connection.
 func overTLS(t *testing.T, ln net.Listener) (net.Listener, func(net.Conn) net.Conn) {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
@@ -97,7 +96,7 @@ func TestUpgradedConnectionsAreWaitedFor(t *testing.T) {
 			if secure {
 				ln, client = overTLS(t, ln)
 			}
-			stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, time.Hour)
+			stop, served := serving(t, ln, &http.Server{Handler: upgradeAndEcho(nil)}, time.Hour)
 			first, second := upgradeConn(t, client(dial(t, ln))), upgradeConn(t, client(dial(t, ln)))
 			first.conn.Close()
 			stop()
@@ -113,7 +112,7 @@ func TestUpgradedConnectionsAreWaitedFor(t *testing.T) {
 			default:
 			}
 			second.conn.Close()
-			if err := receive(t, served, "Serve's end"); err != nil {
+			if err := receive(t, served, "Serve to return"); err != nil {
 				t.Errorf("Serve = %v, want nil", err)
 			}
 		})
@@ -123,10 +122,10 @@ func TestUpgradedConnectionsAreWaitedFor(t *testing.T) {
 func TestUpgradedConnectionsAreCutOffAfterTheShutdownTimeout(t *testing.T) {
 	t.Parallel()
 	ln := listen(t)
-	stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, 100*time.Millisecond)
+	stop, served := serving(t, ln, &http.Server{Handler: upgradeAndEcho(nil)}, 100*time.Millisecond)
 	first, second := upgradeConn(t, dial(t, ln)), upgradeConn(t, dial(t, ln))
 	stop()
-	err := receive(t, served, "Serve's end")
+	err := receive(t, served, "Serve to return")
 	wantError(t, err, "still open 100ms after the drain, and cut off: 0 connections with requests, 2 upgraded connections")
 	for _, k := range []*keptOpen{first, second} {
 		if k.echoes() == nil {
@@ -135,20 +134,20 @@ func TestUpgradedConnectionsAreCutOffAfterTheShutdownTimeout(t *testing.T) {
 	}
 }
 
-func TestAServerCanEndItsUpgradedConnectionsWhenItShutsDown(t *testing.T) {
+func TestServerCanCloseItsUpgradedConnectionsOnShutdown(t *testing.T) {
 	t.Parallel()
 	ln, asked := listen(t), make(chan struct{})
-	srv := &http.Server{Handler: upgrades(asked)}
+	srv := &http.Server{Handler: upgradeAndEcho(asked)}
 	srv.RegisterOnShutdown(func() { close(asked) })
 	stop, served := serving(t, ln, srv, time.Hour)
 	upgradeConn(t, dial(t, ln))
 	stop()
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }
 
-// unknownListener's connections do not say what they wrap.
+// unknownListener returns connections that hide their underlying socket.
 type unknownListener struct{ net.Listener }
 
 func (l unknownListener) Accept() (net.Conn, error) {
@@ -156,13 +155,13 @@ func (l unknownListener) Accept() (net.Conn, error) {
 	return struct{ net.Conn }{conn}, err
 }
 
-func TestUpgradedConnectionsWhoseEndCannotBeSeenAreNotWaitedFor(t *testing.T) {
+func TestUpgradedConnectionsWithoutAVisibleSocketDoNotDelayShutdown(t *testing.T) {
 	t.Parallel()
 	ln := unknownListener{listen(t)}
-	stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, time.Hour)
+	stop, served := serving(t, ln, &http.Server{Handler: upgradeAndEcho(nil)}, time.Hour)
 	upgradeConn(t, dial(t, ln))
 	stop()
-	if err := receive(t, served, "Serve's end"); err != nil {
+	if err := receive(t, served, "Serve to return"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
 	}
 }
