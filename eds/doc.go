@@ -2,8 +2,28 @@
 // registrations, checks the health of endpoints, applies operators' overrides, and serves the result to Envoy and gRPC
 // clients over xDS.
 //
-// Import it to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options from its
-// flags.
+// # The main job
+//
+// To follow an endpoint from its start to Envoy, read these files in order. Paths are relative to the repository's root.
+//
+//  1. A member joins. An application joins the gossip pool with its service and address as metadata
+//     (upstream/registration.go). Each EDS server adds it to its table of members (gossip/members.go).
+//  2. The server observes. It checks the endpoint's health (eds/internal/probe/prober.go). One goroutine collects the
+//     members and the results of those checks (eds/internal/decide/loop.go). The registry then decides which endpoints
+//     get traffic, and returns an immutable Snapshot of the fleet (eds/internal/registry/registry.go).
+//  3. Envoy is told. The services that have changed in the Snapshot are encoded as xDS resources
+//     (eds/internal/xds/resources/publisher.go), and sent on each stream that subscribes to them
+//     (eds/internal/xds/sotw.go, or delta.go for delta xDS).
+//  4. An operator overrides. An HTTP request drains an endpoint or changes its weight, for example
+//     (eds/internal/api/hosts.go). The server stores that as an override (eds/internal/override/write.go). The registry
+//     applies it on top of its observations (eds/internal/registry/overrides.go), and step 3 repeats.
+//
+// The rest of the server is described in docs/internals/architecture.md.
+//
+// # Embedding
+//
+// Import this package to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options
+// from its flags.
 //
 // # Limits
 //
