@@ -2,8 +2,7 @@
 # CONTRIBUTING.md and e2e/README.md describe the other targets.
 
 .PHONY: demo deb release test test-all check test-long test-clients test-release compat build envoy setup lint bench \
-	bench-against bench-peers bench-fanout bench-gossip bench-agents bench-idle fuzz audit assumptions \
-	screenshots soak sim
+	bench-against bench-peers bench-fanout bench-gossip bench-agents bench-idle fuzz audit screenshots soak sim
 
 demo: build envoy
 	bin/rollcall demo $(ARGS)
@@ -90,11 +89,6 @@ fuzz:
 # The linters use the oldest supported Go, because their findings differ between versions.
 lint:
 	scripts/with-go.sh oldest scripts/lint.sh
-
-# Checks that Envoy, gRPC clients, memberlist and others behave as rollcall assumes. To check one of them, run for example
-# make assumptions PROGRAM=envoy ENVOY=/path/to/envoy. See assumptions/README.md.
-assumptions:
-	assumptions/run $(PROGRAM)
 
 # Lists what the binaries contain and scans them for known vulnerabilities. VULNDB is the directory or URL of a
 # vulnerability database, and defaults to the public one.

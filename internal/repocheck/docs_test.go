@@ -111,7 +111,7 @@ func TestLinksOfReleasesStillWork(t *testing.T) {
 func TestIndexListsEveryPageInTheSectionOfItsDirectory(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	const index = "docs/README.md"
-	// These pages are directly in docs/, because releases or the scripts in assumptions/ link to them there.
+	// These pages stay directly in docs/, so that links to them keep working. Releases link to most of them.
 	fixed := []string{
 		"addresses.md", "alerts.md", "consul.md", "containers.md", "dns.md", "envoy.md", "grpc.md", "https.md",
 		"metrics.md", "notify.md", "security.md",
