@@ -43,5 +43,11 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.Submit("Save")
 	c.AwaitText("headers (Cache-Control, no Server)")
 	h.AwaitWords("Headers: Cache-Control: public, max-age=60 Server:", "set", h.Service)
+
+	c.Click("", "Settings")
+	c.Fill("headers", "X-Frame-Options: DENY, Vary: Origin")
+	c.AwaitText("1 of 1 endpoint will be in service")
+	c.Click("", "Save")
+	c.AwaitText(`Warning: myservice: "Vary" looks like a header`)
 	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
 }

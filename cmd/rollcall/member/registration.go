@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -61,6 +62,10 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 	settings, err := r.settings.parse()
 	if err != nil {
 		return nil, err
+	}
+	// The value may be intended, so even --check only warns.
+	if warning := userinput.JoinedHeadersWarning(settings.Headers); warning != "" {
+		logger.Warn("several headers seem to be on one line", "service", r.service.Name, "reason", warning)
 	}
 	trust, err := r.trust.options(r.service.Name, r.pool.KeyFile)
 	if err != nil {

@@ -66,6 +66,7 @@ func (a *Agent) addService(r *http.Request, machine netip.Addr, d serviceDefinit
 		return err
 	}
 	a.warnMisspelledSettings(rec.Service)
+	a.warnJoinedHeaders(rec.Service)
 	if displaced != "" && displaced != d.Name {
 		a.opts.Incidents.RecordReplacement(displaced, d.Name, addr)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
@@ -56,6 +57,20 @@ func (a *Agent) warnMisspelledSettings(s service) {
 		if nearest := spelling.Nearest(name, names); nearest != "" && spelling.Distance(name, nearest) <= maxTypos {
 			a.throttledLogger.Warn("a Meta key resembles a setting, but is only a tag; correct it if you meant the setting",
 				"service", sanitize.Clip(s.Service, fleet.MaxServiceName), "key", key, "setting", settingPrefix+nearest)
+		}
+	}
+}
+
+// warnJoinedHeaders logs a warning if the service's Meta seems to have several headers on one line. Consul's response
+// has no place for it.
+func (a *Agent) warnJoinedHeaders(s service) {
+	for key, value := range s.Meta {
+		if !strings.EqualFold(key, settingPrefix+"headers") {
+			continue
+		}
+		if warning := userinput.JoinedHeadersWarning(value); warning != "" {
+			a.throttledLogger.Warn("several headers seem to be on one line",
+				"service", sanitize.Clip(s.Service, fleet.MaxServiceName), "reason", warning)
 		}
 	}
 }
