@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
 func TestHelpBeginsWithWhatIsNeededFirst(t *testing.T) {
@@ -64,5 +66,39 @@ func TestEveryFlagOfAnEDSServerIsInAGroupOfItsHelp(t *testing.T) {
 	}
 	if len(titles) != 9 || titles[len(titles)-1] != "Limits:\n" || !slices.Contains(titles, "Examples:\n") {
 		t.Errorf("its parts are %q", titles)
+	}
+}
+
+func TestShortHelpListsTheEverydayCommands(t *testing.T) {
+	short, err := invoke(t, "--help")
+	for _, name := range []string{"services", "route", "set", "overrides", "invite", "console"} {
+		if err != nil || !strings.Contains(short, "\n  "+name+" ") {
+			t.Errorf("%s is missing: %v\n%s", name, err, short)
+		}
+	}
+}
+
+func TestWordsOfOtherToolsGetAHint(t *testing.T) {
+	for _, c := range []struct{ line, want, misleading string }{
+		{"ps -a", `"rollcall hosts"`, "flag"},
+		{"logs -f shop", `"rollcall history"`, "flag"},
+		{"get", `"rollcall services"`, `"set"`},
+		{"rm shop", `"rollcall drain"`, "retire"},
+		{"restart", `"rollcall rolling-restart"`, "restore"},
+		{"deregister", `"rollcall drain"`, `"register"`},
+		{"rollback", `"rollcall ramp back"`, "undo"},
+		{"route get", `"rollcall routes"`, `"set"`},
+		{"status --json", "did you mean --output json?", " or "},
+		{"upstream --json", "unknown flag: --json", "did you mean"},
+		{"watch --yaml", "unknown flag: --yaml", "did you mean"},
+		{"drain --force", "did you mean --yes?", "mean --for"},
+	} {
+		_, err := invoke(t, strings.Fields(c.line)...)
+		if err == nil || cli.ExitCode(err) != cli.ExitUsage {
+			t.Fatalf("rollcall %s: got %v, want a usage error", c.line, err)
+		}
+		if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), c.misleading) {
+			t.Errorf("rollcall %s: got %q, want %q without %q", c.line, err, c.want, c.misleading)
+		}
 	}
 }

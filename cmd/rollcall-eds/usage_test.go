@@ -76,7 +76,7 @@ func TestMistakesOnTheCommandLineAreNamed(t *testing.T) {
 		"upstream 8081":                                                  `unknown command "8081" for "rollcall upstream" (see rollcall upstream --help)`,
 		"envoy run --dynamc":                                             "unknown flag: --dynamc: did you mean --dynamic? (see rollcall envoy run --help)",
 		"upstream -x":                                                    "unknown shorthand flag: 'x' in -x (see rollcall upstream --help)",
-		"route ls":                                                       `unknown command "ls" for "rollcall route" (see rollcall route --help)`,
+		"route ls":                                                       `unknown command "ls" for "rollcall route": "rollcall routes" lists the routes`,
 		"run -p 1 --service s":                                           "no program to run",
 		"run -p 0 --service s -- true":                                   "address of the endpoint: port is 0",
 		"register --service s":                                           "--address is missing",

@@ -191,3 +191,32 @@ while :; do sleep 0.01; done
 		t.Errorf("left are %v", left)
 	}
 }
+
+func TestHelpReportsAnUnknownCommandAndExitsWith0(t *testing.T) {
+	harness.Parallel(t)
+	for line, want := range map[string]string{
+		"help drian":     `unknown command "drian" for "rollcall": did you mean "drain"?`,
+		"help envoy rnu": `unknown command "rnu" for "rollcall envoy"`,
+		"help logs":      `"rollcall history"`,
+	} {
+		code, out := harness.Rollcall(t, strings.Fields(line)...)
+		if code != 0 || !strings.Contains(out, want) || strings.Contains(out, "Usage:") {
+			t.Errorf("rollcall %s: exit code %d, want 0 and only %q in:\n%s", line, code, want, out)
+		}
+	}
+}
+
+func TestFlagsInTheHelpFitTheTerminal(t *testing.T) {
+	harness.Parallel(t)
+	for _, command := range []string{"drain", "eds"} {
+		p := harness.Terminal(t, t.TempDir(), "script -qec 'stty cols 80; rollcall "+command+" --help' /dev/null")
+		_, examplesAndFlags, _ := strings.Cut(harness.AwaitExit(t, p, 0), "Examples:")
+		_, flags, _ := strings.Cut(strings.ReplaceAll(examplesAndFlags, "\r", ""), "\n\n")
+		harness.AssertContains(t, flags, "--config")
+		for line := range strings.SplitSeq(flags, "\n") {
+			if len(line) > 80 && len(strings.Fields(line)) > 1 { // A long path or URL stays in one piece.
+				t.Errorf("the help of %s has a line of %d columns: %s", command, len(line), line)
+			}
+		}
+	}
+}

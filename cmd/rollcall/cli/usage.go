@@ -24,7 +24,10 @@ var expectedValues = map[string]string{
 // suggests similar flags for an unknown one.
 func FlagError(c *cobra.Command, err error) error {
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if suggestions := similarFlags(c, unknown.GetSpecifiedName()); len(suggestions) > 0 {
+		if args := c.Flags().Args(); c.HasSubCommands() && len(args) > 0 {
+			return unknownCommand(c, args[0]) // In "rollcall logs -f", the mistake is the command.
+		}
+		if suggestions := suggestFlags(c, unknown.GetSpecifiedName()); len(suggestions) > 0 {
 			err = fmt.Errorf("%w: did you mean --%s?", err, strings.Join(suggestions, " or --"))
 		}
 	}
