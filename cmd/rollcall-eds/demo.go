@@ -18,13 +18,16 @@ func newDemo() *cobra.Command {
 		Long: `Starts an EDS server, three upstreams and Envoy on loopback, prints what happens, and runs
 until you press Ctrl-C. With --once it runs every step, verifies each one, and exits.
 
+Envoy is dynamic, and the route * leads to myservice, so you can try "rollcall route" and
+"rollcall set". With --api, Envoy has a fixed route to myservice instead.
+
 It uses these ports on 127.0.0.1: 8080, 18000 and 7946 for the EDS server, 8081 to 8083
 for the upstreams, and 10000 and 9901 for Envoy.`,
 		Example: `  rollcall demo
   rollcall demo --once --api delta-ads`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if _, err := envoy.ParseAPI(opts.API); err != nil {
+			if _, err := envoy.ParseAPI(opts.API); err != nil && c.Flags().Changed("api") {
 				return cli.Usage(fmt.Errorf("--api: %w", err))
 			}
 			var err error
@@ -36,7 +39,8 @@ for the upstreams, and 10000 and 9901 for Envoy.`,
 		},
 	}
 	c.Flags().BoolVar(&opts.Once, "once", false, "run every step, verify each one, and exit")
-	c.Flags().StringVar(&opts.API, "api", "grpc", "discovery transport: rest, grpc, delta, ads or delta-ads")
+	c.Flags().StringVar(&opts.API, "api", "",
+		"discovery transport of an Envoy with a fixed route: rest, grpc, delta, ads or delta-ads (default: a dynamic Envoy)")
 	c.Flags().StringVar(&opts.Envoy, "envoy", "",
 		"path to the Envoy binary (default: the one that rollcall envoy run finds)")
 	cli.MarkPathFlag(c.Flags(), "envoy")

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -70,6 +72,40 @@ func TestDemoPlaysTheWholeStory(t *testing.T) {
 	}
 	if err := a.CheckFree(); err != nil {
 		t.Errorf("after the demo: %v", err)
+	}
+}
+
+func TestDemoUsesTheGivenAPI(t *testing.T) {
+	harness.Parallel(t)
+	harness.AcquireDefaultPorts(t)
+	demo := harness.Terminal(t, t.TempDir(), "rollcall demo --once --api grpc")
+	if err := demo.Wait(harness.ContextFor(t, 3*harness.Timeout)); err != nil {
+		t.Fatalf("%v\n%s", err, demo.Log())
+	}
+	harness.AssertContains(t, demo.Log(), "over grpc")
+}
+
+func TestRoutesAndSettingsWorkInTheDemo(t *testing.T) {
+	harness.Parallel(t)
+	a := harness.AcquireDefaultPorts(t)
+	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
+	h := harness.NewAt(t, a)
+	h.AwaitLogLine(demo, "Ctrl-C stops everything")
+	harness.AssertContains(t, demo.Log(), "rollcall status", "rollcall hosts")
+	h.Rollcall("set", "myservice", "--headers", "X-Frame-Options: DENY")
+	h.Eventually("the header arrives", func(ctx context.Context) error {
+		if answer := h.Client.Get(ctx); answer.Header.Get("X-Frame-Options") != "DENY" {
+			return fmt.Errorf("the headers are %v", answer.Header)
+		}
+		return nil
+	})
+	shop := h.AddUpstream("--service", "shop")
+	h.AwaitServedCount("shop", 1)
+	h.Rollcall("route", "set", "shop.test", "shop")
+	h.AwaitProxied("shop.test", "/", http.StatusOK, shop.ID)
+	shop.Kill()
+	if err := demo.Stop(harness.Context(t)); err != nil {
+		t.Error(err)
 	}
 }
 

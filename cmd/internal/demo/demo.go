@@ -22,7 +22,7 @@ type Options struct {
 	Out       io.Writer            // Receives the demo's output.
 	Binary    string               // Path to rollcall. The default is the one next to this binary.
 	Envoy     string               // Path to Envoy. By default rollcall searches for it.
-	API       string               // Envoy's discovery transport. The default is grpc.
+	API       string               // Discovery transport of an Envoy with a fixed route. By default, Envoy is dynamic.
 	Addresses localfleet.Addresses // Addresses of the EDS server and Envoy. The default is their usual ports.
 	Upstreams []int                // Ports of the three upstreams. The default is 8081 to 8083.
 }
@@ -79,9 +79,6 @@ func (o *Options) setDefaults() error {
 			o.Binary = self // rollcall-eds contains every command.
 		}
 	}
-	if o.API == "" {
-		o.API = "grpc"
-	}
 	if o.Addresses == (localfleet.Addresses{}) {
 		o.Addresses = localfleet.DefaultAddresses()
 	}
@@ -114,7 +111,7 @@ type demo struct {
 	started time.Time
 	fleet   *localfleet.Fleet
 	service string
-	api     string
+	api     string // Empty for a dynamic Envoy.
 	ports   []int
 
 	eds       *localfleet.Process

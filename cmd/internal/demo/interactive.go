@@ -40,7 +40,8 @@ func (d *demo) runInteractive(ctx context.Context) error {
 	}
 }
 
-// printSuggestions prints commands for the user to try.
+// printSuggestions prints commands for the user to try. They include --server, because this machine may also have
+// joined a real fleet.
 func (d *demo) printSuggestions() {
 	a, service := d.fleet.Addresses, d.service
 	last := d.upstreams[len(d.upstreams)-1]
@@ -49,6 +50,8 @@ func (d *demo) printSuggestions() {
 All processes run. In another terminal, try:
 
   curl -v localhost:%[1]s/
+  %[6]s status --server %[10]s
+  %[6]s hosts --server %[10]s
   curl %[2]s/edsservice/%[3]s
   curl -X PUT -H 'Content-Type: application/json' -d '{"hosts":[]}' %[2]s/edsservice/%[3]s
   curl -X DELETE %[2]s/edsservice/%[3]s
@@ -59,7 +62,7 @@ Console: %[2]s/
 Logs: %[9]s
 Ctrl-C stops everything.
 
-`, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, last.Port+1, a.Gossip, d.fleet.Dir)
+`, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, last.Port+1, a.Gossip, d.fleet.Dir, a.HTTP)
 }
 
 // describeChanges returns one line for each difference between two states of a service.
