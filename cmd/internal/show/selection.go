@@ -21,11 +21,12 @@ func Selected(w io.Writer, now time.Time, s client.Selected) error {
 	return err
 }
 
-// writeSelectorPreview writes the result of a dry run for an override that selects endpoints across all services.
-func writeSelectorPreview(w io.Writer, p client.Preview) error {
-	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change",
-		p.Selector, plural.Count(p.Of, "endpoint"), plural.Count(len(p.Changes), "service")))); err != nil {
+// writeSelectorPreview writes the effect of an override that selects endpoints across all services.
+func writeSelectorPreview(w io.Writer, p client.Preview, tense Tense) error {
+	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s %s",
+		p.Selector, plural.Count(p.Of, "endpoint"), plural.Count(len(p.Changes), "service"),
+		tense.choose("would change", "changed")))); err != nil {
 		return err
 	}
-	return writeServiceChanges(w, p.Changes)
+	return writeServiceChanges(w, p.Changes, tense)
 }

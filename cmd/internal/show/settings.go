@@ -26,35 +26,36 @@ func describeSettings(o client.Override) []string {
 }
 
 // writeSettingChanges writes a line for each service setting that the previewed change affects.
-func writeSettingChanges(w io.Writer, p client.Preview) error {
+func writeSettingChanges(w io.Writer, p client.Preview, tense Tense) error {
+	verb := tense.choose("would change", "changed")
 	err := errors.Join(
-		writeSettingChange(w, "protocol", p.Protocol),
-		writeSettingChange(w, "lb_policy", p.Policy),
-		writeSettingChange(w, "near", p.Near),
-		writeSettingChange(w, "warmup", p.Warmup),
-		writeSettingChange(w, "aperture", p.Aperture),
+		writeSettingChange(w, "protocol", verb, p.Protocol),
+		writeSettingChange(w, "lb_policy", verb, p.Policy),
+		writeSettingChange(w, "near", verb, p.Near),
+		writeSettingChange(w, "warmup", verb, p.Warmup),
+		writeSettingChange(w, "aperture", verb, p.Aperture),
 	)
 	for _, setting := range fleet.AllHTTPSettings() {
-		change, wouldChange := p.HTTPSettings[setting.Name]
+		change, isChanged := p.HTTPSettings[setting.Name]
 		switch {
-		case !wouldChange:
+		case !isChanged:
 		case setting.Kind == fleet.SettingHeaders:
-			err = errors.Join(err, writeHeaderChanges(w, setting.Name+": would change", change.Before, change.After))
+			err = errors.Join(err, writeHeaderChanges(w, setting.Name+": "+verb, change.Before, change.After))
 		default:
 			// These are the effective values, so an empty one is the default whether or not an operator has set it.
 			change.Before, change.After = cmp.Or(change.Before, setting.Default()), cmp.Or(change.After, setting.Default())
-			err = errors.Join(err, writeSettingChange(w, setting.Name, &change))
+			err = errors.Join(err, writeSettingChange(w, setting.Name, verb, &change))
 		}
 	}
 	return err
 }
 
-// writeSettingChange writes the current and the new value of a setting. It writes nothing if change is nil.
-func writeSettingChange(w io.Writer, name string, change *client.BeforeAfter[string]) error {
+// writeSettingChange writes the old and the new value of a setting. It writes nothing if change is nil.
+func writeSettingChange(w io.Writer, name, verb string, change *client.BeforeAfter[string]) error {
 	if change == nil {
 		return nil
 	}
-	_, err := fmt.Fprintf(w, "%s: would change from %s to %s\n", name,
+	_, err := fmt.Fprintf(w, "%s: %s from %s to %s\n", name, verb,
 		client.Printable(cmp.Or(change.Before, "default")), client.Printable(cmp.Or(change.After, "default")))
 	return err
 }

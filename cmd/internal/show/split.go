@@ -73,7 +73,7 @@ func Ramp(now time.Time, r client.Ramp) string {
 	return client.Printable(text)
 }
 
-func writeSplitTable(w io.Writer, s client.Shared) error {
+func writeSplitTable(w io.Writer, s client.Shared, tense Tense) error {
 	t := newTable("GROUP", "SHARE", "ENDPOINTS")
 	for _, g := range s.Groups {
 		t.addRow(g.Name, exactPercent(math.Round(100*g.Reached)/100), fmt.Sprint(g.Served))
@@ -81,7 +81,7 @@ func writeSplitTable(w io.Writer, s client.Shared) error {
 	if _, err := t.WriteTo(w); err != nil || s.Dropped == 0 {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "%s of the requests would fail, because a group has no endpoint in service: use "+
-		"--overflow to send them to the other groups\n", exactPercent(s.Dropped))
+	_, err := fmt.Fprintf(w, "%s of the requests %s, because a group has no endpoint in service: use "+
+		"--overflow to send them to the other groups\n", exactPercent(s.Dropped), tense.choose("would fail", "now fail"))
 	return err
 }

@@ -83,7 +83,7 @@ func TestAllOverridesOfAServiceAreRemoved(t *testing.T) {
 	r.runSteps(
 		step{"undo web 1f0c0 --all", cli.ExitUsage, "omit the endpoint"},
 		step{"undo wbe --all", cli.ExitNotFound, `known services are "web", "other"`},
-		step{"undo web --all --reason done", 0, "web: 2 of 2 endpoints would be served, now 2;"},
+		step{"undo web --all --reason done", 0, "web: 2 of 2 endpoints are served, previously 2;"},
 		step{"undo web --all", cli.ExitNotFound, "no override exists"},
 	)
 	if list := r.overrides(); len(list) != 1 || list[0].Service != "other" {

@@ -9,7 +9,7 @@ import (
 
 func TestPreviewOfASettingShowsItsOldAndNewValue(t *testing.T) {
 	newTestAPI(t).runSteps(
-		step{"set web --internal --request-timeout 2m", 0, "internal: would change from false to true\n"},
+		step{"set web --internal --request-timeout 2m", 0, "internal: changed from false to true\n"},
 		step{"set web --internal=false --dry-run", 0, "internal: would change from true to false\n"},
 		step{"set web --request-timeout off --dry-run", 0, "request_timeout: would change from 2m0s to off\n"},
 	)
