@@ -148,6 +148,9 @@ func runStep(t *testing.T, home string, step pageStep) {
 		if output = p.Log(); p.ExitCode() != want {
 			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, output)
 		}
+		if !strings.HasPrefix(line, "rollcall merge") { // It warns that nothing listens at the example's address.
+			docs.AssertNoWarning(t, line, output)
+		}
 	}
 	if step.output != nil {
 		step.output.Check(t, output)

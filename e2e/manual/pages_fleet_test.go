@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -98,6 +99,7 @@ func typeCommand(m *lan.Machines, host, line string, running map[string]*localfl
 		if err := p.Wait(ctx); err != nil {
 			return fmt.Errorf("%w: %s", err, p.Log())
 		}
+		docs.AssertNoWarning(m.T, line, p.Log())
 		return nil
 	})
 	if err != nil {

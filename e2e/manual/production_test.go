@@ -93,14 +93,17 @@ func TestServiceAndMachineAreRetired(t *testing.T) {
 		j.AwaitOutput(server, "curl -s -o /dev/null -w '%{http_code}' -H 'host: "+host+"' 127.0.0.1:10000", status)
 	}
 	awaitStatus("shop", "200")
-	j.Script(server, docs.CommandsStarting(t, docs.RoutingPage, "rollcall route set shop")[0]+"; rollcall lb-policy shop least_request")
+	setRoute := docs.CommandsStarting(t, docs.RoutingPage, "rollcall route set shop")[0]
+	docs.AssertNoWarning(t, setRoute, j.Script(server, setRoute+" 2>&1"))
+	j.Script(server, "rollcall lb-policy shop least_request")
 	awaitStatus("shop.example.org", "200")
 
 	removeRoute := docs.CommandsStarting(t, docs.RetirePage, "rollcall route rm")[0]
 	docs.Printed(t, docs.RetirePage, removeRoute).Check(t, j.Script(server, removeRoute))
 	awaitStatus("shop.example.org", "404")
 	must.NoError(t, shop.Stop(harness.Context(t)))
-	j.Script(server, docs.CommandsStarting(t, docs.RetirePage, "rollcall undo")[0])
+	undo := docs.CommandsStarting(t, docs.RetirePage, "rollcall undo")[0]
+	docs.AssertNoWarning(t, undo, j.Script(server, undo+" 2>&1"))
 	awaitStatus("shop", "404")
 
 	j.Script(web, machinesCommand(t, "rollcall leave"))

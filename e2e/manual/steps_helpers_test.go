@@ -78,6 +78,9 @@ func awaitStep(m *lan.Machines, host string, step pageStep) {
 		default:
 			mismatch = nil
 		}
+		if mismatch == nil && !step.showsFailure() {
+			docs.AssertNoWarning(m.T, step.command, p.Log())
+		}
 		return mismatch
 	})
 	if err != nil {

@@ -69,7 +69,9 @@ func (s *site) startEnvoy() {
 func (s *site) runFromPage(prefix string) {
 	s.T.Helper()
 	command := docs.CommandsStarting(s.T, docs.RoutingPage, prefix)[0] + " --wait --server " + s.Addresses.HTTP
-	harness.AwaitExit(s.T, harness.Terminal(s.T, s.T.TempDir(), command), 0)
+	process := harness.Terminal(s.T, s.T.TempDir(), command)
+	harness.AwaitExit(s.T, process, 0)
+	docs.AssertNoWarning(s.T, command, process.Log())
 }
 
 // send sends a request. The headers alternate between names and values.

@@ -105,3 +105,12 @@ func TestPersonIsAskedBeforeAnAddressIsDrained(t *testing.T) {
 		t.Errorf("%v: shown is %s, asked %q, in force %+v", err, &shown, &asked, r.overrides())
 	}
 }
+
+func TestWhyFindsTheServiceOfAnAddress(t *testing.T) {
+	newTestAPI(t).runSteps(
+		step{"why 127.0.0.1:8083", 0, "other 127.0.0.1:8083 is up"},
+		step{"why 127.0.0.1", cli.ExitUsage, "name one of other, web before it"},
+		step{"why 127.0.0.1:1", cli.ExitNotFound, "no service has an endpoint at 127.0.0.1:1"},
+		step{"why web", cli.ExitUsage, "wrong number of arguments"},
+	)
+}

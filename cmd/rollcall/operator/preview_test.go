@@ -183,3 +183,19 @@ func terminalPair(t *testing.T) (keyboard, tty *os.File) {
 	t.Cleanup(func() { _ = tty.Close() })
 	return keyboard, tty
 }
+
+func TestOnlyAChangeThatWasNotMadeIsDescribedAsAProposal(t *testing.T) {
+	r := newTestAPI(t)
+	for _, line := range []string{
+		"drain --zone z1", "split web version=2:5% rest:",
+		"apply -f " + r.writeFile("services: {other: {hosts: {'127.0.0.1:8083': {state: drain}}}}"),
+	} {
+		for flag, want := range map[string]bool{"--dry-run": true, "": true, "--yes": false} {
+			newTestAPI(t)
+			out := rollcall(t.Context(), strings.Fields(line+" "+flag)...).out
+			if isProposal := strings.Contains(out, "would") || strings.Contains(out, "THEN"); isProposal != want || out == "" {
+				t.Errorf("%s %s printed:\n%s", line, flag, out)
+			}
+		}
+	}
+}

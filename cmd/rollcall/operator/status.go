@@ -50,15 +50,31 @@ Exit codes:
 func newWhy() *cobra.Command {
 	var flags remoteFlags
 	c := &cobra.Command{
-		Use:   "why SERVICE ENDPOINT",
+		Use:   "why SERVICE ENDPOINT | why ADDRESS",
 		Short: "Explain why an endpoint does or does not receive traffic",
 		Long: `Shows what health checks, gossip and the Envoys report about an endpoint,
 followed by the rules and overrides that led to the result, in the order in
-which they were applied.`,
-		Example:           "  rollcall why myservice 127.0.0.1:8081",
-		Args:              cli.NArgs(2, 2),
+which they were applied.
+
+You can leave out the service if an ip:port or an IP address has only one
+endpoint.`,
+		Example: "  rollcall why myservice 127.0.0.1:8081\n  rollcall why 127.0.0.1:8081",
+		Args: func(c *cobra.Command, args []string) error {
+			if _, ok := soleAddressArg(c, args); ok {
+				return nil
+			}
+			return cli.NArgs(2, 2)(c, args)
+		},
 		ValidArgsFunction: flags.completeEndpoint(1),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			if len(args) == 1 {
+				filter, _ := parseAddrFilter(args[0]) // Args has checked it.
+				service, err := serviceAt(ctx, c, filter)
+				if err != nil {
+					return err
+				}
+				args = []string{service, filter.String()}
+			}
 			host, err := resolveEndpoint(ctx, c, args[0], args[1])
 			if err != nil {
 				return err
