@@ -14,8 +14,7 @@
 // depend on that.
 //
 // The caches of go-control-plane are not used. SnapshotCache answers a NACK with the same content in an endless loop,
-// and both it and LinearCache encode resources again for each stream. See docs/internals/performance.md for
-// measurements.
+// and both it and LinearCache encode resources again for each stream.
 //
 // # Streams share encoded bytes
 //
