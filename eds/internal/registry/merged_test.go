@@ -4,6 +4,10 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 const mergedAndRegistered = "a b join\nall good\nmanual a\n"
@@ -68,7 +72,11 @@ func TestMergedAddressFollowsItsMember(t *testing.T) {
 		"a forgotten member": `
 			1s a left and port a dead
 			1h a forgotten
-			want served a b`,
+			want served b
+			2h port a good
+			want served a b
+			3h port a dead
+			want served b`,
 		"a member of another service": `
 			manual c
 			c of other
@@ -101,6 +109,37 @@ func TestMergedPortIsOnlyCheckedAfterItsMemberHasGone(t *testing.T) {
 		svc, _ := play(t, mergedAndRegistered+lines).snap.Find("s")
 		if !slices.Equal(svc.PortChecks, want) {
 			t.Errorf("after %q, the checks are %v, want %v", lines, svc.PortChecks, want)
+		}
+	}
+}
+
+func TestForgottenMemberIsKeptOnlyWhileItsMergedAddressNeedsIt(t *testing.T) {
+	const forgotten = mergedAndRegistered + "1s a left and port a dead\n1h a forgotten\n"
+	for line, want := range map[string]bool{
+		"2h":             true,
+		"2h port a good": true,
+		"2h a2 join":     false,
+		"2h unpin":       false,
+		"2h pin a":       false,
+	} {
+		s := play(t, forgotten+line)
+		if _, isKept := s.snap.Member(s.members["a"].ID); isKept != want {
+			t.Errorf("after %q, the member is kept: %t, want %t", line, isKept, want)
+		}
+	}
+}
+
+// The address of a container that has exited may time out instead of refusing connections.
+func TestMergedAddressOfAnEndedRegistrationIsOutUntilItsPortAnswers(t *testing.T) {
+	for _, isWatched := range []bool{false, true} {
+		m := &fleet.Member{
+			Liveness:   fleet.Dead,
+			Since:      epoch.Add(time.Second),
+			Registered: fleet.Registered{By: "alice", Refused: true, Watched: isWatched},
+		}
+		manual := manualCandidate(epoch, &override.Endpoint{}, nil)
+		if got := mergeStateOf(manual, memberCandidate(m, probe.KeyOf(m), probe.Evidence{})); got != mergeWithdrawn {
+			t.Errorf("with an agent: %t, the state is %d, want withdrawn", isWatched, got)
 		}
 	}
 }
