@@ -30,6 +30,7 @@ type containerFleet struct {
 const (
 	fleetServer  = "10.0.0.5"
 	fleetMachine = "10.0.0.7"
+	fleetEDS     = "rollcall eds --insecure --gossip 10.0.0.5:7946 --allow-address 10.77.0.128/25"
 	fleetAgent   = "rollcall agent --insecure --join 10.0.0.5 --name web-1"
 	runShop      = "docker run -d -p 8080 --label rollcall.service=shop "
 )
@@ -39,7 +40,7 @@ func newContainerFleet(t *testing.T, engine string) *containerFleet {
 	t.Helper()
 	m := lan.New(t, fleetServer, fleetMachine)
 	harness.GoBuild(t, "e2e/testdata/release", m.Home)
-	server := m.StartOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --allow-address 10.77.0.128/25")
+	server := m.StartOn(fleetServer, fleetEDS)
 	f := &containerFleet{server: server}
 	if engine == "docker" {
 		f.Engine = engines.StartDocker(m, fleetMachine)
