@@ -45,10 +45,11 @@ func countSubscribers(envoys []ledger.Envoy) map[string]subscriberCount {
 }
 
 // checkClients reports clients that rejected (NACKed) an update, and clients that are slow to acknowledge one, longest
-// wait first.
+// wait first. A client from which updates are withheld is behind too, but gets only a note, because that ends by itself.
 func (s *statusBuilder) checkClients(in Input) {
 	s.Clients.Connected = len(in.Envoys)
 	var behind []laggingClient
+	withheld := 0
 	for _, e := range in.Envoys {
 		switch since := e.BehindSince(); {
 		case e.Refusing:
@@ -63,9 +64,16 @@ func (s *statusBuilder) checkClients(in Input) {
 		case !since.IsZero() && in.Now.Sub(since) > ackTimeoutOf(e):
 			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
 			behind = append(behind, laggingClient{clientName(e), describeClient(e), because, since})
+		case e.Withheld:
+			withheld++
+			s.addNote(withheld, finding.KindClientBehind, client.Finding{
+				Name: clientName(e),
+				Text: describeClient(e) + " has more endpoints than its EDS server has found since it started, " +
+					"so the server withholds updates until it has caught up",
+			})
 		}
 	}
-	s.Clients.Behind = len(behind)
+	s.Clients.Behind = len(behind) + withheld
 	slices.SortFunc(behind, func(a, b laggingClient) int { return a.since.Compare(b.since) })
 	for _, l := range behind {
 		s.addProblem(finding.KindClientBehind, client.Finding{
@@ -110,6 +118,23 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 				Command: "rollcall clients",
 			})
 		}
+	}
+}
+
+// checkListeners reports the Envoys that ask for listeners and get none. It is only a note, because such an Envoy may
+// have listeners in its bootstrap.
+func (s *statusBuilder) checkListeners(envoys []ledger.Envoy) {
+	found := 0
+	for _, e := range envoys {
+		if !e.NamesNoListener {
+			continue
+		}
+		found++
+		s.addNote(found, finding.KindNoListener, client.Finding{
+			Name: clientName(e),
+			Text: describeClient(e) + " asks for listeners but receives none: " +
+				"set rollcall.listen in its node metadata to a list of IP:PORT, or remove its lds_config",
+		})
 	}
 }
 
