@@ -3,6 +3,7 @@ package operator
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,8 +37,11 @@ func (r *remoteFlags) suggest(s suggestion) string {
 	return client.Printable("rollcall " + s.name + " " + shellword.Join(words))
 }
 
-// givenConnectionArgs returns the flags with which the user chose the fleet and the credentials. The credentials are
-// paths, so the result holds no secret.
+// urlPassword matches the start of a server's address that has a password, and captures the scheme and the user.
+var urlPassword = regexp.MustCompile(`^([^/]*//)?([^:/]*):[^/]*@`)
+
+// givenConnectionArgs returns the flags with which the user chose the fleet and the credentials. The result may end up
+// in a pipeline's log, so a password in a server's URL is replaced. All other credentials are paths.
 func givenConnectionArgs(fs *pflag.FlagSet) (args []string) {
 	for _, name := range []string{"joined", "server", "token-file", "ca", "cert", "key"} {
 		if !fs.Changed(name) {
@@ -46,7 +50,11 @@ func givenConnectionArgs(fs *pflag.FlagSet) (args []string) {
 		value := fs.Lookup(name).Value
 		text := value.String()
 		if list, isList := value.(pflag.SliceValue); isList {
-			text = strings.Join(list.GetSlice(), ",")
+			var servers []string
+			for _, server := range list.GetSlice() {
+				servers = append(servers, urlPassword.ReplaceAllString(server, "${1}${2}:PASSWORD@"))
+			}
+			text = strings.Join(servers, ",")
 		}
 		args = append(args, "--"+name, text)
 	}
