@@ -62,6 +62,8 @@ def discover(run: Run, s: Server) -> tuple[Found, str]:
             s.ask("PATCH", f"{host}?wait=acked&timeout=1s", {"load_balancing_weight": 3})
             for path in ("/clients", "/status", "/edsservice/payments", "/why/payments/127.0.0.1:PORT"):
                 got[f"GET {path} with gRPC clients"] = shown(s.get(path.replace("PORT", str(port))))
+        # A scrape omits this gauge if the first verdict takes too long, as it can on a busy machine.
+        until(lambda: "\nrollcall_problems{" in s.ask("GET", "/metrics")[2])
         metrics = s.ask("GET", "/metrics")[2]
         p.stdin.close()
         p.wait(60)
