@@ -85,6 +85,7 @@ func upgradeAndDowngradeLoadedFleet(t *testing.T, version string) {
 		m.sh("dpkg -i old/*.deb; dpkg-deb -x rollcall-envoy_*.deb envoy; cp envoy/usr/libexec/rollcall/envoy /usr/local/bin")
 	}
 	first.sh("echo 'ip: 10.0.0.5' >>/etc/rollcall/eds.yaml; systemctl enable --quiet --now rollcall-eds")
+	first.awaitSuccess("rollcall machines") // The unit of 0.2.0 is ready before its own machine has joined.
 	invitation := first.sh("rollcall invite --role eds --from 10.0.0.6 --yes")
 	second.sh("rollcall join 10.0.0.5 " + invitation[strings.LastIndex(invitation, " ")+1:])
 	for _, m := range machines {
