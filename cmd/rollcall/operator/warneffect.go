@@ -133,7 +133,7 @@ func describeUnusedSettings(service string, values map[string]string, sites rout
 		}
 	}
 	slices.Sort(unused)
-	reason := "it has no route besides its own name, to which settings for sites do not apply"
+	reason := "it has no route, and such a setting does not apply to requests for the service's own name"
 	switch {
 	case len(unused) == 0:
 		return ""

@@ -100,15 +100,21 @@ func (f *overrideFlags) warnOfRouteExpiry(previous *client.Override, services ma
 	}
 }
 
-// warnOfSplitExpiry warns if s, which replaces previous, will expire unexpectedly. It never suggests the earlier split,
-// because s may roll that back.
+// warnOfSplitExpiry warns if s, which replaces previous, will expire unexpectedly. It offers both splits, because s
+// may be either a trial or a rollback.
 func (f *overrideFlags) warnOfSplitExpiry(previous *client.Override, s client.Split) {
 	e := commandExpiry(previous, f.terms.For)
 	if e.trap == noTrap || len(s.Ramp) > 0 { // A ramp never expires.
 		return
 	}
-	f.printWarning(e.describe(previous),
-		"to make it permanent: "+f.suggestPermanent(splitSuggestion(previous.Service, groupsOf(s), s.Overflow)))
+	permanent := func(s client.Split) string {
+		return f.suggestPermanent(splitSuggestion(previous.Service, groupsOf(s), s.Overflow))
+	}
+	advice := []string{"to keep the new shares for good: " + permanent(s)}
+	if e.trap == endsPermanent && previous.Split != nil && len(previous.Split.Ramp) == 0 {
+		advice = append(advice, "to restore the earlier shares before then: "+permanent(*previous.Split))
+	}
+	f.printWarning(e.describe(previous), advice...)
 }
 
 // warnOfSettingsExpiry warns if a change to the settings in previous makes any setting expire unexpectedly.
