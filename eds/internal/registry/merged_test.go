@@ -77,6 +77,12 @@ func TestMergedAddressFollowsItsMember(t *testing.T) {
 			want served a b
 			3h port a dead
 			want served b`,
+		"a machine that returns late without the application": `
+			1s a silent
+			9s a lost
+			1h a forgotten
+			2h a dead and port a dead
+			want served b`,
 		"a member of another service": `
 			manual c
 			c of other
