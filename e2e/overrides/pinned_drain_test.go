@@ -1,6 +1,7 @@
 package overrides
 
 import (
+	"fmt"
 	"net/http"
 	"syscall"
 	"testing"
@@ -40,7 +41,7 @@ func TestDeregistrationIsNotAckedWhileAListKeepsTheAddress(t *testing.T) {
 			h.Rollcall(command, h.Service, localfleet.LoopbackAddr(app.Port), "--probe", "--wait")
 
 			response := h.RequestAt(h.API, http.MethodDelete, registration+"?wait=acked&timeout=6s", "")
-			harness.AssertContains(t, response, `"acked":false`, "the "+command, "rollcall unpin")
+			harness.AssertContains(t, response, `"acked":false`, "the "+command, "rollcall help unpin")
 			h.AwaitUpstreams(app)
 
 			h.Rollcall("unpin", h.Service, "--yes")
@@ -48,4 +49,20 @@ func TestDeregistrationIsNotAckedWhileAListKeepsTheAddress(t *testing.T) {
 			harness.AssertContains(t, response, `"acked":true`)
 		})
 	}
+}
+
+func TestIncompleteDrainThroughConsulsAPIIsLogged(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	address := localfleet.LoopbackAddr(harness.FreePort(t))
+	consul := localfleet.NewAPI(address)
+	eds := h.AddEDS("--consul-http", address)
+	h.AddEnvoy(envoy.GRPC)
+	app := h.AddUnregisteredApp()
+	h.RequestAt(consul, http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(`{"Name":%q,"Port":%d}`, h.Service, app.Port))
+	h.AwaitUpstreams(app)
+	h.Rollcall("pin", h.Service, localfleet.LoopbackAddr(app.Port), "--wait")
+
+	h.RequestAt(consul, http.MethodPut, "/v1/agent/service/deregister/"+h.Service, "")
+	h.AwaitLogLine(eds, "drain incomplete", "the pin that keeps this address in service")
 }

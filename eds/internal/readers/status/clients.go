@@ -68,8 +68,8 @@ func (s *statusBuilder) checkClients(in Input) {
 			withheld++
 			s.addNote(withheld, finding.KindClientBehind, client.Finding{
 				Name: clientName(e),
-				Text: describeClient(e) + " has more endpoints than its EDS server has found since it started, " +
-					"so the server withholds updates until it has caught up",
+				Text: describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
+					"so the server withholds updates for now",
 			})
 		}
 	}

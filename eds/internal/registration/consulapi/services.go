@@ -236,7 +236,10 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	a.opts.Store.WaitSaved(r.Context(), key.Addr)
 	ctx, cancel := context.WithTimeout(r.Context(), drainTimeout)
 	defer cancel()
-	a.opts.Tracker.WaitDrained(ctx, key)
+	if status := a.opts.Tracker.WaitDrained(ctx, key); !status.Drained && status.Behind != "" {
+		// Consul's response has no body that could say so.
+		a.throttledLogger.Warn("drain incomplete", "address", key.Addr, "behind", status.Behind)
+	}
 	return nil, nil
 }
 
