@@ -38,13 +38,7 @@ func TestMergedAddressIsOutWhileItsEndpointDrainsOrItsPortIsClosed(t *testing.T)
 	h.AwaitServedCount(h.Service, 1)
 	h.AwaitUpstreams(kept)
 
-	for _, gone := range []*localfleet.Upstream{stopped, killed, registered} {
-		successor := must.Get(scenarios.StartProgram(harness.Context(t), h.Local, gone.Port))(t)
-		t.Cleanup(successor.Kill)
-		h.AwaitUpstreams(kept, successor)
-		successor.Kill()
-		h.AwaitServedCount(h.Service, 1)
-	}
+	assertServedOnlyWhileListening(t, h, kept, stopped, killed, registered)
 }
 
 func TestDeadMergedAddressStaysOutUntilSomethingListensThere(t *testing.T) {
@@ -76,14 +70,20 @@ func TestDeadMergedAddressStaysOutUntilSomethingListensThere(t *testing.T) {
 			}
 			h.AssertNoFailures(load)
 
-			for _, gone := range []*localfleet.Upstream{stopped, killed, registered} {
-				successor := must.Get(scenarios.StartProgram(harness.Context(t), h.Local, gone.Port))(t)
-				t.Cleanup(successor.Kill)
-				h.AwaitUpstreams(kept, successor)
-				successor.Kill()
-				h.AwaitServedCount(h.Service, 1)
-			}
+			assertServedOnlyWhileListening(t, h, kept, stopped, killed, registered)
 		})
+	}
+}
+
+// assertServedOnlyWhileListening starts and kills another program on the port of each departed upstream.
+func assertServedOnlyWhileListening(t *testing.T, h *harness.Fleet, kept *localfleet.Upstream, departed ...*localfleet.Upstream) {
+	t.Helper()
+	for _, gone := range departed {
+		successor := must.Get(scenarios.StartProgram(harness.Context(t), h.Local, gone.Port))(t)
+		t.Cleanup(successor.Kill)
+		h.AwaitUpstreams(kept, successor)
+		successor.Kill()
+		h.AwaitServedCount(h.Service, 1)
 	}
 }
 
