@@ -111,7 +111,7 @@ func TestMemberDeclaredDeadRejoinsUnderANewID(t *testing.T) {
 	}
 }
 
-// A member is told that it is missing if it has not refuted its death. It first tries to announce itself again.
+// An EDS server reports a member as missing if it has not refuted its death. The member first announces itself again.
 func TestMemberKeepsItsIDWhenFirstReportedMissing(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
