@@ -75,3 +75,23 @@ func TestDrainWaitsForAClientThatArrivesFromALostServer(t *testing.T) {
 		}
 	})
 }
+
+func TestEndpointThatWasRemovedWithoutADrainWaitsForItsClients(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		edge, _ := r.clients.Open(ledger.TransportADS, "10.0.1.1:1", time.Now())
+		r.clients.RecordRequest(edge, "edge-1", false, time.Now())
+		edge.Acks.Subscribe([]string{"shop"})
+		r.store.Expel(func(*regstore.Registration, time.Time) bool { return true })
+		r.decide()
+		if status := r.LocalDrainStatus(r.t.Context(), r.key); status.Drained || status.Behind != "edge-1" {
+			r.t.Errorf("before the client has acknowledged anything, the status is %+v", status)
+		}
+
+		edge.Acks.MarkCurrent(1, []ledger.Item{{Name: "shop"}})
+		status := r.LocalDrainStatus(r.t.Context(), r.key)
+		if !status.Drained || len(status.UnconfirmedClients) != 1 ||
+			!status.UnconfirmedClients[0].Machines.Has(netip.MustParseAddr("10.0.1.1")) {
+			r.t.Errorf("the status is %+v, want the client's machine as unconfirmed", status)
+		}
+	})
+}

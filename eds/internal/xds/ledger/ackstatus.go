@@ -129,6 +129,16 @@ func (s ServiceAcks) WithOtherReaders(otherReaders func(netip.AddrPort) (have in
 // Clients returns the number of clients that subscribe to the service.
 func (s ServiceAcks) Clients() int { return len(s.subscribers) }
 
+// Machines returns the machines (see fleet.Party) of the clients that subscribe to the service, sorted.
+func (s ServiceAcks) Machines() []netip.Addr {
+	machines := make([]netip.Addr, len(s.subscribers))
+	for i, c := range s.subscribers {
+		machines[i] = c.account.machine
+	}
+	slices.SortFunc(machines, netip.Addr.Compare)
+	return slices.Compact(machines)
+}
+
 // StatusAt returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment,
 // and needs no further acknowledgement.
 //
