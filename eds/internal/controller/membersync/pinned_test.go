@@ -3,6 +3,9 @@ package membersync
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -58,4 +61,24 @@ func TestRegistrationThatIsNotDrainingGetsNoFinalReceipt(t *testing.T) {
 	edge.take(1)
 	o.observes("serve", "lose")
 	o.silence("the application has not deregistered")
+}
+
+func TestDrainOfARegistrationIsPendingWhileAnEarlierRegistrarKeepsItsAddress(t *testing.T) {
+	o := newReceiptFixture(t)
+	registrar, app := backend(1), drained(backend(1))
+	registrar.ID, registrar.Probe.OnBehalf, registrar.Started = uuid.UUID{1}, true, time.Now().Add(-time.Hour)
+	app.ID, app.Probe.OnBehalf, app.Started, app.Registered.By = uuid.UUID{2}, true, time.Now(), "alice"
+	o.update(registrar)
+	edge := o.envoy("edge")
+	edge.take(1)
+	o.want(registrar, fleet.ReceiptServing, 1)
+
+	o.update(registrar, app)
+	if receipt := o.want(app, fleet.ReceiptPending, 1); !strings.Contains(receipt.Behind, "an earlier rollcall register") {
+		t.Errorf("the drain waits for %q, want the registrar", receipt.Behind)
+	}
+	registrar.Liveness = fleet.Dead
+	o.update(registrar, app)
+	edge.take(1)
+	o.wantAfterPending(app, fleet.ReceiptGone, 1)
 }
