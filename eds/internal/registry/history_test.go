@@ -1,12 +1,41 @@
 package registry
 
 import (
+	"maps"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
+
+func TestGuardDoesNotReturnAnEndpointThatOnlyTheSavedStateServed(t *testing.T) {
+	opts := defaults
+	opts.PriorStates = make(PriorStates)
+	in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
+	silent := probe.Evidence{Verdict: probe.Silent, Probed: true, Since: epoch}
+	for n := range 4 {
+		m := upstream(byte(n + 1))
+		in.Members = append(in.Members, m)
+		in.Evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}
+		opts.PriorStates[m.ID] = PriorState{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: true}
+	}
+	exited := in.Members[0]
+	exited.Liveness, in.Evidence[probe.KeyOf(exited)] = fleet.Dead, silent
+	r := New(opts)
+	r.Decide(in)
+	in.Now, in.Settled = epoch.Add(2*time.Second), true
+	r.Decide(in)
+
+	in.Now, in.Evidence = epoch.Add(20*time.Second), maps.Clone(in.Evidence)
+	for _, m := range in.Members[1:] {
+		in.Evidence[probe.KeyOf(m)] = silent
+	}
+	snap, _ := r.Decide(in)
+	if served, _ := snap.Services[0].Count(); served != 3 || snap.Serves(exited) {
+		t.Errorf("%d are in service, want only the 3 that have answered since the start", served)
+	}
+}
 
 // A server that restarts behind a partition must not take out what its neighbours keep.
 func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {

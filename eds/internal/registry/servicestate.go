@@ -77,6 +77,17 @@ func (r *Registry) wasInService(service string, key probe.Key) bool {
 	return inService || r.history.wasServed(key.ID)
 }
 
+// keepRemovedEndpointsOut prevents the guard from returning the silent endpoints that are out of service when the server
+// settles. Only the saved state says that they were served, and after a restore that may be long ago, so their ports may
+// belong to other applications.
+func (svc *serviceCandidates) keepRemovedEndpointsOut() {
+	for _, cand := range svc.ranked {
+		if cand.silence != nil && !cand.silence.held {
+			cand.silence.cannotHold = true
+		}
+	}
+}
+
 // updateSilences rebuilds the silence state of a service's endpoints.
 func (r *Registry) updateSilences(svc *serviceCandidates) {
 	state := r.states[svc.name]
