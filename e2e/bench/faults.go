@@ -95,6 +95,8 @@ func faultRows() []row {
 			hostsTrial:        disconnectHost(false),
 		},
 		{
+			// The prober redials a silent endpoint every 200 ms. A trial takes either about 1 ms or nearly that long, and both
+			// are equally likely, so a ratio of medians says little here. Compare how often each result occurs.
 			name:              "the host is reachable again → restored",
 			want:              wantMax(300 * time.Millisecond),
 			maxTrials:         10,
