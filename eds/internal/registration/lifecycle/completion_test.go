@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -92,6 +95,18 @@ func TestEndpointThatWasRemovedWithoutADrainWaitsForItsClients(t *testing.T) {
 		if !status.Drained || len(status.UnconfirmedClients) != 1 ||
 			!status.UnconfirmedClients[0].Machines.Has(netip.MustParseAddr("10.0.1.1")) {
 			r.t.Errorf("the status is %+v, want the client's machine as unconfirmed", status)
+		}
+
+		members, revision := r.store.MembersAndRevision()
+		successor := *members[0]
+		successor.ID, successor.Registered, successor.Started = uuid.UUID{9}, fleet.Registered{}, time.Now()
+		successor.Liveness, successor.Endpoint.Health = fleet.Alive, fleet.Healthy
+		snap, _ := r.registry.Decide(registry.Input{
+			Now: time.Now(), Settled: true, Members: []*fleet.Member{members[0], &successor}, RegistrationRevision: revision,
+		})
+		r.applySnapshot(snap)
+		if status := r.LocalDrainStatus(r.t.Context(), r.key); !status.Drained || len(status.UnconfirmedClients) > 0 {
+			r.t.Errorf("with a successor at the address, the status is %+v", status)
 		}
 	})
 }
