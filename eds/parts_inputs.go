@@ -215,6 +215,7 @@ func newDecisionLoop(
 			// Every reachable endpoint answers within two probe intervals, plus a margin.
 			ProbeRound:    max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
 			PriorStates:   base.priorStates,
+			IsRestored:    stores.registrations.IsRestored(),
 			Near:          base.zoneScope,
 			Policy:        base.opts.LBPolicy,
 			EjectOutliers: base.opts.BelieveEnvoys,

@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"maps"
 	"testing"
 	"time"
 
@@ -9,49 +8,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestGuardDoesNotReturnAnEndpointThatOnlyTheSavedStateServed(t *testing.T) {
-	opts := defaults
-	opts.PriorStates = make(PriorStates)
-	in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
-	silent := probe.Evidence{Verdict: probe.Silent, Probed: true, Since: epoch}
-	for n := range 4 {
-		m := upstream(byte(n + 1))
-		in.Members = append(in.Members, m)
-		in.Evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}
-		opts.PriorStates[m.ID] = PriorState{State: StateHealthy, Since: epoch.Add(-time.Hour), Served: true}
-	}
-	exited := in.Members[0]
-	exited.Liveness, in.Evidence[probe.KeyOf(exited)] = fleet.Dead, silent
-	r := New(opts)
-	r.Decide(in)
-	in.Now, in.Settled = epoch.Add(2*time.Second), true
-	r.Decide(in)
-
-	in.Now, in.Evidence = epoch.Add(20*time.Second), maps.Clone(in.Evidence)
-	for _, m := range in.Members[1:] {
-		in.Evidence[probe.KeyOf(m)] = silent
-	}
-	snap, _ := r.Decide(in)
-	if served, _ := snap.Services[0].Count(); served != 3 || snap.Serves(exited) {
-		t.Errorf("%d are in service, want only the 3 that have answered since the start", served)
-	}
-}
-
 // A server that restarts behind a partition must not take out what its neighbours keep.
 func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
-		served bool // before the restart
-		silent int  // of four
-		want   int  // in service afterwards
+		name     string
+		served   bool // before the restart
+		restored bool
+		silent   int // of four
+		want     int // in service afterwards
 	}{
-		{"most were in service", true, 3, 4},
-		{"few were in service", true, 1, 3},
-		{"most were out of service", false, 3, 1},
+		{"most were in service", true, false, 3, 4},
+		{"few were in service", true, false, 1, 3},
+		{"most were out of service", false, false, 3, 1},
+		{"most were in service at the time of a backup", true, true, 3, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			opts := defaults
-			opts.PriorStates = make(PriorStates)
+			opts.PriorStates, opts.IsRestored = make(PriorStates), tt.restored
 			in := Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 			for n := range 4 {
 				m, e := upstream(byte(n+1)), probe.Evidence{Verdict: probe.Good, Probed: true, Since: epoch}

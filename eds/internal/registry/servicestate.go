@@ -71,21 +71,11 @@ func (state *serviceState) nextSilenceState(cand *candidate, inService func() bo
 }
 
 // wasInService reports whether an endpoint that has just stopped answering was in service until now. If it stopped
-// while this server was restarting, its state before the restart applies.
+// while this server was restarting, its state before the restart applies. A state from a backup does not, because it may
+// be of any age: the process may have exited long ago, and another application may have its port.
 func (r *Registry) wasInService(service string, key probe.Key) bool {
 	_, inService := r.last.findEndpoint(service, key)
-	return inService || r.history.wasServed(key.ID)
-}
-
-// keepRemovedEndpointsOut prevents the guard from returning the silent endpoints that are out of service when the server
-// settles. Only the saved state says that they were served, and after a restore that may be long ago, so their ports may
-// belong to other applications.
-func (svc *serviceCandidates) keepRemovedEndpointsOut() {
-	for _, cand := range svc.ranked {
-		if cand.silence != nil && !cand.silence.held {
-			cand.silence.cannotHold = true
-		}
-	}
+	return inService || (!r.opts.IsRestored && r.history.wasServed(key.ID))
 }
 
 // updateSilences rebuilds the silence state of a service's endpoints.
