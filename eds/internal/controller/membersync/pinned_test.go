@@ -74,7 +74,7 @@ func TestDrainOfARegistrationIsPendingWhileAnEarlierRegistrarKeepsItsAddress(t *
 	o.want(registrar, fleet.ReceiptServing, 1)
 
 	o.update(registrar, app)
-	if receipt := o.want(app, fleet.ReceiptPending, 1); !strings.Contains(receipt.Behind, "an earlier rollcall register") {
+	if receipt := o.want(app, fleet.ReceiptPending, 1); !strings.Contains(receipt.Behind, "the earlier rollcall run") {
 		t.Errorf("the drain waits for %q, want the registrar", receipt.Behind)
 	}
 	registrar.Liveness = fleet.Dead
