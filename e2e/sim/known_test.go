@@ -1,5 +1,10 @@
 package sim
 
+import (
+	"slices"
+	"time"
+)
+
 // knownViolation is a fault of the product that has been confirmed against the manual, but has not been fixed. It is
 // counted in the summary, and does not fail the test. Delete its entry together with the fault.
 type knownViolation struct {
@@ -9,4 +14,19 @@ type knownViolation struct {
 	matches func(*world, violation) bool
 }
 
-var knownViolations []knownViolation
+var knownViolations = []knownViolation{{
+	name:       "the delayed renewal of a crashed instance has made it the owner of the address",
+	invariants: []*invariant{waitsAreTrue},
+	matches:    followsDelayedRenewal,
+}}
+
+// followsDelayedRenewal reports whether the application may have lost its address to a request that its crashed
+// predecessor sent during a partition (docs/getting-started/known-limits.md).
+func followsDelayedRenewal(w *world, v violation) bool {
+	const maxRequestDelay = time.Minute
+	hasInstance := func(a *app) bool { return a.kind.usesHTTP() && a.kind != throughConsul }
+	return v.app != nil && hasInstance(v.app) && slices.ContainsFunc(w.apps, func(p *app) bool {
+		hasCrashedAtAddress := p.number < v.app.number && p.target() == v.app.target() && !p.isStopping
+		return hasCrashedAtAddress && v.app.startedAt.Sub(p.delayedRequestAt) < maxRequestDelay
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -75,6 +76,10 @@ func (w *world) keepRegistered(a *app) {
 			if err == nil && answer.Served {
 				w.recordRegistration(a, r.server, answer.Warning != "")
 			}
+		}
+		isPartition := func(f *fault) bool { return f.kind == "partition" && f.isActive() }
+		if err != nil && slices.ContainsFunc(w.round.faults, isPartition) {
+			a.delayedRequestAt = time.Now()
 		}
 		delay = max(time.Duration(answer.Again)*time.Second, retryDelay)
 		switch {
