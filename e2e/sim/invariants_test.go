@@ -205,6 +205,12 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	if w.looksSilentTo(e.source.machine, a) {
 		return
 	}
+	// "The containers of a machine that was unreachable therefore stay out of service until its agent has confirmed them"
+	// (docs/reference/agent-replace-and-stop.md). Without its agent, the server cannot tell the partition from a reboot.
+	stopsAgent := func(f *fault) bool { return f.kind == "agent-restart" }
+	if a.kind == inContainer && isCutOff && slices.ContainsFunc(w.faultsOf(a.machine), stopsAgent) {
+		return
+	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security-model.md).
 	isRotatingKey := time.Now().Before(w.lockOutEndsAt)
 	if a.kind == inContainer && isRotatingKey && w.isAgentStoppedOrStopping(a.machine) {
