@@ -311,6 +311,12 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 			isNoticeable = isNoticeable && !f.isActive()
 			noticeableAt = latestOf(noticeableAt, f.endedAt.Add(f.recovery))
 		}
+		// A restored server lets an Envoy that reconnects keep its endpoints, even if the restore was in an earlier round
+		// (docs/reference/backups-and-data-loss.md).
+		hasReconnected := f.recovery > 0 && f.affects(c.envoy.machine) && c.envoy.source == w.servers[0].process
+		if hasReconnected && f.beganAt.After(w.restoredAt) {
+			noticeableAt = latestOf(noticeableAt, w.restoredAt.Add(afterRestore))
+		}
 	}
 	for _, s := range w.servers {
 		// A full disk delays a start beyond the end of the fault that stopped the server, and loses registrations that the

@@ -172,6 +172,7 @@ func (w *world) restoreBackup() {
 
 // finishRestore adds the other servers once the restored one has settled, and confirms the restore.
 func (w *world) finishRestore() {
+	w.restoredAt = w.servers[0].startedAt
 	for deadline := time.Now().Add(afterRestore + afterServerStart); time.Now().Before(deadline); {
 		w.sleep(2 * time.Second)
 		var status client.Status

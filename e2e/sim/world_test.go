@@ -44,6 +44,7 @@ type world struct {
 	backup         *backup
 	round          round
 	lockOutEndsAt  time.Time // Until when a revocation may remove the containers of absent agents.
+	restoredAt     time.Time // When the restored server last started from a backup.
 	hasEverLostAll bool      // All servers have lost their data in one round.
 	hasStopped     bool      // A violation has ended this seed, or it is being shut down.
 }
