@@ -213,8 +213,9 @@ func newDecisionLoop(
 			Guard:     base.opts.Guard,
 			GuardHold: base.opts.GuardHold,
 			// Every reachable endpoint answers within two probe intervals, plus a margin.
-			ProbeRound:    max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
-			PriorStates:   base.priorStates,
+			ProbeRound:  max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
+			PriorStates: base.priorStates,
+			// Only the first start after a restore reads the backup's states, even if the restore is still unconfirmed later.
 			IsRestored:    stores.registrations.IsRestored(),
 			Near:          base.zoneScope,
 			Policy:        base.opts.LBPolicy,

@@ -56,7 +56,7 @@ type app struct {
 	stopRegistering context.CancelFunc
 	nextServer      int       // The server that it tries first.
 	registeredAt    time.Time // When a server first acknowledged a registration request.
-	// delayedRequestAt is when it last gave up a registration request during a partition, which may still deliver it.
+	// delayedRequestAt is when a registration request last failed during a partition. The request may still arrive.
 	delayedRequestAt time.Time
 	servedAt         time.Time // When an Envoy first added it.
 	// write is the latest acknowledged registration or deregistration.

@@ -207,8 +207,8 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	}
 	// "The containers of a machine that was unreachable therefore stay out of service until its agent has confirmed them"
 	// (docs/reference/agent-replace-and-stop.md). Without its agent, the server cannot tell the partition from a reboot.
-	stopsAgent := func(f *fault) bool { return f.kind == "agent-restart" }
-	if a.kind == inContainer && isCutOff && slices.ContainsFunc(w.faultsOf(a.machine), stopsAgent) {
+	agentWasDown := slices.ContainsFunc(w.faultsOf(a.machine), func(f *fault) bool { return f.kind == "agent-restart" })
+	if a.kind == inContainer && isCutOff && agentWasDown {
 		return
 	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/reference/security-model.md).

@@ -77,8 +77,8 @@ func (w *world) keepRegistered(a *app) {
 				w.recordRegistration(a, r.server, answer.Warning != "")
 			}
 		}
-		isPartition := func(f *fault) bool { return f.kind == "partition" && f.isActive() }
-		if err != nil && slices.ContainsFunc(w.round.faults, isPartition) {
+		isActivePartition := func(f *fault) bool { return f.kind == "partition" && f.isActive() }
+		if err != nil && slices.ContainsFunc(w.round.faults, isActivePartition) {
 			a.delayedRequestAt = time.Now()
 		}
 		delay = max(time.Duration(answer.Again)*time.Second, retryDelay)
