@@ -14,6 +14,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -58,6 +59,7 @@ func FuzzRoute(f *testing.F) {
 	for _, line := range claims(f) {
 		f.Add(line, "shop shop.example.org/api signs.example")
 	}
+	f.Add("cart shop.example.org/api", "shop shop.example.org/api") // The two services conflict.
 	f.Fuzz(func(t *testing.T, one, other string) {
 		var members []*fleet.Member
 		for i, claims := range []string{one, other} {
@@ -84,17 +86,24 @@ func FuzzRoute(f *testing.F) {
 				t.Errorf("domain %q is not in lower case, stands for several, or is there twice", d)
 			}
 		}
-		claimed := len(snap.Routes.Rules) + len(snap.Routes.Conflicts)
 		if n := len(slices.Compact(prefixes)); n != len(snap.Routes.Rules) {
 			t.Errorf("Envoy has %d routes of %d", n, len(snap.Routes.Rules))
 		}
 		for _, m := range members {
-			claimed -= len(m.Routes)
-		}
-		if claimed < 0 {
-			t.Errorf("%d claims are neither followed nor a conflict", -claimed)
+			for _, claimed := range m.Routes {
+				if !isDecided(snap.Routes, m.Service, claimed) {
+					t.Errorf("the claim of %q to %s is neither followed nor a conflict", m.Service, claimed)
+				}
+			}
 		}
 	})
+}
+
+// isDecided reports whether the table sends a route to the service that claims it, or lists that claim as a conflict.
+func isDecided(table *route.Table, service string, claimed fleet.Route) bool {
+	follows := func(r route.Rule) bool { return r.Route == claimed && r.LeadsTo(service) }
+	rejects := func(c route.Conflict) bool { return c.Route == claimed && c.Service == service }
+	return slices.ContainsFunc(table.Rules, follows) || slices.ContainsFunc(table.Conflicts, rejects)
 }
 
 func TestHardClaimsAreFollowed(t *testing.T) {
