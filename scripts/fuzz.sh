@@ -30,14 +30,31 @@ failed_spuriously() { # target dir
 	grep -q '^    context deadline exceeded$' "$output" && ! grep -q 'Failing input written' "$output"
 }
 
+# Prints a failed target's output and the input that it saved. A CI run discards its checkout, so the log is the only
+# place where that input survives.
+report_failure() { # target dir
+	local output=$work/$1.$(basename "$2") input
+	echo "fuzz: $1 in $2 FAILED"
+	tail -n 40 "$output"
+	input=$(sed -n 's/^ *Failing input written to //p' "$output")
+	[ -z "$input" ] || cat "$2/$input"
+}
+
 try() { # target dir
 	echo "fuzz: $1 in $2"
-	run "$@" || { failed_spuriously "$@" && run "$@"; } || failed_spuriously "$@"
+	run "$@" || { failed_spuriously "$@" && run "$@"; } || failed_spuriously "$@" || {
+		report_failure "$@" >"$work/failure.$$"
+		return 1
+	}
 }
-export -f build run failed_spuriously try
+export -f build run failed_spuriously report_failure try
 
 dirs=$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u)
 xargs -P "$parallel_targets" -n 1 bash -c 'build "$@"' build <<<"$dirs"
 for dir in $dirs; do
 	sed -n "s|^func \(Fuzz[A-Za-z0-9_]*\)(.*|\1 $dir|p" "$dir"/*_test.go
-done | xargs -P "$parallel_targets" -L 1 bash -o pipefail -c 'try "$@"' try
+done | xargs -P "$parallel_targets" -L 1 bash -o pipefail -c 'try "$@"' try || {
+	# The failures come last, because the output of the other targets would bury them.
+	cat "$work"/failure.*
+	exit 1
+}
