@@ -35,7 +35,7 @@ failed_spuriously() { # target dir
 report_failure() { # target dir
 	local output=$work/$1.$(basename "$2") input
 	echo "fuzz: $1 in $2 FAILED"
-	tail -n 40 "$output"
+	grep -v '^fuzz: elapsed' "$output"
 	input=$(sed -n 's/^ *Failing input written to //p' "$output")
 	[ -z "$input" ] || cat "$2/$input"
 }
