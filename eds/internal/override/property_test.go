@@ -268,9 +268,14 @@ func TestStampsOnlyGoUpAndReadAsTheyAreWritten(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	good, err := Encode([]Override{list("a", Merge, "10.0.0.1:80"), {Key: someKeys[1], State: Drain, Stamp: replica.Stamp{Wall: 1, Server: uuid.UUID{1}}, Until: epoch}})
+	manual := list("a", Merge, "10.0.0.1:80")
+	manual.Stamp = replica.Stamp{Wall: 1, Server: uuid.UUID{1}}
+	good, err := Encode([]Override{manual, {Key: someKeys[1], State: Drain, Stamp: manual.Stamp, Since: epoch, Until: epoch.Add(time.Hour)}})
 	if err != nil {
 		f.Fatal(err)
+	}
+	if _, err := Decode(good); err != nil {
+		f.Fatalf("the first seed must be valid, or it reaches no assertion: %v", err)
 	}
 	f.Add(good)
 	f.Add([]byte(`[{"Service":"a","Host":"10.0.0.1:80","Stamp":"000000000001-00000000-01000000000000000000000000000000","State":"drain","Since":"2026-01-02T03:04:05Z"}]`))
