@@ -91,19 +91,20 @@ func FuzzRoute(f *testing.F) {
 		}
 		for _, m := range members {
 			for _, claimed := range m.Routes {
-				if !isDecided(snap.Routes, m.Service, claimed) {
-					t.Errorf("the claim of %q to %s is neither followed nor a conflict", m.Service, claimed)
+				if !hasRuleOrConflict(snap.Routes, m.Service, claimed) {
+					t.Errorf("the claim of %q to %s has neither a rule nor a conflict", m.Service, claimed)
 				}
 			}
 		}
 	})
 }
 
-// isDecided reports whether the table sends a route to the service that claims it, or lists that claim as a conflict.
-func isDecided(table *route.Table, service string, claimed fleet.Route) bool {
-	follows := func(r route.Rule) bool { return r.Route == claimed && r.LeadsTo(service) }
-	rejects := func(c route.Conflict) bool { return c.Route == claimed && c.Service == service }
-	return slices.ContainsFunc(table.Rules, follows) || slices.ContainsFunc(table.Conflicts, rejects)
+// hasRuleOrConflict reports whether the table sends a route to the service that claims it, or lists that claim as a
+// conflict.
+func hasRuleOrConflict(table *route.Table, service string, claimed fleet.Route) bool {
+	isRule := func(r route.Rule) bool { return r.Route == claimed && r.LeadsTo(service) }
+	isConflict := func(c route.Conflict) bool { return c.Route == claimed && c.Service == service }
+	return slices.ContainsFunc(table.Rules, isRule) || slices.ContainsFunc(table.Conflicts, isConflict)
 }
 
 func TestHardClaimsAreFollowed(t *testing.T) {
