@@ -19,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
 // post polls as from one address and returns the answer.
@@ -315,6 +316,7 @@ func fuzzPoll(f *testing.F, typeURL string) {
 		`{"node":{"id":"e"},"resource_names":["mine"]}`, `{"resource_names":["mine","other"],"version_info":"x"}`, `{}`, `[]`, "\xff",
 		`{"node":{"metadata":{"a":{"b":[1,null]}}},"resource_names":["mine"],"error_detail":{"message":"no"}}`,
 		`{"node":{"metadata":{"a":[{}]}},"resource_names":["<\u0000>"]}`, `[`, ``, `null`, `{"x":` + strings.Repeat("[", 100),
+		"\ufeff" + pollBody("", "web"),
 	} {
 		f.Add([]byte(seed))
 	}
@@ -334,7 +336,7 @@ func fuzzPoll(f *testing.F, typeURL string) {
 		if !json.Valid(w.Body.Bytes()) && w.Code != http.StatusNotModified {
 			t.Errorf("%d and not JSON: %s", w.Code, w.Body)
 		}
-		if req, err = decodePoll(body, typeURL); err != nil {
+		if req, err = decodePoll(textfile.Normalize(body), typeURL); err != nil {
 			if w.Code == http.StatusOK {
 				t.Errorf("refused with %v, answered 200", err)
 			}

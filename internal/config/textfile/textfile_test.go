@@ -88,13 +88,17 @@ func TestASecretIsOneLine(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	for _, s := range []string{"a\r\nb", bom + "a", textfiletest.UTF16(bom+"ä", binary.LittleEndian), textfiletest.UTF16("a\xff", binary.BigEndian), "a\x00"} {
+	for _, s := range []string{"a\r\nb", bom + "a", textfiletest.UTF16(bom+"ä", binary.LittleEndian), textfiletest.UTF16("a\xff", binary.BigEndian), "a\x00", "\n" + bom + bom + "a"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {
 		text, err := Decode(file)
-		if again, twice := Decode(text); err == nil && len(text) > 0 && !strings.HasPrefix(string(text), bom) && (twice != nil || string(again) != string(text)) {
-			t.Errorf("%q is read as %q, and that as %q, %v", file, text, again, twice)
+		// Each pass removes one byte order mark from the start of a line, so a second pass would remove a repeated one.
+		if err != nil || strings.Contains("\n"+string(text), "\n"+bom) {
+			return
+		}
+		if again, err := Decode(text); err != nil || string(again) != string(text) {
+			t.Errorf("%q is read as %q, and that as %q, %v", file, text, again, err)
 		}
 	})
 }
