@@ -18,22 +18,26 @@ build() { # dir
 	CGO_ENABLED=0 go test -c -vet=off -trimpath -tags grpcnotrace -ldflags=-w $guided -o "$work/$(basename "$1").test" "./$1"
 }
 
+output_file() { echo "$work/$1.$(basename "$2")"; } # target dir
+
 run() { # target dir
 	(cd "$2" && "$work/$(basename "$2").test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "$time" -test.fuzzminimizetime 10x \
-		-test.parallel "$workers" -test.fuzzcachedir "$corpus/$2" </dev/null 2>&1) | tee "$work/$1.$(basename "$2")" | sed -u "s/^/$1: /"
+		-test.parallel "$workers" -test.fuzzcachedir "$corpus/$2" </dev/null 2>&1) | tee "$(output_file "$@")" | sed -u "s/^/$1: /"
 }
 
 # Before version 1.27, Go sometimes reports the end of the fuzzing time as a failure, especially on a busy machine
 # (go.dev/issue/75804). The fuzzer has found nothing in that case, so the target runs once more.
 failed_spuriously() { # target dir
-	local output=$work/$1.$(basename "$2")
+	local output
+	output=$(output_file "$@")
 	grep -q '^    context deadline exceeded$' "$output" && ! grep -q 'Failing input written' "$output"
 }
 
 # Prints a failed target's output and the input that it saved. A CI run discards its checkout, so the log is the only
 # place where that input survives.
 report_failure() { # target dir
-	local output=$work/$1.$(basename "$2") input
+	local output input
+	output=$(output_file "$@")
 	echo "fuzz: $1 in $2 FAILED"
 	grep -v '^fuzz: elapsed' "$output"
 	input=$(sed -n 's/^ *Failing input written to //p' "$output")
@@ -47,7 +51,7 @@ try() { # target dir
 		return 1
 	}
 }
-export -f build run failed_spuriously report_failure try
+export -f build output_file run failed_spuriously report_failure try
 
 dirs=$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u)
 xargs -P "$parallel_targets" -n 1 bash -c 'build "$@"' build <<<"$dirs"
