@@ -27,9 +27,6 @@ func newHarnessInNetwork(t *testing.T, hosts int) (*harness.Fleet, *netns.Net) {
 	h.Admin = localfleet.NewAdminVia(h.Addresses.Admin, network.Dialer(0))
 	h.Binary = filepath.Join(h.Dir, "rollcall-on-host-0")
 	script := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s '%s' \"$@\"\n", network.Namespace(0), harness.Binary)
-	// A process that another test forks in the meantime would inherit the open file, and executing it would fail.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
 	must.NoError(t, harness.WriteScript(h.Binary, []byte(script)))
 	return h, network
 }
