@@ -273,7 +273,7 @@ func newRouter(opts Options) *mux.Router {
 	get("/", console.Page)
 	r.PathPrefix(console.Prefix).Handler(console.Files(r.NotFoundHandler)).Methods(http.MethodGet, http.MethodHead)
 	get("/api", console.APIPage)
-	r.PathPrefix(console.APIPrefix).Handler(console.APIFiles()).Methods(http.MethodGet, http.MethodHead)
+	r.PathPrefix(console.APIPrefix).Handler(console.APIFiles(r.NotFoundHandler)).Methods(http.MethodGet, http.MethodHead)
 	get("/openapi.yaml", openAPIDocument)
 	return r
 }

@@ -179,8 +179,8 @@ func TestWrongMethodAnswersWithTheAllowedOnes(t *testing.T) {
 
 func TestUnknownPathsAreNotFound(t *testing.T) {
 	r := newRig(t)
-	for _, path := range []string{"/nothing", "/edsservices", "/members/", "/console/", "/v1/registration", "//", "/../members"} {
-		r.wantProblem(t, r.do("GET", path, ""), 404, "no such path")
+	for _, path := range []string{"/nothing", "/edsservices", "/members/", "/console/", "/console/missing.js", "/api/missing.js", "/v1/registration", "//", "/../members"} {
+		r.wantProblem(t, r.do("GET", path, ""), 404, "no such path "+path+":")
 	}
 }
 

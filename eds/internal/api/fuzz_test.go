@@ -37,6 +37,7 @@ func FuzzRequests(f *testing.F) {
 		{"DELETE", "/guards/myservice", "", ""},
 		{"GET", "/api/missing.js", "", ""},
 		{"POST", "/api/start.js", "", ""},
+		{"GET", `/%63onsole/x"`, "", ""},
 	} {
 		f.Add(seed.method, seed.path, seed.contentType, seed.body)
 	}
@@ -50,11 +51,10 @@ func FuzzRequests(f *testing.F) {
 		r.RemoteAddr = "127.0.0.1:4000"
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		isMissingSwaggerFile := w.Code == http.StatusNotFound && strings.HasPrefix(r.URL.Path, "/api/")
 		switch {
 		case w.Code >= 500 && w.Code != http.StatusServiceUnavailable && w.Code != http.StatusInsufficientStorage:
 			t.Errorf("%s %q: status %d: %s", method, path, w.Code, w.Body)
-		case w.Code >= 400 && r.Method != http.MethodHead && !isMissingSwaggerFile && !strings.Contains(path, "/console/") && !strings.Contains(path, "discovery") && !json.Valid(w.Body.Bytes()):
+		case w.Code >= 400 && r.Method != http.MethodHead && !strings.Contains(path, "discovery") && !json.Valid(w.Body.Bytes()):
 			t.Errorf("%s %q: status %d and no problem document: %q", method, path, w.Code, w.Body)
 		}
 	})

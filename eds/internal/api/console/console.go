@@ -7,6 +7,7 @@ import (
 	"embed"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/swaggest/swgui/v5/static"
@@ -77,17 +78,12 @@ var (
 // Files returns the handler for the paths under Prefix. Each file has an ETag, and is compressed if the client accepts
 // that. Unknown paths go to notFound.
 func Files(notFound http.Handler) http.Handler {
-	return http.StripPrefix("/console", withRevalidation(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		files := *siteFiles() // A shallow copy, so that OnNotFound can be set without affecting other handlers.
-		files.OnNotFound = notFound.ServeHTTP
-		files.ServeHTTP(w, r)
-	})))
+	return withRevalidation(filesBelow("/console", siteFiles, notFound))
 }
 
-// APIFiles returns the handler for the paths under APIPrefix.
-func APIFiles() http.Handler {
-	files := http.StripPrefix(APIPrefix,
-		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { swaggerFiles().ServeHTTP(w, r) }))
+// APIFiles returns the handler for the paths under APIPrefix. Unknown paths go to notFound.
+func APIFiles(notFound http.Handler) http.Handler {
+	files := filesBelow("/api", swaggerFiles, notFound)
 	return withRevalidation(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case APIPrefix:
@@ -98,4 +94,16 @@ func APIFiles() http.Handler {
 			files.ServeHTTP(w, r)
 		}
 	}))
+}
+
+// filesBelow serves the files of a server below a path. A request for a missing file goes to notFound with its whole
+// path, because the error message quotes it.
+func filesBelow(path string, server func() *statigz.Server, notFound http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		files := *server() // A shallow copy, so that OnNotFound can be set without affecting other requests.
+		files.OnNotFound = func(w http.ResponseWriter, _ *http.Request) { notFound.ServeHTTP(w, r) }
+		stripped := r.Clone(r.Context())
+		stripped.URL.Path = strings.TrimPrefix(r.URL.Path, path)
+		files.ServeHTTP(w, stripped)
+	})
 }

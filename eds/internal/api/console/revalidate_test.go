@@ -19,7 +19,7 @@ func ask(h http.Handler, method, path string, header ...string) *httptest.Respon
 func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
 	for path, h := range map[string]http.Handler{
 		"/console/app.js":     Files(http.NotFoundHandler()),
-		"/api/swagger-ui.css": APIFiles(),
+		"/api/swagger-ui.css": APIFiles(http.NotFoundHandler()),
 		"/console/icon.svg":   Files(http.NotFoundHandler()),
 	} {
 		for _, accepts := range []string{"gzip", ""} {
@@ -44,7 +44,7 @@ func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
 }
 
 func TestFolderOfSwaggerUILeadsToItsPage(t *testing.T) {
-	if got := ask(APIFiles(), "GET", APIPrefix); got.Code != http.StatusFound || got.Header().Get("Location") != "/api" {
+	if got := ask(APIFiles(http.NotFoundHandler()), "GET", APIPrefix); got.Code != http.StatusFound || got.Header().Get("Location") != "/api" {
 		t.Errorf("status %d, Location %s", got.Code, got.Header().Get("Location"))
 	}
 }
