@@ -39,8 +39,11 @@ func Normalize(file []byte) []byte {
 	if isUTF16 {
 		s = fromUTF16(file, bigEndian)
 	}
-	s = strings.ReplaceAll(newlineReplacer.Replace(s), "\n"+bom, "\n")
-	return []byte(strings.TrimPrefix(s, bom))
+	text := make([]byte, 0, len(s))
+	for line := range strings.Lines(newlineReplacer.Replace(s)) {
+		text = append(text, strings.TrimLeft(line, bom)...)
+	}
+	return text
 }
 
 // Decode is like Normalize, but returns an error unless the whole file is valid text.

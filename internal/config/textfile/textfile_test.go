@@ -23,6 +23,7 @@ func TestTextIsTheSameHoweverItIsSaved(t *testing.T) {
 		"UTF-16 without a mark":      textfiletest.UTF16(windows, binary.LittleEndian),
 		"big-endian without a mark":  textfiletest.UTF16(clean, binary.BigEndian),
 		"two files with marks":       bom + "# Größe 😀\r\n" + bom + "shop: [a]\n\n  web: [b]\r\n",
+		"empty files with marks":     bom + bom + "# Größe 😀\n" + bom + bom + "shop: [a]\n\n  web: [b]\n" + bom + bom,
 	} {
 		if got, err := Decode([]byte(file)); err != nil || string(got) != clean {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -93,8 +94,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {
 		text, err := Decode(file)
-		// Each pass removes one byte order mark from the start of a line, so a second pass would remove a repeated one.
-		if err != nil || strings.Contains("\n"+string(text), "\n"+bom) {
+		if err != nil {
 			return
 		}
 		if again, err := Decode(text); err != nil || string(again) != string(text) {
