@@ -192,7 +192,8 @@ func TestARegisteredProgramIsCheckedAsItsOperatorSays(t *testing.T) {
 
 // connectionsTo counts the open connections to a port of this machine.
 func connectionsTo(port int) (n int, err error) {
-	b, err := os.ReadFile("/proc/net/tcp")
+	// /proc/net describes the main thread, which netns.Net.Within may have left in another test's network namespace.
+	b, err := os.ReadFile("/proc/thread-self/net/tcp")
 	const established = "01"
 	for line := range strings.Lines(string(b)) {
 		if f := strings.Fields(line); len(f) > 3 && strings.HasSuffix(f[2], fmt.Sprintf(":%04X", port)) && f[3] == established {
