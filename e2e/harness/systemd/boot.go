@@ -34,7 +34,9 @@ func Boot(t *testing.T, options systemdhost.Options) *systemdhost.Machine {
 			m.Kill()
 			return
 		}
-		journal, err := m.Run(context.Background(), "journalctl", "--no-pager", "-n", "100")
+		ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout) // The test's own context has ended.
+		defer cancel()
+		journal, err := m.Run(ctx, "journalctl", "--no-pager", "-n", "100")
 		t.Logf("the machine's journal (error: %v):\n%s\nits console:\n%s", err, journal, m.Kill())
 	})
 	return m
