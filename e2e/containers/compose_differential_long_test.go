@@ -228,7 +228,7 @@ case "$*" in *--dry-run*) exit 1;; esac
 %[1]s network disconnect shop_default shop-shop-2
 exit 1
 `, f.Sh("command -v docker"))
-	must.NoError(t, os.WriteFile(filepath.Join(f.Home, p.name, "docker"), []byte(wrapper), 0o700))
+	must.NoError(t, harness.WriteScript(filepath.Join(f.Home, p.name, "docker"), []byte(wrapper)))
 	output := p.exits(1, "PATH=$PWD:$PATH TAG=2 rollcall replace shop --compose --settle 0s")
 	harness.AssertContains(t, output, "restarted shop-shop-1", "restarted shop-shop-2")
 	f.awaitImages("1 1 1", 0)

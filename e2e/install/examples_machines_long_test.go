@@ -112,7 +112,7 @@ func TestLongExampleForAnsibleFoundsOnlyOneFleet(t *testing.T) {
 	prereq.Program(t, "ansible-playbook", "ansible-core")
 	e, dir := bootExampleMachines(t), t.TempDir()
 	write := func(name, content string) {
-		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700))
+		must.NoError(t, harness.WriteScript(filepath.Join(dir, name), []byte(content)))
 	}
 	connect := func(host string) { write(e.Addr(host)+".pid", fmt.Sprint(e.machines[host].PID())) }
 	must.NoError(t, os.CopyFS(dir, os.DirFS("examples/ansible")))

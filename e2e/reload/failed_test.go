@@ -2,7 +2,6 @@ package reload
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -30,7 +29,7 @@ func TestFailedReloadIsNoCrashForServersOfEitherRelease(t *testing.T) {
 	}
 
 	crashing := filepath.Join(dir, "envoy")
-	must.NoError(t, os.WriteFile(crashing, []byte("#!/bin/sh\nexit 1\n"), 0o700))
+	must.NoError(t, harness.WriteScript(crashing, []byte("#!/bin/sh\nexit 1\n")))
 	r.configure(settings + "envoy: " + crashing)
 	r.reload(1)
 	harness.AwaitLog(t, r.supervisor, "envoy exited unexpectedly")

@@ -272,7 +272,7 @@ func TestWrapperScriptWithItsOwnDrainTimeServesButCannotReload(t *testing.T) {
 	harness.Parallel(t)
 	r := newReloadable(t)
 	wrapper := filepath.Join(t.TempDir(), "envoy")
-	must.NoError(t, os.WriteFile(wrapper, fmt.Appendf(nil, "#!/bin/sh\nexec '%s' \"$@\" --drain-time-s 30\n", harness.EnvoyPath), 0o700))
+	must.NoError(t, harness.WriteScript(wrapper, fmt.Appendf(nil, "#!/bin/sh\nexec '%s' \"$@\" --drain-time-s 30\n", harness.EnvoyPath)))
 	r.startEchoing("envoy: " + wrapper)
 	harness.AwaitLog(t, r.supervisor, "this Envoy cannot be reloaded")
 	ws := r.OpenWebSocket(r.Service)

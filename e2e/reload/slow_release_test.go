@@ -38,7 +38,7 @@ exec '%s' "$@"
 
 func newSlowEnvoy(t *testing.T) slowEnvoy {
 	path := filepath.Join(t.TempDir(), "envoy")
-	must.NoError(t, os.WriteFile(path, fmt.Appendf(nil, slowEnvoyScript, harness.EnvoyPath), 0o700))
+	must.NoError(t, harness.WriteScript(path, fmt.Appendf(nil, slowEnvoyScript, harness.EnvoyPath)))
 	return slowEnvoy{t, path}
 }
 
