@@ -43,3 +43,9 @@ func (q etagQuoter) WriteHeader(status int) {
 	q.quote()
 	q.ResponseWriter.WriteHeader(status)
 }
+
+// Write implements http.ResponseWriter. The first call sends the header, unless WriteHeader has done so.
+func (q etagQuoter) Write(body []byte) (int, error) {
+	q.quote()
+	return q.ResponseWriter.Write(body)
+}

@@ -24,7 +24,7 @@ func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
 	} {
 		for _, accepts := range []string{"gzip", ""} {
 			first := ask(h, "GET", path, "Accept-Encoding", accepts)
-			tag := first.Header().Get("ETag")
+			tag := first.Result().Header.Get("ETag") // Unlike Header, this omits changes made after the body has begun.
 			if first.Code != 200 || len(tag) < 4 || tag[0] != '"' || tag[len(tag)-1] != '"' || tag[1] == '"' {
 				t.Errorf("%s: status %d, ETag %s", path, first.Code, tag)
 			}
