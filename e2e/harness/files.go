@@ -21,8 +21,7 @@ func ReadFile(t *testing.T, path string) []byte {
 // WriteScript creates an executable file that can be run at once. No process is started while the file is open, because
 // the child would inherit the descriptor until its exec, and running the script meanwhile fails with ETXTBSY.
 //
-// The caller must not hold syscall.ForkLock: a second read lock deadlocks if another goroutine starts a process between
-// the two.
+// The caller must not hold syscall.ForkLock, because recursive read locking can deadlock.
 func WriteScript(path string, content []byte) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

@@ -34,7 +34,8 @@ func Boot(t *testing.T, options systemdhost.Options) *systemdhost.Machine {
 			m.Kill()
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout) // The test's own context has ended.
+		// t.Context is cancelled before cleanup functions run, so it cannot be used here.
+		ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 		defer cancel()
 		journal, err := m.Run(ctx, "journalctl", "--no-pager", "-n", "100")
 		t.Logf("the machine's journal (error: %v):\n%s\nits console:\n%s", err, journal, m.Kill())

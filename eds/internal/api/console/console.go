@@ -96,8 +96,8 @@ func APIFiles(notFound http.Handler) http.Handler {
 	}))
 }
 
-// filesBelow serves the files of a server below a path. A request for a missing file goes to notFound with its whole
-// path, because the error message quotes it.
+// filesBelow mounts a file server at a URL path. It does not use http.StripPrefix, because notFound must get the original
+// request to quote the full path in its error message.
 func filesBelow(path string, server func() *statigz.Server, notFound http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		files := *server() // A shallow copy, so that OnNotFound can be set without affecting other requests.

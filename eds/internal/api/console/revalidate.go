@@ -44,7 +44,7 @@ func (q etagQuoter) WriteHeader(status int) {
 	q.ResponseWriter.WriteHeader(status)
 }
 
-// Write implements http.ResponseWriter. The first call sends the header, unless WriteHeader has done so.
+// Write implements http.ResponseWriter. It quotes the ETag too, because a handler need not call WriteHeader first.
 func (q etagQuoter) Write(body []byte) (int, error) {
 	q.quote()
 	return q.ResponseWriter.Write(body)

@@ -24,7 +24,7 @@ func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
 	} {
 		for _, accepts := range []string{"gzip", ""} {
 			first := ask(h, "GET", path, "Accept-Encoding", accepts)
-			tag := first.Result().Header.Get("ETag") // Unlike Header, this omits changes made after the body has begun.
+			tag := first.Result().Header.Get("ETag") // Result has the headers as they were sent to the client.
 			if first.Code != 200 || len(tag) < 4 || tag[0] != '"' || tag[len(tag)-1] != '"' || tag[1] == '"' {
 				t.Errorf("%s: status %d, ETag %s", path, first.Code, tag)
 			}
