@@ -19,9 +19,9 @@ const (
 	// maxFrameBody is the maximum payload of a frame, in bytes.
 	maxFrameBody = 1 << 10
 
-	// linkWriteTimeout can be short, because the kernel buffers many frames. A write blocks only if the peer has
-	// stopped reading.
-	linkWriteTimeout = 100 * time.Millisecond
+	// writeTimeout limits a write to a peer that has stopped reading. It must be long, because a write also fails if
+	// the deadline passes while the writer is waiting for the CPU.
+	writeTimeout = 10 * time.Second
 
 	lengthSize     = 2  // The length prefix of each frame.
 	gcmOverhead    = 16 // The AES-GCM authentication tag.
@@ -81,11 +81,15 @@ func (c *Conn) Write(body []byte) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	b := c.seal(make([]byte, 0, lengthSize+len(body)+gcmOverhead), body)
-	if err := c.conn.SetWriteDeadline(time.Now().Add(linkWriteTimeout)); err != nil {
+	return c.send(c.seal(make([]byte, 0, lengthSize+len(body)+gcmOverhead), body))
+}
+
+// send writes sealed frames. The caller must hold mu.
+func (c *Conn) send(frames []byte) error {
+	if err := c.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
-	_, err := c.conn.Write(b)
+	_, err := c.conn.Write(frames)
 	return err
 }
 

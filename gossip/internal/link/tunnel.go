@@ -14,12 +14,7 @@ import (
 // that begins with TunnelPreamble instead of Preamble.
 const TunnelPreamble = "ROLLCALL\x02"
 
-const (
-	// tunnelWriteTimeout is longer than linkWriteTimeout, because a tunnel's reader may be slow.
-	tunnelWriteTimeout = 10 * time.Second
-
-	maxFramesPerWrite = 32
-)
+const maxFramesPerWrite = 32
 
 // Tunnel adapts a Conn to net.Conn, so that it carries a byte stream instead of frames. Writes have a fixed timeout and
 // ignore deadlines.
@@ -76,10 +71,7 @@ func (t *Tunnel) Write(b []byte) (written int, err error) {
 			frames = c.seal(frames, rest[:n])
 			rest = rest[n:]
 		}
-		if err := c.conn.SetWriteDeadline(time.Now().Add(tunnelWriteTimeout)); err != nil {
-			return written, err
-		}
-		if _, err := c.conn.Write(frames); err != nil {
+		if err := c.send(frames); err != nil {
 			return written, err
 		}
 		written += len(part)
