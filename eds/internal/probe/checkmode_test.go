@@ -112,7 +112,7 @@ func TestRulesOfStreams(t *testing.T) {
 type stuckStream struct{ *memStream }
 
 func (s stuckStream) Ask() error {
-	time.Sleep(writeTimeout)
+	time.Sleep(10 * time.Second) // The write timeout of a link.
 	return context.DeadlineExceeded
 }
 

@@ -2,7 +2,10 @@ package probe
 
 import (
 	"context"
+	"net"
+	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -169,4 +172,45 @@ func TestTimerThatIsLateCountsForNothing(t *testing.T) {
 			t.Errorf("%d time-outs, want 1", w.detector.timeouts)
 		}
 	})
+}
+
+// pausedWriter fails its writes while paused is set, as a connection does whose deadline passed during a pause.
+type pausedWriter struct {
+	net.Conn
+	paused *atomic.Bool
+}
+
+func (c pausedWriter) Write(b []byte) (int, error) {
+	if c.paused.Load() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return c.Conn.Write(b)
+}
+
+func TestRequestThatMissedItsWriteDeadlineIsNoFailedCheck(t *testing.T) {
+	for name, isThirdParty := range map[string]bool{"keep-alive": false, "one connection per check": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+				var paused atomic.Bool
+				s.p.opts.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+					conn, err := s.net.dial(ctx, network, addr)
+					if err != nil {
+						return nil, err
+					}
+					return pausedWriter{conn, &paused}, nil
+				}
+				s.targets[0].ThirdParty = isThirdParty
+				s.watch(s.targets...)
+				s.pass(10 * time.Second)
+				paused.Store(true)
+				s.pass(10 * time.Second)
+				s.want(0, Good)
+
+				paused.Store(false)
+				s.do(0, "status/500")
+				s.pass(10 * time.Second)
+				s.want(0, Failing)
+			})
+		})
+	}
 }

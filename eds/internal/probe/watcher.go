@@ -1,7 +1,9 @@
 package probe
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -259,7 +261,12 @@ func (w *watcher) sendCheck(pc *probeConn) {
 // sendRequest sends an HTTP request on pc.
 func (w *watcher) sendRequest(pc *probeConn, request []byte, isHeartbeat bool) {
 	pc.isHeartbeat = isHeartbeat
-	if err := pc.writeRequest(request); err != nil {
+	switch err := pc.writeRequest(request); {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		// Writes do not block, so this process was paused after it set the deadline. The endpoint is not at fault.
+		w.dropConn(pc)
+		w.endWait()
+	case err != nil:
 		w.replaceConn(pc)
 	}
 }
