@@ -156,8 +156,7 @@ func TestStandingsOfTwoServicesAreIndependent(t *testing.T) {
 	})
 }
 
-// The assignment stays the same when another process takes the address; what clients have
-// acknowledged applies to it, too.
+// An endpoint's metadata holds the ID of its process, so clients get a push when another process takes the address.
 func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
@@ -167,31 +166,12 @@ func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
 		again := service("web", hostA)
 		again.Endpoints[0].ID = uuid.MustParse("00000000-0000-4000-8000-000000000002")
 		s.Update(settled(again, service("api", hostB))) // another service moves the count of pushes
-		if r, came := soon(c); came {
-			c.ack(r)
-		}
+		c.ack(next(t, c, "2", "web: "+hostA))
 		s.stands(t, hostA, "in 1/1")
 		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
 			t.Errorf("it is of %q", id)
 		}
 	})
-}
-
-// soon receives a reply if there is one within moments; the stream is of no use
-// afterwards if there was none.
-func soon(c subscriber) (reply, bool) {
-	got := make(chan reply, 1)
-	go func() {
-		if r, err := c.recv(); err == nil {
-			got <- r
-		}
-	}()
-	select {
-	case r := <-got:
-		return r, true
-	case <-time.After(200 * time.Millisecond):
-		return reply{}, false
-	}
 }
 
 func TestStandingsWithClientsThatConnectAndLeave(t *testing.T) {
