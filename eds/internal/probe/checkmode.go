@@ -254,8 +254,7 @@ func (l *loop) dialStream(ctx context.Context, w *watcher, pc *probeConn) {
 // onNoStream handles a member that does not accept streams. Its endpoint's health is left to what the member announces,
 // and the stream is retried with exponential backoff.
 func (w *watcher) onNoStream(pc *probeConn) {
-	w.dropConn(pc)
-	w.endWait()
+	w.abandonProbe(pc)
 	w.streamBackoff = backoff.Next(w.streamBackoff, w.interval(), maxStreamBackoff)
 	w.nextTick = time.Now().Add(w.streamBackoff)
 }

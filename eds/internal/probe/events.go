@@ -47,8 +47,7 @@ func (w *watcher) handle(e event) {
 	case eventUnreachable:
 		w.dropConn(e.source) // This counts as a timeout once the deadline passes.
 	case eventLocalError:
-		w.dropConn(e.source)
-		w.endWait() // No probe was sent.
+		w.abandonProbe(e.source)
 	case eventRefusalWitness, eventPingResult:
 		w.onWitnessResult(e)
 	case eventHostResult:

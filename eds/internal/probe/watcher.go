@@ -263,9 +263,8 @@ func (w *watcher) sendRequest(pc *probeConn, request []byte, isHeartbeat bool) {
 	pc.isHeartbeat = isHeartbeat
 	switch err := pc.writeRequest(request); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		// Writes do not block, so this process was paused after it set the deadline. The endpoint is not at fault.
-		w.dropConn(pc)
-		w.endWait()
+		// A request fits into the send buffer, so a timeout means that this process was paused before it could write.
+		w.abandonProbe(pc)
 	case err != nil:
 		w.replaceConn(pc)
 	}
@@ -286,6 +285,12 @@ func (w *watcher) openConn() {
 		w.dropConn(w.conns[0])
 	}
 	w.conns = append(w.conns, w.loop.dial(w, mode))
+}
+
+// abandonProbe closes a connection on which no probe could be sent. It counts as neither a failure nor a timeout.
+func (w *watcher) abandonProbe(pc *probeConn) {
+	w.dropConn(pc)
+	w.endWait()
 }
 
 // dropConn closes a connection. Its later events are ignored.
