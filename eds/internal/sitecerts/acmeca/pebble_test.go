@@ -219,6 +219,24 @@ func TestOrderSurvivesAnErrorAtAnyStep(t *testing.T) {
 	})
 }
 
+func TestOrderSurvivesRejectedNoncesAtAnyStep(t *testing.T) {
+	pebble := startPebble(t)
+	rejectNonce := func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"type": "urn:ietf:params:acme:error:badNonce", "detail": "injected"}`)
+	}
+	faults := map[string]fault{}
+	for _, path := range []string{accountPath, newOrderPath, authorizationPath, challengePath, finalizePath, orderPath, certificatePath} {
+		faults[path] = fault{path: path, times: 3, answer: rejectNonce}
+	}
+	forEachFault(t, faults, func(t *testing.T, f fault) {
+		if got := orderThrough(t.Context(), t, pebble, f); got.err != nil {
+			t.Error(got.err)
+		}
+	})
+}
+
 func TestLastingErrorOfTheCAIsNotTheHostsFault(t *testing.T) {
 	pebble := startPebble(t)
 	forEachFault(t, map[string]fault{
