@@ -26,7 +26,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// The hosts of an Fleet. Their network has no route to anywhere else.
+// The hosts of a Fleet. Their network has no route to anywhere else.
 const (
 	CAHost                    = "10.0.0.2" // Runs Pebble, DNS and the application.
 	FirstServer, SecondServer = "10.0.0.5", "10.0.0.6"
@@ -176,7 +176,10 @@ func (f *Fleet) startPebble() {
 	config := f.WriteFile("pebble.json", fmt.Appendf(nil, `{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000",
 		"httpPort": 80, "tlsPort": 443, "certificate": %q, "privateKey": %q}}`,
 		f.WriteFile("pebble.pem", chain), f.WriteFile("pebble-key.pem", key)))
-	f.CA = f.StartOn(CAHost, "PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 pebble -config "+config+" -dnsserver "+CAHost+":53")
+	// By default Pebble delays validations, reuses authorizations and rejects valid nonces, all at random. certbot gives up
+	// if two nonces in a row are rejected.
+	const noRandomness = "PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 PEBBLE_WFE_NONCEREJECT=0"
+	f.CA = f.StartOn(CAHost, noRandomness+" pebble -config "+config+" -dnsserver "+CAHost+":53")
 	harness.AwaitLog(f.T, f.CA, "ACME directory available")
 	f.Eventually(func(ctx context.Context) error {
 		root, err := f.TryScript(ctx, CAHost,
