@@ -34,7 +34,7 @@ func givesACanaryItsShare(h *harness.Fleet, command []string) {
 	client.AwaitBackends(all...)
 	share := func(what string, want int, of []string) {
 		h.T.Helper()
-		const calls, off = 1_200, 50 // 4 standard deviations
+		const calls, off = 2_400, 100 // The tolerance is 5.7 standard deviations.
 		seen, got := client.Call(calls), 0
 		for _, addr := range of {
 			got += seen[addr]
