@@ -62,12 +62,12 @@ func runBuildStep(dir string, env []string, command ...string) error {
 }
 
 // releaseDeb returns the path of an uncompressed package of an earlier release, which it builds from that release's
-// packaging files and binaries. Its manual page and completions are empty.
+// packaging files and binaries. Its manual, manual page and completions are empty.
 func releaseDeb(t *testing.T, version string) string {
 	t.Helper()
 	checkout := filepath.Dir(harness.Release(t, version))
 	nfpm := nfpmBinary(t)
-	const script = `mkdir -p "$BUILD/man" "$BUILD/completion"
+	const script = `mkdir -p "$BUILD"/{man,completion,rollcall-manual}
 touch "$BUILD/man/rollcall.1.gz" "$BUILD"/completion/{bash,zsh,fish}
 ln -s "$1" "$BUILD/linux-$ARCH"
 "$2" package -f packaging/nfpm.yaml -p deb -t "$3"`
