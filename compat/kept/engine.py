@@ -5,23 +5,25 @@ import os
 import socketserver
 import threading
 import time
+from collections.abc import Mapping
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 CONTAINER_ID = "c0ffee" * 10 + "beef"
+# The labels of the container in the recordings whose manifest has none.
 LABELS = {"rollcall.service": "billing", "rollcall.health": "/healthz", "rollcall.tag.version": "4"}
 
 
-def serve(socket: Path, port: int, started: int) -> None:
+def serve(socket: Path, port: int, started: int, labels: Mapping[str, str]) -> None:
     """Answers the three requests of an agent. The container publishes the port, and started at that Unix time."""
     start = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(started))
     answers = {
-        "/containers/json": [{"Id": CONTAINER_ID, "State": "running", "Labels": LABELS}],
+        "/containers/json": [{"Id": CONTAINER_ID, "State": "running", "Labels": labels}],
         f"/containers/{CONTAINER_ID}/json": {
             "Id": CONTAINER_ID,
             "Name": "/billing-1",
             "State": {"Status": "running", "Pid": os.getpid(), "StartedAt": start},
-            "Config": {"Labels": LABELS},
+            "Config": {"Labels": labels},
             "HostConfig": {"NetworkMode": "bridge"},
             "NetworkSettings": {"Ports": {"8080/tcp": [{"HostIp": "0.0.0.0", "HostPort": str(port)}]}},
         },

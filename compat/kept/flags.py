@@ -7,6 +7,7 @@ from .run import Run
 
 VALUES = {  # those of files are in state/
     "abort-on": "guard",
+    "access-log-format": "json",
     "allow-address": "10.0.0.0/8",
     "allow-cidr": "127.0.0.0/8",
     "api": "delta-ads",
@@ -29,6 +30,7 @@ VALUES = {  # those of files are in state/
     "headers": "X-Frame-Options: DENY",
     "health": "tcp",
     "health-timeout": "100ms",
+    "hold": "30s",
     "http-cert": "certs/eds.pem",
     "http-client-ca": "certs/ca.pem",
     "http-host": "a.example.org",

@@ -4,12 +4,14 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from . import holds
 from .fleet import Fleet
 from .mixed_sites import DISMISSED
 
 Records = dict[str, dict[str, Any]]  # Entries by kind, and then by a key that identifies the entry.
 
 REGISTERED = ["shop", "cart", "mail", "search", "billing"]
+WITH_SETTINGS = {"mail", "billing", DISMISSED, *holds.SERVICES}
 
 
 def records(fleet: Fleet) -> Records:
@@ -29,10 +31,11 @@ def records(fleet: Fleet) -> Records:
         "routes": by((without(route, "since", "clients") for route in routes), "host", "prefix"),
         "registrations": {
             f"{name} {host['id']}": registration(host)
-            for name in [*REGISTERED, DISMISSED]
+            for name in [*REGISTERED, DISMISSED, *holds.SERVICES]
             for host in services.get(name, {}).get("hosts", [])
+            if "registered" in host
         },
-        "settings": {name: fleet.get(f"/settings/{name}") for name in services.keys() & {"mail", DISMISSED}},
+        "settings": {name: fleet.get(f"/settings/{name}") for name in services.keys() & WITH_SETTINGS},
         "Consul services": json.loads(fleet.ask_plain("consul", "GET", "/v1/agent/services")[2]),
         "Consul checks": {key: without(check, "Status", "Output") for key, check in checks.items()},
     }
