@@ -4,20 +4,26 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// A deployment script that drains one endpoint for ten minutes.
+// A deployment tool drains one endpoint for ten minutes, and waits until every Envoy has acknowledged that. It uses the
+// fleet that this machine has joined, or else the EDS server on 127.0.0.1.
 func Example() {
-	c, err := client.New(client.Options{Servers: []string{"10.0.0.5:8080", "10.0.0.6:8080"}, Actor: "deploy"})
+	c, err := client.New(client.Options{Machine: true})
 	if err != nil {
-		log.Fatal(err)
+		log.Print(err)
+		return
 	}
 	defer c.Close()
-	got, err := c.PatchHost(context.Background(), "payments", "10.0.0.7:8081", client.Change{"state": client.Drain}, client.Terms{For: "10m", Reason: "deploy"})
+
+	terms := client.Terms{For: "10m", Reason: "deploy", Wait: 30 * time.Second}
+	answer, err := c.Drain(context.Background(), "myservice", "10.0.0.7:9001", terms)
 	if err != nil {
-		log.Fatal(err)
+		log.Print(err)
+		return
 	}
-	fmt.Println(got.Value.Endpoint.State, got.Value.Endpoint.Acked.Have, "of", got.Value.Endpoint.Acked.Of)
+	fmt.Println("clients that have acknowledged the drain:", answer.Waited.By)
 }

@@ -8,6 +8,8 @@
 //   - [Register] only registers a listener, and leaves serving to the caller. Use it for gRPC and other servers.
 //   - [RegisterEndpoint] registers an endpoint that another process serves.
 //
+// Pass [WithMachine] to any of them to find the fleet as rollcall's commands do.
+//
 // The package does not handle signals and never exits the process. Every goroutine that it starts belongs to a
 // [Registration] and stops when that is closed.
 package upstream

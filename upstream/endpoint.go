@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // RegisterEndpoint is like [Register], but for an endpoint that another process serves at addr. The caller is
@@ -18,6 +19,10 @@ import (
 // [WithProbe] to set how EDS servers check the endpoint.
 func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opts ...Option) (*Registration, error) {
 	o := endpointOptions(opts)
+	o.host = hostos.From(ctx)
+	if err := o.applyMachine(net.TCPAddrFromAddrPort(addr), &svc); err != nil {
+		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
+	}
 	if !o.gossipAddr.IsValid() {
 		var err error
 		if o.gossipAddr, err = EndpointGossip(ctx, addr, o.seeds); err != nil {
@@ -63,13 +68,19 @@ func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (n
 // CheckEndpoint validates the registration that [RegisterEndpoint] would make with the same arguments, without
 // registering anything.
 func CheckEndpoint(addr netip.AddrPort, svc Service, opts ...Option) error {
-	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, endpointOptions(opts))
-	return err
+	return check(net.TCPAddrFromAddrPort(addr), svc, endpointOptions(opts))
 }
 
 // Check validates the registration that [Register] would make for a listener on addr, without registering anything.
 func Check(addr netip.AddrPort, svc Service, opts ...Option) error {
-	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, newOptions(opts))
+	return check(net.TCPAddrFromAddrPort(addr), svc, newOptions(opts))
+}
+
+func check(ln net.Addr, svc Service, opts options) error {
+	if err := opts.applyMachine(ln, &svc); err != nil {
+		return err
+	}
+	_, err := newMember(ln, svc, opts)
 	return err
 }
 

@@ -15,14 +15,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// This complete application serves until it receives a signal, and then stops without losing a request.
+// This complete application serves until it receives a signal, and then stops without losing a request. It
+// registers with the fleet that this machine has joined, or else with the EDS server on 127.0.0.1.
 func ExampleListenAndServe() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 
-	srv := &http.Server{Addr: "10.0.0.9:8080", Handler: http.FileServer(http.Dir("."))}
-	err := upstream.ListenAndServe(ctx, srv, upstream.Service{Name: "files", Weight: 50},
-		upstream.WithSeeds("10.0.0.5:7946"))
+	srv := &http.Server{Addr: ":9001", Handler: http.FileServer(http.Dir("."))}
+	err := upstream.ListenAndServe(ctx, srv, upstream.Service{Name: "files"}, upstream.WithMachine())
 	if err != nil {
 		log.Print(err)
 	}

@@ -1,25 +1,17 @@
 package joinclient
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/machinedir"
 )
 
 // abandonedAfter is how long a directory must go without a renewal to show that no timer or process is renewing it.
 const abandonedAfter = 10 * time.Minute
 
 // CheckReadable returns an error if this user cannot tell whether the machine has joined.
-func (d Dir) CheckReadable() error {
-	if d == "" {
-		return nil
-	}
-	if _, err := os.Stat(d.path(settingsFile)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (d Dir) CheckReadable() error { return machinedir.Dir(d).CheckReadable() }
 
 // CheckSystemReadable is CheckReadable for the system-wide directory, which Find skips if it cannot be read.
 func CheckSystemReadable() error { return Dir(systemDir).CheckReadable() }
