@@ -49,6 +49,7 @@ import (
 type Server struct {
 	*httptest.Server
 
+	t       testing.TB
 	before  atomic.Pointer[func(*http.Request)]
 	behind  atomic.Pointer[[]string]
 	clients atomic.Int32 // Number of clients that acknowledge a write.
@@ -56,6 +57,9 @@ type Server struct {
 }
 
 // Start returns a Server with the given members, which runs until the test ends.
+//
+// Each member needs an ID of its own and a Role, and an upstream also needs Service and Endpoint.Addr. Start leaves out
+// any other member, and writes the reason to the test's log.
 func Start(t testing.TB, members ...*fleet.Member) *Server {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
@@ -83,8 +87,8 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{loop: &fakeLoop{store: store, registrations: registrations, hub: hub, stateHistory: stateHistory}}
-	s.loop.members.Store(&members)
+	s := &Server{t: t, loop: &fakeLoop{store: store, registrations: registrations, hub: hub, stateHistory: stateHistory}}
+	s.Members(members...)
 	s.clients.Store(1)
 	s.Server = httptest.NewUnstartedServer(nil)
 	t.Cleanup(s.Close)
@@ -190,8 +194,12 @@ func (s *Server) Behind(names ...string) { s.behind.Store(&names) }
 // use.
 func (s *Server) Clients(n int) { s.clients.Store(int32(n)) }
 
-// Members replaces the members. It is safe for concurrent use.
-func (s *Server) Members(members ...*fleet.Member) { s.loop.members.Store(&members) }
+// Members replaces the members, and leaves out the same ones as [Start]. It is safe for concurrent use.
+func (s *Server) Members(members ...*fleet.Member) {
+	s.t.Helper()
+	members = usableMembers(s.t, members)
+	s.loop.members.Store(&members)
+}
 
 // Settled sets whether the server has finished discovering the fleet after startup, which it has by default. It is safe
 // for concurrent use.
