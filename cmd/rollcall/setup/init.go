@@ -42,6 +42,9 @@ On a machine that has joined, it enables what suits the role:
   HTTPS Envoy  the fleet has a domain, and the role is eds or the invitation had --https
   plain Envoy  the role is envoy, and the line above does not apply
 
+To run an EDS server alongside your own Envoy, or without any, first run
+"systemctl mask rollcall-envoy". init then leaves that Envoy out.
+
 With the agent on an address other than loopback, it sets the sysctl ip_nonlocal_bind, so
 that containers start at boot even if the address comes late.
 
