@@ -9,6 +9,7 @@
 package await
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -34,6 +35,10 @@ const (
 	maxBehind     = 20          // The most node IDs that an Answer lists.
 	maxAnswerSize = 16 << 10    // In bytes.
 )
+
+// slowPollerReason explains why a REST client is behind. It learns of a change in one poll, and acknowledges it in the next.
+const slowPollerReason = "an Envoy that polls over REST needs up to two polls to acknowledge a change: " +
+	"shorten its refresh_delay, or wait longer"
 
 // Question asks an EDS server whether all its clients have acknowledged a given state of one service's endpoints, or
 // the current state of a route. docs/internals/wire-formats.md describes its JSON.
@@ -104,6 +109,9 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 		case !st.Acked():
 			a.Acked = false
 			a.addLagging(st.Behind)
+			if st.IsPollerBehind {
+				a.Reason = cmp.Or(a.Reason, slowPollerReason)
+			}
 		}
 	}
 	for _, addr := range q.Served {

@@ -23,6 +23,8 @@ type AckStatus struct {
 	Behind   []string // Behind lists the node IDs of up to ten clients that have not acknowledged the change, sorted.
 	// BehindLabels is like Behind, but has a Label for each client.
 	BehindLabels []string
+	// IsPollerBehind is true if a client that polls over REST is among those found to be behind.
+	IsPollerBehind bool
 
 	Proxyless ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
 }
@@ -59,6 +61,7 @@ type clientProgress struct {
 	node, host string
 	account    *Account
 	proxyless  bool
+	isPoller   bool
 	parts      *partState // The subset of the service that the client receives because of an aperture, or nil.
 }
 
@@ -69,7 +72,9 @@ func (c clientProgress) hasChange(addr netip.AddrPort, seq uint64) bool {
 
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
 func (c *Account) progressAt(seq uint64, p *partState) clientProgress {
-	return clientProgress{seq: seq, node: c.node, host: c.host, account: c, proxyless: c.Proxyless.Load(), parts: p}
+	return clientProgress{
+		seq: seq, node: c.node, host: c.host, account: c, proxyless: c.Proxyless.Load(), isPoller: c.isPoller(), parts: p,
+	}
 }
 
 func proxylessClientsOf(clients []clientProgress) (p ProxylessClients) {
@@ -174,13 +179,16 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 		Behind:       t.nodes,
 		BehindLabels: t.labels,
 		Proxyless:    s.proxyless,
+
+		IsPollerBehind: t.isPollerBehind,
 	}
 }
 
 // tally counts the readers of one change. Its counts only grow.
 type tally struct {
-	total, behind int
-	nodes, labels []string // The first maxBehind readers that are behind.
+	total, behind  int
+	nodes, labels  []string // The first maxBehind readers that are behind.
+	isPollerBehind bool
 }
 
 func (t *tally) addBehind(node, host string) {
@@ -203,6 +211,7 @@ func (s ServiceAcks) countSubscribers(t *tally, addr netip.AddrPort, seq uint64)
 	for _, c := range lackingPush {
 		if !c.hasChange(addr, seq) {
 			t.addBehind(c.node, c.host)
+			t.isPollerBehind = t.isPollerBehind || c.isPoller
 		}
 	}
 }
