@@ -59,8 +59,9 @@ func TestAPIsWarnAboutHeadersOnOneLine(t *testing.T) {
 	state := fmt.Sprintf(`{"services":{%q:{%s}}}`, h.Service, field)
 	assertWarnsOnce(t, "PUT /declared", h.Request(http.StatusOK, http.MethodPut, "/declared/127.0.0.1?dry_run=true", state))
 	assertWarnsOnce(t, "PATCH", h.RequestService(http.StatusOK, http.MethodPatch, "{"+field+"}"))
-	if answer := h.RequestService(http.StatusOK, http.MethodPatch, `{"sticky":true}`); strings.Contains(answer, joinedHeadersWarning) {
-		t.Errorf("a change of another setting gets the warning: %s", answer)
+	assertWarnsOnce(t, "PATCH of another setting", h.RequestService(http.StatusOK, http.MethodPatch, `{"sticky":true}`))
+	if answer := h.RequestService(http.StatusOK, http.MethodPatch, `{"headers":null}`); strings.Contains(answer, joinedHeadersWarning) {
+		t.Errorf("the warning outlasts the headers: %s", answer)
 	}
 
 	h.Request(http.StatusOK, http.MethodPut, "/register/shop/"+localfleet.LoopbackAddr(harness.FreePort(t)), `{"health":"none",`+field+"}")

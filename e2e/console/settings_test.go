@@ -47,7 +47,10 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.Click("", "Settings")
 	c.Fill("headers", "X-Frame-Options: DENY, Vary: Origin")
 	c.AwaitText("1 of 1 endpoint will be in service")
+	const warning = `Warning: myservice: "Vary" looks like a header`
+	c.AwaitText(warning)
 	c.Click("", "Save")
-	c.AwaitText(`Warning: myservice: "Vary" looks like a header`)
+	c.AwaitText("has the change")
+	c.AwaitText(warning)
 	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
 }

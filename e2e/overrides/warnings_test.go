@@ -27,10 +27,11 @@ func TestRoutesAndSettingsWarnUnlessSomeServerHasADynamicEnvoy(t *testing.T) {
 	assertNoWarning(commands...)
 
 	p.AddEnvoyAt(1)
+	assertNoWarning("warmup " + p.Service + " 1m")
 	for _, command := range commands {
 		p.AwaitCommandAt(0, 0, command, "warning: no connected Envoy takes its", "--dynamic")
 	}
-	assertNoWarning("warmup "+p.Service+" 1m", "set "+p.Service+" --sticky=auto")
+	assertNoWarning("set " + p.Service + " --sticky=auto --lb-policy auto")
 
 	p.AddDynamicEnvoy(envoy.DeltaADS)
 	assertNoWarning(commands...)

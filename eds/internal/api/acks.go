@@ -21,6 +21,8 @@ type fleetAcks struct {
 	local  ledger.ServiceAcks
 	remote []peers.ServiceAcks
 	gaps   barrier.Gaps // The clients whose acknowledgements are unknown, because no server can reach them.
+
+	isPartial bool // An EDS server did not respond, so its clients are missing.
 }
 
 // collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.
@@ -29,6 +31,7 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 	all := make(map[string]fleetAcks, len(services))
 	for _, name := range services {
 		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.Barrier.Gaps(name, unanswered...)}
+		acks.isPartial = len(unanswered) > 0
 		for _, peerState := range peerAcks {
 			if s, ok := peerState.Services[name]; ok {
 				acks.remote, acks.load = append(acks.remote,
@@ -47,6 +50,12 @@ func (s fleetAcks) clientCount() int {
 		n += peer.Clients
 	}
 	return n
+}
+
+// lacksLoadReports reports whether the service is known to have clients, none of which sends load reports. An idle Envoy
+// still reports.
+func (s fleetAcks) lacksLoadReports() bool {
+	return !s.isPartial && s.clientCount() > 0 && s.load.Clients == 0
 }
 
 // statusAt returns how many clients have acknowledged the state that service gives the endpoint at addr.

@@ -11,16 +11,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// unknownName is a name in a declared state (a document that lists the overrides that one owner wants) that matches
-// nothing in the fleet. It may be a service, an address, or a value in a selector, which picks endpoints of all
-// services by zone, region, address or tag. Either the name is misspelled, or the override will take effect when the
-// service or endpoint appears. It therefore causes a warning rather than an error.
+// unknownName is a name in an override that matches nothing in the fleet. It may be a service, an address, or a value in
+// a selector, which picks endpoints of all services by zone, region, address or tag. Either the name is misspelled, or
+// the override will take effect when the service or endpoint appears. It therefore causes a warning rather than an error.
 type unknownName struct {
 	warning, name string
 	candidates    func() []string // candidates returns the known names from which to suggest a correction.
 }
 
-// unknownNameWarnings returns warnings about names in a declared state that this server does not know. Services and
+// unknownNameWarnings returns warnings about names in the overrides that this server does not know. Services and
 // selectors come first, because there may be many addresses.
 func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (warnings []string) {
 	if !snap.Knowledge.MayDenyExistence() { // The server has not discovered the whole fleet yet.
@@ -40,12 +39,14 @@ func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (w
 	return warnings
 }
 
+// hasHadEndpoints reports whether a service has endpoints, or has lost its last one.
+func hasHadEndpoints(s *registry.Service) bool { return len(s.Endpoints) > 0 || s.Last != nil }
+
 // unknownServices finds services that have no members, unless the declared state gives them an endpoint list.
 func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	known := make(map[string]bool, len(snap.Services))
 	for _, s := range snap.Services {
-		// Last is set for a service that has lost its last endpoint.
-		if len(s.Endpoints) > 0 || s.Last != nil {
+		if hasHadEndpoints(&s) {
 			known[s.Name] = true
 		}
 	}
@@ -119,7 +120,7 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 		if err != nil || listed[o.Key] {
 			continue
 		}
-		if s, known := snap.Find(o.Service); known && len(s.Endpoints) > 0 && len(s.EndpointsAt(addr)) == 0 {
+		if s, _ := snap.Find(o.Service); hasHadEndpoints(&s) && len(s.EndpointsAt(addr)) == 0 {
 			all = append(all,
 				unknownName{fmt.Sprintf("service %q has no endpoint %s: the override will apply once it registers",
 					o.Service, addr), addr.String(), func() []string {

@@ -23,7 +23,7 @@ func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
 		`{"services":{"myservice":{"hosts":{"127.0.0.1:8082":{"state":"drain"}}}}}`:                                                          {`service "myservice" has no endpoint 127.0.0.1:8082: the override will apply once it registers; did you mean "127.0.0.1:8081"?`},
 		many.String()[:len(many.String())-1] + `}}`:                                                                                          {`service "s00" has no members: its overrides will apply once it has some`, "10 more names are unknown"},
 	} {
-		r := newRig(t)
+		r := newRigWithoutClients(t)
 		r.registry.members[0].Endpoint.Locality.Zone = "us-central1-a"
 		// A state that was applied has no steps any more, and its names are as unknown as before.
 		for _, when := range []string{"at first", "again"} {

@@ -343,3 +343,10 @@ func TestExampleIsAccepted(t *testing.T) {
 	r.must(201, "POST", "/edsservice/myservice", string(example))
 	r.must(200, "PUT", "/edsservice/myservice", string(example))
 }
+
+// Client generators drop a schema that refers to a property of another schema.
+func TestEveryReferenceIsToAWholeComponent(t *testing.T) {
+	if deep := regexp.MustCompile(`#/components/\w+/\w+/.*`).FindAll(openAPI, -1); len(deep) > 0 {
+		t.Errorf("move these into components of their own: %s", deep)
+	}
+}

@@ -81,6 +81,11 @@ func (c precondition) allows(tag string, exists bool) bool {
 	return passesIfMatch && passesIfNoneMatch
 }
 
+// requiresOnlyExistence reports whether the only condition is "If-Match: *".
+func (c precondition) requiresOnlyExistence() bool {
+	return c.match != nil && c.match.any && c.noneMatch == nil
+}
+
 // forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the
 // header value "*".
 func (c precondition) forService(serviceExists bool) func(serviceTag, overrideTag string) bool {

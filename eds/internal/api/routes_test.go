@@ -115,7 +115,7 @@ func TestBadRouteIsRefusedAndChangesNothing(t *testing.T) {
 }
 
 func TestDryRunOfARouteSaysWhoWouldAnswer(t *testing.T) {
-	r := newRig(t)
+	r := newRigWithoutClients(t)
 	r.must(200, "PUT", "/routes/shop", `{"service":"myservice"}`)
 	const after = `{"dry_run":true,"route":"shop","services":{"before":{"myservice":1},"after":`
 	if got := r.must(200, "PUT", "/routes/shop?dry_run=true&ahead=true", `{"services":{"a":2,"b":1}}`).body; got != after+`{"a":2,"b":1}}}`+"\n" {
