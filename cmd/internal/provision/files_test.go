@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -16,8 +17,15 @@ func TestFilesThatEarlierReleasesWroteAreRecognisedAsUnedited(t *testing.T) {
 			if path == rootsPath {
 				parse = parsePEM
 			}
-			f, err := readFile(filepath.Join(dir, filepath.Base(path)), parse)
-			if err != nil || !f.isOurs || f.isEdited || len(f.settings) == 0 {
+			recorded := filepath.Join(dir, filepath.Base(path))
+			text, err := os.ReadFile(recorded)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f, err := readFile(recorded, parse)
+			// Without a container engine, the agent's file has only comments.
+			hasSettings := len(withoutComments(string(text))) > 0
+			if err != nil || !f.isOurs || f.isEdited || (len(f.settings) > 0) != hasSettings {
 				t.Errorf("%s in %s is read as %+v, %v", path, dir, f, err)
 			}
 		}
