@@ -182,6 +182,8 @@ func runStep(t *testing.T, home string, step pageStep) {
 		want := http.StatusOK
 		if strings.HasPrefix(line, "curl -X DELETE") {
 			want = http.StatusNoContent
+		} else if strings.HasPrefix(line, "curl -X POST") {
+			want = http.StatusCreated
 		} else if step.section == "Errors" {
 			want = http.StatusBadRequest
 		}
