@@ -79,6 +79,15 @@ func TestDrainOfARegistrationIsPendingWhileAnEarlierRegistrarKeepsItsAddress(t *
 	}
 	registrar.Liveness = fleet.Dead
 	o.update(registrar, app)
-	edge.take(1)
+	// The drain now waits for the client. Pending receipts from before the update may still arrive.
+	removal := edge.next()
+	for deadline := time.Now().Add(20 * time.Second); o.want(app, fleet.ReceiptPending, 1).Behind != "edge"; {
+		if time.Now().After(deadline) {
+			t.Fatal("the drain does not wait for the client")
+		}
+	}
+	// A removal takes two updates, and the second may be sent before the first acknowledgement has led to a receipt.
+	edge.accept(removal)
+	edge.takeAll()
 	o.wantAfterPending(app, fleet.ReceiptGone, 1)
 }
