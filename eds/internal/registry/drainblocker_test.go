@@ -23,3 +23,35 @@ func TestDrainBlockerNamesTheOverrideThatKeepsTheAddress(t *testing.T) {
 		}
 	}
 }
+
+// In each case a2 drains, and a is another claim to its address.
+func TestDrainEndsEarlyOnlyForASuccessor(t *testing.T) {
+	const (
+		earlier = "a join and a behalf\n1s a2 join and a2 behalf\nall good\n"
+		later   = "a2 join and a2 behalf\n1s a join and a behalf\nall good\n"
+	)
+	for _, tt := range []struct {
+		name, lines             string
+		hasSuccessor, isBlocked bool
+	}{
+		{"a later registrar", later, true, false},
+		{"a later process that registered itself", "a2 join\n1s a join\nall good\n", true, false},
+		{"an earlier process that registered itself", "a join\n1s a2 join and a2 behalf\nall good\n", true, false},
+		{"an earlier registrar", earlier, false, true},
+		{"an earlier registrar that gossip has lost", earlier + "a alone and a lost\n", false, false},
+		{"a later registrar that gossip has lost", later + "a alone and a lost\n", false, false},
+		{"a later registrar that is unhealthy", later + "a unhealthy\n", false, false},
+		{"a registrar alongside a process that registered itself", "a2 join\n1s a join and a behalf\nall good\n", false, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := play(t, "b join\n"+tt.lines+"2s a2 draining")
+			m := s.members["a2"]
+			if got := s.snap.HasSuccessor(m); got != tt.hasSuccessor {
+				t.Errorf("HasSuccessor = %t, want %t", got, tt.hasSuccessor)
+			}
+			if blocker := s.snap.DrainBlocker(m); (blocker != "") != tt.isBlocked {
+				t.Errorf("DrainBlocker = %q, want a blocker: %t", blocker, tt.isBlocked)
+			}
+		})
+	}
+}
