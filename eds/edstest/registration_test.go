@@ -20,7 +20,7 @@ func firstLine(t *testing.T, method, url, body string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close()
+	t.Cleanup(func() { _ = resp.Body.Close() }) // A held request must stay open, or its instance counts as gone.
 	line, _ := bufio.NewReader(resp.Body).ReadString('\n')
 	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("%s %s: %s: %s", method, url, resp.Status, line)

@@ -22,6 +22,7 @@ func (a *apiHandler) holdRegistration(
 	w http.ResponseWriter,
 	r *http.Request,
 	key probe.Key,
+	instance string,
 	terms regstore.LeaseTerms,
 	watch *lifecycle.Watch,
 	state lifecycle.EndpointStatus,
@@ -33,6 +34,9 @@ func (a *apiHandler) holdRegistration(
 		return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, terms))
 	}
 	defer slot.releaseIfHeld()
+	// The open request shows that this instance is alive, and its end that the instance may have exited. A request that
+	// gets the normal response above shows neither.
+	defer a.Registrations.HoldInstance(key.Addr, instance, func() bool { return sender.IsStalled(r) })()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the lines.

@@ -123,3 +123,19 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 		}
 	})
 }
+
+// The end of a request that could not be held open does not show that its instance has exited.
+func TestInstanceKeepsItsAddressWhereTooManyRequestsAreHeld(t *testing.T) {
+	r := newRig(t)
+	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{})
+	if !ok {
+		t.Fatal("there is no free slot")
+	}
+	defer release()
+	r.registers(registering+"?hold=true", `{"instance":"old"}`)
+	r.registers(registering+"?hold=true", `{"instance":"new"}`)
+	r.must(http.StatusNoContent, http.MethodDelete, registering, `{"instance":"old"}`)
+	if health := r.registry.registered.Members()[0].Endpoint.Health; health != fleet.Healthy {
+		t.Errorf("after the old instance has deregistered, the endpoint is %s", health)
+	}
+}

@@ -28,7 +28,8 @@ const (
 // applied to. The request is recorded even if it has no effect here, because another server may have a later
 // registration to which it applies.
 //
-// A request is for the holder unless it names another instance. The first row that matches applies:
+// A request is for the holder unless it specifies another instance. An instance that has outlived the holder counts as
+// the holder. The first row that matches applies:
 //
 //	The request is for  Condition                                         Recorded  Outcome
 //	anybody             the address is unknown                            no        NotRegistered
@@ -50,8 +51,9 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 	if e == nil {
 		return Registration{}, NotRegistered, nil
 	}
-	isHolder := d.Instance == "" || d.Instance == e.Instance
 	isOtherService := e.member.Service != d.Service
+	replacesHolder := !isOtherService && s.hasOutlivedHolder(now, e.Registration, d.Instance)
+	isHolder := d.Instance == "" || d.Instance == e.Instance || replacesHolder
 	mayBeRecorded := d.Actor == "" || d.Actor == e.By
 	switch denied := e.CheckDeregister(d.Actor); {
 	case isHolder && isOtherService:
@@ -75,6 +77,10 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 	if next, ok := s.handOver(now, e.Registration, d.Service); ok {
 		_ = s.write(now, next, writeOptions{replicate: true})
 		return next, Kept, nil
+	}
+	if replacesHolder {
+		// The silent holder has not deregistered, so it must be able to register again if it is alive after all.
+		e.Instance = d.Instance
 	}
 	s.apply(now, e, deregistered)
 	prev := e.Registration

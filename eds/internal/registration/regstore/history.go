@@ -26,7 +26,7 @@ type History struct {
 	Stated replica.Stamp `json:"Stated,omitzero"`
 	// The latest deregistration requests, newest first.
 	Ends []End `json:"Ends,omitempty"`
-	// The other instances that have registered the same service at this address, oldest first. See workers.go.
+	// The instances that share this address, if several have registered the same service. See workers.go.
 	Workers []Worker `json:"Workers,omitempty"`
 	// The stamps of the parts of the contents by name, if requests change them separately. The map is replaced, never
 	// modified. See parts.go.
@@ -156,7 +156,7 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 		r.Workers = prev.workersAfterRenewal(req.Instance, now)
 	case req.Instance != prev.Instance:
 		r.Claimed = stamp
-		r.Workers = prev.workersAfterTakeover()
+		r.Workers = prev.workersAfterTakeover(req.Instance, now)
 	case req.Instance == "":
 		r.Claimed = stamp
 	}

@@ -12,11 +12,15 @@ import (
 // (Registration.Instance), and the earlier ones are its workers. A worker's renewals renew the lease, but do not make
 // it the holder. A worker's deregistration leaves the endpoint in service. The holder's deregistration ends the
 // registration, unless a worker is known to be alive and takes over.
+//
+// A holder that has gone silent is no successor to its workers, so their deregistrations then count as the holder's.
 
-// Worker is an instance that shares an address with its holder.
+// Worker is an instance that shares an address. The holder is listed too, because that records when it was last seen.
+// Servers of earlier releases keep the holder's entry up to date but add none, so it may be missing.
 type Worker struct {
-	Instance string    `json:"Instance"`
-	Seen     time.Time `json:"Seen,omitzero"` // Its last request since the holder registered, or zero.
+	Instance string `json:"Instance"`
+	// Its last sign of life. Zero if it has given none since the holder registered, or since its open request closed.
+	Seen time.Time `json:"Seen,omitzero"`
 }
 
 // maxWorkers limits History.Workers. A worker that has been dropped from the list becomes the holder when it renews.
@@ -39,14 +43,30 @@ func (s *Store) HoldInstance(addr netip.AddrPort, instance string, isStalled fun
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.openInstances[key] = append(s.openInstances[key], request)
+	s.setSeen(key, time.Now())
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.openInstances[key] = slices.DeleteFunc(s.openInstances[key], func(r *openRequest) bool { return r == request })
 		if len(s.openInstances[key]) == 0 {
 			delete(s.openInstances, key)
+			s.setSeen(key, time.Time{})
 		}
 	}
+}
+
+// setSeen sets Worker.Seen, if the instance shares its address. Like a renewal, that is not replicated. The caller
+// holds mu.
+func (s *Store) setSeen(key instanceKey, seen time.Time) {
+	if e := s.entries.Get(key.addr); e != nil && e.hasWorker(key.instance) {
+		e.Workers = e.workersAfterRenewal(key.instance, seen)
+		s.markUnsaved(key.addr)
+	}
+}
+
+// isConnected reports whether an instance keeps a working request open to this server. The caller holds mu.
+func (s *Store) isConnected(key instanceKey) bool {
+	return slices.ContainsFunc(s.openInstances[key], func(r *openRequest) bool { return !r.isStalled() })
 }
 
 // acceptsWorker reports whether req, which is for a different instance than e, may share the registration of e. A new
@@ -58,8 +78,17 @@ func (e *entry) acceptsWorker(req Request) bool {
 	return e.ownsAddress() || e.hasWorker(req.Instance)
 }
 
+func (h History) findWorker(instance string) (Worker, bool) {
+	i := slices.IndexFunc(h.Workers, func(w Worker) bool { return w.Instance == instance })
+	if i < 0 {
+		return Worker{}, false
+	}
+	return h.Workers[i], true
+}
+
 func (h History) hasWorker(instance string) bool {
-	return slices.ContainsFunc(h.Workers, func(w Worker) bool { return w.Instance == instance })
+	_, found := h.findWorker(instance)
+	return found
 }
 
 // workersWithout returns a copy of the workers without the given instance.
@@ -71,16 +100,52 @@ func (h History) workersAfterRenewal(instance string, now time.Time) []Worker {
 	return append(h.workersWithout(instance), Worker{Instance: instance, Seen: now.UTC()})
 }
 
-// workersAfterTakeover returns the workers once a new instance has replaced the holder of r. All of them have to show
-// again that they are alive, because the new instance may have been started in their place.
-func (r Registration) workersAfterTakeover() (workers []Worker) {
-	for _, w := range r.Workers {
+// workersAfterTakeover returns the workers once a new instance has replaced the holder of r. The others have to show
+// again that they are alive, because the new instance may have been started in their place. Requests without an
+// instance cannot be told apart, so they are never listed, and each one claims the address.
+func (r Registration) workersAfterTakeover(instance string, now time.Time) (workers []Worker) {
+	for _, w := range r.workersWithout(r.Instance) {
 		workers = append(workers, Worker{Instance: w.Instance})
 	}
-	if r.Instance != "" { // Requests without an instance cannot be told apart, so each one claims the address.
+	if r.Instance != "" {
 		workers = append(workers, Worker{Instance: r.Instance})
 	}
+	if instance != "" {
+		workers = append(workers, Worker{Instance: instance, Seen: now.UTC()})
+	}
 	return workers[max(0, len(workers)-maxWorkers):]
+}
+
+// hasOutlivedHolder reports whether instance is a worker of r whose holder is known to have gone silent. Time alone
+// proves nothing, because an application need not renew. The caller holds mu. The first row that matches applies:
+//
+//	The holder                                                  Has gone silent
+//	is not listed, so nothing records its requests              no
+//	keeps a request open to this server                         no
+//	has closed its open request, and has sent none since        yes
+//	may keep a request open to another server                   no
+//	has sent nothing while the worker renewed for a whole TTL   yes
+//	is any other                                                no
+func (s *Store) hasOutlivedHolder(now time.Time, r Registration, instance string) bool {
+	worker, isWorker := r.findWorker(instance)
+	if !isWorker || instance == r.Instance {
+		return false
+	}
+	holder, isListed := r.findWorker(r.Instance)
+	ttl := s.leaseTerms().TTL
+	_, hasPeers := s.opts.ClockLead()
+	// A server has a new ID after a restart. If it is the only one, a live holder has returned to it within a TTL.
+	usesThisServer := r.Claimed.Server == s.opts.Self || (!hasPeers && now.Sub(s.createdAt) > ttl)
+	switch {
+	case !isListed, s.isConnected(instanceKey{r.Addr, r.Instance}):
+		return false
+	case holder.Seen.IsZero():
+		return true
+	case !usesThisServer:
+		return false
+	default:
+		return worker.Seen.Sub(holder.Seen) > ttl
+	}
 }
 
 // handOver returns r with a live worker in place of its holder, which has deregistered. It reports false if there is
@@ -90,12 +155,10 @@ func (s *Store) handOver(now time.Time, r Registration, service string) (Registr
 		return r, false
 	}
 	for _, w := range slices.Backward(r.Workers) {
-		requests := s.openInstances[instanceKey{r.Addr, w.Instance}]
-		isConnected := slices.ContainsFunc(requests, func(open *openRequest) bool { return !open.isStalled() })
-		alive := isConnected || now.Sub(w.Seen) <= s.leaseTerms().TTL
+		alive := s.isConnected(instanceKey{r.Addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
 		if alive && !r.hasEnded(service, w.Instance, r.Claimed) {
 			r.Instance = w.Instance
-			r.Workers = r.workersWithout(w.Instance)
+			r.Workers = r.workersAfterRenewal(w.Instance, now) // Other servers cannot see its open request.
 			return r, true
 		}
 	}

@@ -3,7 +3,10 @@ package regstore
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
 // endInstance sends the DELETE of one instance of the service shop.
@@ -95,5 +98,144 @@ func TestInstanceNamesMayAlternate(t *testing.T) {
 			endInstance(t, b, name, Ended)
 			send()
 		}
+	})
+}
+
+// holdOpen registers an instance with a request that stays open until closeRequest is called.
+func holdOpen(t *testing.T, s *Store, instance string) (closeRequest func()) {
+	t.Helper()
+	put(t, s, newRequest("shop", "alice", instance))
+	return s.HoldInstance(addr, instance, func() bool { return false })
+}
+
+// renewFor renews the instances every 10 s for the given time.
+func renewFor(t *testing.T, s *Store, d time.Duration, instances ...string) {
+	t.Helper()
+	for range d / minRenewInterval {
+		time.Sleep(minRenewInterval)
+		for _, instance := range instances {
+			put(t, s, newRequest("shop", "alice", instance))
+		}
+	}
+}
+
+func TestHolderLosesTheAddressWhenItsOpenRequestCloses(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		defer holdOpen(t, s, "old")()
+		holdOpen(t, s, "crashed")()
+		endInstance(t, s, "old", Ended)
+	})
+}
+
+func TestHolderKeepsTheAddressWhenItOpensAnotherRequest(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		defer holdOpen(t, s, "old")()
+		holdOpen(t, s, "new")()
+		defer holdOpen(t, s, "new")()
+		renewFor(t, s, time.Minute, "old")
+		endInstance(t, s, "old", Kept)
+	})
+}
+
+func TestHolderLosesTheAddressWhenAWorkerRenewsForAWholeLeaseWithoutIt(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		duration time.Duration
+		renewing []string
+		want     Outcome
+	}{
+		{"only the worker renews", 40 * time.Second, []string{"old"}, Ended},
+		{"the holder's lease has not expired", 30 * time.Second, []string{"old"}, Kept},
+		{"both renew", time.Minute, []string{"new", "old"}, Kept},
+		{"neither renews", time.Minute, nil, Kept},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withStore(t, func(t *testing.T, s *Store) {
+				put(t, s, newRequest("shop", "alice", "old"))
+				put(t, s, newRequest("shop", "alice", "new"))
+				renewFor(t, s, tt.duration, tt.renewing...)
+				endInstance(t, s, "old", tt.want)
+			})
+		})
+	}
+}
+
+func TestLiveWorkerTakesOverFromASilentHolder(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		defer holdOpen(t, s, "a")()
+		defer holdOpen(t, s, "b")()
+		holdOpen(t, s, "crashed")()
+		endInstance(t, s, "a", Kept)
+		endInstance(t, s, "b", Ended)
+	})
+}
+
+func TestSilentHolderMayRegisterAgain(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		defer holdOpen(t, s, "old")()
+		holdOpen(t, s, "new")()
+		endInstance(t, s, "old", Ended)
+		if _, _, err := s.Put(newRequest("shop", "alice", "old")); !errors.Is(err, ErrEnded) {
+			t.Errorf("a delayed renewal of the old instance: %v", err)
+		}
+		put(t, s, newRequest("shop", "alice", "new"))
+		endInstance(t, s, "old", Kept)
+	})
+}
+
+func TestHolderWithARequestOpenToAnotherServerKeepsTheAddress(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		b.opts.ClockLead = func() (time.Duration, bool) { return 0, true }
+		put(t, a, newRequest("shop", "alice", "old"))
+		defer holdOpen(t, a, "new")()
+		send()
+		renewFor(t, b, time.Minute, "old")
+		endInstance(t, b, "old", Kept)
+	})
+}
+
+func TestWorkerThatHasTakenOverIsNotSilentToAnotherServer(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		for _, instance := range []string{"a", "b", "c"} {
+			defer holdOpen(t, a, instance)()
+		}
+		endInstance(t, a, "c", Kept)
+		send()
+		endInstance(t, b, "a", Kept)
+	})
+}
+
+func TestOnlyServerNoticesASilentHolderAfterARestart(t *testing.T) {
+	// A live holder may take a while to return to the restarted server.
+	for uptime, want := range map[time.Duration]Outcome{10 * time.Second: Kept, 40 * time.Second: Ended} {
+		before, after := databasetest.New(t), databasetest.New(t)
+		synctest.Test(t, func(t *testing.T) {
+			first := open(t, before, 1)
+			put(t, first, newRequest("shop", "alice", "old"))
+			put(t, first, newRequest("shop", "alice", "new"))
+			time.Sleep(time.Hour)
+			restarted := open(t, after, 2)
+			if _, err := restarted.Merge(first.DrainOutbox()); err != nil {
+				t.Fatal(err)
+			}
+			renewFor(t, restarted, uptime, "old")
+			endInstance(t, restarted, "old", want)
+		})
+	}
+}
+
+func TestHolderThatAnEarlierReleaseHasNotListedKeepsTheAddress(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, _ func()) {
+		put(t, a, newRequest("shop", "alice", "old"))
+		put(t, a, newRequest("shop", "alice", "new"))
+		records := a.DrainOutbox()
+		for i := range records {
+			records[i].Workers = records[i].workersWithout("new")
+		}
+		if _, err := b.Merge(records); err != nil {
+			t.Fatal(err)
+		}
+		renewFor(t, b, time.Minute, "old", "new")
+		endInstance(t, b, "old", Kept)
 	})
 }
