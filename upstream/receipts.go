@@ -1,9 +1,11 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +44,9 @@ const (
 // ErrNotDrained is wrapped by the error that [Registration.Drain] returns if it could not confirm that every client has
 // removed the endpoint, for example because of the drain timeout or [Registration.Undrain].
 var ErrNotDrained = errors.New("not every Envoy has confirmed the removal")
+
+// errNoServer ends a drain that no EDS server is left to pass on. Envoys keep their last endpoints in that case.
+var errNoServer = fmt.Errorf("%w: no EDS server is available, so Envoys may still send requests", ErrNotDrained)
 
 // receiptLedger keeps the latest receipt from each EDS server. A receipt reports whether the server's clients have
 // acknowledged an announcement of this upstream, which it identifies by revision number.
@@ -198,10 +203,14 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 	poll := time.NewTicker(drainPollInterval)
 	defer poll.Stop()
 	conns := r.opts.host.Connections(r.Member().Endpoint.Addr)
+	var unconfirmed error
 	for workersApplied := false; ; {
 		members := r.pool.Load().Members()
 		progress := d.refreshProgress(members)
 		if len(progress.waitingFor) == 0 && !workersApplied {
+			if r.lacksServer(members) {
+				unconfirmed = errNoServer
+			}
 			if err := r.awaitWorkers(ctx, progress.clients); err != nil {
 				return progress.clients, errors.Join(progress.unaccounted, err)
 			}
@@ -214,7 +223,7 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		}
 		r.drainWaitingFor.Store(&progress.waitingFor)
 		if len(progress.waitingFor) == 0 {
-			return progress.clients, progress.unaccounted
+			return progress.clients, cmp.Or(progress.unaccounted, unconfirmed)
 		}
 		if r.Member().Endpoint.Health != fleet.Draining {
 			return 0, fmt.Errorf("the drain was undone: %w", ErrNotDrained)
@@ -230,6 +239,15 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 			return 0, ErrClosed
 		}
 	}
+}
+
+// lacksServer reports whether this upstream belongs to a fleet, but knows no active EDS server. Even if it has never
+// reached one, Envoys may have its address from an earlier process.
+func (r *Registration) lacksServer(members []*fleet.Member) bool {
+	isServer := func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS }
+	isActiveServer := func(m *fleet.Member) bool { return isServer(m) && isActive(m) }
+	belongsToFleet := len(r.opts.seeds) > 0 || slices.ContainsFunc(members, isServer)
+	return belongsToFleet && !slices.ContainsFunc(members, isActiveServer)
 }
 
 // awaitWorkers gives Envoy's worker threads time to apply the removal.
