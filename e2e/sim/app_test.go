@@ -1,16 +1,12 @@
 package sim
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
 // appKind is the way in which an application registers.
@@ -49,13 +45,16 @@ type app struct {
 	process   *process
 	startedAt time.Time
 
-	registration *upstream.Registration // Nil unless it is or has a member of the gossip pool.
-	closing      chan struct{}          // Holds a value while the registration is being closed.
-	// registering is cancelled when the application stops renewing its registration.
-	registering     context.Context
-	stopRegistering context.CancelFunc
-	nextServer      int       // The server that it tries first.
-	registeredAt    time.Time // When a server first acknowledged a registration request.
+	// registrant is the process that registers it now, and registrants has the earlier ones too. Both are nil for inContainer.
+	registrant  *registrant
+	registrants []*registrant
+	// isChanging is set while an activity replaces its registrant. No other activity stops it meanwhile.
+	isChanging bool
+	// deadInstanceHiddenUntil is until when rollcall need not know that one of its instances has exited.
+	deadInstanceHiddenUntil time.Time
+
+	nextServer   int       // The server that it tries first.
+	registeredAt time.Time // When a server first acknowledged a registration request.
 	// delayedRequestAt is when a registration request last failed during a partition. The request may still arrive.
 	delayedRequestAt time.Time
 	servedAt         time.Time // When an Envoy first added it.
@@ -110,7 +109,6 @@ func (w *world) startApp(s *slot, port uint16) {
 		requests:   make(map[*call]bool),
 	}
 	a.process = w.newProcess(m, a.String())
-	a.registering, a.stopRegistering = context.WithCancel(a.process.ctx)
 	s.app = a
 	w.apps = append(w.apps, a)
 	w.tracef("%s starts", a)
@@ -119,51 +117,15 @@ func (w *world) startApp(s *slot, port uint16) {
 	var handler http.Handler = w.appHandler(a)
 	switch a.kind {
 	case withLibrary:
-		w.joinPool(a, lis)
-		handler = a.registration.Handler(handler)
-	case withRegistrar:
-		w.joinPool(a, lis)
+		a.registrant = w.newRegistrant(a, a.process)
+		w.joinPool(a, a.registrant, lis)
+		handler = a.registrant.registration.Handler(handler)
 	case inContainer:
 		m.engine.add(a)
-	case throughConsul:
-		w.spawn(func() { w.keepConsulCheckPassing(a) })
 	default:
-		w.spawn(func() { w.keepRegistered(a) })
+		a.registrant = w.startRegistrant(a)
 	}
 	w.serve(lis, handler)
-}
-
-func (w *world) joinPool(a *app, lis net.Listener) {
-	settings := w.settings(a.machine)
-	service := upstream.Service{Name: a.service, Tags: map[string]string{"version": versionAt(a.addr)}}
-	opts := []upstream.Option{
-		upstream.WithHealthPath(healthPath),
-		upstream.WithSeeds(w.gossipSeeds(nil)...),
-		upstream.WithGossip(a.machine.at(uint16(20000 + a.number))),
-		upstream.WithKeyFile(settings.Get("gossip-key-file")),
-		upstream.WithEDSKeyFile(settings.Get("eds-pub")),
-		upstream.WithLogger(a.process.logger),
-	}
-	var err error
-	if a.kind == withRegistrar {
-		a.registration, err = upstream.RegisterEndpoint(a.process.ctx, a.addr, service, opts...)
-	} else {
-		a.registration, err = upstream.Register(a.process.ctx, lis, service, opts...)
-	}
-	w.must(err)
-	a.closing = make(chan struct{}, 1)
-	w.goroutines.Go(func() {
-		<-a.process.ctx.Done()
-		a.closeRegistration()
-	})
-}
-
-// closeRegistration lets one caller at a time into Close. A second one would wait on a mutex there, which stops the
-// virtual clock that the first one needs.
-func (a *app) closeRegistration() {
-	a.closing <- struct{}{}
-	defer func() { <-a.closing }()
-	_ = a.registration.Close()
 }
 
 // endApp ends the process at once.
@@ -173,6 +135,9 @@ func (w *world) endApp(a *app) {
 	}
 	w.tracef("%s exits", a)
 	a.process.kill()
+	for _, r := range a.registrants {
+		r.process.kill()
+	}
 	if a.kind == inContainer {
 		a.machine.engine.remove(a)
 	}
@@ -194,15 +159,16 @@ func (w *world) stopApp(a *app) {
 }
 
 func (w *world) leavePool(a *app) {
-	warnings := a.process.warnings.Load()
+	r := a.registrant
+	warnings := r.process.warnings.Load()
 	var err error
-	w.blocking(func() { err = a.registration.Drain(a.process.ctx) })
-	isClean := err == nil && a.process.warnings.Load() == warnings && a.isRunning()
+	w.blocking(func() { err = r.registration.Drain(r.process.ctx) })
+	isClean := err == nil && r.process.warnings.Load() == warnings && a.isRunning()
 	w.tracef("the drain of %s ends: %s, confirmed: %t", a, outcome(err), isClean)
 	if isClean {
 		w.drainWasConfirmed(a, w.useOf(a))
 	}
-	w.blocking(a.closeRegistration)
+	w.blocking(r.closeRegistration)
 }
 
 // retireApp deregisters an application but leaves its port open, so that only the deregistration keeps requests away.

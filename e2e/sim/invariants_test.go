@@ -35,15 +35,8 @@ func (w *world) waitWasConfirmed(r *record, value string) {
 // drainWasConfirmed is called when an application is told, without a warning, that it may exit.
 func (w *world) drainWasConfirmed(a *app, u use) {
 	w.count("drains that were confirmed: " + string(a.kind))
-	// "If no other EDS server is available within 4 s, the drain ends then" (docs/internals/deciding.md).
-	if a.registration != nil && a.registration.EDSServers() == 0 {
-		return
-	}
-	// A request can be cut off if "your only EDS server fails just before the drain" (docs/reference/traffic.md).
-	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
-		return
-	}
-	if a.kind == withRegistrar && w.mayShareAddressWithLease(a) {
+	// A crashed instance can confirm another's deregistration (docs/getting-started/known-limits.md).
+	if time.Now().Before(a.deadInstanceHiddenUntil) {
 		return
 	}
 	for _, e := range filter(u.routing, w.isAccountedFor) {
@@ -53,31 +46,16 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 	if a.kind == withLibrary {
 		return
 	}
+	// A request can be cut off if your only EDS server restarts during the drain (docs/reference/traffic.md).
+	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
+		return
+	}
 	for _, e := range filter(u.inFlight, w.isAccountedFor) {
 		w.report(violation{
 			invariant: waitsAreTrue, envoy: e, app: a,
 			text: fmt.Sprintf("%s has a request in flight at %s", e, a),
 		})
 	}
-}
-
-// mayShareAddressWithLease reports whether the lease of a crashed predecessor may still keep a's address in service
-// (docs/reference/http-registration.md). A lease starts again when its server is lost or starts, and when its open
-// request ends.
-func (w *world) mayShareAddressWithLease(a *app) bool {
-	hasLeftLease := func(p *app) bool {
-		mayNotHaveDeregistered := !p.isDeregistered || w.hasEverLostAll || len(w.round.lostDisks) > 0
-		return p.number < a.number && p.target() == a.target() && p.kind.usesHTTP() && mayNotHaveDeregistered
-	}
-	const heartbeatInterval = 15 * time.Second
-	leaseStart := a.startedAt.Add(heartbeatInterval)
-	for _, s := range w.servers {
-		if !s.process.isRunning() {
-			leaseStart = time.Now()
-		}
-		leaseStart = latestOf(leaseStart, s.startedAt)
-	}
-	return slices.ContainsFunc(w.apps, hasLeftLease) && time.Since(leaseStart) < leaseTime+noticeTime
 }
 
 // failoverTime is how long a wait allows for the Envoys of a stopped server to reach another one.

@@ -34,24 +34,25 @@ func (w *world) serverFor(a *app) *server {
 	return w.servers[a.nextServer%len(w.servers)]
 }
 
-func (w *world) registerRequest(a *app, method, query string) request {
+func (w *world) registerRequest(a *app, by *registrant, method, query string) request {
 	return request{
 		server: w.serverFor(a),
 		method: method,
 		path:   fmt.Sprintf("/register/%s/%s%s", a.service, a.addr, query),
 		body: object{
 			"health":   healthPath,
-			"instance": fmt.Sprint("run-", a.number),
+			"instance": fmt.Sprint("run-", by.number),
 			"tags":     object{"version": versionAt(a.addr)},
 		},
 	}
 }
 
-func (w *world) recordRegistration(a *app, by *server, hasWarning bool) {
+func (w *world) recordRegistration(a *app, by *registrant, at *server, hasWarning bool) {
+	by.isRegistered = true
 	if a.registeredAt.IsZero() {
-		w.tracef("%s has registered at %s", a, nameOf(by))
+		w.tracef("%s has registered at %s", a, nameOf(at))
 		a.registeredAt = time.Now()
-		a.write = w.newWrite(by, hasWarning)
+		a.write = w.newWrite(at, hasWarning)
 	}
 }
 
@@ -63,18 +64,18 @@ func nameOf(s *server) string {
 }
 
 // keepRegistered follows the protocol of the sample code in examples/programs.
-func (w *world) keepRegistered(a *app) {
-	for delay := time.Duration(0); w.sleepUnlessDone(a.registering, delay); {
+func (w *world) keepRegistered(a *app, by *registrant) {
+	for delay := time.Duration(0); w.sleepUnlessDone(by.registering, delay); {
 		var answer registerResponse
 		var err error
 		if a.kind == holding {
-			err = w.holdRegistration(a)
+			err = w.holdRegistration(a, by)
 		} else {
-			r := w.registerRequest(a, http.MethodPut, "")
+			r := w.registerRequest(a, by, http.MethodPut, "")
 			r.into = &answer
-			err = w.call(a.process, r)
+			err = w.call(by.process, r)
 			if err == nil && answer.Served {
-				w.recordRegistration(a, r.server, answer.Warning != "")
+				w.recordRegistration(a, by, r.server, answer.Warning != "")
 			}
 		}
 		isActivePartition := func(f *fault) bool { return f.kind == "partition" && f.isActive() }
@@ -83,8 +84,8 @@ func (w *world) keepRegistered(a *app) {
 		}
 		delay = max(time.Duration(answer.Again)*time.Second, retryDelay)
 		switch {
-		case err != nil && a.registering.Err() == nil:
-			a.process.logger.Info("cannot register", "at", nameOf(w.serverFor(a)), "err", err)
+		case err != nil && by.registering.Err() == nil:
+			by.process.logger.Info("cannot register", "at", nameOf(w.serverFor(a)), "err", err)
 			a.nextServer++
 		case a.kind == registeredOnce && answer.Served:
 			return
@@ -93,13 +94,13 @@ func (w *world) keepRegistered(a *app) {
 }
 
 // holdRegistration returns when the response ends, or has been silent for too long.
-func (w *world) holdRegistration(a *app) error {
-	ctx, cancel := context.WithCancel(a.process.ctx)
+func (w *world) holdRegistration(a *app, by *registrant) error {
+	ctx, cancel := context.WithCancel(by.process.ctx)
 	defer cancel()
 	silence := time.AfterFunc(requestTimeout, cancel)
 	defer silence.Stop()
-	r := w.registerRequest(a, http.MethodPut, "?hold=true")
-	resp, err := w.send(ctx, a.process, r)
+	r := w.registerRequest(a, by, http.MethodPut, "?hold=true")
+	resp, err := w.send(ctx, by.process, r)
 	if err != nil {
 		return err
 	}
@@ -116,7 +117,7 @@ func (w *world) holdRegistration(a *app) error {
 		silence.Reset(requestTimeout)
 		var answer registerResponse
 		if json.Unmarshal(lines.Bytes(), &answer) == nil && answer.Served {
-			w.recordRegistration(a, r.server, answer.Warning != "")
+			w.recordRegistration(a, by, r.server, answer.Warning != "")
 		}
 	}
 }
@@ -124,9 +125,9 @@ func (w *world) holdRegistration(a *app) error {
 func (a *app) consulID() string { return fmt.Sprint(a.service, "-", a.addr.Port()) }
 
 // keepConsulCheckPassing registers again only if its check is unknown, as Spring Cloud Consul does.
-func (w *world) keepConsulCheckPassing(a *app) {
+func (w *world) keepConsulCheckPassing(a *app, by *registrant) {
 	isKnown := false
-	for delay := time.Duration(0); w.sleepUnlessDone(a.registering, delay); {
+	for delay := time.Duration(0); w.sleepUnlessDone(by.registering, delay); {
 		r := request{server: w.serverFor(a), method: http.MethodPut, timeout: consulPassPeriod}
 		if isKnown {
 			r.path = "/v1/agent/check/pass/service:" + a.consulID()
@@ -140,55 +141,69 @@ func (w *world) keepConsulCheckPassing(a *app) {
 				"Check": object{"TTL": consulTTL.String(), "Status": "passing"},
 			}
 		}
-		err := w.call(a.process, r)
+		err := w.call(by.process, r)
 		status, _ := errors.AsType[statusError](err)
 		delay = retryDelay
 		switch {
 		case err == nil:
-			w.recordRegistration(a, r.server, false)
+			w.recordRegistration(a, by, r.server, false)
 			isKnown = true
 			delay = consulPassPeriod
 		case status.code == http.StatusNotFound:
 			w.tracef("%s is unknown at %s", a, nameOf(r.server))
 			isKnown = false
-		case a.registering.Err() == nil:
-			a.process.logger.Info("cannot register", "at", nameOf(r.server), "err", err)
+		case by.registering.Err() == nil:
+			by.process.logger.Info("cannot register", "at", nameOf(r.server), "err", err)
 			a.nextServer++
 		}
 	}
 }
 
-// deregister tries each server once, and reports whether one has acknowledged the request.
-func (w *world) deregister(a *app) bool {
-	a.stopRegistering()
+// deregistration is a server's response to a deregistration.
+type deregistration struct {
+	client.Deregistration
+	server *server
+	sentAt time.Time
+}
+
+// sendDeregistration tries each server once, and returns nil if none has acknowledged the request.
+func (w *world) sendDeregistration(a *app, by *registrant) *deregistration {
+	by.stopRegistering()
 	for range w.servers {
-		var answer client.Deregistration
-		r := w.registerRequest(a, http.MethodDelete, "?wait=acked")
-		r.into = &answer
+		r := w.registerRequest(a, by, http.MethodDelete, "?wait=acked")
+		answer := &deregistration{server: r.server, sentAt: time.Now()}
+		r.into = &answer.Deregistration
 		if a.kind == throughConsul { // The response does not say whether the drain is complete.
 			r = request{server: r.server, method: http.MethodPut, path: "/v1/agent/service/deregister/" + a.consulID()}
 		}
-		sentAt := time.Now()
-		err := w.call(a.process, r)
-		w.tracef("%s deregisters at %s: %s %+v", a, nameOf(r.server), outcome(err), answer)
-		if err != nil {
-			a.nextServer++
-			continue
+		err := w.call(by.process, r)
+		w.tracef("%s deregisters at %s: %s %+v", a, nameOf(r.server), outcome(err), answer.Deregistration)
+		if err == nil {
+			return answer
 		}
-		// Consul's requests identify no instance, so a registration that was still on its way is the later write.
-		if a.kind == throughConsul && a.registeredAt.After(sentAt) {
-			return w.deregister(a)
-		}
-		// A server that has lost the registration cannot tell this instance from an earlier one, which it may have.
-		mayBeUnknown := len(w.round.lostDisks) > 0 && len(a.write.holders) == 0
-		a.write = w.newWrite(r.server, answer.Warning != "" || mayBeUnknown)
-		a.isDeregistered = !a.registeredAt.IsZero()
-		// The DELETE of an instance that has never registered leaves a crashed predecessor's endpoint in service, so the
-		// sample code warns of it (examples/programs/README.md).
-		if answer.Acked && answer.Warning == "" && a.isDeregistered {
-			w.drainWasConfirmed(a, w.useOf(a))
-		}
-		return true
+		a.nextServer++
 	}
-	return false
+	return nil
+}
+
+// deregister ends an application's registration, and reports whether a server has acknowledged that.
+func (w *world) deregister(a *app) bool {
+	answer := w.sendDeregistration(a, a.registrant)
+	if answer == nil {
+		return false
+	}
+	// Consul's requests identify no instance, so a registration that was still on its way is the later write.
+	if a.kind == throughConsul && a.registeredAt.After(answer.sentAt) {
+		return w.deregister(a)
+	}
+	// A server that has lost the registration cannot tell this instance from an earlier one, which it may have.
+	mayBeUnknown := len(w.round.lostDisks) > 0 && len(a.write.holders) == 0
+	a.write = w.newWrite(answer.server, answer.Warning != "" || mayBeUnknown)
+	a.isDeregistered = !a.registeredAt.IsZero()
+	// The DELETE of an instance that has never registered leaves a crashed predecessor's endpoint in service, so the
+	// sample code warns of it (examples/programs/README.md).
+	if answer.Acked && answer.Warning == "" && a.isDeregistered {
+		w.drainWasConfirmed(a, w.useOf(a))
+	}
+	return true
 }

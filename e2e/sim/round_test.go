@@ -137,17 +137,20 @@ func (w *world) applyFault(f *fault) {
 // and returns the task that acts on them.
 var activities = []func(*world) func(){
 	planStop, planStop, planStop, planStop, planRetirement, planCrash, planTakeover, planDrain, planDrain, planSplit,
-	planRoute,
+	planRoute, planReload, planSecondRegistrar,
 }
 
 // isAvailable reports whether an activity may act on the application.
 func (a *app) isAvailable() bool { return a.isRunning() && !a.isStopping }
 
+// mayBeStopped reports whether an activity may drain the application, or change its registrant.
+func (a *app) mayBeStopped() bool { return a.isAvailable() && !a.isChanging }
+
 func planStop(w *world) func() {
 	s := pick(w.plan, w.slots)
 	pause := w.plan.between(0, 3*time.Second)
 	return func() {
-		if a := s.app; a.isAvailable() {
+		if a := s.app; a.mayBeStopped() {
 			w.stopApp(a)
 			w.sleep(pause)
 			w.startApp(s, s.machine.lowestFreePort())
@@ -158,7 +161,7 @@ func planStop(w *world) func() {
 func planRetirement(w *world) func() {
 	s := pick(w.plan, filter(w.slots, func(s *slot) bool { return s.kind.usesHTTP() }))
 	return func() {
-		if a := s.app; a.isAvailable() {
+		if a := s.app; a.mayBeStopped() {
 			w.retireApp(a)
 		}
 	}
@@ -173,6 +176,42 @@ func planCrash(w *world) func() {
 			w.sleep(pause)
 			w.startApp(s, a.addr.Port())
 		}
+	}
+}
+
+// planReload runs two instances at one address. If the new one crashes, the old one is stopped afterwards.
+func planReload(w *world) func() {
+	reloadingKinds := []appKind{renewing, holding, throughAgent}
+	s := pick(w.plan, filter(w.slots, func(s *slot) bool { return slices.Contains(reloadingKinds, s.kind) }))
+	overlap := w.plan.between(500*time.Millisecond, 12*time.Second)
+	crashes := w.plan.chance(0.5)
+	pause := pick(w.plan, []time.Duration{time.Second, silentInstanceTime + time.Second})
+	return func() {
+		if a := s.app; a.mayBeStopped() && !w.reloadApp(a, overlap, crashes) {
+			w.restartAfter(a, pause)
+		}
+	}
+}
+
+// planSecondRegistrar starts another registrar for an application, and stops that registrar soon afterwards.
+func planSecondRegistrar(w *world) func() {
+	s := pick(w.plan, filter(w.slots, func(s *slot) bool { return s.kind == withRegistrar }))
+	killsPrevious := w.plan.chance(0.7)
+	beforeStart, beforeStop := w.plan.between(0, time.Second), w.plan.between(0, 5*time.Second)
+	return func() {
+		if a := s.app; a.mayBeStopped() {
+			w.addRegistrar(a, killsPrevious, beforeStart)
+			w.restartAfter(a, beforeStop)
+		}
+	}
+}
+
+// restartAfter waits, and then drains an application and starts it again.
+func (w *world) restartAfter(a *app, pause time.Duration) {
+	w.sleep(pause)
+	if a.mayBeStopped() {
+		w.stopApp(a)
+		w.startApp(a.slot, a.machine.lowestFreePort())
 	}
 }
 

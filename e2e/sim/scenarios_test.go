@@ -94,6 +94,49 @@ func TestAnIsolatedServerKeepsTheRegistrationOfADrainedEndpoint(t *testing.T) {
 	})
 }
 
+// requireConfirmedDrain stops an application, whose drain must be confirmed so that the invariants apply to it.
+func (w *world) requireConfirmedDrain(a *app) {
+	if time.Now().Before(a.deadInstanceHiddenUntil) {
+		w.t.Errorf("the invariants do not apply to %s yet", a)
+	}
+	w.stopApp(a)
+	if w.tally.counts["drains that were confirmed: "+string(a.kind)] == 0 {
+		w.t.Errorf("the drain of %s was not confirmed", a)
+	}
+}
+
+func TestTheOldInstanceDrainsAfterAFailedReload(t *testing.T) {
+	for kind, pause := range map[appKind]time.Duration{holding: time.Second, renewing: silentInstanceTime} {
+		t.Run(string(kind), func(t *testing.T) {
+			playScenario(t, 1, []appKind{kind, kind}, func(w *world) {
+				a := w.slots[0].app
+				w.reloadApp(a, 3*time.Second, true /* crashes */)
+				w.sleep(pause)
+				w.requireConfirmedDrain(a)
+			})
+		})
+	}
+}
+
+func TestAReloadKeepsTheEndpointInService(t *testing.T) {
+	playScenario(t, 1, []appKind{holding, renewing}, func(w *world) {
+		for _, s := range w.slots {
+			if !w.reloadApp(s.app, 2*leaseTime, false /* crashes */) {
+				t.Errorf("the new instance of %s has not registered", s.app)
+			}
+		}
+	})
+}
+
+func TestARegistrarDrainsRightAfterItsPredecessorWasKilled(t *testing.T) {
+	playScenario(t, 1, []appKind{withRegistrar, withRegistrar}, func(w *world) {
+		a := w.slots[0].app
+		w.addRegistrar(a, true /* killsPrevious */, 0)
+		w.sleep(500 * time.Millisecond)
+		w.requireConfirmedDrain(a)
+	})
+}
+
 // cutOff drops all packets from a server to a machine until repair is called.
 func (w *world) cutOff(s *server, m *machine) (repair func()) {
 	w.tracef("%s is cut off from %s", s.machine.name, m.name)

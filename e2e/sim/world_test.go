@@ -41,6 +41,7 @@ type world struct {
 	apps           []*app           // Every application that has ever been started, oldest first.
 	calls          map[string]*call // The calls that Envoys are waiting for, by path.
 	lastCall       int
+	lastRegistrant int
 	backup         *backup
 	round          round
 	lockOutEndsAt  time.Time // Until when a revocation may remove the containers of absent agents.
