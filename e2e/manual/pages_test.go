@@ -60,6 +60,8 @@ var pageCommands = map[string]map[string]string{
 		"go mod tidy": "TestProgramsPageRunsItsPrograms",
 		"go run .":    "TestProgramsPageRunsItsPrograms",
 
+		"systemctl enable --now hello": "TestLongFleetWithOwnEnvoyAndGoApplication",
+
 		"rollcall register --service cache --address 10.0.0.9:6379 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
 		"rollcall eds --allow-address 10.0.0.9":                                  "TestProgramOfAnotherMachineIsRegistered",
 	},
@@ -78,6 +80,13 @@ var pageCommands = map[string]map[string]string{
 	},
 	docs.EnvoyPage: {
 		"envoy -c envoy/own.yaml": "TestSampleFilesWorkWithTheDefaultPorts",
+
+		"systemctl mask rollcall-envoy":             "TestLongFleetWithOwnEnvoyAndGoApplication",
+		"rollcall init --ip 10.0.0.5":               "TestLongFleetWithOwnEnvoyAndGoApplication",
+		"usermod -aG rollcall envoy":                "TestLongFleetWithOwnEnvoyAndGoApplication",
+		"rollcall envoy bootstrap > generated.yaml": "TestLongFleetWithOwnEnvoyAndGoApplication",
+		"rollcall clients --all":                    "TestLongFleetWithOwnEnvoyAndGoApplication",
+		"rollcall hosts myservice":                  "TestLongFleetWithOwnEnvoyAndGoApplication",
 	},
 	docs.GRPCPage: {
 		"rollcall upstream -p 8085 --service payments":            "TestGRPCProgramsNeedNoProxy",
@@ -212,16 +221,15 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 	}
 }
 
-// TestEnvoyPageHasTheSample compares the clusters in the page with the sample that
+// TestEnvoyPageHasTheSample compares the settings in the page with the sample that
 // TestSampleFilesWorkWithTheDefaultPorts runs.
 func TestEnvoyPageHasTheSample(t *testing.T) {
 	harness.Parallel(t)
-	_, sample, _ := strings.Cut(string(harness.ReadFile(t, "envoy/own.yaml")), "\n  clusters:\n")
-	want := strings.TrimSuffix(strings.ReplaceAll("\n  clusters:\n"+sample, "\n  ", "\n"), "\n")
-	if got := "\n" + docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "load_assignment"); got != want {
-		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", docs.EnvoyPage, got, want)
-	}
-	harness.AssertContains(t, string(harness.ReadFile(t, "envoy/own.yaml")), docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "retry_policy"))
+	sample := string(harness.ReadFile(t, "envoy/own.yaml"))
+	_, settings, _ := strings.Cut(docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "retry_policy"), "\ncluster_manager:")
+	harness.AssertContains(t, sample, "\ncluster_manager:"+settings+"\nstatic_resources:")
+	cluster := "\n" + docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", "eds_cluster_config")
+	harness.AssertContains(t, sample, strings.ReplaceAll(cluster, "\n", "\n  ")+"\n  - name: xds_cluster")
 }
 
 func TestEnvoyAcceptsTheDynamicSettingsOfTheEnvoyPage(t *testing.T) {

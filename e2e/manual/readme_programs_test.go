@@ -3,7 +3,6 @@ package manual
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -22,25 +22,29 @@ import (
 // when they stop.
 func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	harness.Parallel(t)
-	harness.AcquireDefaultPorts(t)
-	home := t.TempDir()
+	// In a network namespace, the programs can neither be reached from outside nor find a fleet on this machine.
+	const laptop = "10.0.0.5"
+	j := lan.New(t, laptop)
+	home := j.Home
 	folder := filepath.Join(home, "hello")
 	must.NoError(t, os.Mkdir(folder, 0o700))
 	must.NoError(t, os.Symlink(must.Get(filepath.Abs("."))(t), filepath.Join(home, "rollcall")))
 	must.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(docs.CodeBlockWith(t, docs.ProgramsPage, "go", "hello")), 0o600))
 	must.NoError(t, os.WriteFile(filepath.Join(home, "index.html"), []byte("hello from python\n"), 0o600))
 	for _, line := range docs.CommandsStarting(t, docs.ProgramsPage, "go mod") {
-		if err := goTerminal(t, folder, line).Wait(harness.Context(t)); err != nil {
+		if err := harness.Terminal(t, folder, withGoCaches(t, line)).Wait(harness.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	harness.Terminal(t, home, "rollcall eds")
-	proxy := harness.Terminal(t, home, "rollcall envoy run")
+	j.StartOn(laptop, "rollcall eds")
+	proxy := j.StartOn(laptop, "rollcall envoy run")
 	runLine := docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service myservice")[0]
-	app := harness.Terminal(t, home, runLine)
-	own := goTerminal(t, folder, docs.CommandsStarting(t, docs.ProgramsPage, "go run")[0])
+	app := j.StartOn(laptop, runLine)
+	own := j.StartOn(laptop, "env -C hello "+withGoCaches(t, docs.CommandsStarting(t, docs.ProgramsPage, "go run")[0]))
+	caller := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(laptop))
+	defer caller.Close()
 	for _, want := range []string{"hello from python\n", "hello\n"} {
-		if err := proxy.Await(harness.ContextFor(t, 3*harness.Timeout), throughEnvoy(http.StatusOK, want)); err != nil { // compiling takes a while
+		if err := proxy.Await(harness.ContextFor(t, 3*harness.Timeout), throughEnvoy(caller, http.StatusOK, want)); err != nil { // compiling takes a while
 			t.Fatal(err)
 		}
 	}
@@ -53,35 +57,27 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 		t.Errorf("the Go server did not drain cleanly:\n%s", log)
 	}
 	_ = app.Stop(harness.Context(t)) // its exit code is the program's
-	if err := proxy.Await(harness.Context(t), throughEnvoy(http.StatusServiceUnavailable, "no healthy upstream")); err != nil {
+	if err := proxy.Await(harness.Context(t), throughEnvoy(caller, http.StatusServiceUnavailable, "no healthy upstream")); err != nil {
 		t.Error(err)
 	}
 }
 
-// goTerminal is a terminal that uses the compiler's caches of the user who runs the tests.
-func goTerminal(t *testing.T, dir, line string) *localfleet.Process {
+// withGoCaches makes a command line use the compiler's caches of the user who runs the tests.
+func withGoCaches(t *testing.T, line string) string {
 	t.Helper()
 	caches := strings.Fields(string(must.Get(exec.CommandContext(t.Context(), "go", "env", "GOCACHE", "GOMODCACHE").Output())(t)))
 	// Go ignores a go.mod in the folder for temporary files.
-	return harness.Terminal(t, dir, fmt.Sprintf("env TMPDIR=%s GOCACHE=%s GOMODCACHE=%s %s", os.TempDir(), caches[0], caches[1], line))
+	return fmt.Sprintf("env TMPDIR=%s GOCACHE=%s GOMODCACHE=%s %s", os.TempDir(), caches[0], caches[1], line)
 }
 
-// throughEnvoy sends requests to Envoy's default port until the answer is this one.
-func throughEnvoy(status int, body string) func(context.Context) error {
+// throughEnvoy returns a check that a request gets this response.
+func throughEnvoy(caller *localfleet.Client, status int, body string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost:10000/", nil)
-		if err != nil {
-			return err
+		got := caller.Get(ctx)
+		hasBody := got.Body == body || (status != http.StatusOK && strings.Contains(got.Body, body))
+		if got.Status != status || !hasBody {
+			return fmt.Errorf("envoy answers %d %q, %v, want %d %q", got.Status, got.Body, got.Err, status, body)
 		}
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		got, err := io.ReadAll(resp.Body)
-		if err == nil && (resp.StatusCode != status || !strings.Contains(string(got), body) || (status == http.StatusOK && string(got) != body)) {
-			err = fmt.Errorf("envoy answers %d %q, want %d %q", resp.StatusCode, got, status, body)
-		}
-		return err
+		return nil
 	}
 }

@@ -115,15 +115,22 @@ func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "gossip.key"), key, 0o600))
 	h.AddEDS("--gossip-key-file", filepath.Join(dir, "gossip.key"))
 
-	port := harness.FreePort(t)
-	source := strings.NewReplacer("127.0.0.1:7946", h.Addresses.Gossip, ":9002", fmt.Sprint(":", port)).Replace(string(harness.ReadFile(t, "examples/programs/payments.go")))
+	// This makes dir the directory of a machine that has joined.
+	settings := fmt.Appendf(nil, "role: %q\naddress: %q\njoin: [%q]\nserver: [%q]\n",
+		"upstream", "127.0.0.1", h.Addresses.Gossip, "http://"+h.Addresses.HTTP)
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "machine.yaml"), settings, 0o600))
+
+	source := strings.Replace(string(harness.ReadFile(t, "examples/programs/payments.go")),
+		":9002", localfleet.LoopbackAddr(harness.FreePort(t)), 1)
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "server.go"), []byte(source), 0o600))
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-tags", "grpcnotrace", "-o", filepath.Join(dir, "server"), filepath.Join(dir, "server.go"))
 	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as rollcall is built: most is in the cache
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	server := harness.Start(t, localfleet.Command{Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, LogFile: filepath.Join(dir, "log")})
+	server := harness.Start(t, localfleet.Command{
+		Name: "the server", Path: filepath.Join(dir, "server"), Dir: dir, Env: []string{"ROLLCALL_JOINED=" + dir},
+	})
 	harness.AwaitLog(t, server, "speaks only HTTP/2")
 	time.Sleep(3 * time.Second) // The server must log no warning during several health checks.
 	isAnswered(h, built, callers.Go)

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"log"
-	"log/slog"
 	"net"
 	"os/signal"
 	"syscall"
@@ -20,7 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	listener, err := net.Listen("tcp", "127.0.0.1:9002")
+	listener, err := net.Listen("tcp", ":9002")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -32,10 +31,8 @@ func main() {
 		}
 	}()
 
-	// On a machine that has joined a fleet, gossip.key is in /etc/rollcall/machine. If your fleet has no gossip key,
-	// leave out WithKeyFile.
-	payments, err := upstream.Register(ctx, listener, upstream.Service{Name: "payments"},
-		upstream.WithSeeds("127.0.0.1:7946"), upstream.WithKeyFile("gossip.key"), upstream.WithLogger(slog.Default()))
+	// WithMachine uses the fleet that this machine has joined, or else the EDS server on 127.0.0.1.
+	payments, err := upstream.Register(ctx, listener, upstream.Service{Name: "payments"}, upstream.WithMachine())
 	if err != nil {
 		log.Fatal(err)
 	}
