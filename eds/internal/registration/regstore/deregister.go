@@ -79,7 +79,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		return next, Kept, nil
 	}
 	if replacesHolder {
-		// The silent holder has not deregistered, so it must be able to register again if it is alive after all.
+		// The previous holder has not deregistered, so it must be able to register again if it is alive after all.
 		e.Instance = d.Instance
 	}
 	s.apply(now, e, deregistered)

@@ -13,7 +13,7 @@ import (
 // it the holder. A worker's deregistration leaves the endpoint in service. The holder's deregistration ends the
 // registration, unless a worker is known to be alive and takes over.
 //
-// A holder that has gone silent is no successor to its workers, so their deregistrations then count as the holder's.
+// A holder that is presumed dead is no successor to its workers, so their deregistrations are then treated as its own.
 
 // Worker is an instance that shares an address. The holder is listed too, because that records when it was last seen.
 // Servers of earlier releases keep the holder's entry up to date but add none, so it may be missing.
@@ -116,14 +116,14 @@ func (r Registration) workersAfterTakeover(instance string, now time.Time) (work
 	return workers[max(0, len(workers)-maxWorkers):]
 }
 
-// hasOutlivedHolder reports whether instance is a worker of r whose holder is known to have gone silent. Time alone
+// hasOutlivedHolder reports whether instance is a worker of r whose holder is presumed dead. Time alone
 // proves nothing, because an application need not renew. The caller holds mu. The first row that matches applies:
 //
-//	The holder                                                  Has gone silent
+//	The holder                                                  Is presumed dead
 //	is not listed, so nothing records its requests              no
 //	keeps a request open to this server                         no
 //	has closed its open request, and has sent none since        yes
-//	may keep a request open to another server                   no
+//	claimed the address at another server, so it may be there   no
 //	has sent nothing while the worker renewed for a whole TTL   yes
 //	is any other                                                no
 func (s *Store) hasOutlivedHolder(now time.Time, r Registration, instance string) bool {
