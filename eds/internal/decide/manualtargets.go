@@ -63,7 +63,7 @@ func manualTargets(overrides []override.Override, turn healthcheck.Turn) (target
 	}
 	for i := range overrides {
 		for _, e := range overrides[i].Endpoints {
-			if e.Probe {
+			if e.Probe && !e.IsAway {
 				targets = append(targets, &probe.Target{
 					Key:        probe.Key{Addr: e.Addr},
 					Kind:       fleet.ProbeHTTP,

@@ -163,6 +163,11 @@ type Override struct {
 type Endpoint struct {
 	fleet.Endpoint
 	Probe bool `json:"Probe,omitempty"` // Health-check the endpoint like a member. Otherwise it is always served.
+
+	// IsAway says that the entry is a pinned container that has lost its port, and AwaySince says when, if that is known.
+	// Only the decision loop sets them, on its own copy.
+	IsAway    bool      `json:"-"`
+	AwaySince time.Time `json:"-"`
 }
 
 // Target is a service that receives a share of a route's requests.

@@ -221,6 +221,8 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		Crashes:  crashesOf(m),
 		basis:    p.basis,
 
+		Container:         ContainerOf(m),
+		HasLostPort:       m.Registered.Watched && HasEnded(m),
 		maintenanceReason: maintenanceReasonOf(m),
 		healthDetail:      m.HealthDetail,
 	}
@@ -242,11 +244,15 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 }
 
 // manualCandidate returns the candidate for an endpoint on a manual list. Its proposal is to serve it unless the
-// operator asked for it to be probed. The evidence about an endpoint that is not probed only matters to mergeStateOf.
+// operator asked for it to be probed, or it is a pinned container that is away. The evidence about an endpoint that is
+// not probed only matters to mergeStateOf.
 func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
 	c := &candidate{proposal: proposal{state: StateUnprobed}}
 	c.evidence = evidence[probe.Key{Addr: ep.Addr}]
-	if ep.Probe {
+	switch {
+	case ep.IsAway:
+		c.proposal = proposal{state: StateDead, reason: reasonProven, basis: basisAway, since: ep.AwaySince}
+	case ep.Probe:
 		c.proposal = proposalFromProbes(c.evidence)
 	}
 	if since.After(c.proposal.since) {
@@ -259,6 +265,9 @@ func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.
 		State:    c.proposal.state,
 		Served:   true,
 		Since:    c.proposal.since,
+		basis:    c.proposal.basis,
+
+		HasLostPort: ep.IsAway,
 	}
 	return c
 }
@@ -294,7 +303,7 @@ func (svc *serviceCandidates) rank(start, end int) {
 			if memberOverride := svc.ranked[i+1].ownOverride; memberOverride.setsState() || !applied.setsState() {
 				applied = memberOverride
 			}
-			if cand.isUnprobedManual() {
+			if cand.isUnprobedManual() && !cand.base.HasLostPort {
 				member = svc.ranked[i+1].candidate
 			}
 		}
@@ -309,7 +318,7 @@ func (svc *serviceCandidates) rank(start, end int) {
 			cand.endpoint = nil
 		}
 		cand.group = svc.groupOf(cand)
-		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
+		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup && !cand.base.HasLostPort
 		isOutsidePin := svc.mode == override.Pin && cand.base.Source == Gossip && !cand.forced
 		isOutByOverride := applied.takesOut() || cand.group == noGroup || isOutsidePin
 		isWithdrawn := merged == mergeWithdrawn && !cand.forced

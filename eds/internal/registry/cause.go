@@ -23,6 +23,7 @@ const (
 	basisAgentReported                       // Dead: the agent on the endpoint's machine reports this.
 	basisUnconfirmed                         // Dead or silent: the machine is back after an outage, but its agent is not.
 	basisReplaced                            // Dead: another process answers at the endpoint's address.
+	basisAway                                // Dead: the endpoint is a pinned container that has lost its port.
 	basisEjected                             // Lying: ejected because of the failures that clients report.
 	basisOnTrial                             // Lying: back in service to test whether requests succeed.
 	basisTooManyOutliers                     // Lying: kept in service because too many of the service's endpoints fail.
@@ -43,7 +44,7 @@ func (s Service) CauseCode(ep *Endpoint) string {
 		return client.CauseMaintenance
 	case s.isExcludedBySplit(ep) && !ep.IsDown():
 		return client.CauseNoShare
-	case o != nil && o.State == override.Force:
+	case o != nil && o.State == override.Force && !ep.HasLostPort:
 		return client.CauseForced
 	case s.Mode == override.Pin && ep.Source == Gossip:
 		return client.CauseNotInList
@@ -61,6 +62,13 @@ func (s Service) CauseCode(ep *Endpoint) string {
 // Cause explains CauseCode and the endpoint's state in one sentence. Commands before 0.5.0 recognise the first words for a
 // drain, an exclusion, maintenance and a pinned list, so those must not change.
 func (s Service) Cause(ep *Endpoint) string {
+	if ignored := s.DescribeIgnoredForce(ep); ignored != "" && s.ownsAddress(ep) {
+		return s.describeCauseCode(ep) + "; " + ignored
+	}
+	return s.describeCauseCode(ep)
+}
+
+func (s Service) describeCauseCode(ep *Endpoint) string {
 	switch s.CauseCode(ep) {
 	case client.CauseAddressTaken:
 		if s.EndpointsAt(ep.Addr)[0].Source != Manual {
@@ -158,6 +166,8 @@ func (ep *Endpoint) describeEvidence() string {
 		switch ep.basis {
 		case basisReplaced:
 			return "another process answers at its address"
+		case basisAway:
+			return "no agent reports that its container is running, and another may have its port by now"
 		case basisAgentReported:
 			return "its process has exited, or its port has refused connections"
 		case basisRegistrationEnded:

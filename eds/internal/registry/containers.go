@@ -1,0 +1,73 @@
+package registry
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
+)
+
+// ContainerOf returns NAME@MACHINE if m is a container that an agent has registered, and otherwise "". The tags of any
+// other member are its own claim.
+func ContainerOf(m *fleet.Member) string {
+	if !m.Registered.Watched {
+		return ""
+	}
+	return agentproto.ContainerKey(m.Endpoint.Tags)
+}
+
+// HasEnded reports whether m has left, is known to be gone, or has not been confirmed by an agent since an outage. If m
+// is a container, it has lost its port, because the engine may have given that port to another container.
+func HasEnded(m *fleet.Member) bool {
+	return m.Liveness == fleet.Left || m.Registered.Refused || m.Registered.Unconfirmed
+}
+
+// DescribeIgnoredForce explains why a force does not put ep in service, and what to do instead. It returns "" unless ep
+// is a forced container that has lost its port.
+func (s Service) DescribeIgnoredForce(ep *Endpoint) string {
+	if !ep.HasLostPort || ep.Override == nil || ep.Override.State != override.Force {
+		return ""
+	}
+	return fmt.Sprintf("the force has no effect, because another container may have its port by now; "+
+		"in an emergency, serve only that address with: rollcall pin %s", shellword.Join([]string{s.Name, ep.Addr.String()}))
+}
+
+// minRestartGap is how much later a container's next run starts. The ports of one run are registered together.
+const minRestartGap = time.Second
+
+// containerID identifies a container across its restarts, each of which may publish it on another port.
+type containerID struct {
+	ip            netip.Addr
+	machine, name string
+}
+
+func containerIDOf(e *Endpoint) containerID {
+	return containerID{e.Addr.Addr(), e.Tags[agentproto.TagMachine], e.Tags[agentproto.TagContainer]}
+}
+
+// restartIndex finds the endpoints that restarted containers have left behind.
+type restartIndex struct {
+	ranked []rankedCandidate
+	// When each container last started. It is built on first use, because most services have no dead container.
+	lastStart map[containerID]time.Time
+}
+
+// isLeftBehind reports whether e is dead, and its container has been registered again since.
+func (r *restartIndex) isLeftBehind(e *Endpoint) bool {
+	if e.State != StateDead || e.Tags[agentproto.TagContainer] == "" {
+		return false
+	}
+	if r.lastStart == nil {
+		r.lastStart = make(map[containerID]time.Time)
+		for _, cand := range r.ranked {
+			if id := containerIDOf(cand.endpoint); cand.endpoint.Started.After(r.lastStart[id]) {
+				r.lastStart[id] = cand.endpoint.Started
+			}
+		}
+	}
+	return r.lastStart[containerIDOf(e)].Sub(e.Started) >= minRestartGap
+}
