@@ -125,10 +125,10 @@ type Host struct {
 // Addr returns the address of h.
 func (h Host) Addr() netip.AddrPort { return netip.AddrPortFrom(h.IPAddress, h.Port) }
 
-// HostOverride is a host together with its override for one of its two names: its UUID or its address.
+// HostOverride is a host together with its override for one of its names: its UUID, its address or its container.
 type HostOverride struct {
 	Service  string    `json:"service"`
-	Host     string    `json:"host"`               // A UUID or ip:port.
+	Host     string    `json:"host"`               // A UUID, an ip:port or a container's NAME@MACHINE.
 	Override *Override `json:"override,omitempty"` // Nil if there is none.
 	Endpoint *Host     `json:"endpoint,omitempty"` // Nil while no endpoint has the address.
 	Served   int       `json:"served"`             // The number of the service's addresses in service.

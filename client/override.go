@@ -15,7 +15,7 @@ import (
 type Override struct {
 	ID      string         `json:"id"`
 	Service string         `json:"service"`
-	Host    string         `json:"host,omitempty"` // A UUID, an ip:port, "settings" or "split".
+	Host    string         `json:"host,omitempty"` // A UUID, an ip:port, NAME@MACHINE, "settings" or "split".
 	Mode    string         `json:"mode,omitempty"` // For a manual list: merge or pin.
 	Hosts   []ListedHost   `json:"hosts,omitempty"`
 	State   State          `json:"state,omitempty"`

@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
@@ -66,6 +67,8 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		Role:    fleet.RoleEDS,
 		Started: time.Now(),
 		Version: fleet.FormatVersion,
+
+		Endpoint: fleet.Endpoint{Tags: map[string]string{override.ContainerKeysTag: "1"}},
 	}
 	panicCount, unreadableRecords := newPanicCounter(), newUnreadableCounter()
 	catcher := panics.Catcher{Logger: opts.Logger, Count: panicCount.Add}

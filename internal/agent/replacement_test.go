@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/netip"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -195,21 +196,22 @@ func TestMachineReportFitsInOneLine(t *testing.T) {
 }
 
 func TestNewContainerIsNotReadyWhileAClientLacksIt(t *testing.T) {
-	for want, answer := range map[ContainerStatus]struct {
-		agentproto.Rollout
-		err error
+	for _, tt := range []struct {
+		want    ContainerStatus
+		rollout agentproto.Rollout
+		err     error
 	}{
-		{Clients: 2}: {Rollout: agentproto.Rollout{Served: true, Acked: 2, Clients: 2}},
-		{Behind: "1 of 2 clients have it; missing: edge-2"}: {Rollout: agentproto.Rollout{Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"}}},
-		{Reason: "drained"}:                      {Rollout: agentproto.Rollout{Cause: "drained"}},
-		{Failing: "all fail"}:                    {Rollout: agentproto.Rollout{Served: true, Failing: "all fail"}},
-		{Reason: "ejected", Failing: "all fail"}: {Rollout: agentproto.Rollout{Cause: "ejected", Failing: "all fail"}},
-		{Reason: "EOF"}:                          {err: io.EOF},
-		{Clients: -1}:                            {err: ErrNotFound},
+		{ContainerStatus{Clients: 2}, agentproto.Rollout{Served: true, Acked: 2, Clients: 2}, nil},
+		{ContainerStatus{Behind: "1 of 2 clients have it; missing: edge-2"}, agentproto.Rollout{Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"}}, nil},
+		{ContainerStatus{Reason: "drained"}, agentproto.Rollout{Cause: "drained"}, nil},
+		{ContainerStatus{Failing: "all fail"}, agentproto.Rollout{Served: true, Failing: "all fail"}, nil},
+		{ContainerStatus{Reason: "ejected", Failing: "all fail"}, agentproto.Rollout{Cause: "ejected", Failing: "all fail"}, nil},
+		{ContainerStatus{Reason: "EOF"}, agentproto.Rollout{}, io.EOF},
+		{ContainerStatus{Clients: -1}, agentproto.Rollout{}, ErrNotFound},
 	} {
 		var got ContainerStatus
-		if got.addRollout(answer.Rollout, answer.err); got != want {
-			t.Errorf("%+v gives %+v, want %+v", answer, got, want)
+		if got.addRollout(tt.rollout, tt.err); !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%+v and %v give %+v, want %+v", tt.rollout, tt.err, got, tt.want)
 		}
 	}
 }

@@ -38,6 +38,8 @@ type ContainerStatus struct {
 	Warning string `json:"warning,omitempty"`
 	// FirstCheck is about the same endpoint as Reason. The caller chooses the remedy.
 	FirstCheck FirstCheck `json:"first_check,omitempty"`
+	// Overrides lists the overrides for the container and for the addresses of its endpoints.
+	Overrides []agentproto.Override `json:"overrides,omitempty"`
 }
 
 func (c controlHandler) handleStatus(w http.ResponseWriter, _ *http.Request) {
@@ -108,6 +110,11 @@ func (t *endpointTable) containerStatus(id string) (s ContainerStatus, endpoints
 // addRollout adds the EDS server's answer about one of the container's endpoints. It keeps an earlier reason.
 func (s *ContainerStatus) addRollout(r agentproto.Rollout, err error) {
 	s.Failing = cmp.Or(s.Failing, r.Failing)
+	for _, o := range r.Overrides {
+		if !slices.Contains(s.Overrides, o) { // Each of a container's ports has the container's override.
+			s.Overrides = append(s.Overrides, o)
+		}
+	}
 	switch {
 	case errors.Is(err, ErrNotFound):
 		s.Clients = -1

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -50,7 +51,7 @@ func TestStatusOfAnEjectedContainerSaysThatItsRequestsFail(t *testing.T) {
 		}))
 		t.Cleanup(control.Close)
 		got, _, err := QueryContainer(t.Context(), "tcp://"+control.Listener.Addr().String(), "new")
-		if got != want || err != nil {
+		if !reflect.DeepEqual(got, want) || err != nil {
 			t.Errorf("%s gives %+v and %v, want %+v", answer, got, err, want)
 		}
 	}

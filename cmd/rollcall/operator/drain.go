@@ -98,6 +98,10 @@ characters of its uuid to drain only that process. A drain by uuid expires when
 the process exits. With --ahead, you can drain an ip:port that has not
 registered yet.
 
+Give a container by its name, or as NAME@MACHINE if several machines have that
+name. The drain then stays with the container, even if it restarts on another
+port or is created again under its name.
+
 To drain endpoints across all services, give just an IP address, or use --zone,
 --region, --machine or --tag. This also covers matching endpoints that register
 later. The command first shows how many endpoints each service would keep. In a

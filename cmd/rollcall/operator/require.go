@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
@@ -56,12 +57,13 @@ func suggestNames(kind, name string, names []string) string {
 	return known
 }
 
-// requireEndpoint returns an error if host is an address that has neither an endpoint nor an override in the service.
-// The server would accept a mistyped address and store the override for later, while the intended endpoint kept
+// requireEndpoint returns an error if host is an address or a container that has neither an endpoint nor an override in
+// the service. The server would accept a mistyped one and store the override for later, while the intended endpoint kept
 // receiving traffic.
 func requireEndpoint(ctx context.Context, c *client.Client, service, host string) error {
 	addr, err := netip.ParseAddrPort(host)
-	if err != nil {
+	isContainer := agentproto.IsContainerKey(host)
+	if err != nil && !isContainer {
 		return nil // host is a process id, which the server checks itself.
 	}
 	if err := requireService(ctx, c, service); err != nil {
@@ -74,6 +76,10 @@ func requireEndpoint(ctx context.Context, c *client.Client, service, host string
 	known, err := c.Service(ctx, service)
 	if err != nil {
 		return nil // The server cannot tell yet, or the service has no endpoints yet.
+	}
+	if isContainer {
+		return cli.NotFound(fmt.Errorf("service %q has no container %q: rollcall hosts lists its containers and their machines",
+			service, host))
 	}
 	if slices.ContainsFunc(known.Value.Hosts, func(h client.Host) bool { return h.Addr() == addr }) {
 		return nil // The endpoint has appeared since the first request.

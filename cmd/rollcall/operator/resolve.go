@@ -75,24 +75,27 @@ func resolveEndpoint(ctx context.Context, c *client.Client, service, host string
 	}
 }
 
-// resolveContainer returns the ip:port of the container with this name.
+// resolveContainer returns the ip:port of the container with this name, which may be followed by @MACHINE.
 func resolveContainer(ctx context.Context, c *client.Client, service, name string) (string, error) {
 	resp, _ := c.Service(ctx, service) // If the request fails, the name is reported as unknown.
-	var addrs []string
+	var addrs, keys []string
 	for _, h := range resp.Value.Hosts {
-		if container, ok := h.Tags.Further[agentproto.TagContainer]; ok && container == name {
-			addrs = append(addrs, netip.AddrPortFrom(h.IPAddress, h.Port).String())
+		if isContainerCalled(h, name) && !slices.Contains(addrs, h.Addr().String()) {
+			addrs = append(addrs, h.Addr().String())
+			keys = append(keys, agentproto.ContainerKey(h.Tags.Further))
 		}
 	}
-	switch addrs = slices.Compact(addrs); len(addrs) {
-	case 0:
+	slices.Sort(keys)
+	switch keys = slices.Compact(keys); {
+	case len(addrs) == 0:
 		return "", cli.Usage(fmt.Errorf("endpoint %q is unknown: want an IP address, an ip:port, a uuid, "+
 			"or at least its first 4 characters, or the name of a container", name))
-	case 1:
+	case len(addrs) == 1:
 		return addrs[0], nil
-	default:
-		return "", cli.Usage(fmt.Errorf("%d containers are called %s: name one of %s",
-			len(addrs), name, strings.Join(addrs[:min(len(addrs), 5)], ", ")))
+	case len(keys) == len(addrs) && keys[0] != "":
+		return "", ambiguousContainerError(name, keys)
+	default: // The machines do not tell the endpoints apart.
+		return "", ambiguousContainerError(name, addrs)
 	}
 }
 

@@ -25,7 +25,8 @@ func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (w
 	if !snap.Knowledge.MayDenyExistence() { // The server has not discovered the whole fleet yet.
 		return nil
 	}
-	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownAddresses(snap, wanted))
+	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownContainers(snap, wanted),
+		unknownAddresses(snap, wanted))
 	// Finding a suggestion is slow, so do it only for the listed names.
 	for _, unknown := range all[:min(maxListedMessages, len(all))] {
 		if suggestion := spelling.Nearest(unknown.name, unknown.candidates()); suggestion != "" {
@@ -128,6 +129,24 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 						return e.Addr.String()
 					})
 				}})
+		}
+	}
+	return all
+}
+
+// unknownContainers finds containers that their service does not have. Unknown services are skipped.
+func unknownContainers(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
+	for _, o := range wanted {
+		if !o.IsContainer() {
+			continue
+		}
+		if s, _ := snap.Find(o.Service); hasHadEndpoints(&s) && !resolveContainer(s, o.Key).known {
+			all = append(all, unknownName{
+				fmt.Sprintf("service %q has no container %s: the override will apply once it registers", o.Service, o.Endpoint),
+				o.Endpoint, func() []string {
+					return distinctValues([]registry.Service{s}, func(e *registry.Endpoint) string { return e.Container })
+				},
+			})
 		}
 	}
 	return all

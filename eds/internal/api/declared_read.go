@@ -130,16 +130,16 @@ func (r *stateReader) readService(pointer jsontext.Pointer, name string, v jsont
 	}
 }
 
-// readHost reads an endpoint's override. It accepts only addresses, because a file outlives the processes that UUIDs
-// identify.
+// readHost reads an endpoint's override. It accepts only addresses and containers, because a file outlives the processes
+// that UUIDs identify.
 func (r *stateReader) readHost(pointer jsontext.Pointer, o override.Override, v jsontext.Value) {
-	addr, err := netip.ParseAddrPort(o.Endpoint)
-	if err != nil {
-		r.addMistake(pointer, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, "+
-			"because they change on every start", o.Endpoint))
+	if addr, err := netip.ParseAddrPort(o.Endpoint); err == nil {
+		o.Endpoint = addr.String()
+	} else if !o.IsContainer() {
+		r.addMistake(pointer, fmt.Errorf("host %.100q is not an ip:port or a container's NAME@MACHINE: process IDs are "+
+			"not allowed here, because they change on every start", o.Endpoint))
 		return
 	}
-	o.Endpoint = addr.String()
 	r.readAsPatch(pointer, o, r.readObject(pointer, v, hostFields))
 }
 

@@ -133,6 +133,16 @@ func (p mergePatch) changesServing() bool {
 	return changesEndpoint || slices.ContainsFunc(override.SettingNames, isSet)
 }
 
+// onlyRemoves reports whether p sets nothing but a reason.
+func (p mergePatch) onlyRemoves() bool {
+	for name, value := range p {
+		if name != "reason" && value.Kind() != 'n' {
+			return false
+		}
+	}
+	return true
+}
+
 // changesExtraSetting reports whether p sets or removes a setting that a server of 0.4.0 does not know.
 func (p mergePatch) changesExtraSetting() bool {
 	return slices.ContainsFunc(fleet.AllHTTPSettings(), func(s fleet.HTTPSetting) bool { return s.Extra && p[s.Name] != nil })

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // maxOverrideSummaries is the number of overrides that the overview shows per service.
@@ -54,7 +56,11 @@ func describeOverride(snap *registry.Snapshot, o override.Override) string {
 		return fmt.Sprintf("%s %s", override.Drain, o.Selection())
 	case override.KindList:
 		if len(o.Endpoints) == 1 {
-			return string(o.Mode) + " " + o.Endpoints[0].Addr.String()
+			target := o.Endpoints[0].Addr.String()
+			if o.Mode == override.Pin { // A pinned container may have moved to another port.
+				target = cmp.Or(agentproto.ContainerKey(o.Endpoints[0].Tags), target)
+			}
+			return string(o.Mode) + " " + target
 		}
 		return fmt.Sprintf("%s %d endpoints", o.Mode, len(o.Endpoints))
 	case override.KindSplit:
@@ -76,8 +82,8 @@ func describeOverride(snap *registry.Snapshot, o override.Override) string {
 	return what + " " + endpointAddress(snap, o.Endpoint)
 }
 
-// endpointAddress returns the ip:port of an endpoint that an override identifies by address or by process UUID. An
-// unknown UUID is returned unchanged.
+// endpointAddress returns the ip:port of an endpoint that an override identifies by address or by process UUID. A
+// container and an unknown UUID are returned unchanged.
 func endpointAddress(snap *registry.Snapshot, endpoint string) string {
 	if _, err := netip.ParseAddrPort(endpoint); err == nil {
 		return endpoint

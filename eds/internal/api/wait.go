@@ -209,9 +209,13 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 				}
 			}
 		default:
+			if k.IsContainer() {
+				addrs = append(addrs, containerAddresses(k.Endpoint, write.before, after)...)
+				continue
+			}
 			addr, err := netip.ParseAddrPort(k.Endpoint)
 			if err != nil {
-				id, _ := uuid.Parse(k.Endpoint) // An endpoint key is either an address or a UUID.
+				id, _ := uuid.Parse(k.Endpoint) // The only other kind of key is a UUID.
 				addr = addressOf(id, snap, write.before)
 				// A question can name only one process. With several keys, it covers any process at their addresses.
 				if len(write.keys) == 1 {
@@ -232,6 +236,16 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 		}
 	}
 	return q
+}
+
+// containerAddresses returns the addresses of the container NAME@MACHINE in two states of its service.
+func containerAddresses(container string, before, after registry.Service) (addrs []netip.AddrPort) {
+	for _, h := range slices.Concat(before.Endpoints, after.Endpoints) {
+		if h.Container == container {
+			addrs = append(addrs, h.Addr)
+		}
+	}
+	return addrs
 }
 
 // settingsChangeAssignment reports whether a change to a service's settings affects the endpoints that clients receive:

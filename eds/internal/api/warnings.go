@@ -24,7 +24,7 @@ const (
 // also flags addresses that no member has registered. Otherwise it flags those that a member has registered, unless they
 // are probed.
 func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
-	var warnings []string
+	warnings := mergedContainerWarnings(s, o)
 	var unregistered []netip.AddrPort
 	// The source Gossip covers every way of registering.
 	isRegistered := func(e *registry.Endpoint) bool { return e.Source == registry.Gossip }

@@ -288,3 +288,24 @@ func TestForceDoesNotReviveAContainerThatHasLostItsPort(t *testing.T) {
 		})
 	}
 }
+
+func TestOverrideByNameMovesWithItsContainer(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		byName := func(name string) override.Key { return override.Key{Service: "web", Endpoint: name + "@m1"} }
+		m.run(container("web-good", 1), container("web-bad", 2))
+		m.store(override.Override{Key: byName("web-bad"), State: override.Drain})
+		m.store(override.Override{Key: byName("web-good"), Weight: 5, Tags: map[string]string{"container": "renamed"}})
+		m.assertServed("web", 1)
+
+		bad := container("web-bad", 1)
+		m.run(container("web-good", 2), bad, container("web-bad", 3, unwatched))
+		if ep := m.assertServed("web", 2, 3).Served()[0]; ep.Weight != 5 || ep.Tags["container"] != "renamed" {
+			t.Errorf("web-good is %+v", ep)
+		}
+
+		// A maintenance page gets the port of the drained container.
+		m.run(changed(bad, exited))
+		m.store(pinOf(changed(bad, func(m *fleet.Member) { m.Endpoint.Tags = nil })))
+		m.assertServed("web", 1)
+	})
+}

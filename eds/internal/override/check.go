@@ -48,7 +48,7 @@ func (o Override) checkControl() error {
 //
 // The key of a route has no service, and its Endpoint is empty or the marker ClaimKey. The key of a selection, which
 // matches endpoints of all services by zone, address or tag, has its conditions in Endpoint. All other keys have a
-// service, and only for KindEndpoint does Endpoint hold a member ID or an address that needs checking.
+// service, and only for KindEndpoint does Endpoint hold a member ID, an address or a container that needs checking.
 func (k Key) check() error {
 	if k.Route != "" {
 		r, err := fleet.ParseRoute(k.Route)
@@ -67,12 +67,15 @@ func (k Key) check() error {
 	if err := fleet.CheckService(k.Service); err != nil || k.Kind() != KindEndpoint {
 		return err
 	}
+	if k.IsContainer() {
+		return nil
+	}
 	if id, err := uuid.Parse(k.Endpoint); err == nil && id.String() == k.Endpoint {
 		return nil
 	}
 	addr, err := netip.ParseAddrPort(k.Endpoint)
 	if err != nil || addr.String() != k.Endpoint {
-		return fmt.Errorf("host %.100q is neither a uuid nor an ip:port in its canonical form", k.Endpoint)
+		return fmt.Errorf("host %.100q is not a uuid, an ip:port or NAME@MACHINE in its canonical form", k.Endpoint)
 	}
 	return fleet.CheckAddr(addr)
 }

@@ -3,6 +3,8 @@ package override
 import (
 	"errors"
 	"fmt"
+
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // Kind says what an override applies to. It is derived from the Key.
@@ -57,6 +59,14 @@ func (k Key) Kind() Kind {
 	default:
 		return KindEndpoint
 	}
+}
+
+// ContainerKeysTag is a tag of each EDS server that accepts a Key that names a container. Servers before 0.7.0 do not.
+const ContainerKeysTag = "container-keys"
+
+// IsContainer reports whether k identifies an endpoint by its container, as NAME@MACHINE.
+func (k Key) IsContainer() bool {
+	return k.Kind() == KindEndpoint && agentproto.IsContainerKey(k.Endpoint)
 }
 
 // fieldGroups says which groups of an Override's fields are set. Each kind uses one group.

@@ -47,7 +47,8 @@ const (
 // of all services (see Selection), or a route.
 type Key struct {
 	Service string `json:"Service"` // Empty for a route and for a Selection.
-	// A canonical member ID or ip:port, a constant such as SettingsKey, or an encoded Selection. Empty for a list.
+	// A canonical member ID or ip:port, a container's NAME@MACHINE, a constant such as SettingsKey, or an encoded
+	// Selection. Empty for a list.
 	Endpoint string `json:"Host,omitempty"`
 	Route    string `json:"Route,omitempty"` // HOST[/PREFIX], as formatted by fleet.Route. Empty for other kinds.
 }
@@ -103,9 +104,11 @@ func (k Key) Attr() slog.Attr {
 	}
 }
 
-// NeedsExtendedFormat implements antientropy.Record. The earliest EDS servers know only lists and endpoint overrides,
-// and reject a whole message that contains any other kind.
-func (k Key) NeedsExtendedFormat() bool { return k.Kind() != KindEndpoint && k.Kind() != KindList }
+// NeedsExtendedFormat implements antientropy.Record. The earliest EDS servers know only lists and overrides for
+// an ID or an address, and reject a whole message that contains any other.
+func (k Key) NeedsExtendedFormat() bool {
+	return k.IsContainer() || (k.Kind() != KindEndpoint && k.Kind() != KindList)
+}
 
 // Override is an operator's instruction that takes precedence over what rollcall observes. Its Kind determines which
 // fields are used. Do not modify Endpoints, Tags, Extra, To or Split once the override is in a Store.

@@ -297,14 +297,17 @@ func (svc *serviceCandidates) rank(start, end int) {
 		isDuplicate := i > 0 && svc.ranked[i-1].base.Addr == cand.base.Addr
 		cand.superseded = isDuplicate && svc.ranked[i-1].base.Source == Gossip
 		// A manual endpoint sorts just before the best member at its address. It takes that member's override, unless
-		// only its own override sets a state. If it is not probed, it also shows that member's health.
+		// only its own override sets a state, or the override names a container that has lost the port. If it is not
+		// probed, it also shows that member's health.
 		applied, member := cand.ownOverride, (*candidate)(nil)
 		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].base.Addr == cand.base.Addr {
-			if memberOverride := svc.ranked[i+1].ownOverride; memberOverride.setsState() || !applied.setsState() {
-				applied = memberOverride
+			next := svc.ranked[i+1].candidate
+			belongsElsewhere := next.base.HasLostPort && next.ownOverride.namesContainer()
+			if !belongsElsewhere && (next.ownOverride.setsState() || !applied.setsState()) {
+				applied = next.ownOverride
 			}
 			if cand.isUnprobedManual() && !cand.base.HasLostPort {
-				member = svc.ranked[i+1].candidate
+				member = next
 			}
 		}
 		merged := mergeServed

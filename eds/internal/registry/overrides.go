@@ -11,15 +11,16 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // mergedOverride is the combined effect of the operators' overrides on one endpoint. An override is an instruction that
 // takes precedence over what rollcall observes, such as draining an endpoint or changing its weight.
 //
-// Up to three overrides can apply. One may target the process by its UUID, and another its address. If both set a
-// field, the later override wins. The third is a selection, which matches endpoints across all services by conditions
-// such as their zone. A selection only sets the state, and only if the other two do not.
+// Up to four overrides can apply. Three may target the process by its UUID, its address and its container. If several
+// set a field, the latest override wins. The fourth is a selection, which matches endpoints across all services by
+// conditions such as their zone. A selection only sets the state, and only if the others do not.
 type mergedOverride struct {
 	state     override.State
 	weight    uint32
@@ -31,8 +32,9 @@ type mergedOverride struct {
 
 // overrideSources holds the overrides from which a mergedOverride was built. Each may be nil.
 type overrideSources struct {
-	addr, id *override.Override // The overrides that target the endpoint's address and its process.
-	selected *override.Override // The latest override that selects the endpoint across all services.
+	addr, id  *override.Override // The overrides that target the endpoint's address and its process.
+	container *override.Override // The override that targets its container.
+	selected  *override.Override // The latest override that selects the endpoint across all services.
 }
 
 // merge combines the sources. It returns nil if there are none.
@@ -53,32 +55,24 @@ func (src overrideSources) merge() *mergedOverride {
 
 // mergeDirect combines the overrides that target only this endpoint. They take precedence over a selection.
 func (src overrideSources) mergeDirect() *mergedOverride {
-	newer := src.addr
-	older := src.id
-	switch {
-	case newer == nil && older == nil:
-		return nil
-	case newer == nil:
-		newer = older
-		older = &override.Override{}
-	case older == nil:
-		older = &override.Override{}
-	case newer.Stamp.Compare(older.Stamp) < 0:
-		newer, older = older, newer
-	}
-	merged := &mergedOverride{
-		state:     newer.State,
-		weight:    cmp.Or(newer.Weight, older.Weight),
-		tags:      newer.Tags,
-		decidedBy: newer,
-	}
-	if merged.state == "" && older.State != "" {
-		merged.state = older.State
-		merged.decidedBy = older
-	}
-	if len(older.Tags) > 0 {
-		merged.tags = maps.Clone(older.Tags)
-		maps.Copy(merged.tags, newer.Tags)
+	var merged *mergedOverride
+	direct := [...]*override.Override{src.id, src.addr, src.container}
+	given := slices.DeleteFunc(direct[:], func(o *override.Override) bool { return o == nil })
+	slices.SortStableFunc(given, func(a, b *override.Override) int { return a.Stamp.Compare(b.Stamp) })
+	for _, o := range given {
+		if merged == nil {
+			merged = &mergedOverride{}
+		}
+		if o.State != "" || merged.state == "" {
+			merged.state = o.State
+			merged.decidedBy = o
+		}
+		merged.weight = cmp.Or(o.Weight, merged.weight)
+		if merged.tags == nil {
+			merged.tags = maps.Clone(o.Tags)
+		} else {
+			maps.Copy(merged.tags, o.Tags)
+		}
 	}
 	return merged
 }
@@ -94,12 +88,16 @@ func (mo *mergedOverride) takesOut() bool {
 // forces reports whether the overrides force the endpoint into service. The receiver may be nil.
 func (mo *mergedOverride) forces() bool { return mo != nil && mo.state == override.Force }
 
+// namesContainer reports whether one of the overrides targets a container. The receiver may be nil.
+func (mo *mergedOverride) namesContainer() bool { return mo != nil && mo.sources.container != nil }
+
 // apply returns the endpoint with the weight and tags that the overrides set. The receiver may be nil.
 func (mo *mergedOverride) apply(ep Endpoint) Endpoint {
 	if mo == nil {
 		return ep
 	}
 	ep.Override = mo.decidedBy
+	ep.sources = &mo.sources
 	if mo.weight != 0 {
 		ep.Weight = mo.weight
 	}
@@ -107,6 +105,15 @@ func (mo *mergedOverride) apply(ep Endpoint) Endpoint {
 		ep.Endpoint = withTags(ep.Endpoint, mo.tags)
 	}
 	return ep
+}
+
+// LastingOverrides returns the overrides of ep that outlast its process: those for its container and for its address.
+func (ep *Endpoint) LastingOverrides() []*override.Override {
+	if ep.sources == nil {
+		return nil
+	}
+	lasting := []*override.Override{ep.sources.container, ep.sources.addr}
+	return slices.DeleteFunc(lasting, func(o *override.Override) bool { return o == nil })
 }
 
 // withTags returns e with the given tags set. As in the HTTP API, the tags "az", "region" and "canary" stand for fields
@@ -141,12 +148,13 @@ func withTags(e fleet.Endpoint, tags map[string]string) fleet.Endpoint {
 // serviceOverrides indexes the overrides for one service's endpoints, settings and traffic split. The zero value is
 // empty.
 type serviceOverrides struct {
-	settings   *override.Override
-	split      *override.Override
-	selections []selection         // The overrides that select endpoints across all services.
-	indexed    []override.Override // The overrides from which the index was built, sorted by their Endpoint field.
-	byID       map[uuid.UUID]*override.Override
-	byAddr     map[netip.AddrPort]*override.Override
+	settings    *override.Override
+	split       *override.Override
+	selections  []selection         // The overrides that select endpoints across all services.
+	indexed     []override.Override // The overrides from which the index was built, sorted by their Endpoint field.
+	byID        map[uuid.UUID]*override.Override
+	byAddr      map[netip.AddrPort]*override.Override
+	byContainer map[string]*override.Override
 }
 
 // update replaces the indexed overrides, and reports whether any have changed. An unchanged override keeps its pointer,
@@ -157,6 +165,7 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 	}
 	if so.byID == nil {
 		so.byID, so.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
+		so.byContainer = make(map[string]*override.Override)
 	}
 	// Walk the old and the new list together. The Endpoint field names an override's target.
 	old := so.indexed
@@ -183,8 +192,8 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 	return true
 }
 
-// set indexes an override under endpoint, which is a member's UUID, an address, override.SettingsKey or
-// override.SplitKey. A nil override removes the entry.
+// set indexes an override under endpoint, which is a member's UUID, an address, a container, override.SettingsKey
+// or override.SplitKey. A nil override removes the entry.
 func (so *serviceOverrides) set(endpoint string, o *override.Override) {
 	if endpoint == override.SettingsKey {
 		so.settings = o
@@ -197,6 +206,8 @@ func (so *serviceOverrides) set(endpoint string, o *override.Override) {
 		setOrDelete(so.byAddr, addr, o)
 	} else if id, err := uuid.Parse(endpoint); err == nil {
 		setOrDelete(so.byID, id, o)
+	} else if agentproto.IsContainerKey(endpoint) {
+		setOrDelete(so.byContainer, endpoint, o)
 	}
 }
 
@@ -211,7 +222,11 @@ func setOrDelete[K comparable](m map[K]*override.Override, k K, o *override.Over
 // mergedFor returns the merged overrides for cand, or nil if there are none. It ignores other candidates at the same
 // address, and reuses cand's cached result if the sources are unchanged.
 func (so *serviceOverrides) mergedFor(cand *candidate) *mergedOverride {
-	sources := overrideSources{addr: so.byAddr[cand.base.Addr], id: so.byID[cand.base.ID]}
+	sources := overrideSources{
+		addr:      so.byAddr[cand.base.Addr],
+		id:        so.byID[cand.base.ID],
+		container: so.byContainer[cand.base.Container],
+	}
 	if len(so.selections) > 0 {
 		sources.selected = latestMatching(so.selections, sources.mergeDirect().apply(*cand.base))
 	}

@@ -265,6 +265,7 @@ func checkSameApplication(old, fresh containers.Info) error {
 // retire drains and stops an old container. It leaves the container in service if a new one fails during the drain.
 // fresh is the new container of the current step, if there is one.
 func (r *replacer) retire(ctx context.Context, old containers.Info, stepPrefix string, fresh ...containers.Info) error {
+	r.warnOfRemainingOverrides(ctx, old, stepPrefix)
 	r.printf("%s draining %s", stepPrefix, old.Name)
 	o := r.stopOptions(stepPrefix)
 	o.BeforeStop = func(ctx context.Context) error { return r.checkAllRunning(ctx, fresh...) }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -102,8 +104,27 @@ func (s *Server) decisionAbout(service string, addr netip.AddrPort) (rollout age
 			rollout.Cause = svc.Cause(atAddr[0])
 		}
 		rollout.Failing = describeFailingRequests(atAddr[0])
+		for _, o := range atAddr[0].LastingOverrides() {
+			rollout.Overrides = append(rollout.Overrides,
+				agentproto.Override{ID: o.Key.ID(), Target: o.Endpoint, Effect: describeEffect(o)})
+		}
 	}
 	return rollout
+}
+
+// describeEffect lists what an endpoint's override sets.
+func describeEffect(o *override.Override) string {
+	var parts []string
+	if o.State != "" {
+		parts = append(parts, string(o.State))
+	}
+	if o.Weight != 0 {
+		parts = append(parts, fmt.Sprint("weight ", o.Weight))
+	}
+	if len(o.Tags) > 0 {
+		parts = append(parts, "tags")
+	}
+	return strings.Join(parts, ", ")
 }
 
 // describeFailingRequests returns the registry's verdict that requests to ep fail, or "" if there is none. A penalty

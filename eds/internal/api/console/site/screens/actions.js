@@ -16,16 +16,49 @@ const choices = [
 // may reports whether the person may change anything.
 export const may = (app) => app.state.status?.you?.role === 'operator'
 
-// act opens the dialog for endpoints of a service. It reads them first: a change by another operator
-// after that is refused.
+/**
+ * containerOf returns NAME@MACHINE for an endpoint that has the tags of a container, and otherwise ''.
+ * @param {{ tags?: { container?: string, machine?: string } }} host
+ * @returns {string}
+ */
+const containerOf = ({ tags }) => (tags?.container && tags.machine ? `${tags.container}@${tags.machine}` : '')
+
+/**
+ * readTarget reads the override of an endpoint, and returns the key under which to change it. It prefers the container to
+ * the address, because the port can pass to another container. isTooOld says that an EDS server has prevented that.
+ * @param {string} service
+ * @param {object | string} host - an endpoint, or the key of an existing override
+ * @returns {Promise<{ key: string, tag: string, override?: object, isTooOld?: boolean }>}
+ */
+async function readTarget(service, host) {
+  const read = async (key) => {
+    const { value, tag } = await get(hostPath(service, key))
+    // An undo also revokes the overrides for the endpoint's address and process. A selector's override has no host.
+    const other = value.endpoint?.override?.host ? value.endpoint.override : undefined
+    return { key, tag, override: value.override ?? other }
+  }
+  if (typeof host === 'string') return read(host)
+  if (!containerOf(host)) return read(addressOf(host))
+  try {
+    return await read(containerOf(host))
+  } catch (err) {
+    if (err.status !== 400 && err.status !== 404) throw err // With 404, the endpoint has declared the tags itself.
+    return { ...(await read(addressOf(host))), isTooOld: err.status === 400 }
+  }
+}
+
+// act opens the dialog for endpoints of a service, or for the keys of their overrides. It reads them first: a change by
+// another operator after that is refused.
 export async function act(app, service, list) {
-  const hosts = list.map(addressOf)
+  let hosts = list.map((host) => (typeof host === 'string' ? host : containerOf(host) || addressOf(host)))
   const title = hosts.length === 1 ? hosts[0] : `${count(hosts.length, 'endpoint')} of ${service.name}`
-  const form = { hosts, what: 'drain', weight: 10, seen: {}, had: {} }
+  const form = { what: 'drain', weight: 10, seen: {}, had: {}, isTooOld: false }
   const open = await opened(app, title, form, async () => {
-    const read = await Promise.all(hosts.map((host) => get(hostPath(service.name, host))))
-    form.seen = Object.fromEntries(read.map(({ tag }, i) => [hosts[i], tag]))
-    form.had = Object.fromEntries(read.map(({ value }, i) => [hosts[i], value.override]).filter(([, o]) => o))
+    const read = await Promise.all(list.map((host) => readTarget(service.name, host)))
+    hosts = [...new Set(read.map(({ key }) => key))] // A container may have several ports.
+    form.seen = Object.fromEntries(read.map(({ key, tag }) => [key, tag]))
+    form.had = Object.fromEntries(read.map(({ key, override }) => [key, override]).filter(([, o]) => o))
+    form.isTooOld = read.some(({ isTooOld }) => isTooOld)
     if (Object.keys(form.had).length > 0) form.what = 'undo'
   })
   if (!open) return
@@ -39,6 +72,7 @@ export async function act(app, service, list) {
     fields: (_, set) => [
       h('fieldset', { class: 'choices' }, h('legend', {}, 'Action'), radios('what', form.what, choices.filter(([id]) => id !== 'undo' || Object.keys(form.had).length > 0), set)),
       form.what === 'weight' && h('label', {}, 'Weight (1 to 65535)', h('input', { type: 'number', required: true, min: 1, max: 65535, value: form.weight, oninput: (e) => set({ weight: e.target.value }) })),
+      form.isTooOld && form.what !== 'undo' && h('p', { class: 'banner held' }, 'An EDS server is older than 0.7.0, so this applies to the address instead of the container, and another container may get that port after a restart.'),
     ],
     ends: () => form.what !== 'undo',
     writes: () => targets().map(write),
@@ -89,7 +123,15 @@ async function editList(app, name) {
     return tag
   }
   const wanted = () => form.text.split(/[\s,]+/).filter(Boolean)
-  const entry = (address) => ({ ...hostAt(address), tags: form.hosts.get(address)?.tags ?? { az: '', canary: false } })
+  const entry = (address) => {
+    const tags = { ...(form.hosts.get(address)?.tags ?? { az: '', canary: false }) }
+    // The server adds these tags again if the container is running. With those of a stopped one, a pin would serve nothing.
+    if (form.pin && containerOf({ tags })) {
+      delete tags.container
+      delete tags.machine
+    }
+    return { ...hostAt(address), tags }
+  }
   const title = `Manual list of ${name}`
   const open = await opened(app, title, form, async () => {
     form.seen = await read()

@@ -2,7 +2,7 @@ import { get } from '../lib/api.js'
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
 import { byEnd } from '../lib/state.js'
-import { aboutOf, age, hostAt, moment, ofProcess, overrideOf } from '../lib/words.js'
+import { aboutOf, age, moment, ofProcess, overrideOf } from '../lib/words.js'
 import { act, may } from './actions.js'
 import { commandOf } from './commands.js'
 import { plan } from './plan.js'
@@ -30,7 +30,7 @@ export function overrides(app) {
   const list = byEnd(app.state.overrides)
   const edit = (o) => {
     const service = app.state.services.get(o.service) ?? { name: o.service, hosts: [] }
-    act(app, service, [hostAt(o.host)])
+    act(app, service, [o.host])
   }
   return [
     h('h1', {}, 'Overrides'),
@@ -40,7 +40,7 @@ export function overrides(app) {
         ['Service', (o) => o.service && h('a', { href: link(['services', o.service]), 'data-row': true }, o.service)], ['Target', aboutOf, 'text'], ['Effect', (o) => h('b', {}, overrideOf(o)), 'text'],
         ['Expires', (o) => (o.until ? h('span', { title: moment(o.until) }, 'in ' + age(app.now, o.until)) : ofProcess(o) ? 'when its process exits' : 'never')],
         ['Operator', (o) => o.actor ?? '', 'text'], ['Reason', (o) => o.reason ?? '', 'text long'], ['Age', (o) => age(app.now, o.since), 'number'],
-        ['', (o) => may(app) && [o.host?.includes(':') && h('button', { onclick: () => edit(o) }, 'Edit'), ' ', h('button', { onclick: () => end(app, o) }, 'Revoke')]],
+        ['', (o) => may(app) && [/[:@]/.test(o.host ?? '') && h('button', { onclick: () => edit(o) }, 'Edit'), ' ', h('button', { onclick: () => end(app, o) }, 'Revoke')]],
       ], list, { key: (o) => o.id, label: 'Overrides', stack: true }),
     h('p', {}, h('a', { href: link(['audit']) }, 'View expired and revoked overrides in the audit log')),
   ]

@@ -1,0 +1,117 @@
+package operator
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// container returns a running container of the service web.
+func container(id, key string, port uint16) *fleet.Member {
+	m := member(id, "web", port)
+	m.Endpoint.Tags["container"], m.Endpoint.Tags["machine"], _ = strings.Cut(key, "@")
+	m.Registered = fleet.Registered{By: "agent", Watched: true}
+	return m
+}
+
+func (r *testAPI) assertOverridden(want ...string) {
+	r.Helper()
+	var got []string
+	for _, o := range r.overrides() {
+		got = append(got, o.Host)
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		r.Errorf("there are overrides for %q, want %q", got, want)
+	}
+}
+
+// assertWarns runs a command, and checks its standard error.
+func (r *testAPI) assertWarns(command, want string) {
+	r.Helper()
+	if _, stderr := r.typeLine(command); strings.Count(stderr, want) != 1 {
+		r.Errorf("rollcall %s printed %q, want %q once", command, stderr, want)
+	}
+}
+
+func TestOverrideByNameIsStoredForTheContainer(t *testing.T) {
+	r := newTestAPIWith(t, container(firstID, "db-1@m1", 8081), container(secondID, "app@m1", 8082), container(otherID, "app@m2", 8083))
+	r.assertWarns("drain web db-1", "even if it is restarted or recreated; to bring it back, run: rollcall undrain web db-1@m1")
+	r.runSteps(
+		step{"drain web app", cli.ExitUsage, "2 containers are called app: name one of app@m1, app@m2"},
+		step{"why web app", cli.ExitUsage, "name one of app@m1, app@m2"},
+		step{"why web app@m2", 0, "127.0.0.1:8083"},
+		step{"drain web app@m3", cli.ExitNotFound, `service "web" has no container "app@m3"`},
+		step{"weight web app@m2 7", 0, "web app@m2: weight 7"},
+		step{"services", 0, "2 of 3"},
+	)
+	r.assertOverridden("app@m2", "db-1@m1")
+
+	file := filepath.Join(t.TempDir(), "fleet.yaml")
+	if err := os.WriteFile(file, []byte(r.mustRun("export")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.mustRun("undo", "web", "127.0.0.1:8083")
+	r.mustRun("undrain", "127.0.0.1")
+	r.assertOverridden()
+	r.mustRun("apply", "-f", file)
+	r.assertOverridden("app@m2", "db-1@m1")
+}
+
+func TestUndrainClearsTheProcessTheAddressAndTheContainer(t *testing.T) {
+	names := []string{firstID, "127.0.0.1:8081", "app"}
+	r := newTestAPIWith(t, container(firstID, "app@m1", 8081), member(secondID, "web", 8082))
+	for _, command := range []string{"undrain", "undo"} {
+		for _, undrained := range names {
+			for _, name := range names {
+				r.mustRun("drain", "web", name)
+			}
+			r.assertOverridden("127.0.0.1:8081", firstID, "app@m1")
+			r.mustRun(command, "web", undrained)
+			r.assertOverridden()
+		}
+	}
+	r.mustRun("weight", "web", "127.0.0.1:8081", "5")
+	r.mustRun("weight", "web", "app", "auto")
+	r.assertOverridden()
+}
+
+func TestOverrideOfAContainerThatIsNotRunningIsFoundByItsName(t *testing.T) {
+	r := newTestAPI(t)
+	r.assertWarns("drain web app@m1 --ahead", `has no container app@m1: the override will apply once it registers`)
+	r.runSteps(step{"undrain web app", 0, "drain revoked"})
+	r.assertOverridden()
+}
+
+func TestEndpointWithItsOwnContainerTagsIsOverriddenByAddress(t *testing.T) {
+	forged := container(firstID, "app@m1", 8081)
+	forged.Registered = fleet.Registered{}
+	r := newTestAPIWith(t, forged, member(secondID, "web", 8082))
+	r.mustRun("drain", "web", "app@m1", "--ahead")
+	r.assertOverridden("127.0.0.1:8081")
+}
+
+func TestPinHasTheTagsOfAContainerUnlessAnAddressHasLostIt(t *testing.T) {
+	unconfirmed, forged := container(secondID, "lost@m1", 8082), container(otherID, "forged@m1", 8083)
+	unconfirmed.Registered.Unconfirmed = true
+	forged.Registered = fleet.Registered{}
+	r := newTestAPIWith(t, container(uuid.NewString(), "app@m1", 8081), unconfirmed, forged)
+	for name, want := range map[string]string{
+		"app": "app@m1", "127.0.0.1:8081": "app@m1", "lost": "lost@m1", "127.0.0.1:8082": "", "127.0.0.1:8083": "",
+	} {
+		r.mustRun("pin", "web", name, "--yes")
+		if tags := r.overrides()[0].Hosts[0].Tags.Further; agentproto.ContainerKey(tags) != want || tags["version"] != "2" {
+			t.Errorf("a pin of %s has the tags %v, want those of %q", name, tags, want)
+		}
+		r.mustRun("unpin", "web", "--yes")
+	}
+	r.assertWarns("force web lost", "in an emergency, serve only that address with: rollcall pin web 127.0.0.1:8082")
+	r.assertWarns("merge web app", "the list stays with the address 127.0.0.1:8081, not with the container app@m1")
+}
