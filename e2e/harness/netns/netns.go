@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -224,15 +223,13 @@ func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (
 // Within calls f on host i. The sockets that f opens stay on that host, and can be used from any goroutine.
 func (n *Net) Within(i int, f func() error) error {
 	done := make(chan error, 1)
-	go func() {
-		// Never unlock the thread: it stays in the host's namespace, so Go must discard it instead of reusing it.
-		runtime.LockOSThread()
+	GoOnDisposableThread(func() {
 		if err := enterNamespace(n.Namespace(i)); err != nil {
 			done <- err
 			return
 		}
 		done <- f()
-	}()
+	})
 	return <-done
 }
 

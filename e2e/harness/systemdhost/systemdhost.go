@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +21,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
 )
 
 //go:embed boot.sh
@@ -55,7 +56,7 @@ func Boot(ctx context.Context, o Options) (*Machine, error) {
 		return nil, fmt.Errorf("systemd must be installed on this machine (Debian: systemd): %w", err)
 	}
 	m := &Machine{options: o, thread: make(chan func())}
-	go m.serveThread()
+	netns.GoOnDisposableThread(m.serveThread)
 	if err := m.onThread(m.prepareThread); err != nil {
 		close(m.thread)
 		return nil, fmt.Errorf("namespaces for systemd: %w", err)
@@ -78,7 +79,6 @@ func (m *Machine) Reboot(ctx context.Context) error {
 // writes across a reboot. It must also outlive systemd, because the kernel sends the parent-death signal when the
 // thread that started a child exits.
 func (m *Machine) serveThread() {
-	runtime.LockOSThread() // It is never unlocked, so that Go discards the thread with its namespaces.
 	for f := range m.thread {
 		f()
 	}
