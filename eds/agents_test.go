@@ -30,7 +30,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-var agentCount = flag.Int("machines", 8, "with an agent and 100 endpoints each, 8 or more; make bench-gossip has 1000")
+var agentCount = flag.Int("machines", 8, "with an agent and 100 endpoints each, 8 or more; make bench BENCH=gossip has 1000")
 
 const (
 	agentEndpoints = 100

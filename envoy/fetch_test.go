@@ -24,7 +24,7 @@ func fetch(t *testing.T, cache string, programs map[string]string) (string, erro
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "../scripts/fetch-envoy.sh")
+	cmd := exec.CommandContext(t.Context(), "../scripts/fetch/envoy.sh")
 	cmd.Env = []string{"PATH=" + bin, "ROLLCALL_CACHE=" + cache}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -56,7 +56,7 @@ func lookUpBinary(origin any, path string) (string, error) {
 	return found, nil
 }
 
-// cachePath returns the path at which make envoy installs the binary. It must match scripts/fetch-envoy.sh.
+// cachePath returns the path at which make envoy installs the binary. It must match scripts/fetch/envoy.sh.
 func cachePath() (string, error) {
 	dir := os.Getenv("ROLLCALL_CACHE")
 	if dir == "" {

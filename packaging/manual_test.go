@@ -53,11 +53,11 @@ func isCopiedByName(path string) bool {
 	return top == "eds" || top == "packaging" || filepath.Ext(top) == ".md"
 }
 
-// copyManual runs the commands in prepare and then scripts/copy-manual.sh in an empty directory. It returns the modes of
+// copyManual runs the commands in prepare and then scripts/package/copy-manual.sh in an empty directory. It returns the modes of
 // the copies by their paths.
 func copyManual(t *testing.T, prepare string) map[string]fs.FileMode {
 	t.Helper()
-	script, err := filepath.Abs("../scripts/copy-manual.sh")
+	script, err := filepath.Abs("../scripts/package/copy-manual.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-# This file describes the deb and rpm packages. scripts/package-env.sh fills in the variables.
+# This file describes the deb and rpm packages. scripts/package/env.sh fills in the variables.
 name: rollcall
 arch: ${ARCH}
 platform: linux

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// packageNumber runs scripts/number.sh on a copy of version.go that has the given release, with VERSION set to override.
+// packageNumber runs scripts/package/number.sh on a copy of version.go that has the given release, with VERSION set to override.
 func packageNumber(t *testing.T, release, override string, epoch int, commit string) string {
 	t.Helper()
 	const versionFile = "cmd/rollcall/cli/version.go"
@@ -28,7 +28,7 @@ func packageNumber(t *testing.T, release, override string, epoch int, commit str
 	if err := os.WriteFile(filepath.Join(checkout, versionFile), source, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	script, err := filepath.Abs("../scripts/number.sh")
+	script, err := filepath.Abs("../scripts/package/number.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // AxeSource returns the source of the accessibility checker axe-core, downloading it if necessary. The argument script
-// is the path of scripts/fetch-axe.sh.
+// is the path of scripts/fetch/axe.sh.
 func AxeSource(script string) (string, error) {
 	path, err := exec.Command(script).Output()
 	if err != nil {

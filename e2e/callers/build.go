@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -21,16 +20,15 @@ const (
 	Java   = "java"
 )
 
-// mavenDependencyPluginVersion is the version of the Maven plugin that downloads the Java dependencies.
-const mavenDependencyPluginVersion = "3.8.1"
-
 // Programs holds the backend and the callers that Build has built.
 type Programs struct {
 	Backend string
 	Callers map[string][]string // Command line of each caller, by language.
 
-	dir, source string
-	pythonPath  string // Directory that contains the Python dependencies.
+	root, dir, source string
+
+	// These directories contain the dependencies of the callers that have been built.
+	pythonPath, nodeModules, jars string
 }
 
 // Build builds the backend and the callers for the given languages into dir. The working directory must be inside the
@@ -44,8 +42,9 @@ func Build(ctx context.Context, dir string, languages ...string) (*Programs, err
 		Backend: filepath.Join(dir, "backend"),
 		Callers: make(map[string][]string),
 		dir:     dir,
-		source:  filepath.Join(strings.TrimSpace(string(root)), "e2e", "callers", "testdata"),
+		root:    strings.TrimSpace(string(root)),
 	}
+	p.source = filepath.Join(p.root, "e2e", "callers", "testdata")
 	if err := p.run(ctx, "go", "build", "-o", dir, "./..."); err != nil {
 		return nil, err
 	}
@@ -80,33 +79,16 @@ func (p *Programs) run(ctx context.Context, name string, args ...string) error {
 
 // buildCaller installs the dependencies of a language's caller and returns its command line. The Go caller needs no
 // case of its own, because Build has already compiled it.
-func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, error) {
+func (p *Programs) buildCaller(ctx context.Context, language string) (command []string, err error) {
 	switch language {
 	case Python:
-		folder, err := exec.CommandContext(ctx, filepath.Join(p.source, "..", "..", "..", "scripts", "fetch-python.sh"),
-			filepath.Join(p.source, "requirements.txt")).Output()
-		if err != nil {
-			return nil, fmt.Errorf("fetch Python dependencies with scripts/fetch-python.sh: %w", err)
-		}
-		p.pythonPath = strings.TrimSpace(string(folder))
-		return p.interpreterCommand(Python, filepath.Join(p.source, "caller.py")), nil
+		p.pythonPath, err = p.fetch(ctx, "python.sh", filepath.Join(p.source, "requirements.txt"))
+		return p.interpreterCommand(Python, filepath.Join(p.source, "caller.py")), err
 	case Node:
-		for _, file := range []string{"package.json", "package-lock.json"} {
-			b, err := os.ReadFile(filepath.Join(p.source, file))
-			if err == nil {
-				err = os.WriteFile(filepath.Join(p.dir, file), b, 0o600)
-			}
-			if err != nil {
-				return nil, err
-			}
-		}
-		return p.interpreterCommand(Node, filepath.Join(p.source, "caller.js")),
-			p.run(ctx, "npm", "ci", "--prefix", p.dir, "--ignore-scripts",
-				"--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
+		p.nodeModules, err = p.fetch(ctx, "node.sh", p.source)
+		return p.interpreterCommand(Node, filepath.Join(p.source, "caller.js")), err
 	case Java:
-		if err := p.run(ctx, "mvn", "--quiet", "--batch-mode",
-			"org.apache.maven.plugins:maven-dependency-plugin:"+mavenDependencyPluginVersion+":copy-dependencies",
-			"-DoutputDirectory="+filepath.Join(p.dir, "jars")); err != nil {
+		if p.jars, err = p.fetch(ctx, "maven.sh", p.source); err != nil {
 			return nil, err
 		}
 		return []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", p.classPath(), "Caller"},
@@ -115,8 +97,20 @@ func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, 
 	return []string{filepath.Join(p.dir, "caller")}, nil
 }
 
+// fetch runs a script of scripts/fetch, and returns the directory into which it has installed the dependencies.
+func (p *Programs) fetch(ctx context.Context, script, project string) (string, error) {
+	c := exec.CommandContext(ctx, filepath.Join(p.root, "scripts", "fetch", script), project)
+	var stderr strings.Builder
+	c.Stderr = &stderr
+	dir, err := c.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", c, err, &stderr)
+	}
+	return strings.TrimSpace(string(dir)), nil
+}
+
 func (p *Programs) classPath() string {
-	return strings.Join([]string{filepath.Join(p.dir, "jars", "*"), p.dir, p.source}, ":")
+	return strings.Join([]string{filepath.Join(p.jars, "*"), p.dir, p.source}, ":")
 }
 
 // PrepareCommand returns the command line that runs a single source file. A Go file is compiled first, and other
@@ -135,7 +129,7 @@ func (p *Programs) interpreterCommand(language, file string) []string {
 	case Python:
 		return []string{"env", "PYTHONPATH=" + p.pythonPath, "python3", file}
 	case Node:
-		return []string{"env", "NODE_PATH=" + filepath.Join(p.dir, "node_modules"), "node", file}
+		return []string{"env", "NODE_PATH=" + p.nodeModules, "node", file}
 	}
 	return []string{"jshell", "-s", "--class-path", p.classPath(), file}
 }

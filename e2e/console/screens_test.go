@@ -68,7 +68,7 @@ func marked(t *testing.T) (c webconsole.Tab, screens []screen) {
 // than a telephone.
 func TestConsoleEscapesUntrustedTextAndIsAccessible(t *testing.T) {
 	harness.Parallel(t)
-	axe := must.Get(browser.AxeSource("scripts/fetch-axe.sh"))(t)
+	axe := must.Get(browser.AxeSource("scripts/fetch/axe.sh"))(t)
 	c, screens := marked(t)
 	const unknown = "/edsservice/nosuch" // one of the screens asks for it, maybe more than once
 	for _, s := range screens {

@@ -27,7 +27,7 @@ func exampleConfig(h *harness.Fleet, name string) string {
 // Debian's Prometheus is built without Consul.
 func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 	harness.Parallel(t)
-	prometheus := harness.FetchCondaBinary(t, "prometheus", "2.34.0")
+	prometheus := harness.FetchCondaBinary(t, "prometheus")
 	h := harness.New(t)
 	h.AddEDS("--consul")
 	first, second := h.AddUpstream(), h.AddUpstream()
@@ -42,7 +42,7 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 
 func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 	harness.Parallel(t)
-	traefik := harness.FetchCondaBinary(t, "traefik", "3.7.1")
+	traefik := harness.FetchCondaBinary(t, "traefik")
 	h := harness.New(t)
 	h.AddEDS("--consul")
 	claim := "traefik.http.routers.claim."

@@ -114,7 +114,7 @@ type consulPair struct {
 
 func newConsulPair(t *testing.T) consulPair {
 	t.Helper()
-	program, h, dir := harness.FetchCondaBinary(t, "consul", "1.7.3"), harness.New(t), t.TempDir()
+	program, h, dir := harness.FetchCondaBinary(t, "consul"), harness.New(t), t.TempDir()
 	h.AddEDS("--consul")
 	port := func() int { return harness.FreePort(t) }
 	httpPort := port()

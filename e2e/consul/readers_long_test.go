@@ -194,7 +194,7 @@ func (s *readerScenario) send(machine, path, body string) {
 // startConsul starts a Consul agent on each machine. The first is also the server.
 func (s *readerScenario) startConsul() discoverySystem {
 	s.T.Helper()
-	program := harness.FetchCondaBinary(s.T, "consul", "1.7.3")
+	program := harness.FetchCondaBinary(s.T, "consul")
 	port := func() int { return harness.FreePort(s.T) }
 	httpPort, dnsPort, serverPort, gossipPort := port(), port(), port(), port()
 	at := func(machine string, port int) string { return net.JoinHostPort(machine, strconv.Itoa(port)) }
@@ -245,7 +245,7 @@ func (s *readerScenario) startRollcall() discoverySystem {
 // startTraefik starts a Traefik with the manual's example for each system.
 func (s *readerScenario) startTraefik(name string) {
 	s.T.Helper()
-	program := harness.FetchCondaBinary(s.T, "traefik", "3.7.1")
+	program := harness.FetchCondaBinary(s.T, "traefik")
 	example := string(harness.ReadFile(s.T, "examples/consul/traefik.yaml"))
 	for _, system := range s.systems() {
 		addr := localfleet.LoopbackAddr(harness.FreePort(s.T))

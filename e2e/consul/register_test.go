@@ -29,8 +29,8 @@ func TestConsulsClientRegisters(t *testing.T) {
 
 func TestConsulsClientInPythonRegisters(t *testing.T) {
 	harness.Parallel(t)
-	folder := must.Get(exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/consul/requirements.txt").Output())(t)
-	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+strings.TrimSpace(string(folder)), "python3", must.Get(filepath.Abs("e2e/testdata/consul/register.py"))(t))
+	packages := must.Get(harness.Fixtures.PythonPackages(t.Context(), "e2e/testdata/consul/requirements.txt"))(t)
+	registersAtConsul(t, noRetries, "env", "PYTHONPATH="+packages, "python3", must.Get(filepath.Abs("e2e/testdata/consul/register.py"))(t))
 }
 
 var noRetries = []string{"--no-retries"} // of an Envoy

@@ -87,7 +87,7 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (listening, received 
 }
 
 func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
-	harness.Alone(t)
+	harness.Parallel(t)
 	s := newShops(t, "")
 	m := s.machines[0]
 	older, newer := m.Run(engines.RunCommand), m.Run(engines.RunCommand)
@@ -103,7 +103,7 @@ func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 }
 
 func TestLongMachineThatIsCutOffIsOutOfServiceSoon(t *testing.T) {
-	harness.Alone(t)
+	harness.Parallel(t)
 	assertCutOffMachineIsRemoved(t, 3)
 }
 

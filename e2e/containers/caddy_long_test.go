@@ -59,7 +59,7 @@ type caddySite struct {
 func TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "caddy", "caddy")
-	binaries := []string{must.Get(exec.LookPath("caddy"))(t), harness.FetchCondaBinary(t, "caddy", "2.11.2")}
+	binaries := []string{must.Get(exec.LookPath("caddy"))(t), harness.FetchCondaBinary(t, "caddy")}
 	s := newCaddySite(t)
 	for _, binary := range binaries {
 		t.Log("testing", binary)

@@ -34,8 +34,8 @@ docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command 
 
 // The program ends at once at SIGTERM, and Envoy repeats no request.
 func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
-	harness.Alone(t)
-	compose := harness.FetchCondaBinary(t, "docker-compose", "5.5.1")
+	harness.Parallel(t)
+	compose := harness.FetchCondaBinary(t, "docker-compose")
 	s := newShops(t, "--no-retries")
 	m := s.machines[0]
 	must.NoError(t, os.Symlink(compose, filepath.Join(s.Home, "bin", "docker-compose")))

@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && release
 
 package containers
 
@@ -30,8 +30,8 @@ const (
 	idleSampleTime = 75 * time.Second
 )
 
-// This is the benchmark of `make bench-idle`. It is written as a test because Docker's fixtures need one. Its name keeps
-// it out of `make test-long`, where other tests would disturb it.
+// This is the benchmark of `make bench BENCH=idle`. It is written as a test because Docker's fixtures need one. Its name keeps
+// it out of `make test-release`.
 func TestBenchIdleMachine(t *testing.T) {
 	harness.Alone(t)
 	commands := startIdleMachine(t)

@@ -5,8 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -15,12 +13,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// GoBuild compiles the Go program in the directory source, which may be in a module of its own. The output is a file or
-// an existing directory.
+// GoBuild installs the Go program in the directory source, which may be in a module of its own. The output is a file or
+// an existing directory. The program is compiled once for all tests.
 func GoBuild(t *testing.T, source, output string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", output).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", source, err, out)
+	binary := must.Get(Fixtures.GoProgram(t.Context(), source))(t)
+	// Another process writes the copy, so that no child of this one inherits it while it is open. See WriteScript.
+	if out, err := exec.CommandContext(t.Context(), "install", binary, output).CombinedOutput(); err != nil {
+		t.Fatalf("install %s: %v\n%s", source, err, out)
 	}
 }
 
@@ -37,9 +37,7 @@ func WrapBinary(t *testing.T, binary, line string) string {
 // seconds, such as "+3600".
 func BinaryWithClock(t *testing.T) (path string, set func(seconds string)) {
 	t.Helper()
-	built := must.Get(BuildOnce("clock", func(dir string) (string, error) {
-		return binaries.BuildWithClock(ContextFor(t, 20*time.Minute), dir) // It takes two minutes with an empty build cache.
-	}))(t)
+	built := must.Get(Fixtures.RollcallWithClock(t.Context()))(t)
 	clock := filepath.Join(t.TempDir(), "clock")
 	set = func(seconds string) {
 		must.NoError(t, os.WriteFile(clock, []byte(seconds), 0o600))
@@ -49,40 +47,24 @@ func BinaryWithClock(t *testing.T) (path string, set func(seconds string)) {
 	return WrapBinary(t, built, "export "+binaries.ClockVariable+"="+clock), set
 }
 
-// FetchCondaBinary returns the path of a program from conda-forge.
-func FetchCondaBinary(t *testing.T, name, version string) string {
+// FetchCondaBinary returns the path of a program from conda-forge. The package fixtures has its version.
+func FetchCondaBinary(t *testing.T, name string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "scripts/fetch-program.sh", name, version).Output()
+	path, err := Fixtures.CondaProgram(t.Context(), name)
 	if err != nil {
-		prereq.Missing(t, "this test needs %s %s: install micromamba, which fetches it (%v)", name, version, err)
+		prereq.Missing(t, "this test needs %s: install micromamba, which fetches it (%v)", name, err)
 	}
-	return strings.TrimSpace(string(out))
+	return path
 }
 
 // InstallFrameworks installs the web frameworks that examples/programs uses, and returns the environment
 // that finds them.
 func InstallFrameworks(t *testing.T) (env []string) {
 	t.Helper()
-	fetch := exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/frameworks/requirements.txt")
-	fetch.Stderr = t.Output()
-	python := strings.TrimSpace(string(must.Get(fetch.Output())(t)))
-
-	node := t.TempDir()
-	must.NoError(t, os.CopyFS(node, os.DirFS("e2e/testdata/frameworks")))
-	install := exec.CommandContext(t.Context(), "npm", "ci", "--prefix", node,
-		"--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("npm ci: %v\n%s", err, out)
-	}
+	python := must.Get(Fixtures.PythonPackages(t.Context(), "e2e/testdata/frameworks/requirements.txt"))(t)
+	node := must.Get(Fixtures.NodeModules(t.Context(), "e2e/testdata/frameworks"))(t)
 	return []string{
-		"PYTHONPATH=" + python, "NODE_PATH=" + filepath.Join(node, "node_modules"),
+		"PYTHONPATH=" + python, "NODE_PATH=" + node,
 		"PATH=" + filepath.Dir(Binary) + ":" + filepath.Join(python, "bin") + ":" + os.Getenv("PATH"),
 	}
-}
-
-// LockMaven waits until no other test runs Maven, because concurrent downloads into Maven's cache can fail.
-func LockMaven(t *testing.T) (unlock func()) {
-	t.Helper()
-	lock := schedule.lock(t, "maven", syscall.LOCK_EX)
-	return func() { lock.Close() }
 }

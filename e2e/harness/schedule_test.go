@@ -1,34 +1,90 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/fixtures"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
-	// sampleTopicVariable makes the test binary run sampleTopic instead of its tests. Its value is the shared directory.
+	// sampleTopicVariable makes the test binary run one of sampleTopics instead of its tests. Its value is the topic's name.
 	sampleTopicVariable = "ROLLCALL_E2E_SAMPLE_TOPIC"
-	sampleLimit         = 2
+	sampleLimit         = 2 // The size of each pool.
 )
 
 func TestMain(m *testing.M) {
-	if runDir = os.Getenv(sampleTopicVariable); runDir != "" {
-		schedule = newScheduler(runDir, sampleLimit)
-		testing.Main(func(_, _ string) (bool, error) { return true, nil }, sampleTopic, nil, nil)
+	if name := os.Getenv(sampleTopicVariable); name != "" {
+		Fixtures = fixtures.Store{Dir: os.Getenv(fixtures.DirVariable)}
+		schedule = newScheduler(Fixtures.Dir, Fixtures.Dir, 1)
+		schedule.ordinary.size, schedule.long.size = sampleLimit, sampleLimit
+		if name == "hung" {
+			schedule.ordinary.hungAfter = 2 * time.Second
+		}
+		testing.Main(func(_, _ string) (bool, error) { return true, nil }, sampleTopics[name], nil, nil)
 	}
 	m.Run()
 }
 
-// sampleTopic has a test for each way to use the scheduler.
-var sampleTopic = []testing.InternalTest{
+// runSampleTopic returns the output of a topic whose locks and fixtures are in dir.
+func runSampleTopic(t *testing.T, dir, name string) (string, error) {
+	topic := exec.CommandContext(t.Context(), must.Get(os.Executable())(t), "-test.parallel=100", "-test.timeout=2m")
+	topic.Env = append(os.Environ(), sampleTopicVariable+"="+name, fixtures.DirVariable+"="+dir)
+	out, err := topic.CombinedOutput()
+	return string(out), err
+}
+
+func assertSampleTopicPasses(t *testing.T, dir, name string) {
+	if out, err := runSampleTopic(t, dir, name); err != nil {
+		t.Errorf("the topic %s failed: %v\n%s", name, err, out)
+	}
+}
+
+// readWorkLog returns what recordWork has written.
+func readWorkLog(dir string) string {
+	log, _ := os.ReadFile(filepath.Join(dir, "log")) // It does not exist before the first work.
+	return string(log)
+}
+
+func awaitWork(t *testing.T, dir, event string, times int) {
+	ctx, cancel := context.WithTimeout(t.Context(), Timeout)
+	defer cancel()
+	must.NoError(t, localfleet.Eventually(ctx, func(context.Context) error {
+		if log := readWorkLog(dir); strings.Count(log, event) < times {
+			return fmt.Errorf("want %s %d times in:\n%s", event, times, log)
+		}
+		return nil
+	}))
+}
+
+var sampleTopics = map[string][]testing.InternalTest{
+	"mixed": mixedTopic,
+	"hung": {{Name: "Hangs", F: func(t *testing.T) {
+		Parallel(t)
+		Acquire(t, "sample")
+		recordWork(t, "hung")
+		<-t.Context().Done()
+	}}},
+	"long": {{Name: "TestLongWait", F: func(t *testing.T) {
+		Parallel(t)
+		recordWork(t, "long")
+		awaitLock(t, filepath.Join(Fixtures.Dir, "timer"), syscall.LOCK_SH)
+	}}},
+	"ordinary": {{Name: "TestOrdinary", F: Parallel}},
+}
+
+// mixedTopic has a test for each way to use the scheduler.
+var mixedTopic = []testing.InternalTest{
 	{Name: "Alone", F: func(t *testing.T) {
 		Alone(t)
 		recordWork(t, "alone")
@@ -44,7 +100,7 @@ var sampleTopic = []testing.InternalTest{
 	}},
 	{Name: "Build", F: func(t *testing.T) {
 		Parallel(t)
-		ReadFile(t, must.Get(BuildOnce("sample", func(dir string) (string, error) {
+		ReadFile(t, must.Get(Fixtures.Once(t.Context(), "sample", func(_ context.Context, dir string) (string, error) {
 			recordWork(t, "build")
 			path := filepath.Join(dir, "output")
 			return path, os.WriteFile(path, nil, 0o600)
@@ -63,7 +119,7 @@ var sampleTopic = []testing.InternalTest{
 
 // recordWork appends +kind and then -kind to the log that the topics share.
 func recordWork(t *testing.T, kind string) {
-	log := must.Get(os.OpenFile(filepath.Join(runDir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))(t)
+	log := must.Get(os.OpenFile(filepath.Join(Fixtures.Dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))(t)
 	defer log.Close()
 	must.Get(fmt.Fprintln(log, "+"+kind))(t)
 	time.Sleep(50 * time.Millisecond) // This gives a faulty scheduler time to start too much.
@@ -71,21 +127,15 @@ func recordWork(t *testing.T, kind string) {
 }
 
 func TestTopicsShareTheLimitTheResourcesAndTheBuilds(t *testing.T) {
-	dir, self := t.TempDir(), must.Get(os.Executable())(t)
+	dir := t.TempDir()
 	var topics sync.WaitGroup
 	for range 3 {
-		topics.Go(func() {
-			topic := exec.CommandContext(t.Context(), self, "-test.parallel=100", "-test.timeout=1m")
-			topic.Env = append(os.Environ(), sampleTopicVariable+"="+dir)
-			if out, err := topic.CombinedOutput(); err != nil {
-				t.Errorf("a topic failed: %v\n%s", err, out)
-			}
-		})
+		topics.Go(func() { assertSampleTopicPasses(t, dir, "mixed") })
 	}
 	topics.Wait()
 
 	started, running, total := map[string]int{}, map[string]int{}, 0
-	for event := range strings.FieldsSeq(string(ReadFile(t, filepath.Join(dir, "log")))) {
+	for event := range strings.FieldsSeq(readWorkLog(dir)) {
 		kind, change := event[1:], -1
 		if event[0] == '+' {
 			started[kind]++
@@ -101,6 +151,50 @@ func TestTopicsShareTheLimitTheResourcesAndTheBuilds(t *testing.T) {
 	if got, want := fmt.Sprint(started), "map[alone:3 build:1 first:3 resource:3 subtest:9]"; got != want {
 		t.Errorf("started %s, want %s", got, want)
 	}
+}
+
+func TestHungTestIsReportedAndBlocksNoOtherTopic(t *testing.T) {
+	dir := t.TempDir()
+	var hung sync.WaitGroup
+	defer hung.Wait()
+	hung.Go(func() {
+		if out, err := runSampleTopic(t, dir, "hung"); err == nil || !strings.Contains(out, "Hangs still runs after 2s") {
+			t.Errorf("the hung topic returns %v, want an error that names the test:\n%s", err, out)
+		}
+	})
+	awaitWork(t, dir, "+hung", 1)
+	assertSampleTopicPasses(t, dir, "mixed") // It needs the hung test's resource, and the whole machine.
+}
+
+func TestWaitingLongTestsLeaveTheSlotsOfOrdinaryTestsFree(t *testing.T) {
+	dir := t.TempDir()
+	timer := must.Get(lockFile(filepath.Join(dir, "timer"), syscall.LOCK_EX))(t)
+	var topics sync.WaitGroup
+	defer topics.Wait()
+	defer timer.Close()
+	for range sampleLimit {
+		topics.Go(func() { assertSampleTopicPasses(t, dir, "long") })
+	}
+	awaitWork(t, dir, "+long", sampleLimit)
+	assertSampleTopicPasses(t, dir, "ordinary")
+}
+
+func TestOnlyATestThatRunsAloneWaitsForTheBackgroundJobs(t *testing.T) {
+	dir := t.TempDir()
+	jobs := must.Get(lockFile(filepath.Join(dir, "background-jobs"), syscall.LOCK_SH))(t)
+	var topic sync.WaitGroup
+	defer topic.Wait()
+	defer jobs.Close()
+	topic.Go(func() { assertSampleTopicPasses(t, dir, "mixed") })
+	for event, times := range map[string]int{"-resource": 1, "-first": 1, "-build": 1, "-subtest": 3} {
+		awaitWork(t, dir, event, times)
+	}
+	time.Sleep(200 * time.Millisecond) // This gives a faulty scheduler time to start the test.
+	if strings.Contains(readWorkLog(dir), "+alone") {
+		t.Error("the test ran alongside the background jobs")
+	}
+	jobs.Close()
+	awaitWork(t, dir, "-alone", 1)
 }
 
 func TestOnlyFinishedRunsAreRemoved(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 func release(t *testing.T) (string, map[string][sha256.Size]byte) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "dist")
-	cmd := exec.CommandContext(t.Context(), "scripts/release.sh", dir)
+	cmd := exec.CommandContext(t.Context(), "scripts/package/release.sh", dir)
 	// The package rollcall-envoy is slow to compress, so only makeDeb builds it.
 	cmd.Env = append(os.Environ(), "SOURCE_DATE_EPOCH=1700000000", "VERSION=v1.2.3", "ENVOY_FORMATS=")
 	out, err := cmd.CombinedOutput()
@@ -65,7 +65,7 @@ func TestReleaseIsReproducibleAndCanBeInstalled(t *testing.T) {
 	})
 	t.Run("the archive", func(t *testing.T) {
 		root := t.TempDir()
-		must.NoError(t, runBuildStep(root, nil, "tar", "-xf", filepath.Join(dir, "rollcall_1.2.3_linux_amd64.tar.gz")))
+		runIn(t, root, "tar", "-xf", filepath.Join(dir, "rollcall_1.2.3_linux_amd64.tar.gz"))
 		assertManualIsComplete(t, filepath.Join(root, "rollcall-manual"), root)
 	})
 	t.Run("the image", func(t *testing.T) {

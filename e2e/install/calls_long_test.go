@@ -39,7 +39,7 @@ type callsFleet struct {
 // step builds on the ones before it.
 func TestLongServicesCallEachOtherByName(t *testing.T) {
 	harness.Parallel(t)
-	nginx := harness.FetchCondaBinary(t, "nginx", "1.31.1")
+	nginx := harness.FetchCondaBinary(t, "nginx")
 	f := newCallsFleet(t)
 
 	f.refuseUnsuitableMachine()
@@ -68,7 +68,7 @@ func newCallsFleet(t *testing.T) callsFleet {
 	}
 	app := filepath.Join(t.TempDir(), "calls")
 	harness.GoBuild(t, "e2e/testdata/calls", app)
-	compose := harness.FetchCondaBinary(t, "docker-compose", "5.5.1")
+	compose := harness.FetchCondaBinary(t, "docker-compose")
 	example := must.Get(exec.CommandContext(t.Context(), "tar", "-C", callsExample, "-c", ".").Output())(t)
 
 	server, worker := rentTwoMachines(t)

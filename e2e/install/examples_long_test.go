@@ -14,7 +14,7 @@ import (
 
 func TestLongExampleForNomadWorks(t *testing.T) {
 	harness.Parallel(t)
-	nomad := harness.ReadFile(t, harness.FetchCondaBinary(t, "nomad", "1.11.2"))
+	nomad := harness.ReadFile(t, harness.FetchCondaBinary(t, "nomad"))
 	h := systemd.NewHost(t, true)
 	h.WriteFile("/usr/bin/nomad", 0o755, nomad)
 	h.Sh("ip link add own type veth peer name other; ip address add 10.0.0.5/24 dev own; for link in lo own other; do ip link set $link up; done")
@@ -33,7 +33,7 @@ func TestLongExampleForNomadWorks(t *testing.T) {
 
 func TestLongExamplesOfProxiesLoseNoRequest(t *testing.T) {
 	harness.Parallel(t)
-	nginx := harness.FetchCondaBinary(t, "nginx", "1.31.1")
+	nginx := harness.FetchCondaBinary(t, "nginx")
 	h := systemd.NewHost(t, true)
 	for _, file := range []string{"nginx.conf", "haproxy.cfg"} {
 		h.WriteFile("/etc/"+file, 0o644, harness.ReadFile(t, "examples/proxies/"+file))
@@ -55,7 +55,7 @@ func TestLongExamplesOfProxiesLoseNoRequest(t *testing.T) {
 // containers that have groups of their own alone.
 func TestLongAgentRunsInAContainer(t *testing.T) {
 	harness.Parallel(t)
-	compose := harness.ReadFile(t, harness.FetchCondaBinary(t, "docker-compose", "5.5.1"))
+	compose := harness.ReadFile(t, harness.FetchCondaBinary(t, "docker-compose"))
 	h := systemd.NewPodmanHost(t)
 	h.Sh(`mkdir /root/rollcall; cp /usr/bin/rollcall-eds /root/rollcall; ln -s podman/podman.sock /run/docker.sock
 printf 'FROM scratch\nCOPY rollcall-eds /rollcall\nENTRYPOINT ["/rollcall"]\nENV ROLLCALL_JOINED=/data/machine\nUSER 65532\n' | docker build --quiet --tag rollcall:1.2.3 --file - /root/rollcall`)

@@ -42,7 +42,7 @@ func TestReleaseOnlyCopySurvivesItsRestarts(t *testing.T) {
 	prereq.Program(t, "iptables", "iptables")
 	app := filepath.Join(t.TempDir(), "graceful")
 	harness.GoBuild(t, "e2e/testdata/graceful", app)
-	compose := harness.FetchCondaBinary(t, "docker-compose", "5.5.1")
+	compose := harness.FetchCondaBinary(t, "docker-compose")
 	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	systemd.Reserve(t)
 	m := rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)

@@ -26,7 +26,7 @@ var (
 func TestLongPackageContainsTheManual(t *testing.T) {
 	harness.Parallel(t)
 	root := t.TempDir()
-	must.NoError(t, runBuildStep(".", nil, "dpkg-deb", "-x", rollcallDeb(t), root))
+	runIn(t, ".", "dpkg-deb", "-x", rollcallDeb(t), root)
 	assertManualIsComplete(t, filepath.Join(root, "usr/share/doc/rollcall"), root)
 }
 
@@ -37,7 +37,7 @@ func assertManualIsComplete(t *testing.T, manual, root string) {
 	t.Helper()
 	requireFile := func(from, path string) {
 		if _, err := os.Stat(filepath.Join(manual, path)); err != nil {
-			t.Errorf("%s refers to %s, which scripts/copy-manual.sh does not copy", from, path)
+			t.Errorf("%s refers to %s, which scripts/package/copy-manual.sh does not copy", from, path)
 		}
 	}
 	for _, path := range []string{"README.md", "CHANGELOG.md", "docs/README.md", "examples/README.md", "envoy/own.yaml"} {

@@ -106,8 +106,9 @@ func newLoadedFleet(t *testing.T) *loadedFleet {
 
 func previousEnvoyDeb(t *testing.T, sources string) string {
 	dir := t.TempDir()
-	must.NoError(t, runBuildStep(sources, nil, "python3", "scripts/package-envoy.py", "--nfpm", nfpmBinary(t),
-		"--out", dir, "--version", previousRelease, "--compression", "zstd"))
+	nfpm := must.Get(harness.Fixtures.Nfpm(t.Context()))(t)
+	runIn(t, sources, "python3", "scripts/package-envoy.py", "--nfpm", nfpm,
+		"--out", dir, "--version", previousRelease, "--compression", "zstd")
 	return filepath.Join(dir, "rollcall-envoy_"+previousRelease+"_"+runtime.GOARCH+".deb")
 }
 

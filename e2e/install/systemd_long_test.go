@@ -13,7 +13,7 @@ import (
 )
 
 func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
-	harness.Alone(t)
+	harness.Parallel(t)
 	const (
 		watchdog = 12 * time.Second
 		short    = time.Second // A heartbeat leaves two thirds of the period, so the machine may stall for 7 s more.

@@ -23,7 +23,7 @@ const (
 
 func TestReleaseGiteaRecipeServesGit(t *testing.T) {
 	harness.Parallel(t)
-	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "gitea", "1.25.5"))
+	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "gitea"))
 	// These settings and the next two commands do the work of Gitea's installer.
 	m.write("app.ini", docs.CodeBlockWith(t, recipesPage, "ini", "[server]")+`
 [database]
@@ -58,8 +58,8 @@ ENABLED = false
 func TestReleaseMinIORecipeStoresObjects(t *testing.T) {
 	harness.Parallel(t)
 	m := newRecipeMachine(t,
-		harness.FetchCondaBinary(t, "minio-server/minio", "2025.01.20.14.49.07"),
-		harness.FetchCondaBinary(t, "minio-client/mc", "2025.08.13.08.35.41"))
+		harness.FetchCondaBinary(t, "minio"),
+		harness.FetchCondaBinary(t, "mc"))
 	m.env = append(m.env, "MINIO_ROOT_USER=alice", "MINIO_ROOT_PASSWORD=correct-horse", "MINIO_UPDATE=off")
 	m.followRecipe("minio")
 	m.followRecipe("minio-console")
@@ -79,7 +79,7 @@ func TestReleaseMinIORecipeStoresObjects(t *testing.T) {
 
 func TestReleaseJupyterLabRecipeRunsANotebook(t *testing.T) {
 	harness.Parallel(t)
-	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "jupyterlab/jupyter", "4.6.4"))
+	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "jupyter"))
 	m.env = append(m.env, "JUPYTER_TOKEN=correct-horse")
 	m.write(".jupyter/jupyter_server_config.py", docs.CodeBlockWith(t, recipesPage, "python", "ServerApp"))
 	m.followRecipe("jupyter")

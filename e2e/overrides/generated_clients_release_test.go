@@ -49,8 +49,8 @@ func TestReleaseGeneratedClientsDrainExplainAndApply(t *testing.T) {
 
 // generatePythonClient generates a client from dir/openapi.yaml, and returns the command line of a program that uses it.
 func generatePythonClient(t *testing.T, dir string) []string {
-	packages := must.Get(exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/openapi/requirements.txt").Output())(t)
-	python := []string{"env", "PYTHONPATH=" + dir + ":" + strings.TrimSpace(string(packages)), "python3"}
+	packages := must.Get(harness.Fixtures.PythonPackages(t.Context(), "e2e/testdata/openapi/requirements.txt"))(t)
+	python := []string{"env", "PYTHONPATH=" + dir + ":" + packages, "python3"}
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "config.yaml"), []byte("post_hooks: []\n"), 0o600))
 	output := runIn(t, dir, append(python, "-m", "openapi_python_client", "generate",
 		"--path", "openapi.yaml", "--config", "config.yaml", "--meta", "none", "--output-path", "generated")...)

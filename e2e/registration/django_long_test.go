@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -52,9 +51,7 @@ func writeDjangoProject(t *testing.T, dir string) (packages string) {
 	for name, text := range files {
 		must.NoError(t, os.WriteFile(filepath.Join(dir, "mysite", name), []byte(text), 0o600))
 	}
-	fetch := exec.CommandContext(t.Context(), "scripts/fetch-python.sh", "e2e/testdata/django/requirements.txt")
-	fetch.Stderr = t.Output()
-	return strings.TrimSpace(string(must.Get(fetch.Output())(t)))
+	return must.Get(harness.Fixtures.PythonPackages(t.Context(), "e2e/testdata/django/requirements.txt"))(t)
 }
 
 // awaitDjango waits until Django answers an HTTPS client, and knows the URL that the client used.

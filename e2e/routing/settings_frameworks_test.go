@@ -24,11 +24,8 @@ func TestClientsOfFlaskAndSocketIOWorkWithTheirSettings(t *testing.T) {
 	harness.Parallel(t)
 	h, dir := harness.New(t), t.TempDir()
 	must.NoError(t, os.CopyFS(dir, os.DirFS("e2e/testdata/socketio")))
-	install := exec.CommandContext(t.Context(), "npm", "ci", "--prefix", dir,
-		"--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("npm ci: %v\n%s", err, out)
-	}
+	modules := must.Get(harness.Fixtures.NodeModules(t.Context(), "e2e/testdata/socketio"))(t)
+	must.NoError(t, os.Symlink(modules, filepath.Join(dir, "node_modules")))
 	env := harness.InstallFrameworks(t)
 	h.AddEDS("--lb-policy", "round_robin")
 	h.AddDynamicEnvoy(envoy.DeltaADS)

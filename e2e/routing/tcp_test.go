@@ -77,7 +77,7 @@ type redisInstance struct {
 func startRedis(h *harness.Fleet) *redisInstance {
 	t := h.T
 	t.Helper()
-	must.Get(exec.LookPath("redis-server"))(t) // scripts/setup.sh installs it.
+	must.Get(exec.LookPath("redis-server"))(t) // scripts/fetch/system-packages.sh installs it.
 	port, dir := strconv.Itoa(harness.FreePort(t)), t.TempDir()
 	command := docs.CommandsStarting(t, docs.RoutingPage, "rollcall run --service cache")[0]
 	r := &redisInstance{addr: "127.0.0.1:" + port}

@@ -98,7 +98,7 @@ func startNtfy(h *harness.Fleet) chat {
 	must.NoError(h.T, os.WriteFile(config, []byte("visitor-request-limit-exempt-hosts: 127.0.0.1\n"), 0o600))
 	harness.Start(h.T, localfleet.Command{
 		Name: "ntfy",
-		Path: harness.FetchCondaBinary(h.T, "ntfy", "2.21.0"),
+		Path: harness.FetchCondaBinary(h.T, "ntfy"),
 		Args: []string{"serve", "--config", config, "--listen-http", address},
 	})
 	api := localfleet.NewAPI(address)

@@ -1,4 +1,4 @@
-# This file describes the package rollcall-envoy. scripts/package-envoy.py fills in the variables.
+# This file describes the package rollcall-envoy. scripts/package/envoy.py fills in the variables.
 name: rollcall-envoy
 arch: ${ARCH}
 platform: linux

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release is the version of this source tree, and the newest heading of CHANGELOG.md. scripts/number.sh reads this line.
+// release is the version of this source tree, and the newest heading of CHANGELOG.md. scripts/package/number.sh reads this line.
 const release = "0.7.0"
 
 // These are set by the linker (see make build). If they are empty, release and Go's build information are used. The

@@ -3,7 +3,7 @@
 // namespaces of its own. The result is a Markdown table. docs/internals/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
-// with `make bench-peers`.
+// with `make bench BENCH=peers`.
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 	err := run(ctx, *trials, *rowPattern, *stackPattern)
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench-peers:", err)
+		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
 	}
 }

@@ -31,7 +31,7 @@ func findTools(ctx context.Context, dir string, stacks []stack) (tools, error) {
 		}
 		path, err := findProgram(ctx, dir, name)
 		if err != nil {
-			return t, fmt.Errorf("find %s, which `make bench-peers` installs: %w", name, err)
+			return t, fmt.Errorf("find %s, which `make bench BENCH=peers` installs: %w", name, err)
 		}
 		t.paths[name] = path
 	}
@@ -49,11 +49,11 @@ func findProgram(ctx context.Context, dir, name string) (string, error) {
 	case "envoy":
 		return envoy.Find("")
 	case "caddy": // Debian's Caddy 2.6 loses the body of a request whose connection fails, and so cannot retry it.
-		return output(ctx, "scripts/fetch-program.sh", name, "2.11.2")
+		return output(ctx, "scripts/fetch/program.sh", name, "2.11.2")
 	case "consul":
-		return output(ctx, "scripts/fetch-program.sh", name, "1.7.3")
+		return output(ctx, "scripts/fetch/program.sh", name, "1.7.3")
 	case "traefik":
-		return output(ctx, "scripts/fetch-program.sh", name, "3.7.1")
+		return output(ctx, "scripts/fetch/program.sh", name, "3.7.1")
 	default:
 		return exec.LookPath(name)
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -27,7 +25,7 @@ func StartDocker(m *lan.Machines, host string) *Engine {
 	programs := FetchDocker(t)
 	plugins := filepath.Join(m.Home, ".docker", "cli-plugins")
 	must.NoError(t, os.MkdirAll(plugins, 0o700))
-	must.NoError(t, os.Symlink(harness.FetchCondaBinary(t, "docker-compose", "5.5.1"), filepath.Join(plugins, "docker-compose")))
+	must.NoError(t, os.Symlink(harness.FetchCondaBinary(t, "docker-compose"), filepath.Join(plugins, "docker-compose")))
 	for name, text := range dockerFiles {
 		must.NoError(t, os.WriteFile(filepath.Join(m.Home, name), []byte(text), 0o600))
 	}
@@ -45,11 +43,11 @@ func StartDocker(m *lan.Machines, host string) *Engine {
 // FetchDocker returns the directory that has Docker's programs.
 func FetchDocker(t *testing.T) string {
 	t.Helper()
-	dir, err := exec.CommandContext(t.Context(), "scripts/fetch-docker.sh").Output()
+	dir, err := harness.Fixtures.Docker(t.Context())
 	if err != nil {
-		prereq.Missing(t, "this test needs Docker, which scripts/fetch-docker.sh could not fetch: %v", err)
+		prereq.Missing(t, "this test needs Docker, which scripts/fetch/docker.sh could not fetch: %v", err)
 	}
-	return strings.TrimSpace(string(dir))
+	return dir
 }
 
 // dockerFiles run Docker as the first process of new namespaces, so that it leaves nothing behind. The script's

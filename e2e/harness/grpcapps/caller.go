@@ -21,21 +21,14 @@ var cache struct {
 
 // Build returns the gRPC backend, and callers in the given languages. Building them takes longer than what a test
 // does with them, so the topics of a run share one directory, where Go finds its programs up to date. Only one
-// topic may ask for Node.js and Java, because their dependencies are installed anew.
+// topic may ask for Java, because it compiles its caller into that directory.
 func Build(t *testing.T, languages ...string) *callers.Programs {
 	t.Helper()
 	cache.Lock()
 	defer cache.Unlock()
 	if cache.built == nil {
-		dir := must.Get(harness.BuildOnce("grpc", func(dir string) (string, error) {
-			_, err := callers.Build(t.Context(), dir)
-			return dir, err
-		}))(t)
+		dir := must.Get(harness.Fixtures.GRPCPrograms(t.Context()))(t)
 		cache.built = must.Get(callers.Build(t.Context(), dir))(t)
-	}
-	if slices.Contains(languages, callers.Java) {
-		unlock := harness.LockMaven(t)
-		defer unlock()
 	}
 	cache.built = must.Get(cache.built.WithLanguages(t.Context(), languages...))(t)
 	return cache.built

@@ -270,7 +270,7 @@ func TestEveryPageHasItsKeyAndItsPlace(t *testing.T) {
 func TestPlacesAreAccessibleInAnOutage(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, fleetInAnOutage(t), "")
-	axe, err := browser.AxeSource("../../../../scripts/fetch-axe.sh")
+	axe, err := browser.AxeSource("../../../../scripts/fetch/axe.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -96,7 +96,7 @@ func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 
 // joinPool starts the gossip member and finds the first EDS server. The member answers probes but initiates no gossip.
 // A thousand active members would use all CPUs of the machine, and they cost an EDS server no more than any other
-// member does, which `make bench-gossip` measures.
+// member does, which `make bench BENCH=gossip` measures.
 func (m *machine) joinPool() error {
 	meta, err := fleet.Encode(m.self)
 	if err != nil {

@@ -1,7 +1,7 @@
 // Command fanout measures the cost of pushing a change to many xDS clients. The server runs in a child process, while
 // the simulated clients run in this process. Each scenario is called a row. Some rows use real Envoys.
 //
-// It is not a test, and fails only if a client never receives a change. Run it with `make bench-fanout` on an otherwise
+// It is not a test, and fails only if a client never receives a change. Run it with `make bench BENCH=fanout` on an otherwise
 // idle machine.
 package main
 

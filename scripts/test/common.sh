@@ -1,0 +1,69 @@
+# shellcheck shell=bash
+# The environment and the functions that the test scripts share. Source this file in the root of the checkout. A package
+# is written as ./DIRECTORY, and ARGS holds extra arguments for go test.
+
+# Property tests draw the same cases in every run. Set RAPID_SEED=0 for new ones.
+export RAPID_SEED=${RAPID_SEED:-1}
+
+# By default, every process built with the race detector sleeps for a second before it exits.
+export GORACE=${GORACE:-atexit_sleep_ms=0}
+
+cpus=$(getconf _NPROCESSORS_ONLN)
+
+# Prints the topics of the end-to-end tests, which are the packages that call harness.Main. With a regular expression, it
+# prints only the topics whose tests match it, which saves linking the others.
+list_topics() {
+	local main topic
+	for main in $(grep -lF 'harness.Main(' e2e/*/*_test.go); do
+		topic=./$(dirname "$main")
+		if grep -qE "${1:-.}" "$topic"/*_test.go; then echo "$topic"; fi
+	done
+}
+
+# Prints the given packages, by default all, without the topics. Those with the most test code come first, because they
+# take longest.
+list_units() {
+	local package
+	for package in $(go list "${@:-./...}" | sed "s|^$(go list -m)|.|" | grep -vxF "$(list_topics)"); do
+		echo "$(cat "$package"/*_test.go 2>/dev/null | wc -c) $package"
+	done | sort -rn | cut -d ' ' -f 2
+}
+
+# Succeeds if a package has tests and shares state between goroutines. One-time initialisation with sync.Once and its
+# variants does not count.
+needs_race_detector() { # package
+	compgen -G "$1/*_test.go" >/dev/null &&
+		grep -qE --exclude='*_test.go' '^(import |\s)"sync(/atomic)?"$' "$1"/*.go &&
+		grep -qE --exclude='*_test.go' '\bsync\.[A-NP-Z]|"sync/atomic"' "$1"/*.go
+}
+
+# Prints the arguments for go test that select the tests in files whose build tag starts with "!race". These are the
+# browser tests, and the simulations in virtual time, which the race detector makes ten times slower. It prints nothing if
+# the packages have no such tests.
+select_simulations() { # packages
+	local package files
+	files=$(for package; do grep -sl '^//go:build !race' "$package"/*_test.go || true; done)
+	[ -n "$files" ] || return 0
+	echo "-run ^($(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(.*/\1/p' $files | paste -sd '|'))\$"
+	xargs -n 1 dirname <<<"$files" | sort -u
+}
+
+# The following functions take the arguments of go test. A missing prerequisite is a failure for all of them.
+
+test_with_race() {
+	ROLLCALL_TEST_ALL=1 scripts/test/go-test.sh -race -parallel 16 -timeout 40m ${ARGS:-} "$@"
+}
+
+# These are the flags of make build, so that both share the build cache.
+test_plain() {
+	ROLLCALL_TEST_ALL=1 CGO_ENABLED=0 scripts/test/go-test.sh -tags grpcnotrace -timeout 40m ${ARGS:-} "$@"
+}
+
+# The simulations are CPU-bound, and need 20% less CPU time if they collect garbage less often.
+test_simulations() { GOGC=400 test_plain "$@"; }
+
+# All topics start at once, and the harness limits how many tests run, so that no topic's last test leaves the machine
+# idle. Their results are never cached, because they depend on binaries and programs that Go knows nothing about.
+test_topics() {
+	ARGS="-p $(list_topics | wc -l) -count=1 -timeout 90m ${ARGS:-}" test_plain "$@"
+}
