@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -57,4 +58,20 @@ func TestContainerIsDrainedByAddressUntilEveryServerKnowsItsName(t *testing.T) {
 	f.AwaitOverrides()
 	f.AwaitAllServe(drained, kept)
 	f.AwaitVerdictAt("all is well", 0, 1)
+}
+
+// A server says in its signed metadata that it accepts such overrides, which must not make 0.6.0 reject the signature.
+func TestOlderServerTrustsASignedServerThatKnowsContainers(t *testing.T) {
+	harness.Parallel(t)
+	release := harness.Release(t, "0.6.0")
+	key := filepath.Join(t.TempDir(), "eds.key")
+	keygen := exec.CommandContext(harness.Context(t), harness.Binary, "keygen", "eds")
+	must.NoError(t, os.WriteFile(key, must.Get(keygen.Output())(t), 0o600))
+	p := harness.NewPair(t, "--eds-key", key)
+	p.Binary = release
+	p.Restart(1, syscall.SIGTERM)
+	p.AwaitEachOther()
+
+	p.Patch(0, "127.0.0.1:1", `{"state": "drain"}`)
+	p.AwaitOverrides("127.0.0.1:1")
 }
