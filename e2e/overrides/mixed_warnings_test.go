@@ -11,7 +11,7 @@ import (
 )
 
 // In 0.6.0, the commands work out most warnings, and in later releases the EDS server does.
-func TestCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnOnce(t *testing.T) {
+func TestCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnings(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.Release(t, "0.6.0")
 	for _, mix := range []struct{ name, cli, server string }{
@@ -37,6 +37,16 @@ func TestCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnOnce(t *testing.T) {
 				"api": map[string]any{"compress": true, "headers": "A: b, X-C: d"},
 			}})
 			unused := localfleet.LoopbackAddr(harness.FreePort(t))
+
+			// A command of 0.6.0 adds advice to its own warning about unused settings, so it does not recognize the
+			// server's as a duplicate. No other warning is printed twice.
+			wantRepeated := make(map[string][]string)
+			if mix.cli == earlier && mix.server != earlier {
+				const reason = " yet: it has no route, and such a setting does not apply to requests for the service's own name"
+				wantRepeated["set web --compress"] = []string{"setting compress has no effect on web" + reason}
+				wantRepeated["diff -f "+file] = []string{"setting compress, headers has no effect on api" + reason}
+				wantRepeated["apply -f "+file] = wantRepeated["diff -f "+file]
+			}
 			for _, step := range []struct {
 				command  string
 				code     int
@@ -65,19 +75,23 @@ func TestCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnOnce(t *testing.T) {
 				if step.isWarned && !strings.Contains(output, step.warning) {
 					t.Errorf("%s does not warn %q:\n%s", step.command, step.warning, output)
 				}
-				assertNoRepeatedWarning(t, step.command, output)
+				if got, want := repeatedWarnings(output), wantRepeated[step.command]; !slices.Equal(got, want) {
+					t.Errorf("%s repeats the warnings %q, want %q:\n%s", step.command, got, want, output)
+				}
 			}
 		})
 	}
 }
 
-func assertNoRepeatedWarning(t *testing.T, command, output string) {
-	t.Helper()
-	var seen []string
+// repeatedWarnings returns the text of each warning that an earlier line of the output already has.
+func repeatedWarnings(output string) (repeated []string) {
+	seen := make(map[string]bool)
 	for line := range strings.Lines(output) {
-		if strings.Contains(line, "warning: ") && slices.Contains(seen, line) {
-			t.Errorf("%s prints a warning twice:\n%s", command, output)
+		_, text, isWarning := strings.Cut(strings.TrimSpace(line), "warning: ")
+		if isWarning && seen[text] {
+			repeated = append(repeated, text)
 		}
-		seen = append(seen, line)
+		seen[text] = true
 	}
+	return repeated
 }

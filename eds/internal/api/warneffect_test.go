@@ -224,8 +224,7 @@ func TestSettingsAreJudgedAsAWhole(t *testing.T) {
 	r := newRigWithoutClients(t)
 	r.assertWarning("PATCH", service, `{"compress":true}`, unused)
 	r.assertWarning("PATCH", service, `{"near":"zone"}`, unused)
-	r.assertWarning("PATCH", service, `{"near":"off"}`, unused, fleet.ActorHeader, "ann", "User-Agent", "curl/8")
-	r.assertWarning("PATCH", service, `{"near":"zone"}`, "", fleet.ActorHeader, "ann") // This is the CLI of 0.6.0.
+	r.assertWarning("PATCH", service, `{"near":"off"}`, unused, fleet.ActorHeader, "ann")
 	r.assertWarning("PUT", "/routes/a.test", `{"service":"myservice"}`, "")
 	r.assertWarning("PATCH", service, `{"canonical_host":"a.test"}`, "")
 	r.assertWarning("PATCH", service, `{"canonical_host":"b.test"}`, "a.test is not redirected")
