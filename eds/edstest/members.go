@@ -14,17 +14,22 @@ import (
 func usableMembers(t testing.TB, members []*fleet.Member) []*fleet.Member {
 	t.Helper()
 	var usable []*fleet.Member
-	seen := make(map[uuid.UUID]bool)
+	// Tests often omit the ID, which is harmless as long as no other member has the same role.
+	type identity struct {
+		id   uuid.UUID
+		role fleet.Role
+	}
+	seen := make(map[identity]bool)
 	for i, m := range members {
 		missing := missingFields(m)
-		if seen[m.ID] {
+		if seen[identity{m.ID, m.Role}] {
 			missing = append(missing, "an ID of its own")
 		}
 		if len(missing) > 0 {
 			t.Logf("edstest: member %d of %d is left out, because it lacks %s", i+1, len(members), strings.Join(missing, " and "))
 			continue
 		}
-		seen[m.ID] = true
+		seen[identity{m.ID, m.Role}] = true
 		usable = append(usable, m)
 	}
 	return usable

@@ -51,3 +51,13 @@ func TestEachMemberThatIsLeftOutIsLoggedWithItsMissingField(t *testing.T) {
 		t.Errorf("want only the first member, got %s", shop)
 	}
 }
+
+func TestUpstreamIsServedAlongsideAnEDSServerWhenNeitherHasAnID(t *testing.T) {
+	endpoint := fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80")}
+	server := edstest.Start(t,
+		&fleet.Member{Role: fleet.RoleEDS},
+		&fleet.Member{Role: fleet.RoleUpstream, Service: "shop", Endpoint: endpoint})
+	if shop := firstLine(t, http.MethodGet, server.URL+"/edsservice/shop", ""); !strings.Contains(shop, `"served":true`) {
+		t.Errorf("want the upstream in service, got %s", shop)
+	}
+}
