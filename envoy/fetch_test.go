@@ -24,7 +24,11 @@ func fetch(t *testing.T, cache string, programs map[string]string) (string, erro
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "../scripts/fetch/envoy.sh")
+	const script = "../scripts/fetch/envoy.sh"
+	if _, err := os.Stat(script); err != nil { // This makes Go discard a cached result when the script changes.
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), script)
 	cmd.Env = []string{"PATH=" + bin, "ROLLCALL_CACHE=" + cache}
 	out, err := cmd.CombinedOutput()
 	return string(out), err

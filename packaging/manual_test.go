@@ -57,10 +57,7 @@ func isCopiedByName(path string) bool {
 // the copies by their paths.
 func copyManual(t *testing.T, prepare string) map[string]fs.FileMode {
 	t.Helper()
-	script, err := filepath.Abs("../scripts/package/copy-manual.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	script := packageScript(t, "copy-manual.sh")
 	manual := filepath.Join(t.TempDir(), "manual")
 	cmd := exec.CommandContext(t.Context(), "bash", "-ec", prepare+`"$0" "$1"`, script, manual)
 	cmd.Dir = t.TempDir()
@@ -69,7 +66,7 @@ func copyManual(t *testing.T, prepare string) map[string]fs.FileMode {
 		t.Fatalf("%v: %s", err, out)
 	}
 	modes := make(map[string]fs.FileMode)
-	err = fs.WalkDir(os.DirFS(manual), ".", func(path string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(manual), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

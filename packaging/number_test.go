@@ -12,6 +12,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
+// packageScript returns the absolute path of a script. It looks at the file, so that Go discards a cached result of the
+// test when the script changes.
+func packageScript(t *testing.T, name string) string {
+	t.Helper()
+	script, err := filepath.Abs("../scripts/package/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(script); err != nil {
+		t.Fatal(err)
+	}
+	return script
+}
+
 // packageNumber runs scripts/package/number.sh on a copy of version.go that has the given release, with VERSION set to override.
 func packageNumber(t *testing.T, release, override string, epoch int, commit string) string {
 	t.Helper()
@@ -28,10 +42,7 @@ func packageNumber(t *testing.T, release, override string, epoch int, commit str
 	if err := os.WriteFile(filepath.Join(checkout, versionFile), source, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	script, err := filepath.Abs("../scripts/package/number.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	script := packageScript(t, "number.sh")
 	cmd := exec.Command(script, strconv.Itoa(epoch), commit)
 	cmd.Dir = checkout
 	cmd.Env = append(os.Environ(), "VERSION="+override)

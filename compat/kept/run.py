@@ -30,7 +30,7 @@ class Run:
         self.broken: list[str] = []
         self.lock = threading.Lock()
         self.started: list[subprocess.Popen[str]] = []
-        self.ports: set[int] = set()
+        self.port_reservations: list[socket.socket] = []
 
     def holds(self, ok: object, what: str) -> bool:
         """Counts a promise that is kept, or prints what broke; returns whether it is kept."""
@@ -110,20 +110,23 @@ class Run:
     def port(self) -> int:
         """Returns a five-digit port of 127.0.0.1 that is free for TCP and UDP.
 
-        It is below Linux's ephemeral range, so that no outgoing connection takes it before its process starts.
+        It is below Linux's ephemeral range, so that no outgoing connection takes it before its process starts. An
+        abstract Unix socket reserves it, by the same name as in the end-to-end tests, which may run at the same time.
         """
         while True:
             port = random.randrange(20000, 32768)
+            reservation = socket.socket(socket.AF_UNIX)
             with socket.socket() as t, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as u:
                 try:
+                    reservation.bind(f"\0rollcall-port-{port}")
                     t.bind(("127.0.0.1", port))
                     u.bind(("127.0.0.1", port))
                 except OSError:
+                    reservation.close()
                     continue
             with self.lock:
-                if port not in self.ports:
-                    self.ports.add(port)
-                    return port
+                self.port_reservations.append(reservation)
+            return port
 
     def end(self) -> None:
         """Stops what was started, and removes the temporary folder."""

@@ -9,14 +9,6 @@ cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
 . scripts/test/stages.sh
 
-# The fixtures and the lock of the background jobs are in this directory.
-export ROLLCALL_E2E_DIR=$work/e2e
-mkdir "$ROLLCALL_E2E_DIR"
-
-prepare_fixtures() {
-	scripts/fetch/system-packages.sh && go mod download && scripts/as-built.sh go run ./e2e/harness/fixtures/prepare
-}
-
 # Fails if make test has already run exactly the tests that test_plain would run for a package. They can differ only if
 # they depend on -short or on a full run, which property tests and the package prereq do.
 differs_from_short_run() { # package
@@ -36,7 +28,10 @@ done
 run_job() { # niceness name command...
 	local log
 	log=$(mktemp -p "$work")
-	(renice -n "$1" -p $BASHPID >/dev/null && run_stage "${@:2}") >"$log"
+	(
+		renice -n "$1" -p $BASHPID >/dev/null || true # It fails if the priority is lower already.
+		run_stage "${@:2}"
+	) >"$log"
 	cat "$log"
 }
 
@@ -46,9 +41,10 @@ start_in_background() { # function
 	exec {lock}>"$ROLLCALL_E2E_DIR/background-jobs"
 	flock --shared $lock
 	{
-		"$1" || touch "$work/failed"
+		"$1"
 		flock --unlock $lock # A process that a job has left behind would otherwise keep the lock.
 	} &
+	background_jobs+=($!)
 	exec {lock}>&-
 }
 
@@ -67,10 +63,11 @@ lint_jobs() {
 	run_job 19 "make lint" make --no-print-directory lint
 }
 
-run_stage "fixtures" retry prepare_fixtures
+prepare_fixtures
+background_jobs=()
 start_in_background race_jobs
 start_in_background other_jobs
 start_in_background lint_jobs
 ROLLCALL_E2E_SKIP_SMOKE_TESTS=1 run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients $(list_topics)
-wait
+for job in "${background_jobs[@]}"; do wait "$job"; done
 report_stages

@@ -18,10 +18,11 @@ simulate_with_race() {
 	test_with_race -p 1 -parallel "$cpus" -tags long -timeout 60m $(select_simulations $(list_units))
 }
 
-run_stage "system packages" retry scripts/fetch/system-packages.sh
+prepare_fixtures
 run_stage "simulations with the race detector" simulate_with_race >"$work/simulations" &
+simulations=$!
 run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients,release -run "^$tests\$" -v $(list_topics "^func $tests\(")
-wait
+wait $simulations
 cat "$work/simulations"
 run_stage "fuzzing" scripts/test/fuzz.sh 2s unguided
 run_stage "make test with the newest Go" scripts/with-go.sh newest make test BIN="$ROLLCALL_E2E_BIN/newest-go"

@@ -50,6 +50,21 @@ run_stage() { # name command...
 	format_row "$elapsed" $((user + system)) "$name${tests:+ (${tests##*$'\n'})}" | tee -a "$work/rows"
 }
 
+download_and_build_fixtures() {
+	retry scripts/fetch/system-packages.sh || return
+	retry scripts/with-go.sh newest go version || true # The checks that need this Go say so if it is missing.
+	retry go mod download && retry scripts/as-built.sh go run ./e2e/harness/fixtures/prepare
+}
+
+# Runs the stage that builds and downloads what the end-to-end tests need. If that fails, the script ends, because the
+# tests would only fail in the same way.
+prepare_fixtures() {
+	export ROLLCALL_E2E_DIR=$work/e2e
+	mkdir "$ROLLCALL_E2E_DIR"
+	run_stage "fixtures" download_and_build_fixtures
+	[ ! -e "$work/failed" ] || exit 1
+}
+
 # Prints a row for each stage and the total, and fails if a stage has failed.
 report_stages() {
 	local tests
