@@ -252,6 +252,36 @@ func TestServiceKeepsItsRouteAndHoldWhenItsPortIsTaken(t *testing.T) {
 	}
 }
 
+// The status reports a machine with an unconfirmed member as one whose agent has not returned.
+func TestContainerIsNoLongerUnconfirmedOnceItsPortIsTaken(t *testing.T) {
+	for name, shop := range map[string]*fleet.Member{
+		"unreachable": container("shop-1", 1, unconfirmed),
+		"rebooted":    container("shop-1", 1, unconfirmed, exited),
+	} {
+		ended := containersWithTakenPorts(time.Now(), sorted(shop), sorted(container("blog-1", 1)))
+		if len(ended) != 1 || ended[0].Registered.Unconfirmed || !registry.HasEnded(ended[0]) {
+			t.Errorf("%s: the departed members are %+v", name, ended)
+		}
+		if !shop.Registered.Unconfirmed {
+			t.Errorf("%s: the shared member was modified", name)
+		}
+	}
+}
+
+func TestRouteMovesAtOnceToARenamedServiceOnTheSamePort(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		shop := container("shop-1", 1)
+		m.run(shop)
+		m.run(changed(shop, stopped))
+		m.run(container("store-1", 1, func(m *fleet.Member) { m.Routes = shop.Routes }))
+		rules := m.loop.Snapshot().Routes.Rules
+		i := slices.IndexFunc(rules, func(r route.Rule) bool { return r.Route.Host == "shop.example.org" })
+		if i < 0 || rules[i].To[0].Service != "store" {
+			t.Errorf("the routes are %#v", rules)
+		}
+	})
+}
+
 func TestDepartedMembersAreLimited(t *testing.T) {
 	var departed []*fleet.Member
 	for i := range maxDeparted + 10 {

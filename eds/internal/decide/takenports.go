@@ -29,6 +29,10 @@ func containersWithTakenPorts(now time.Time, prev, next []*fleet.Member) (ended 
 			m = markDead([]*fleet.Member{m}, now)[0]
 			m.Registered.Refused = true
 		}
+		if m.Registered.Unconfirmed { // The new owner has removed the doubt, and no agent will report on m again.
+			m = new(*m)
+			m.Registered.Unconfirmed = false
+		}
 		ended = append(ended, m)
 	}
 	return ended
