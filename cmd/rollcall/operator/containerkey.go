@@ -24,7 +24,11 @@ func (f *overrideFlags) resolveOverrideTarget(ctx context.Context, c *client.Cli
 	if _, isAddr := parseAddrFilter(host); isAddr || uuid.Validate(endpoint) == nil {
 		return endpoint, endpointErr
 	}
-	keys, err := findContainerKeys(ctx, c, service, host)
+	resp, err := c.Service(ctx, service)
+	if err != nil && statusOf(err) != http.StatusNotFound { // An override can outlast its service.
+		return "", err
+	}
+	keys, err := f.findContainerKeys(ctx, c, resp.Value, service, host)
 	switch {
 	case err != nil:
 		return "", err
@@ -34,10 +38,10 @@ func (f *overrideFlags) resolveOverrideTarget(ctx context.Context, c *client.Cli
 		return "", ambiguousContainerError(host, keys)
 	}
 	current, err := c.Host(ctx, service, keys[0])
-	status := 0
-	if p, ok := errors.AsType[*client.Problem](err); ok {
-		status = p.Status
-	}
+	status := statusOf(err)
+	isRegistered := slices.ContainsFunc(resp.Value.Hosts, func(h client.Host) bool {
+		return h.ID != "" && isContainerCalled(h, host)
+	})
 	switch hasAddress := endpointErr == nil; {
 	case !hasAddress && status == http.StatusBadRequest:
 		return "", fmt.Errorf("an EDS server is older than 0.7.0, so an override needs an address: %w", endpointErr)
@@ -49,8 +53,10 @@ func (f *overrideFlags) resolveOverrideTarget(ctx context.Context, c *client.Cli
 				"to %s, and another container may get that port after a restart", endpoint, host))
 		}
 		return endpoint, nil
-	case status == http.StatusNotFound: // No agent watches the endpoint, which has declared the tags itself.
+	case status == http.StatusNotFound && isRegistered: // No agent watches the endpoint, which has declared the tags itself.
 		return endpoint, nil
+	case status == http.StatusNotFound: // Only a pin lists the container, and another may have its port.
+		return keys[0], nil
 	case err == nil && f.revoking && current.Value.Override == nil: // What is to be revoked was set by address.
 		return endpoint, nil
 	default:
@@ -58,31 +64,54 @@ func (f *overrideFlags) resolveOverrideTarget(ctx context.Context, c *client.Cli
 	}
 }
 
-// findContainerKeys returns NAME@MACHINE for each of the service's containers that name can mean. That includes the
-// containers that have stopped and left an override behind.
-func findContainerKeys(ctx context.Context, c *client.Client, service, name string) ([]string, error) {
+// statusOf returns the HTTP status of an error from the API, or zero for any other error.
+func statusOf(err error) int {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		return p.Status
+	}
+	return 0
+}
+
+// findContainerKeys returns NAME@MACHINE for each of the service's containers that name can mean. A container that has
+// stopped is considered only if the service lists no namesake, or if its override may be the one to revoke. Otherwise
+// moving a container to another machine would make its name ambiguous.
+func (f *overrideFlags) findContainerKeys(
+	ctx context.Context,
+	c *client.Client,
+	s client.Service,
+	service, name string,
+) ([]string, error) {
 	if agentproto.IsContainerKey(name) {
 		return []string{name}, nil
 	}
-	overrides, err := c.Overrides(ctx, service)
-	if err != nil {
-		return nil, err
+	keys := containerKeysOf(s.Hosts, name)
+	isListed := len(keys) > 0
+	if !isListed {
+		keys = containerKeysOf(s.Lost, name)
 	}
-	var keys []string
-	for _, o := range overrides.Value {
-		keys = append(keys, o.Host)
+	if !isListed || f.revoking {
+		overrides, err := c.Overrides(ctx, service)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range overrides.Value {
+			if strings.HasPrefix(o.Host, name+"@") {
+				keys = append(keys, o.Host)
+			}
+		}
 	}
-	// Without the endpoints, an override of one machine could hide a namesake on another.
-	resp, err := c.Service(ctx, service)
-	if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Status != http.StatusNotFound) {
-		return nil, err
-	}
-	for _, h := range slices.Concat(resp.Value.Hosts, resp.Value.Lost) {
-		keys = append(keys, agentproto.ContainerKey(h.Tags.Further))
-	}
-	keys = slices.DeleteFunc(keys, func(key string) bool { return !strings.HasPrefix(key, name+"@") })
 	slices.Sort(keys)
 	return slices.Compact(keys), nil
+}
+
+// containerKeysOf returns NAME@MACHINE for each of the hosts that is a container with this name.
+func containerKeysOf(hosts []client.Host, name string) (keys []string) {
+	for _, h := range hosts {
+		if key := agentproto.ContainerKey(h.Tags.Further); key != "" && isContainerCalled(h, name) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // isContainerCalled reports whether h has the tags of the container with this name, which may be followed by @MACHINE.

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -114,4 +116,56 @@ func TestPinHasTheTagsOfAContainerUnlessAnAddressHasLostIt(t *testing.T) {
 	}
 	r.assertWarns("force web lost", "in an emergency, serve only that address with: rollcall pin web 127.0.0.1:8082")
 	r.assertWarns("merge web app", "the list stays with the address 127.0.0.1:8081, not with the container app@m1")
+}
+
+func TestNameMeansTheListedContainerAfterAMoveToAnotherMachine(t *testing.T) {
+	lost := container(secondID, "app@m1", 8082)
+	lost.Liveness, lost.Registered.Refused, lost.Since = fleet.Dead, true, time.Now()
+	r := newTestAPIWith(t, container(firstID, "app@m2", 8081), lost, member(otherID, "web", 8083))
+	r.mustRun("drain", "web", "app")
+	r.mustRun("undrain", "web", "app")
+	r.assertOverridden()
+
+	r.mustRun("drain", "web", "app@m1")
+	r.mustRun("drain", "web", "app")
+	r.assertOverridden("app@m1", "app@m2")
+	r.runSteps(step{"undrain web app", cli.ExitUsage, "name one of app@m1, app@m2"})
+}
+
+func TestNameOfAPinnedContainerDoesNotMeanTheNextOwnerOfItsPort(t *testing.T) {
+	r := newTestAPIWith(t, container(firstID, "successor@m1", 8081))
+	file := filepath.Join(t.TempDir(), "fleet.yaml")
+	pin := `services: {web: {pin: {hosts: [{ip_address: 127.0.0.1, port: 8081, tags: {container: app, machine: m1}}]}}}`
+	if err := os.WriteFile(file, []byte(pin), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.mustRun("apply", "-f", file, "--yes")
+	r.runSteps(step{"drain web app --yes", cli.ExitNotFound, `has no container "app@m1"`})
+	r.mustRun("drain", "web", "app", "--ahead")
+	r.assertOverridden("", "app@m1")
+}
+
+func TestRevocationWarnsOfTheMachinesDrainedContainers(t *testing.T) {
+	survey := revocationSurvey{overrides: []client.Override{
+		{ID: "1", Service: "web", Host: "app@m1", State: client.Drain},
+		{ID: "2", Service: "web", Host: "app@m2", State: client.Drain},
+	}}
+	got := survey.warnings(client.Machine{Name: "m1", Address: "10.0.0.5"})
+	if len(got) != 1 || !strings.HasPrefix(got[0], "web app@m1 stays drained") {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
+func TestWhyExplainsAContainerThatItsServiceNoLongerLists(t *testing.T) {
+	stopped := container(secondID, "app@m1", 8082)
+	stopped.Liveness = fleet.Left
+	r := newTestAPIWith(t, member(firstID, "web", 8081), stopped)
+	c, err := client.New(client.Options{Servers: []string{r.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if why, err := c.Why(t.Context(), "web", "app@m1"); err != nil || why.Value.ID != secondID {
+		t.Errorf("the answer is %+v, %v", why.Value, err)
+	}
 }

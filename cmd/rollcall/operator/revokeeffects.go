@@ -62,6 +62,9 @@ func drainedPartOf(m client.Machine, o client.Override) (string, bool) {
 	if addr, err := netip.ParseAddrPort(o.Host); err == nil {
 		return o.Service + " at " + o.Host, addr.Addr().String() == m.Address
 	}
+	if _, machine, isContainer := strings.Cut(o.Host, "@"); isContainer {
+		return o.Service + " " + o.Host, machine == m.Name
+	}
 	isByAddress := m.Address != "" && o.Selector["ip"] == m.Address
 	return o.Selector.String(), isByAddress || o.Selector[machineCondition] == m.Name
 }

@@ -73,12 +73,13 @@ func FuzzServicePath(f *testing.F) {
 	})
 }
 
-// FuzzHostPath checks that each accepted host is a uuid or an address in canonical form:
+// FuzzHostPath checks that each accepted host is a uuid, an address or a container in canonical form:
 // with two spellings, two overrides could exist for one host.
 func FuzzHostPath(f *testing.F) {
 	for _, seed := range []string{
 		memberID.String(), "urn:uuid:" + memberID.String(), "{" + strings.ToUpper(memberID.String()) + "}", "127.0.0.1:8081", "127.0.0.1%3A8081",
 		"[::1]:80", "[::ffff:10.0.0.1]:80", "[fe80::1%25eth0]:80", "10.0.0.1:080", "10.0.0.1:0", "0.0.0.0:80", "", "%zz", "a:b",
+		"app@m1", "app@", "@m1",
 	} {
 		f.Add(seed)
 	}
@@ -95,6 +96,9 @@ func FuzzHostPath(f *testing.F) {
 			if fleet.CheckAddr(addr) != nil || netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()).String() != n.key.Endpoint {
 				t.Errorf("took %q as the address %q", escaped, n.key.Endpoint)
 			}
+			return
+		}
+		if n.key.IsContainer() {
 			return
 		}
 		if id, err := uuid.Parse(n.key.Endpoint); err != nil || id.String() != n.key.Endpoint {

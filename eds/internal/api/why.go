@@ -131,7 +131,7 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	if m, ok := snap.Member(ref.endpoint.ID); ok {
 		return m
 	}
-	// The key is either an address or a UUID, so only one of these parses.
+	// The key is an address, a UUID or a container, so at most one of these parses.
 	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
@@ -140,7 +140,7 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 		}
 		hasAddr := addr.IsValid() && m.Endpoint.Addr == addr && !trial.Is(m)
 		hasID := id != uuid.Nil && m.ID == id
-		matches := hasAddr || hasID
+		matches := hasAddr || hasID || registry.ContainerOf(m) == ref.key.Endpoint
 		if matches && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}

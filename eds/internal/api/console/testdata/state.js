@@ -44,7 +44,7 @@ const tests = {
   },
   'an override for a process is told from others': (is) => {
     is(ofProcess({ host: '11111111-2222-4333-8444-555555555555' }), true)
-    is([{ host: '10.0.0.1:80' }, { host: 'settings' }, { route: 'shop' }].some(ofProcess), false)
+    is([{ host: '10.0.0.1:80' }, { host: '20261231-web@m1' }, { host: 'settings' }, { route: 'shop' }].some(ofProcess), false)
   },
   'programs that read Consul are no Envoys': (is) => {
     is(load(empty, 'clients', { clients: [{ node: 'edge', transport: 'ads' }, { node: 'curl', transport: 'consul' }] }).clients.map((c) => c.node).join(), 'edge')

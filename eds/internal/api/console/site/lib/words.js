@@ -155,7 +155,7 @@ export const aboutOf = (o) => o.route ?? o.host ?? (o.selector ? 'endpoints with
 const selectorOf = (selector) => Object.keys(selector).sort().map((name) => `${name}=${selector[name]}`).join(' ')
 
 // ofProcess reports whether an override is for a process, by its id: it ends with that.
-export const ofProcess = (o) => /^[0-9a-f]{8}-/.test(o.host ?? '')
+export const ofProcess = (o) => /^[0-9a-f]{8}-[^@]*$/.test(o.host ?? '')
 
 // httpSettingsOf lists the HTTP settings of an override or a route, such as 'sticky' and 'request-timeout 2m0s'.
 export const httpSettingsOf = (o) => httpSettings.filter(({ name }) => o[name]).map((setting) => describeSetting(setting, o[setting.name]))
