@@ -32,6 +32,9 @@ const (
 	// being joined may already be sending this endpoint to Envoys.
 	joinGracePeriod = 500 * time.Millisecond
 
+	// rejoinGracePeriod is how long a drain waits for an EDS server after the member's ID has changed.
+	rejoinGracePeriod = 5 * time.Second
+
 	// workerApplyDelay is how long Envoy's worker threads may take to apply an update that its main thread has
 	// acknowledged.
 	workerApplyDelay = draintime.EnvoyWorkerDelay
@@ -203,10 +206,17 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 	poll := time.NewTicker(drainPollInterval)
 	defer poll.Stop()
 	conns := r.opts.host.Connections(r.Member().Endpoint.Addr)
+	firstID := r.ID()
 	var unconfirmed error
 	for workersApplied := false; ; {
 		members := r.pool.Load().Members()
 		progress := d.refreshProgress(members)
+		// The pool of a new ID starts empty, which does not mean that the EDS servers are gone.
+		self := r.Member()
+		hasNewID := self.ID != firstID && time.Since(self.Started) < rejoinGracePeriod
+		if hasNewID && r.lacksServer(members) {
+			progress.waitingFor = append(progress.waitingFor, "this upstream is joining again under a new ID")
+		}
 		if len(progress.waitingFor) == 0 && !workersApplied {
 			if r.lacksServer(members) {
 				unconfirmed = errNoServer
@@ -232,6 +242,9 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		case <-progress.changed:
 		case <-poll.C:
 		case <-timeout.C:
+			if r.lacksServer(members) {
+				return 0, errNoServer // Envoys keep their connections in that case, so a longer timeout would not help.
+			}
 			return 0, r.opts.drainTimeoutError(progress)
 		case <-ctx.Done():
 			return 0, ctx.Err()
