@@ -114,7 +114,7 @@ func TestPinHasTheTagsOfAContainerUnlessAnAddressHasLostIt(t *testing.T) {
 		}
 		r.mustRun("unpin", "web", "--yes")
 	}
-	r.assertWarns("force web lost", "in an emergency, serve only that address with: rollcall pin web 127.0.0.1:8082")
+	r.assertWarns("force web lost", "if the container still answers there, you can replace all other endpoints with it: rollcall pin web 127.0.0.1:8082")
 	r.assertWarns("merge web app", "the list stays with the address 127.0.0.1:8081, not with the container app@m1")
 }
 

@@ -89,7 +89,7 @@ func resolveContainer(ctx context.Context, c *client.Client, service, name strin
 	switch keys = slices.Compact(keys); {
 	case len(addrs) == 0:
 		return "", cli.Usage(fmt.Errorf("endpoint %q is unknown: want an IP address, an ip:port, a uuid, "+
-			"or at least its first 4 characters, or the name of a container", name))
+			"or at least its first 4 characters, or the name of a container (NAME@MACHINE if it has stopped)", name))
 	case len(addrs) == 1:
 		return addrs[0], nil
 	case len(keys) == len(addrs) && keys[0] != "":

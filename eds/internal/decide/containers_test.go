@@ -92,13 +92,18 @@ func TestPinFollowsOnlyItsOwnContainer(t *testing.T) {
 		"another service has its port":    {pinned, sorted(container("admin-1", 1)), "1 away"},
 		"it has exited":                   {pinned, sorted(container("pay-1", 2, exited)), "2 away"},
 		"it was stopped":                  {pinned, sorted(container("pay-1", 1, stopped)), "1 away"},
-		"it is unconfirmed":               {pinned, sorted(container("pay-1", 1, unconfirmed)), "1 away"},
+		"its machine is unreachable":      {pinned, sorted(container("pay-1", 2, unconfirmed)), "2"},
+		"its machine has returned":        {pinned, sorted(container("pay-1", 1, unconfirmed, exited)), "1 away"},
 		"no agent watches the namesake":   {pinned, sorted(container("pay-1", 2, unwatched)), "1 away"},
 		"the namesake has another IP":     {pinned, sorted(container("pay-1", 2, elsewhere)), "1 away"},
 		"the namesake was rejected":       {pinned, sorted(container("pay-1", 2, rejected)), "1 away"},
 		"the namesake is another service": {pinned, sorted(container("pay-1", 2, ofAdmin)), "1 away"},
 		"a maintenance page":              {pinOf(container("pay-1", 1, untagged)), sorted(container("page-1", 1)), "1"},
 		"a merged list":                   {merged, sorted(container("pay-1", 2)), "1"},
+		"its machine is unreachable, and another copy serves": {
+			pinOf(container("pay-1", 1), container("pay-2", 2)),
+			sorted(container("pay-1", 1, unconfirmed), container("pay-2", 2)), "1 away, 2",
+		},
 		"two ports of one container": {
 			pinOf(container("pay-1", 1), container("pay-1", 2)), sorted(container("pay-1", 2), container("pay-1", 3)), "2, 3",
 		},
@@ -197,6 +202,18 @@ func (m *machine) assertServed(service string, want ...uint16) registry.Service 
 
 func (m *machine) hasRoute(host string) bool {
 	return slices.ContainsFunc(m.loop.Snapshot().Routes.Rules, func(r route.Rule) bool { return r.Route.Host == host })
+}
+
+func TestOnlyPinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		pay := container("pay-1", 1)
+		m.run(pay)
+		m.store(pinOf(pay))
+		m.run(changed(pay, unconfirmed))
+		m.assertServed("pay", 1)
+		m.run(changed(pay, unconfirmed, exited))
+		m.assertServed("pay")
+	})
 }
 
 func TestPinnedContainerIsHeldAtEachRestart(t *testing.T) {
@@ -309,8 +326,10 @@ func TestForceDoesNotReviveAContainerThatHasLostItsPort(t *testing.T) {
 				if cause := s.Cause(s.Last); !strings.HasSuffix(cause, "rollcall pin pay 10.0.0.5:1") {
 					t.Errorf("the cause is %q", cause)
 				}
-				m.store(pinOf(pay))
-				m.assertServed("pay")
+				if name != "unconfirmed" { // A pin keeps its last container while only the machine is unreachable.
+					m.store(pinOf(pay))
+					m.assertServed("pay")
+				}
 
 				m.store(pinOf(changed(pay, func(m *fleet.Member) { m.Endpoint.Tags = nil })))
 				m.assertServed("pay", 1)

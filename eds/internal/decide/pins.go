@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -120,9 +121,13 @@ func isContainerEntry(entry override.Endpoint) bool { return agentproto.Containe
 //
 // An entry that is away stays in the list, at the container's last port, so that the registry sees a served endpoint
 // stop and holds the service's requests.
+//
+// If that leaves nothing to serve, the containers whose machine is only unreachable stay in service, as the guard would
+// keep them without a pin. The Envoys may still reach that machine, and the containers end as soon as it returns.
 func followPin(pin *override.Override, byPlace map[place][]*fleet.Member) []override.Endpoint {
 	list := slices.Clone(pin.Endpoints)
 	taken := make(map[netip.AddrPort]bool)
+	var unreachable []int // Indexes in list.
 	for i, entry := range list {
 		if !isContainerEntry(entry) {
 			continue
@@ -138,8 +143,17 @@ func followPin(pin *override.Override, byPlace map[place][]*fleet.Member) []over
 			list[i].Addr = run.Endpoint.Addr
 			list[i].IsAway = true
 			list[i].AwaySince = run.Since
+			if registry.IsOnlyUnreachable(run) {
+				unreachable = append(unreachable, i)
+			}
 		default:
 			list[i].IsAway = true
+		}
+	}
+	if !slices.ContainsFunc(list, func(entry override.Endpoint) bool { return !entry.IsAway }) {
+		for _, i := range unreachable {
+			list[i].IsAway = false
+			list[i].AwaySince = time.Time{}
 		}
 	}
 	slices.SortStableFunc(list, func(a, b override.Endpoint) int {

@@ -26,6 +26,11 @@ func HasEnded(m *fleet.Member) bool {
 	return m.Liveness == fleet.Left || m.Registered.Refused || m.Registered.Unconfirmed
 }
 
+// IsOnlyUnreachable reports whether m [HasEnded] only because this server cannot reach its machine.
+func IsOnlyUnreachable(m *fleet.Member) bool {
+	return m.Registered.Unconfirmed && m.Liveness != fleet.Left && !m.Registered.Refused
+}
+
 // DescribeIgnoredForce explains why a force does not put ep in service, and what to do instead. It returns "" unless ep
 // is a forced container that has lost its port.
 func (s Service) DescribeIgnoredForce(ep *Endpoint) string {
@@ -33,7 +38,8 @@ func (s Service) DescribeIgnoredForce(ep *Endpoint) string {
 		return ""
 	}
 	return fmt.Sprintf("the force has no effect, because another container may have its port by now; "+
-		"in an emergency, serve only that address with: rollcall pin %s", shellword.Join([]string{s.Name, ep.Addr.String()}))
+		"if the container still answers there, you can replace all other endpoints with it: rollcall pin %s",
+		shellword.Join([]string{s.Name, ep.Addr.String()}))
 }
 
 // minRestartGap is how much later a container's next run starts. The ports of one run are registered together.
