@@ -53,7 +53,8 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	}
 	serves := func(ids ...string) {
 		t.Helper()
-		h.Eventually("the programs are served", func(ctx context.Context) error { return h.Client.ExpectIDs(ctx, ids...) })
+		ctx := harness.ContextFor(t, 5*harness.Timeout) // On a busy machine, Spring takes more than a minute to start.
+		must.NoError(t, localfleet.Eventually(ctx, func(ctx context.Context) error { return h.Client.ExpectIDs(ctx, ids...) }))
 	}
 	first, one := start()
 	serves(one)
