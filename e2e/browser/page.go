@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/chromedp/cdproto/log"
@@ -59,6 +61,9 @@ func Start(ctx context.Context, extra ...chromedp.ExecAllocatorOption) (*Browser
 		ResolveOnly(),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("disable-features", strings.Join(disabledFeatures, ",")))
+	if os.Geteuid() == 0 {
+		opts = append(opts, chromedp.ModifyCmdFunc(keepOrdinaryPriority))
+	}
 	b := &Browser{}
 	ctx, b.stop = chromedp.NewExecAllocator(ctx, append(opts, extra...)...)
 	b.ctx, _ = chromedp.NewContext(ctx) // Canceled along with ctx.
@@ -67,6 +72,16 @@ func Start(ctx context.Context, extra ...chromedp.ExecAllocatorOption) (*Browser
 		return nil, fmt.Errorf("start %s: %w", path, err)
 	}
 	return b, nil
+}
+
+// keepOrdinaryPriority takes away root's right to raise a process's priority. Chromium would use it, and starve the
+// other tests.
+func keepOrdinaryPriority(cmd *exec.Cmd) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // This is chromedp's default.
+	if setpriv, err := exec.LookPath("setpriv"); err == nil {
+		cmd.Args = append([]string{setpriv, "--bounding-set=-sys_nice", "--inh-caps=-sys_nice", "--", cmd.Path}, cmd.Args[1:]...)
+		cmd.Path = setpriv
+	}
 }
 
 // Stop closes the browser and waits for it to exit.
