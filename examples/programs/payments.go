@@ -19,7 +19,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	listener, err := net.Listen("tcp", ":9002")
+	listener, err := net.Listen("tcp", ":9002") // #nosec G102 -- Envoys on other machines connect to this port.
 	if err != nil {
 		log.Fatal(err)
 	}
