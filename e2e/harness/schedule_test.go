@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,16 +21,16 @@ import (
 const (
 	// sampleTopicVariable makes the test binary run one of sampleTopics instead of its tests. Its value is the topic's name.
 	sampleTopicVariable = "ROLLCALL_E2E_SAMPLE_TOPIC"
-	sampleLimit         = 2 // The size of each pool.
+	sampleLimit         = 2
 )
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(sampleTopicVariable); name != "" {
 		Fixtures = fixtures.Store{Dir: os.Getenv(fixtures.DirVariable)}
 		schedule = newScheduler(Fixtures.Dir, Fixtures.Dir, 1)
-		schedule.ordinary.size, schedule.long.size = sampleLimit, sampleLimit
+		schedule.limit = sampleLimit
 		if name == "hung" {
-			schedule.ordinary.hungAfter = 2 * time.Second
+			schedule.ordinaryHungAfter = 2 * time.Second
 		}
 		testing.Main(func(_, _ string) (bool, error) { return true, nil }, sampleTopics[name], nil, nil)
 	}
@@ -78,9 +79,11 @@ var sampleTopics = map[string][]testing.InternalTest{
 	"long": {{Name: "TestLongWait", F: func(t *testing.T) {
 		Parallel(t)
 		recordWork(t, "long")
-		awaitLock(t, filepath.Join(Fixtures.Dir, "timer"), syscall.LOCK_SH)
 	}}},
-	"ordinary": {{Name: "TestOrdinary", F: Parallel}},
+	"ordinary": {{Name: "TestOrdinary", F: func(t *testing.T) {
+		Parallel(t)
+		recordWork(t, "ordinary")
+	}}},
 }
 
 // mixedTopic has a test for each way to use the scheduler.
@@ -166,17 +169,39 @@ func TestHungTestIsReportedAndBlocksNoOtherTopic(t *testing.T) {
 	assertSampleTopicPasses(t, dir, "mixed") // It needs the hung test's resource, and the whole machine.
 }
 
-func TestWaitingLongTestsLeaveTheSlotsOfOrdinaryTestsFree(t *testing.T) {
+func TestLongTestGetsAFreeSlotBeforeAnOrdinaryTest(t *testing.T) {
 	dir := t.TempDir()
-	timer := must.Get(lockFile(filepath.Join(dir, "timer"), syscall.LOCK_EX))(t)
 	var topics sync.WaitGroup
 	defer topics.Wait()
-	defer timer.Close()
-	for range sampleLimit {
-		topics.Go(func() { assertSampleTopicPasses(t, dir, "long") })
+	var slots []*os.File
+	for i := range sampleLimit {
+		slots = append(slots, must.Get(lockFile(filepath.Join(dir, fmt.Sprint("slot-", i)), syscall.LOCK_EX))(t))
+		defer slots[i].Close()
 	}
-	awaitWork(t, dir, "+long", sampleLimit)
-	assertSampleTopicPasses(t, dir, "ordinary")
+	topics.Go(func() { assertSampleTopicPasses(t, dir, "long") })
+	awaitQueued(t, dir, longTestsQueue)
+	topics.Go(func() { assertSampleTopicPasses(t, dir, "ordinary") })
+	awaitQueued(t, dir, newTestsQueue)
+
+	slots[0].Close()
+	topics.Wait()
+	if got, want := readWorkLog(dir), "+long\n-long\n+ordinary\n-ordinary\n"; got != want {
+		t.Errorf("the tests ran in the order %q, want %q", got, want)
+	}
+}
+
+// awaitQueued waits until a test is next in line in a queue.
+func awaitQueued(t *testing.T, dir, queue string) {
+	ctx, cancel := context.WithTimeout(t.Context(), Timeout)
+	defer cancel()
+	must.NoError(t, localfleet.Eventually(ctx, func(context.Context) error {
+		lock, err := lockFile(filepath.Join(dir, queue), syscall.LOCK_SH|syscall.LOCK_NB)
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil
+		}
+		lock.Close()
+		return errors.Join(fmt.Errorf("%s is empty", queue), err)
+	}))
 }
 
 func TestOnlyATestThatRunsAloneWaitsForTheBackgroundJobs(t *testing.T) {

@@ -168,7 +168,7 @@ func (m *Machine) RunWithInput(ctx context.Context, input []byte, command ...str
 		"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}, command...)
 	cmd := exec.CommandContext(ctx, "nsenter", args...)
 	cmd.Stdin = bytes.NewReader(input)
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = 30 * time.Second // On a busy machine, reading the rest of the output can take seconds.
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %w: %s", strings.Join(command, " "), err, bytes.TrimSpace(out))
