@@ -2,15 +2,15 @@
 # Runs make test-all, which is everything that a change must pass in addition to make test. ARGS holds extra arguments for
 # go test.
 #
-# The end-to-end tests spend much of their time waiting, and everything else is CPU-bound. So the other stages run
-# alongside them as background jobs, at a lower priority, and use the CPU time that they leave.
+# Stages with the same kind of load run at once. The unit tests and make compat do not run alongside the end-to-end tests,
+# even at a low priority: those can keep two CPUs busy, and a starved test with real sockets misses its deadlines.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
 . scripts/test/stages.sh
 
-# Fails if make test has already run exactly the tests that test_plain would run for a package. They can differ only if
-# they depend on -short or on a full run, which property tests and the package prereq do.
+# Succeeds if test_plain would run more of a package's tests than make test has. That is so only if they depend on -short
+# or on a full run, as property tests and the package prereq do.
 differs_from_short_run() { # package
 	grep -qsE 'testing\.Short\(|/testutil/prereq"|"pgregory\.net/rapid"' "$1"/*.go
 }
@@ -24,50 +24,43 @@ for package in $(list_units); do
 	fi
 done
 
-# Runs a stage with a lower priority, and prints its output in one piece.
-run_job() { # niceness name command...
+# Runs a stage that others run alongside, and prints its output in one piece.
+run_buffered_stage() { # name command...
 	local log
 	log=$(mktemp -p "$work")
-	(
-		renice -n "$1" -p $BASHPID >/dev/null || true # It fails if the priority is lower already.
-		run_stage "${@:2}"
-	) >"$log"
+	run_stage "$@" >"$log"
 	cat "$log"
 }
 
-# Calls a function in the background. A test that calls harness.Alone waits for the lock that is held meanwhile.
-start_in_background() { # function
-	local lock
-	exec {lock}>"$ROLLCALL_E2E_DIR/background-jobs"
-	flock --shared $lock
-	{
-		"$1"
-		flock --unlock $lock # A process that a job has left behind would otherwise keep the lock.
-	} &
-	background_jobs+=($!)
-	exec {lock}>&-
+started=()
+start_stage() { # name command...
+	run_buffered_stage "$@" &
+	started+=($!)
+}
+await_started_stages() {
+	local job
+	for job in "${started[@]}"; do wait "$job"; done
+	started=()
 }
 
-# A job that has tests gets only a slightly lower priority, because a test that is starved of CPU time misses its deadlines.
-race_jobs() {
-	run_job 4 "unit tests with the race detector" test_with_race -p $((cpus + 1)) $race
-}
-other_jobs() {
-	run_job 4 "simulations" test_simulations -p 1 $(select_simulations $race)
-	run_job 4 "other unit tests" test_plain -p 2 $plain
-	run_job 4 "benchmark tests" test_plain -tags grpcnotrace,long ./eds/internal/bench/fanout
-	run_job 4 "make compat" make --no-print-directory compat
-	run_job 4 "portability" scripts/test/portability.sh
-}
-lint_jobs() {
-	run_job 19 "make lint" make --no-print-directory lint
-}
+# The linters have no deadlines, so they use whatever CPU time the other stages leave. A test that calls harness.Alone
+# waits for the lock that is held meanwhile.
+lint_when_idle() { flock --shared --close "$ROLLCALL_E2E_DIR/background-jobs" nice -n 19 make --no-print-directory lint; }
 
 prepare_fixtures
-background_jobs=()
-start_in_background race_jobs
-start_in_background other_jobs
-start_in_background lint_jobs
+run_buffered_stage "make lint" lint_when_idle &
+linting=$!
+
+start_stage "unit tests with the race detector" test_with_race -p 5 $race
+start_stage "simulations" test_simulations -p 3 $(select_simulations $race)
+start_stage "other unit tests" test_plain -p 3 $plain
+await_started_stages
+
+start_stage "make compat" make --no-print-directory compat
+start_stage "portability" scripts/test/portability.sh
+await_started_stages
+run_stage "tests of the benchmarks" test_plain -tags grpcnotrace,long ./eds/internal/bench/fanout
+
 ROLLCALL_E2E_SKIP_SMOKE_TESTS=1 run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients $(list_topics)
-for job in "${background_jobs[@]}"; do wait "$job"; done
+wait $linting
 report_stages
