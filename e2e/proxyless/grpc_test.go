@@ -186,13 +186,14 @@ func followsAService(h *harness.Fleet, command []string) {
 }
 
 func failsAtOnce(h *harness.Fleet, command []string) {
-	h.AddEDS()
+	eds := h.AddEDS()
 	o := grpcapps.CallerOptions(h, command)
 	o.Target = "xds:///nosuch:80"
 	client := grpcapps.StartCaller(h, o)
-	client.Call(0) // it has started
+	client.Begin(1)
+	harness.AwaitLog(h.T, eds, "client connected") // On a busy machine, Java takes many seconds to load its xDS client.
 	began := time.Now()
-	seen := client.Call(1)
+	seen := client.Results()
 	if took := time.Since(began); took > 14*time.Second || !strings.EqualFold(fmt.Sprint(seen), "map[unavailable:1]") {
 		h.T.Errorf("%v after %s: clients give up after 15 s by themselves, and within 1 s if they are answered", seen, took)
 	}
