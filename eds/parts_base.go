@@ -68,7 +68,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		Started: time.Now(),
 		Version: fleet.FormatVersion,
 
-		Endpoint: fleet.Endpoint{Tags: map[string]string{override.ContainerKeysTag: "1"}},
+		Revision: override.ContainerKeysRevision,
 	}
 	panicCount, unreadableRecords := newPanicCounter(), newUnreadableCounter()
 	catcher := panics.Catcher{Logger: opts.Logger, Count: panicCount.Add}

@@ -60,10 +60,8 @@ type wireMember struct {
 	Protocol string            `json:"b,omitempty"` // Defaults to HTTP/1.1.
 	wireSettings
 	Wildcards []string `json:"uw,omitempty"` // The routes that are not in Routes. See setRoutes.
-	// The tags of an EDS server. A release before 0.7.0 would drop them from Tags, and then reject the signature.
-	ServerTags map[string]string `json:"ek,omitempty"`
-	Detail     string            `json:"hr,omitempty"` // See appendHealthDetail.
-	Signed     string            `json:"x,omitempty"`  // See Sign. This must be the last field.
+	Detail    string   `json:"hr,omitempty"` // See appendHealthDetail.
+	Signed    string   `json:"x,omitempty"`  // See Sign. This must be the last field.
 }
 
 // maxYear is the last year that RFC 3339, and therefore a time in JSON, can represent.
@@ -112,9 +110,6 @@ func (m Member) encode() ([]byte, error) {
 	}
 	if m.Role == RoleAgent && CheckTags(m.Endpoint.Tags) == nil { // An invalid name must not stop an agent.
 		w.Tags = m.Endpoint.Tags
-	}
-	if m.Role == RoleEDS && CheckTags(m.Endpoint.Tags) == nil {
-		w.ServerTags = m.Endpoint.Tags
 	}
 	b, err := marshalUnescaped(w)
 	if err != nil {
@@ -227,9 +222,6 @@ func (w wireMember) toMember(extras HTTPSettings) (Member, error) {
 	}
 	if m.Role == RoleAgent && len(w.Tags) > 0 && CheckTags(w.Tags) == nil {
 		m.Endpoint.Tags = w.Tags
-	}
-	if m.Role == RoleEDS && len(w.ServerTags) > 0 && CheckTags(w.ServerTags) == nil {
-		m.Endpoint.Tags = w.ServerTags
 	}
 	return m, m.validate()
 }

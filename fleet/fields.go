@@ -40,9 +40,9 @@ func otherFields(object []byte) (extras HTTPSettings, unknownText string, err er
 				return fmt.Errorf("field %q differs from %q only in case", name, knownFields[i])
 			}
 		}
-		// The keys "k" and "ek" hold tags, which are checked for duplicates too. Tags of any other JSON type are
-		// rejected later.
-		if (name == "k" || name == "ek") && value[0] == '{' {
+		// The key "k" holds the tags, which are checked for duplicates too. Tags of any other JSON type are rejected
+		// later.
+		if name == "k" && value[0] == '{' {
 			return eachField(value, func(string, []byte, []byte) error { return nil })
 		}
 		return decodeExtraSetting(&extras, name, value)

@@ -89,7 +89,7 @@ type Member struct {
 	Unknown string `json:"Unknown"`
 
 	// These fields are set only for RoleUpstream, with two exceptions. Endpoint.Health is Draining for a member of any
-	// role that is about to leave. Endpoint.Tags may give the name of an agent's machine, or what an EDS server supports.
+	// role that is about to leave, and the Endpoint.Tags of an agent may give the name of its machine.
 	Service  string   `json:"Service"`
 	Endpoint Endpoint `json:"Endpoint"`
 	Probe    Probe    `json:"Probe"`

@@ -52,7 +52,7 @@ func (a *apiHandler) requireContainerKeys(keys ...override.Key) error {
 	}
 	for _, m := range a.Registry.Snapshot().Members {
 		isLiveServer := m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == ""
-		if isLiveServer && m.Endpoint.Tags[override.ContainerKeysTag] == "" {
+		if isLiveServer && m.Revision < override.ContainerKeysRevision {
 			return problemf(http.StatusBadRequest, "%s is a container, but the EDS server at %s is older than 0.7.0 and "+
 				"would ignore its override: upgrade that server, or use the container's ip:port", keys[i].Name(), m.Gossip)
 		}

@@ -61,8 +61,10 @@ func (k Key) Kind() Kind {
 	}
 }
 
-// ContainerKeysTag is a tag of each EDS server that accepts a Key that names a container. Servers before 0.7.0 do not.
-const ContainerKeysTag = "container-keys"
+// ContainerKeysRevision is the first revision that an EDS server announces if it accepts a Key that names a container.
+// Servers before 0.7.0 count from 1, and never get that far. A tag could not say this, because those servers would drop it
+// and then reject the signature, and the oldest members reject a new field.
+const ContainerKeysRevision = 1_000_000_000
 
 // IsContainer reports whether k identifies an endpoint by its container, as NAME@MACHINE.
 func (k Key) IsContainer() bool {
