@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
@@ -109,6 +110,15 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	proxy := harness.Terminal(t, home, "rollcall envoy run --dynamic")
 	// The status counts an Envoy as soon as it connects, but the pages also show it as a client of single services.
 	must.NoError(t, proxy.Await(harness.Context(t), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
+	// Until the Envoy's first load report, a ramp gets the warning that errors cannot roll it back.
+	harness.Eventually(t, func(ctx context.Context) error {
+		var payments client.Service
+		err := localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Get(ctx, "/edsservice/payments", &payments)
+		if err == nil && (payments.Load == nil || payments.Load.Clients == 0) {
+			err = fmt.Errorf("the reported load is %+v", payments.Load)
+		}
+		return err
+	})
 	docs.Printed(t, docs.MonitoringPage, "rollcall status").Await(t, home)
 	declareFile(t, home)
 	for _, page := range []string{docs.DrainPage, "docs/guides/release-gradually.md", "docs/reference/http-api.md", docs.DeclaredPage} {
