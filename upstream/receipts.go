@@ -211,14 +211,15 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 	for workersApplied := false; ; {
 		members := r.pool.Load().Members()
 		progress := d.refreshProgress(members)
+		lacksServer := r.lacksServer(members)
 		// The pool of a new ID starts empty, which does not mean that the EDS servers are gone.
 		self := r.Member()
 		hasNewID := self.ID != firstID && time.Since(self.Started) < rejoinGracePeriod
-		if hasNewID && r.lacksServer(members) {
+		if hasNewID && lacksServer {
 			progress.waitingFor = append(progress.waitingFor, "this upstream is joining again under a new ID")
 		}
 		if len(progress.waitingFor) == 0 && !workersApplied {
-			if r.lacksServer(members) {
+			if lacksServer {
 				unconfirmed = errNoServer
 			}
 			if err := r.awaitWorkers(ctx, progress.clients); err != nil {
@@ -242,7 +243,7 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		case <-progress.changed:
 		case <-poll.C:
 		case <-timeout.C:
-			if r.lacksServer(members) {
+			if lacksServer {
 				return 0, errNoServer // Envoys keep their connections in that case, so a longer timeout would not help.
 			}
 			return 0, r.opts.drainTimeoutError(progress)
