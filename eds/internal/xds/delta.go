@@ -1,6 +1,7 @@
 package xds
 
 import (
+	"context"
 	"time"
 
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
@@ -13,7 +14,7 @@ import (
 // OnStreamDeltaRequest records the ACK or NACK in a delta request. It also moves the resource names out of the request
 // into s.staged, so that go-control-plane does not store them. go-control-plane then calls CreateDeltaWatch, which
 // applies the staged names. A delta request has a nonce only if it is an ACK or a NACK.
-func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRequest) error {
+func (s *stream) OnStreamDeltaRequest(_ context.Context, _ int64, req *discoveryv3.DeltaDiscoveryRequest) error {
 	// go-control-plane fills in the default only later, and rejects an empty type on ADS.
 	if req.GetTypeUrl() == "" {
 		req.TypeUrl = s.defaultType
@@ -129,7 +130,7 @@ func (s *stream) deltaWatchRequest() resources.WatchRequest {
 
 // OnStreamDeltaResponse records the response that go-control-plane is about to send.
 func (s *stream) OnStreamDeltaResponse(
-	_ int64,
+	_ context.Context, _ int64,
 	_ *discoveryv3.DeltaDiscoveryRequest,
 	resp *discoveryv3.DeltaDiscoveryResponse,
 ) {

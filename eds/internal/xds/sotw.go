@@ -33,7 +33,7 @@ import (
 // call CreateWatch for it.
 
 // OnStreamRequest records the ACK or NACK in a state-of-the-world request, and stages its names for CreateWatch.
-func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
+func (s *stream) OnStreamRequest(_ context.Context, _ int64, req *discoveryv3.DiscoveryRequest) error {
 	if isConfigType(req.GetTypeUrl()) {
 		return s.onSotwConfigRequest(req)
 	}
