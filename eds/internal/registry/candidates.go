@@ -381,6 +381,7 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 	ep.Held = o.held
 	if ep.Held && c.proposal.reason == reasonHanging {
 		ep.State = StateContradicted
+		ep.basis = basisTimesOut
 	}
 	switch {
 	case o.lying:

@@ -24,6 +24,7 @@ const (
 	basisUnconfirmed                         // Dead or silent: the machine is back after an outage, but its agent is not.
 	basisReplaced                            // Dead: another process answers at the endpoint's address.
 	basisAway                                // Dead: the endpoint is a pinned container that has lost its port.
+	basisTimesOut                            // Contradicted: it hangs or is slow, and is kept because no other endpoint answers.
 	basisEjected                             // Lying: ejected because of the failures that clients report.
 	basisOnTrial                             // Lying: back in service to test whether requests succeed.
 	basisTooManyOutliers                     // Lying: kept in service because too many of the service's endpoints fail.
@@ -193,6 +194,9 @@ func (ep *Endpoint) describeEvidence() string {
 		}
 		return "none of its ports answer"
 	case StateContradicted:
+		if ep.TimesOut() {
+			return "its health check times out, and no other endpoint answers in time"
+		}
 		return "connections to it fail, but its process answers"
 	case StateLying:
 		return "all requests to it fail while its health check passes" + map[stateBasis]string{
@@ -220,6 +224,11 @@ func (ep *Endpoint) healthDetailSuffix() string {
 // HasCriticalConsulCheck reports whether ep is unhealthy because a check of its Consul registration is critical.
 func (ep *Endpoint) HasCriticalConsulCheck() bool {
 	return ep.State == StateUnhealthy && ep.basis == basisConsulCheck && ep.maintenanceReason == nil
+}
+
+// TimesOut reports whether ep is kept in service although its health check times out. It may only be slow.
+func (ep *Endpoint) TimesOut() bool {
+	return ep.State == StateContradicted && ep.basis == basisTimesOut
 }
 
 // IsDown reports whether ep should be serving but cannot, because it does not answer or is unhealthy.

@@ -191,3 +191,17 @@ func TestCauseShowsWhyAnEndpointReportsThatItIsUnhealthy(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeoutIsNotCalledAFailedConnection(t *testing.T) {
+	const timeout = "its health check times out, and no other endpoint answers in time"
+	for event, want := range map[string]string{
+		"hanging":      timeout,
+		"stuck":        timeout,
+		"contradicted": "connections to it fail, but its process answers",
+	} {
+		s, _ := play(t, "a join\na good\n1s a "+event+"\nwant a contradicted").snap.Find("s")
+		if got := s.Cause(s.Endpoints[0]); got != want {
+			t.Errorf("after %q, the cause is %q, want %q", event, got, want)
+		}
+	}
+}

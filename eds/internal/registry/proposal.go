@@ -26,7 +26,8 @@ const (
 	StateLying = "lying"
 
 	// StateContradicted means that connections to the endpoint are refused or lost although its process answers, so the
-	// fault is in the network between this server and the endpoint.
+	// fault is in the network between this server and the endpoint. A hanging endpoint also has this state while it is
+	// kept in service. See Endpoint.TimesOut.
 	StateContradicted = "contradicted"
 )
 
