@@ -9,14 +9,18 @@ import (
 )
 
 // Version is the Envoy version that make envoy downloads to the cache, and that the tests use.
-const Version = "1.40.0"
+const Version = "1.40.2"
+
+// earlierVersion is what make envoy downloaded for earlier releases. A machine that has no other Envoy must still start
+// after an upgrade of rollcall.
+const earlierVersion = "1.40.0"
 
 // packagedPath is where the package rollcall-envoy installs its binary. It must match packaging/envoy/nfpm.yaml.
 const packagedPath = "/usr/libexec/rollcall/envoy"
 
 // Find returns the Envoy binary to run. It tries the explicit argument, $ENVOY, "envoy" on the PATH, the cache that
-// `make envoy` fills, and the package rollcall-envoy, in that order. If the argument or $ENVOY is set but is not an
-// executable, Find returns an error instead of moving on.
+// `make envoy` fills, the package rollcall-envoy, and what `make envoy` downloaded for an earlier release, in that order.
+// If the argument or $ENVOY is set but is not an executable, Find returns an error instead of moving on.
 func Find(explicit string) (string, error) {
 	return findBinary(explicit, packagedPath)
 }
@@ -31,15 +35,15 @@ func findBinary(explicit, packaged string) (string, error) {
 	if path, err := exec.LookPath("envoy"); err == nil {
 		return path, nil
 	}
-	cached, err := cachePath()
-	if err == nil {
-		_, err = exec.LookPath(cached)
-	}
+	cached, err := findCached(Version)
 	if err == nil {
 		return cached, nil
 	}
 	if _, err := exec.LookPath(packaged); err == nil {
 		return packaged, nil
+	}
+	if earlier, err := findCached(earlierVersion); err == nil {
+		return earlier, nil
 	}
 	return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): "+
 		"install the package rollcall-envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
@@ -56,8 +60,16 @@ func lookUpBinary(origin any, path string) (string, error) {
 	return found, nil
 }
 
+func findCached(version string) (string, error) {
+	path, err := cachePath(version)
+	if err != nil {
+		return "", err
+	}
+	return exec.LookPath(path)
+}
+
 // cachePath returns the path at which make envoy installs the binary. It must match scripts/fetch/envoy.sh.
-func cachePath() (string, error) {
+func cachePath(version string) (string, error) {
 	dir := os.Getenv("ROLLCALL_CACHE")
 	if dir == "" {
 		user, err := os.UserCacheDir()
@@ -69,5 +81,5 @@ func cachePath() (string, error) {
 	if !filepath.IsAbs(dir) {
 		return "", errors.New("$ROLLCALL_CACHE is a relative path: want an absolute one")
 	}
-	return filepath.Join(dir, "envoy-"+Version, "envoy"), nil
+	return filepath.Join(dir, "envoy-"+version, "envoy"), nil
 }

@@ -22,7 +22,7 @@ var deployCommands = map[string]string{
 	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestReleaseIsReproducibleAndCanBeInstalled",
 
 	"make envoy": "TestDownloadedEnvoyCanBeInstalled",
-	"install -m 755 ~/.cache/rollcall/envoy-1.40.0/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",
+	"install -m 755 ~/.cache/rollcall/envoy-1.40.2/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",
 
 	"useradd --system --user-group rollcall":                                                   "TestLongInstallationWithoutPackagesWorksAsDocumented",
 	"install -m 755 bin/rollcall bin/rollcall-eds /usr/bin/":                                   "TestLongInstallationWithoutPackagesWorksAsDocumented",

@@ -12,7 +12,7 @@ services:
     networks: {fleet: {ipv4_address: 10.77.0.254}} # others get theirs from the start of the subnet
 
   envoy:
-    image: envoyproxy/envoy:v1.36.2
+    image: envoyproxy/envoy:v1.40.2
     command: [envoy, -c, /etc/envoy/envoy.yaml]
     volumes: ["./envoy.yaml:/etc/envoy/envoy.yaml:ro"]
     ports: ["127.0.0.1:10000:10000"]

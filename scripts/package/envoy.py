@@ -8,6 +8,7 @@ import argparse
 import hashlib
 import json
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -15,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from string import Template
 
-ENVOY_VERSION = "1.40.0"
+ENVOY_VERSION = "1.40.2"
 ELF_MACHINES = {"amd64": 62, "arm64": 183}
 
 
@@ -25,6 +26,7 @@ class Binary:
     path: Path
     origin: str
     sha256: str
+    version: str
 
 
 def output_of(*command: str) -> str:
@@ -37,9 +39,12 @@ def check_binary(arch: str, path: Path, origin: str) -> Binary:
     machine = int.from_bytes(content[18:20], "little")
     if not content.startswith(b"\x7fELF") or machine != ELF_MACHINES[arch]:
         raise ValueError(f"{path} is not a Linux binary for {arch}")
-    if ENVOY_VERSION.encode() + b"\0" not in content:
-        raise ValueError(f"{path} is not Envoy {ENVOY_VERSION}, the version that rollcall is tested with")
-    return Binary(arch, path.resolve(), origin, hashlib.sha256(content).hexdigest())
+    # Any patch release is accepted, because that is how Envoy publishes its security fixes.
+    minor = ENVOY_VERSION.rpartition(".")[0]
+    versions = set(re.findall(rb"(?<![\d.])(%b\.\d+)\0" % re.escape(minor.encode()), content))
+    if len(versions) != 1:
+        raise ValueError(f"{path} is not a release of Envoy {minor}, which rollcall is tested with: use any {minor}.x")
+    return Binary(arch, path.resolve(), origin, hashlib.sha256(content).hexdigest(), versions.pop().decode())
 
 
 def download_envoy() -> Path:
@@ -75,7 +80,7 @@ def build_package(binary: Binary, package_format: str, args: argparse.Namespace)
             "BINARY": binary.path,
             "COMPRESSION": args.compression,
             "COPYRIGHT": Path(work, "copyright"),
-            "ENVOY_VERSION": ENVOY_VERSION,
+            "ENVOY_VERSION": binary.version,
             "LICENSE": Path(module["Dir"], "LICENSE"),
             "ORIGIN": binary.origin,
             "SHA256": binary.sha256,
@@ -95,11 +100,11 @@ def add_to_sbom(path: Path, binaries: list[Binary]) -> None:
             "bom-ref": f"rollcall-envoy-{binary.arch}",
             "type": "application",
             "name": "envoy",
-            "version": ENVOY_VERSION,
+            "version": binary.version,
             "description": f"The binary in rollcall-envoy for {binary.arch}. It comes from {binary.origin}.",
             "hashes": [{"alg": "SHA-256", "content": binary.sha256}],
             "licenses": [{"license": {"id": "Apache-2.0"}}],
-            "purl": f"pkg:github/envoyproxy/envoy@v{ENVOY_VERSION}",
+            "purl": f"pkg:github/envoyproxy/envoy@v{binary.version}",
         }
         sbom["components"].append(component)
     path.write_text(json.dumps(sbom, indent=2) + "\n")
