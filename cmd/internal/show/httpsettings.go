@@ -27,7 +27,7 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 				source += " (the endpoints declare " + shortValue(setting.Name, setting.Declared) + ")"
 			}
 			if setting.Name == "lb_policy" && s.Override.Policy != setting.Value {
-				source += " (replaces " + s.Override.Policy + " because of a request timeout)"
+				source += " (replaces " + s.Override.Policy + " because of a request timeout or hold)"
 			}
 		case source == client.SourceEndpoints && setting.Of > 0:
 			source = fmt.Sprintf("%d of %d endpoints", setting.Agree, setting.Of)

@@ -23,7 +23,7 @@ func TestRepeatedRetryOnKeepsEveryStatus(t *testing.T) {
 	)
 }
 
-func TestSetShowsThatATimeoutReplacesFullScan(t *testing.T) {
+func TestSetShowsThatATimeoutOrHoldReplacesFullScan(t *testing.T) {
 	r := newTestAPI(t)
 	wantPolicy := func(want string) {
 		t.Helper()
@@ -31,10 +31,12 @@ func TestSetShowsThatATimeoutReplacesFullScan(t *testing.T) {
 			t.Errorf("the settings are %q, want the policy %q", got, want)
 		}
 	}
-	const replaced = "adaptive operator ann (replaces full_scan because of a request timeout)"
+	const replaced = "adaptive operator ann (replaces full_scan because of a request timeout or hold)"
 	r.mustRun("set", "web", "--lb-policy", "full_scan", "--request-timeout", "2m")
 	wantPolicy(replaced)
-	r.mustRun("set", "web", "--request-timeout", "auto")
+	r.mustRun("set", "web", "--request-timeout", "auto", "--hold", "30s")
+	wantPolicy(replaced)
+	r.mustRun("set", "web", "--hold", "auto")
 	r.mustRun("set", "other", "--request-timeout", "2m")
 	wantPolicy("full_scan operator ann")
 	r.mustRun("route", "set", "shop.example", "other=95", "web=5")

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -82,7 +83,8 @@ func (a *apiHandler) getSettings(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v := client.ServiceSettings{Service: name, Settings: append(effectiveHTTPSettings(&s), a.effectiveClusterSettings(&s)...)}
+	settings := append(effectiveHTTPSettings(&s), a.effectiveClusterSettings(r.Context(), &s)...)
+	v := client.ServiceSettings{Service: name, Settings: settings}
 	if s.Settings != nil {
 		v.Override = new(viewOverride(*s.Settings))
 	}
@@ -105,7 +107,7 @@ func effectiveHTTPSettings(s *registry.Service) (list []client.Setting) {
 }
 
 // effectiveClusterSettings returns the settings that are not HTTP settings.
-func (a *apiHandler) effectiveClusterSettings(s *registry.Service) []client.Setting {
+func (a *apiHandler) effectiveClusterSettings(ctx context.Context, s *registry.Service) []client.Setting {
 	// choose prefers the operator's value, then the value from otherSource, and then the default.
 	choose := func(name, operator, other, otherSource, byDefault string) client.Setting {
 		switch {
@@ -122,10 +124,7 @@ func (a *apiHandler) effectiveClusterSettings(s *registry.Service) []client.Sett
 		serverAperture = strconv.Itoa(a.Aperture)
 	}
 	policy := choose("lb_policy", set.Policy, a.DefaultPolicy, client.SourceServer, override.PolicyRoundRobin)
-	// Package routing makes the same replacement when it builds the service's cluster.
-	if policy.Value == override.PolicyFullScan && (s.HoldTime() > 0 || a.Registry.Snapshot().Routes.HasTimeout(s.Name)) {
-		policy.Value = override.PolicyAdaptive
-	}
+	policy.Value = a.effectivePolicy(ctx, s, policy.Value)
 	return []client.Setting{
 		choose("protocol", set.Protocol, s.Protocol, client.SourceEndpoints, override.HTTP1),
 		policy,

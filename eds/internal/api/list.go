@@ -49,8 +49,9 @@ func (a *apiHandler) listServices(w http.ResponseWriter, r *http.Request) error 
 		names[i] = s.Name
 	}
 	views, acks := make(map[string]client.Service, len(list)), a.collectAcks(r.Context(), names...)
+	noneCanHold := a.newLocalHoldCheck()
 	for _, s := range list {
-		views[s.Name] = a.viewService(s, refusals, acks[s.Name])
+		views[s.Name] = a.viewService(s, refusals, acks[s.Name], noneCanHold)
 	}
 	return writeJSON(w, http.StatusOK, views)
 }

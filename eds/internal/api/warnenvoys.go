@@ -10,32 +10,33 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// envoyCheck reports whether the fleet is known to have Envoys, none of which matches.
-type envoyCheck func(matches func(client.Follower) bool) bool
+// fleetEnvoys answers the questions of one request about the fleet's Envoys. The list of all clients is large and involves
+// every EDS server, so it is read at most once, and only if this server's clients do not settle the question.
+type fleetEnvoys struct {
+	local     func() []ledger.Envoy
+	elsewhere func() (list []client.Follower, isComplete bool)
+}
 
-// newEnvoyCheck returns an envoyCheck for one request. The list of all clients is large and involves every EDS server,
-// so it is read at most once, and only if no client of this server matches.
-func (a *apiHandler) newEnvoyCheck(ctx context.Context) envoyCheck {
-	local := sync.OnceValue(func() (list []client.Follower) {
-		for _, e := range ledger.Envoys(a.Clients()) {
-			list = append(list, viewClient(e))
-		}
-		return list
-	})
-	elsewhere := sync.OnceValues(func() (list []client.Follower, isComplete bool) {
-		if a.FleetClients == nil {
-			return nil, true
-		}
-		list, unreachable, err := a.FleetClients.ListElsewhere(ctx, url.Values{})
-		isConsul := func(c client.Follower) bool { return c.Transport == ledger.TransportConsul }
-		return slices.DeleteFunc(list, isConsul), err == nil && len(unreachable) == 0
-	})
-	return func(matches func(client.Follower) bool) bool {
-		if slices.ContainsFunc(local(), matches) {
-			return false
-		}
-		others, isComplete := elsewhere()
-		hasEnvoys := len(local())+len(others) > 0
-		return isComplete && hasEnvoys && !slices.ContainsFunc(others, matches)
+func (a *apiHandler) newFleetEnvoys(ctx context.Context) fleetEnvoys {
+	return fleetEnvoys{
+		local: sync.OnceValue(func() []ledger.Envoy { return ledger.Envoys(a.Clients()) }),
+		elsewhere: sync.OnceValues(func() (list []client.Follower, isComplete bool) {
+			if a.FleetClients == nil {
+				return nil, true
+			}
+			list, unreachable, err := a.FleetClients.ListElsewhere(ctx, url.Values{})
+			isConsul := func(c client.Follower) bool { return c.Transport == ledger.TransportConsul }
+			return slices.DeleteFunc(list, isConsul), err == nil && len(unreachable) == 0
+		}),
 	}
+}
+
+// noneMatches reports whether the fleet is known to have Envoys, none of which matches.
+func (f fleetEnvoys) noneMatches(matches func(client.Follower) bool) bool {
+	if slices.ContainsFunc(f.local(), func(e ledger.Envoy) bool { return matches(viewClient(e)) }) {
+		return false
+	}
+	others, isComplete := f.elsewhere()
+	hasEnvoys := len(f.local())+len(others) > 0
+	return isComplete && hasEnvoys && !slices.ContainsFunc(others, matches)
 }

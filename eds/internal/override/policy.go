@@ -26,6 +26,18 @@ func DefaultPolicies() []string {
 	return []string{PolicyAdaptive, PolicyFullScan, PolicyRoundRobin, PolicyLeastRequest}
 }
 
+// EffectivePolicy returns the policy that an Envoy gets for a service, given whether a route to the service has a request
+// timeout, and whether that Envoy may hold the service's requests.
+//
+// A full scan needs ejection. Envoy counts a timeout as a connection failure, so one slow path would eject healthy
+// endpoints. Held requests would eject their own stand-in.
+func EffectivePolicy(policy string, hasTimeout, mayHold bool) string {
+	if policy == PolicyFullScan && (hasTimeout || mayHold) {
+		return PolicyAdaptive
+	}
+	return policy
+}
+
 // IsAdaptivePolicy reports whether Envoy uses least request for a policy while the endpoints' weights are equal, and
 // weighted round robin while they differ.
 func IsAdaptivePolicy(policy string) bool {

@@ -26,11 +26,22 @@ func (s *Service) HoldTime() time.Duration {
 	return s.HTTPSettings.HoldTime()
 }
 
-// forbidsHold reports whether an operator has turned the setting off, or the endpoints speak HTTP/2. Over HTTP/2, a
-// request whose caller has given up would still reach the endpoint.
+// MayHold reports whether the cluster of s must be able to hold requests. A hold can outlast the setting, and its stand-in
+// must never outlast its part of the cluster.
+func (s *Service) MayHold() bool { return s.HoldTime() > 0 || s.RequestHold.IsActive() }
+
+// HoldObstacle returns why no Envoy may hold the requests for s, whatever its setting "hold" says, or else "".
+func (s *Service) HoldObstacle() string {
+	if s.Protocol == fleet.ProtocolH2 { // A request whose caller has given up would still reach the endpoint.
+		return "requests for an h2 service cannot wait"
+	}
+	return ""
+}
+
+// forbidsHold reports whether an operator has turned the setting off, or the service has a HoldObstacle.
 func (s *Service) forbidsHold() bool {
 	isTurnedOff := s.Settings != nil && s.Settings.Hold != "" && s.Settings.HoldTime() == 0
-	return isTurnedOff || s.Protocol == fleet.ProtocolH2
+	return isTurnedOff || s.HoldObstacle() != ""
 }
 
 // nextRequestHold returns the hold of a service that has no endpoint in service. The first row that matches applies:

@@ -9,22 +9,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// checkHoldSettings adds a note for each HTTP/2 service with the setting "hold", and one note for all other such services
-// if no Envoy can hold their requests.
+// checkHoldSettings adds a note for each service that cannot use its setting "hold", and one note for all other services
+// with the setting if no Envoy can hold their requests.
 func (s *statusBuilder) checkHoldSettings(in Input) {
 	var others []string
 	found := 0
 	for i := range in.Snapshot.Services {
 		switch svc := &in.Snapshot.Services[i]; {
 		case svc.Hold == "":
-		case svc.Protocol == fleet.ProtocolH2:
+		case svc.HoldObstacle() != "":
 			found++
 			s.addNote(found, finding.KindNoHold, client.Finding{
 				Service: svc.Name,
-				Text:    "setting hold has no effect on " + svc.Name + ": requests for an h2 service cannot wait",
+				Text:    "setting hold has no effect on " + svc.Name + ": " + svc.HoldObstacle(),
 				Command: "rollcall set " + shellQuote(svc.Name),
 			})
 		default:
@@ -34,7 +33,7 @@ func (s *statusBuilder) checkHoldSettings(in Input) {
 	if len(others) == 0 || !ledger.NoneCanHold(in.Envoys) {
 		return
 	}
-	const ending = " can hold requests; that needs `rollcall envoy run --dynamic` with Envoy 1.40 or later"
+	const ending = " can hold requests; " + ledger.HoldRequirement
 	text := "setting hold has no effect on " + joinFirst(maxListedPerKind, others)
 	s.addNote(alwaysListed, finding.KindNoHold, client.Finding{
 		Text:    s.withClientsClause(text, ": no Envoy of this server"+ending, ": no connected Envoy"+ending),

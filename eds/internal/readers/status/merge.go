@@ -81,7 +81,7 @@ func ReportOf(in Input) Report {
 	}
 	r.SubscribedServices = slices.Sorted(maps.Keys(countSubscribers(in.Envoys)))
 	r.HasWildcard = slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.All })
-	r.CanHold = slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.CanHold })
+	r.CanHold = ledger.AnyCanHold(in.Envoys)
 	for _, svc := range in.Snapshot.Services {
 		if served, _ := svc.Count(); served > 0 {
 			r.served = append(r.served, svc.Name)
