@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
 // tally counts refusals.
@@ -139,6 +141,26 @@ func TestMaxNamesIsConfigurable(t *testing.T) {
 	c := openADS(t, s.conn)
 	c.subscribe("a", "b", "c")
 	wantEnd(t, c, codes.InvalidArgument, "at most 2 are allowed")
+}
+
+func TestClusterNamesThatEndInAWildcardCountTowardsTheLimit(t *testing.T) {
+	s := start(t, Options{MaxNames: 2})
+	s.Update(settled())
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	stream := openDeltaADSWith(ctx, t, s).stream
+	for _, name := range []string{"a/*", "b/*", "c/*"} {
+		must(t, stream.Send(&discoveryv3.DeltaDiscoveryRequest{
+			Node: node, TypeUrl: routing.ClusterURL, ResourceNamesSubscribe: []string{name},
+		}))
+	}
+	var err error
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "at most 2 are allowed") {
+		t.Errorf("the stream ended with %v, want the limit of 2 names", err)
+	}
 }
 
 func TestRepeatedNACKsAreNotAnswered(t *testing.T) {
