@@ -200,18 +200,11 @@ func startReferenceEnvoy(f *localfleet.Fleet, certPrefix string) (p *localfleet.
 
 // envoyCPUDuring returns the CPU time that p's child Envoy uses while do runs.
 func envoyCPUDuring(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
-	lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID()))
-	envoyPID := 0
-	for _, list := range lists {
-		if children, err := os.ReadFile(list); err == nil && len(children) > 0 {
-			if _, err := fmt.Sscan(string(children), &envoyPID); err != nil {
-				return 0, err
-			}
-		}
-	}
-	if err != nil || envoyPID == 0 {
+	children, err := scenarios.ChildPIDs(p)
+	if err != nil || len(children) == 0 {
 		return 0, fmt.Errorf("%s runs no Envoy (%w)", p.Name, err)
 	}
+	envoyPID := children[0]
 	before, err := scenarios.CPUTimeOfPID(envoyPID)
 	if err != nil {
 		return 0, err

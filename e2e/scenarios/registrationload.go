@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -118,19 +117,6 @@ func (r Renewals) Run(
 	}
 	after, err := CPUTime(server)
 	return after - before, time.Since(since), err
-}
-
-// CPUTime returns the CPU time that a process has used.
-func CPUTime(p *localfleet.Process) (time.Duration, error) { return CPUTimeOfPID(p.PID()) }
-
-// CPUTimeOfPID is like CPUTime, but works for any process.
-func CPUTimeOfPID(pid int) (time.Duration, error) {
-	var t unix.Timespec
-	clock := int32(^pid)<<3 | 2 // The process's CPU clock; see clock_getcpuclockid(3).
-	if err := unix.ClockGettime(clock, &t); err != nil {
-		return 0, fmt.Errorf("processor time of process %d: %w", pid, err)
-	}
-	return time.Duration(t.Nano()), nil
 }
 
 // RegistrationRecovery describes a scenario in which an EDS server is killed and restarted while applications are

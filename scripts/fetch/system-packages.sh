@@ -39,7 +39,6 @@ need npm npm
 need jshell default-jdk-headless
 need mvn maven
 if [ "${1:-}" = peers ]; then
-	need wrk wrk
 	need h2load nghttp2-client
 fi
 command -v micromamba >/dev/null || echo "no micromamba: install it for the tests that fetch programs from conda-forge, such as Traefik, Compose and Gitea" >&2

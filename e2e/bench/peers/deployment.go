@@ -56,7 +56,7 @@ type deployment struct {
 	trusted   *x509.CertPool     // Verifies the certificates of the hosts.
 
 	isReloadable bool                // The proxy is started with whatever it needs to reload.
-	proxy        *localfleet.Process // Set by startWithConfig.
+	proxy        *localfleet.Process // The proxy, or the wrapper that runs it.
 }
 
 // newDeployment creates the machines. The caller must call close.
@@ -91,9 +91,18 @@ func (d *deployment) close() error {
 	return d.network.Close()
 }
 
-// startAll starts the stack and its endpoints, and waits until all of them answer through the proxy.
-func (d *deployment) startAll(ctx context.Context, oneIsSlow bool) error {
-	if oneIsSlow {
+// startAll starts the stack and its endpoints as a row requires, and waits until all of them answer through the proxy.
+func (d *deployment) startAll(ctx context.Context, r row) error {
+	d.isReloadable = r.reloads
+	if r.hasOneCopy {
+		d.endpoints = d.endpoints[:1]
+	}
+	if r.httpsHosts > 0 {
+		if err := d.useHTTPS(r.httpsHosts); err != nil {
+			return err
+		}
+	}
+	if r.slowEndpoint {
 		d.endpoints[0].work = slowWork
 	}
 	if err := d.stack.driver.start(ctx, d); err != nil {
@@ -109,8 +118,9 @@ func (d *deployment) startAll(ctx context.Context, oneIsSlow bool) error {
 		for _, p := range d.processes {
 			err = fmt.Errorf("%w\n%s: %s", err, p.Name, p.Tail(3))
 		}
+		return err
 	}
-	return err
+	return d.awaitAllHosts(ctx)
 }
 
 func (d *deployment) checkAllAnswer(ctx context.Context) error {

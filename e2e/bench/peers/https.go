@@ -8,11 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -24,12 +20,11 @@ const (
 	tlsDir    = "tls"
 	bundleDir = "tls-bundles"
 
-	manyHosts  = 200
-	warmUpTime = 500 * time.Millisecond
+	manyHosts = 200
 )
 
 // useHTTPS makes the proxy terminate TLS for a number of hosts, which all lead to the service. Each has a certificate of
-// its own with a P-256 key. Call it before startAll.
+// its own with a P-256 key.
 func (d *deployment) useHTTPS(numHosts int) error {
 	ca, err := certs.NewCA("authority for the benchmark", 0)
 	if err != nil {
@@ -90,61 +85,4 @@ func (d *deployment) awaitAllHosts(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// httpsThroughput returns a trial that measures the requests per second over HTTP/2 and then over HTTP/1.1. Both have 32
-// requests in flight, like the trial over plain HTTP.
-func httpsThroughput(overHTTP2, overHTTP1 column) func(context.Context, *deployment, samples) error {
-	return func(ctx context.Context, d *deployment, results samples) error {
-		if err := d.awaitAllHosts(ctx); err != nil {
-			return err
-		}
-		rate2, err := runH2load(ctx, d, "h2", "--clients=8", "--max-concurrent-streams=4")
-		if err != nil {
-			return err
-		}
-		rate1, err := runH2load(ctx, d, "http/1.1", "--clients=32", "--h1")
-		if err != nil {
-			return err
-		}
-		results.add(overHTTP2, rate2)
-		results.add(overHTTP1, rate1)
-		return nil
-	}
-}
-
-// runH2load has h2load send as many GET requests as the proxy can forward. protocol is the name in ALPN. Only one cipher
-// is offered, because the proxies would otherwise choose different ones.
-func runH2load(ctx context.Context, d *deployment, protocol string, flags ...string) (float64, error) {
-	program, args := d.network.Command(proxyMachine, "h2load", append(flags,
-		"--tls13-ciphers="+tlsCipher, "--connect-to="+proxyAddr,
-		fmt.Sprintf("--warm-up-time=%dms", warmUpTime.Milliseconds()),
-		fmt.Sprintf("--duration=%dms", throughputTime.Milliseconds()), d.url("/"))...)
-	report, err := output(ctx, program, args...)
-	if err != nil {
-		return 0, err
-	}
-	return parseH2loadRate(report, protocol)
-}
-
-const tlsCipher = "TLS_AES_128_GCM_SHA256"
-
-// parseH2loadRate returns the requests per second in a report of h2load. Like parseWrkRate, it rejects a run with failed
-// requests. It also rejects a run in which the proxy has negotiated something else than the other proxies.
-func parseH2loadRate(report, protocol string) (float64, error) {
-	for _, want := range []string{
-		"Cipher: " + tlsCipher + "\n",
-		"Application protocol: " + protocol + "\n",
-		" 0 failed, 0 errored, 0 timeout",
-		" 0 3xx, 0 4xx, 0 5xx",
-	} {
-		if !strings.Contains(report, want) {
-			return 0, fmt.Errorf("the report of h2load lacks %q:\n%s", want, report)
-		}
-	}
-	match := regexp.MustCompile(`finished in \S+, (\S+) req/s`).FindStringSubmatch(report)
-	if match == nil {
-		return 0, fmt.Errorf("h2load reports no rate:\n%s", report)
-	}
-	return strconv.ParseFloat(match[1], 64)
 }

@@ -1,6 +1,6 @@
 // Command peers compares rollcall with other ways to keep a proxy's list of endpoints current: Consul with Traefik,
 // Caddy and HAProxy. Each stack in turn gets the same applications, the same load and the same faults, in network
-// namespaces of its own. The result is a Markdown table. docs/internals/performance.md describes the method.
+// namespaces of its own. The results are Markdown tables. docs/internals/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
 // with `make bench BENCH=peers`.
@@ -24,7 +24,7 @@ const trialTimeout = 2 * time.Minute
 
 func main() {
 	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more; "+
-		"the throughput gets three times as many")
+		"the throughput gets three times as many rounds")
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
 		"crash, rolling, only-copy, hang, slow, machine, reload, upload, download, throughput, https-1, https-200")
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
@@ -65,7 +65,11 @@ func run(ctx context.Context, trials int, rowPattern, stackPattern string) error
 	var failed []error
 	for _, r := range rows {
 		began := time.Now()
-		failed = append(failed, measure(ctx, tools, r, r.trialCount(trials), all))
+		if r.workloads != nil {
+			failed = append(failed, compareThroughput(ctx, os.Stdout, tools, r, 3*trials, stacks))
+		} else {
+			failed = append(failed, measure(ctx, tools, r, r.trialCount(trials), all))
+		}
 		fmt.Fprintf(os.Stderr, "%s took %s\n", r.name, time.Since(began).Round(time.Second))
 	}
 	return errors.Join(append(failed, ctx.Err(), printTable(os.Stdout, all))...)
@@ -110,16 +114,7 @@ func runTrial(ctx context.Context, tools tools, s stack, r row, results samples)
 		return err
 	}
 	defer func() { err = errors.Join(err, d.close()) }()
-	d.isReloadable = r.reloads
-	if r.hasOneCopy {
-		d.endpoints = d.endpoints[:1]
-	}
-	if r.httpsHosts > 0 {
-		if err := d.useHTTPS(r.httpsHosts); err != nil {
-			return err
-		}
-	}
-	if err := d.startAll(ctx, r.slowEndpoint); err != nil {
+	if err := d.startAll(ctx, r); err != nil {
 		return err
 	}
 	return r.trial(ctx, d, results)

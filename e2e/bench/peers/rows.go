@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -18,35 +16,31 @@ import (
 )
 
 const (
-	crashTime      = 2 * time.Second // How long a crashed endpoint stays down.
-	faultTime      = 4 * time.Second // How long the load continues after a hang or the loss of a machine.
-	slowLoadTime   = 3 * time.Second
-	throughputTime = 3 * time.Second
+	crashTime    = 2 * time.Second // How long a crashed endpoint stays down.
+	faultTime    = 4 * time.Second // How long the load continues after a hang or the loss of a machine.
+	slowLoadTime = 3 * time.Second
 )
 
-// row is a scenario. It fills one or two columns of the table.
+// row is a scenario. It has either a trial, which fills one or two columns of the main table, or workloads, each of
+// which gets a table of its own.
 type row struct {
 	name         string   // The name for -rows.
 	once         bool     // One trial is enough, because it already covers many requests or many restarts.
-	noisy        bool     // Single trials vary by more than the differences of interest, so many are needed.
 	slowEndpoint bool     // The first endpoint is 60 times slower than the others.
 	httpsHosts   int      // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
 	onlyStacks   []string // If set, only these stacks are measured.
 	reloads      bool     // The proxy is started with whatever it needs to reload.
 	hasOneCopy   bool     // The service has a single endpoint.
 	trial        func(ctx context.Context, d *deployment, results samples) error
+	workloads    []workload
 }
 
 // trialCount returns how many trials the row gets, given the value of -trials.
 func (r row) trialCount(requested int) int {
-	switch {
-	case r.once:
+	if r.once {
 		return 1
-	case r.noisy:
-		return 3 * requested
-	default:
-		return requested
 	}
+	return requested
 }
 
 func allRows() []row {
@@ -64,12 +58,9 @@ func allRows() []row {
 		{name: "reload", reloads: true, trial: reloadRepeatedly},
 		{name: "upload", once: true, httpsHosts: 1, onlyStacks: transferStacks, trial: measureUpload},
 		{name: "download", once: true, httpsHosts: 1, onlyStacks: transferStacks, trial: measureDownload},
-		{name: "throughput", noisy: true, trial: measureThroughput},
-		{name: "https-1", httpsHosts: 1, onlyStacks: httpsStacks, trial: httpsThroughput(columnHTTP2, columnHTTP1)},
-		{
-			name: "https-200", httpsHosts: manyHosts, onlyStacks: httpsStacks,
-			trial: httpsThroughput(columnHTTP2ManyHosts, columnHTTP1ManyHosts),
-		},
+		{name: "throughput", workloads: []workload{http1()}},
+		{name: "https-1", httpsHosts: 1, onlyStacks: httpsStacks, workloads: []workload{http1(), http2()}},
+		{name: "https-200", httpsHosts: manyHosts, onlyStacks: httpsStacks, workloads: []workload{http1(), http2()}},
 	}
 }
 
@@ -232,30 +223,4 @@ func loseMachine(ctx context.Context, d *deployment, results samples) error {
 		results.add(columnMachine, countLost(answers))
 	}
 	return err
-}
-
-// measureThroughput has wrk send as many GET requests as the proxy can forward.
-func measureThroughput(ctx context.Context, d *deployment, results samples) error {
-	program, args := d.network.Command(proxyMachine, "wrk", "--threads", "1", "--connections", "32",
-		"--duration", throughputTime.String(), "--header", "Host: "+service, "http://"+proxyAddr)
-	report, err := output(ctx, program, args...)
-	if err != nil {
-		return err
-	}
-	rate, err := parseWrkRate(report)
-	if err != nil {
-		return err
-	}
-	results.add(columnThroughput, rate)
-	return nil
-}
-
-// parseWrkRate returns the requests per second in a report of wrk. A run with failed requests is rejected, because a
-// proxy produces errors faster than it forwards requests.
-func parseWrkRate(report string) (float64, error) {
-	match := regexp.MustCompile(`Requests/sec:\s+(\S+)`).FindStringSubmatch(report)
-	if match == nil || strings.Contains(report, "Non-2xx") || strings.Contains(report, "Socket errors") {
-		return 0, fmt.Errorf("wrk reports errors or no rate:\n%s", report)
-	}
-	return strconv.ParseFloat(match[1], 64)
 }

@@ -40,8 +40,8 @@ type driver interface {
 	reload(ctx context.Context, d *deployment, revision string) error
 }
 
-// allStacks returns the stacks in the order in which they take turns. The bare Envoy directly follows rollcall, because
-// their throughput is compared trial by trial.
+// allStacks returns the stacks in the order in which they take turns. rollcall comes first, because the throughput
+// of the others is given relative to the first stack's.
 func allStacks() []stack {
 	const consul = "Consul + Traefik"
 	ours, theirs := []string{"rollcall", "envoy"}, []string{"consul", "traefik"}
@@ -93,7 +93,7 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 		args = append(args, "--reload-socket", reloadSocket, "--config", rollcallFile)
 		return startWithConfig(d, rollcallFile, rollcallConfig(firstRevision), "rollcall", args...)
 	}
-	_, err = d.spawn(proxyMachine, "rollcall", args...)
+	d.proxy, err = d.spawn(proxyMachine, "rollcall", args...)
 	return err
 }
 
@@ -161,7 +161,7 @@ func (consulTraefik) start(ctx context.Context, d *deployment) error {
 		args = append(args, "--entrypoints.web.http.middlewares=revision@file", "--providers.file.filename="+traefikFile)
 		return startWithConfig(d, traefikFile, traefikConfig(firstRevision), "traefik", args...)
 	}
-	_, err = d.spawn(proxyMachine, "traefik", args...)
+	d.proxy, err = d.spawn(proxyMachine, "traefik", args...)
 	return err
 }
 

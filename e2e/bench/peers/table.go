@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 )
@@ -21,11 +20,6 @@ const (
 	columnReload
 	columnOnlyCopy
 	columnLongestWait
-	columnThroughput
-	columnHTTP2
-	columnHTTP1
-	columnHTTP2ManyHosts
-	columnHTTP1ManyHosts
 	columnUpload
 	columnDownload
 	columnStallReport // Only one stack has this figure, so it is printed below the table.
@@ -52,16 +46,6 @@ func (c column) describe() (heading, format string) {
 		return "Lost as the only copy restarts", "%.0f"
 	case columnLongestWait:
 		return "Longest wait for it", "%.1f s"
-	case columnThroughput:
-		return "Requests/s", "%.0f"
-	case columnHTTP2:
-		return "HTTP/2, one host", "%.0f/s"
-	case columnHTTP1:
-		return "HTTP/1.1, one host", "%.0f/s"
-	case columnHTTP2ManyHosts:
-		return fmt.Sprintf("HTTP/2, %d hosts", manyHosts), "%.0f/s"
-	case columnHTTP1ManyHosts:
-		return fmt.Sprintf("HTTP/1.1, %d hosts", manyHosts), "%.0f/s"
 	case columnUpload:
 		return "HTTPS upload", "%.1f MB/s"
 	case columnDownload:
@@ -72,20 +56,16 @@ func (c column) describe() (heading, format string) {
 }
 
 // isSpeed reports whether higher values are better.
-func (c column) isSpeed() bool {
-	return slices.Contains([]column{
-		columnThroughput, columnHTTP2, columnHTTP1, columnHTTP2ManyHosts, columnHTTP1ManyHosts, columnUpload, columnDownload,
-	}, c)
-}
+func (c column) isSpeed() bool { return c == columnUpload || c == columnDownload }
 
 // samples holds the results of a stack's trials.
 type samples map[column][]float64
 
 func (s samples) add(c column, value float64) { s[c] = append(s[c], value) }
 
-// median returns the median of a column, which must have values.
-func (s samples) median(c column) float64 {
-	sorted := slices.Sorted(slices.Values(s[c]))
+// median requires at least one value.
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
@@ -95,31 +75,14 @@ func (s samples) cell(c column) string {
 		return ""
 	}
 	_, format := c.describe()
-	median, worst := fmt.Sprintf(format, s.median(c)), fmt.Sprintf(format, slices.Max(s[c]))
+	typical, worst := fmt.Sprintf(format, median(s[c])), fmt.Sprintf(format, slices.Max(s[c]))
 	if c.isSpeed() {
 		worst = fmt.Sprintf(format, slices.Min(s[c]))
 	}
-	if worst == median {
-		return median
+	if worst == typical {
+		return typical
 	}
-	return median + " (" + worst + ")"
-}
-
-// pairedRatio returns the geometric mean of a[i]/b[i], and the range of two standard errors around it, which is about a
-// 95% confidence interval. Dividing trials that ran one after the other cancels slow changes in the machine's speed. The
-// slices must have the same length, which must be at least two.
-func pairedRatio(a, b []float64) (ratio, low, high float64) {
-	n := float64(len(a))
-	var mean, variance float64
-	for i := range a {
-		mean += math.Log(a[i]/b[i]) / n
-	}
-	for i := range a {
-		deviation := math.Log(a[i]/b[i]) - mean
-		variance += deviation * deviation / (n - 1)
-	}
-	margin := 2 * math.Sqrt(variance/n)
-	return math.Exp(mean), math.Exp(mean - margin), math.Exp(mean + margin)
+	return typical + " (" + worst + ")"
 }
 
 type stackResult struct {
@@ -130,6 +93,9 @@ type stackResult struct {
 // printTable prints a Markdown table with a line for each stack that was measured, and the figures derived from it.
 func printTable(w io.Writer, results []stackResult) error {
 	results = slices.DeleteFunc(slices.Clone(results), func(r stackResult) bool { return len(r.samples) == 0 })
+	if len(results) == 0 {
+		return nil
+	}
 	var columns []column
 	headings := []string{"Stack", "Policy"}
 	for c := range columnStallReport {
@@ -149,17 +115,10 @@ func printTable(w io.Writer, results []stackResult) error {
 		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 		byName[r.name] = r.samples
 	}
-	ourRates := byName["rollcall"][columnThroughput]
-	bareRates := byName["envoy"][columnThroughput]
-	if len(ourRates) > 1 && len(ourRates) == len(bareRates) {
-		ratio, low, high := pairedRatio(ourRates, bareRates)
-		fmt.Fprintf(&b, "\nrollcall's configuration reaches %.0f%% of the throughput of the hand-written Envoy "+
-			"(95%% confidence interval: %.0f to %.0f%%).\n", 100*ratio, 100*low, 100*high)
-	}
 	for _, c := range []column{columnUpload, columnDownload} {
 		if ours, theirs := byName["rollcall"], byName["traefik"]; ours[c] != nil && theirs[c] != nil {
 			heading, _ := c.describe()
-			fmt.Fprintf(&b, "\n%s: rollcall reaches %.2f of Traefik's speed.\n", heading, ours.median(c)/theirs.median(c))
+			fmt.Fprintf(&b, "\n%s: rollcall reaches %.2f of Traefik's speed.\n", heading, median(ours[c])/median(theirs[c]))
 		}
 	}
 	if cell := byName["rollcall-tcp"].cell(columnStallReport); cell != "" {
