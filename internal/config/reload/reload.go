@@ -61,6 +61,10 @@ type Source[T any] struct {
 	// GracePeriod is how long the files may be invalid or mismatched before a Problem is reported. Zero means about a
 	// second.
 	GracePeriod time.Duration
+
+	// Feature is set if serving does not depend on the files, and says what does, such as "notifications". Watch then
+	// never fails. Until the files become usable, Get returns the zero value and a Problem is reported.
+	Feature string
 }
 
 // Value is a T that is reloaded from files. Get is safe for concurrent use.
@@ -77,7 +81,7 @@ type Value[T any] struct {
 	problem atomic.Pointer[Problem] // Nil if there is no problem.
 
 	// The remaining fields are owned by the polling goroutine.
-	incomplete             bool      // Whether the current value was read with an Incomplete error.
+	incomplete             bool      // Whether the current value was read with an error that Watch tolerates.
 	loadedStats, lastStats fileStats // The files' metadata when the current value was read, and at the last poll.
 	changedAt              time.Time // When lastStats last changed.
 	rejectedAt             time.Time // When the files in lastStats were last read and rejected. Zero if they were not.
@@ -103,21 +107,33 @@ func Watch[T any](watcher *Watcher, s Source[T]) (*Value[T], error) {
 		v.warnIncomplete(err)
 		v.incomplete, err = true, nil
 	}
-	if err != nil {
-		v.problem.Store(&Problem{strings.Join(s.Paths, " "), err.Error()})
-	}
 	v.activate(value, before)
 	v.lastStats = v.loadedStats
+	switch {
+	case err != nil && s.Feature != "":
+		v.reportProblem(Problem{Files: strings.Join(v.paths(), " "), Text: err.Error(), Disabled: s.Feature})
+		v.incomplete, err = true, nil
+	case err != nil:
+		v.problem.Store(&Problem{Files: strings.Join(s.Paths, " "), Text: err.Error()})
+	}
 	watcher.add(v)
 	return v, err
 }
 
-// Get returns the active value, or the zero value if v is nil.
+// Get returns the active value, or the zero value if v is nil or its feature is off.
 func (v *Value[T]) Get() (value T) {
-	if v != nil {
+	if v != nil && v.disabledFeature() == "" {
 		value = *v.current.Load()
 	}
 	return value
+}
+
+// disabledFeature returns Source.Feature until the files have been usable for the first time, and "" from then on.
+func (v *Value[T]) disabledFeature() string {
+	if p := v.problem.Load(); p != nil {
+		return p.Disabled
+	}
+	return ""
 }
 
 // activate makes value the current one. statsBeforeRead is the files' metadata from before the value was read, so that
@@ -132,7 +148,7 @@ func (v *Value[T]) paths() []string {
 	if v.source.ExtraPaths == nil {
 		return v.source.Paths
 	}
-	return slices.Concat(v.source.Paths, v.source.ExtraPaths(v.Get()))
+	return slices.Concat(v.source.Paths, v.source.ExtraPaths(*v.current.Load()))
 }
 
 // poll reloads the files if they have changed since the current value was read.
@@ -175,7 +191,7 @@ func (v *Value[T]) poll(now time.Time) {
 	case !usable && waitedForWriter && unsettledFor >= v.source.GracePeriod:
 		// The files have been invalid for too long to assume that a write is still in progress.
 		v.rejectedAt = now
-		v.reportProblem(Problem{strings.Join(paths, " "), err.Error()})
+		v.reportProblem(Problem{Files: strings.Join(paths, " "), Text: err.Error(), Disabled: v.disabledFeature()})
 	}
 }
 
@@ -235,7 +251,13 @@ func (v *Value[T]) warnIncomplete(err error) {
 }
 
 func (v *Value[T]) reportProblem(p Problem) {
-	if was := v.problem.Swap(&p); was == nil || *was != p {
+	if was := v.problem.Swap(&p); was != nil && *was == p {
+		return
+	}
+	if p.Disabled != "" {
+		v.logger.Error("files cannot be used; a feature is off until they are fixed",
+			"feature", p.Disabled, "files", p.Files, "err", p.Text)
+	} else {
 		v.logger.Error("changed files cannot be used; keeping the previous contents", "files", p.Files, "err", p.Text)
 	}
 }

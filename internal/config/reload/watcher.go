@@ -26,10 +26,12 @@ type watchedValue interface {
 	currentProblem() *Problem
 }
 
-// Problem describes changed files that cannot be used.
+// Problem describes files that cannot be used.
 type Problem struct {
 	Files string // The paths, separated by spaces.
 	Text  string // What is wrong with the files.
+	// The Source.Feature that is off, because the files have never been usable. Empty if their previous contents are active.
+	Disabled string
 }
 
 func (w *Watcher) add(v watchedValue) {
@@ -68,7 +70,7 @@ func (w *Watcher) Poll() {
 	}
 }
 
-// Problems returns the changed files that cannot be used. Their previous contents remain active.
+// Problems returns the files that cannot be used.
 func (w *Watcher) Problems() (problems []Problem) {
 	for _, v := range w.all() {
 		if p := v.currentProblem(); p != nil {

@@ -7,13 +7,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// checkFiles reports changed files that this server could not reload.
-func (s *statusBuilder) checkFiles(changed []reload.Problem) {
-	for _, f := range changed {
-		s.addProblem(finding.KindFile, client.Finding{
-			Name: f.Files,
-			Text: "cannot reload a changed file, so its previous contents are still in use: " + sanitize.Clean(f.Text),
-		})
+// checkFiles reports the files that this server cannot use.
+func (s *statusBuilder) checkFiles(problems []reload.Problem) {
+	for _, f := range problems {
+		text := "cannot reload a changed file, so its previous contents are still in use: "
+		if f.Disabled != "" {
+			text = "this server sends no " + f.Disabled + " until a file is fixed: "
+		}
+		s.addProblem(finding.KindFile, client.Finding{Name: f.Files, Text: text + sanitize.Clean(f.Text)})
 	}
 }
 

@@ -44,7 +44,7 @@ type Input struct {
 	MissingServers []roster.Missing
 	// Why the data directory cannot be written, or nil.
 	DiskError error
-	Files     []reload.Problem // Changed files that could not be reloaded.
+	Files     []reload.Problem // Files that cannot be used.
 	DNS       dns.Gaps         // Services and records that DNS omits.
 	// The certificates that this server's ports present.
 	Certificates   []Certificate
@@ -60,6 +60,8 @@ type Input struct {
 	// The machine keys that are in use on several machines at once.
 	Clones     []Clone
 	OtherFleet OtherFleet
+	// Why the last heartbeat could not be sent. Empty if it was sent, or if none is configured.
+	HeartbeatError string
 	// Why the last notification could not be sent. Empty if it was sent.
 	NotifyError  string
 	FailingPaths loadstats.FailingPaths       // The clients of all servers whose requests to an endpoint all fail.
