@@ -27,6 +27,8 @@ type Status struct {
 type ContainerStatus struct {
 	Reason  string `json:"reason,omitempty"`  // Why one of its endpoints is not in service. Empty if all are.
 	Refused bool   `json:"refused,omitempty"` // Whether waiting will not help.
+	// ServedAnyway is true if the container is in service, and Reason and Refused are only about its ignored labels.
+	ServedAnyway bool `json:"served_anyway,omitempty"`
 	// Behind describes the clients that have not acknowledged all of its endpoints. Empty if there are none.
 	Behind string `json:"behind,omitempty"`
 	// Clients is the number of clients that have acknowledged it. It is -1 if the EDS server is too old to tell.
@@ -41,6 +43,9 @@ type ContainerStatus struct {
 	// Overrides lists the overrides for the container and for the addresses of its endpoints.
 	Overrides []agentproto.Override `json:"overrides,omitempty"`
 }
+
+// IsInService reports whether all of the container's endpoints are in service.
+func (s ContainerStatus) IsInService() bool { return s.Reason == "" || s.ServedAnyway }
 
 func (c controlHandler) handleStatus(w http.ResponseWriter, _ *http.Request) {
 	_ = progressWriter{w, http.NewResponseController(w)}.write(c.table.status()) // The caller may have gone away.
@@ -82,6 +87,7 @@ func (c controlHandler) handleContainerStatus(w http.ResponseWriter, r *http.Req
 			break
 		}
 	}
+	status.refuseIgnoredLabels(endpoints)
 	_ = progressWriter{w, http.NewResponseController(w)}.write(status) // The caller may have gone away.
 }
 
@@ -105,6 +111,21 @@ func (t *endpointTable) containerStatus(id string) (s ContainerStatus, endpoints
 		}
 	}
 	return s, endpoints, len(endpoints) > 0
+}
+
+// refuseIgnoredLabels reports a container with an ignored label as refused, so that rollcall replace of any release rolls
+// back instead of removing a container whose labels are right.
+func (s *ContainerStatus) refuseIgnoredLabels(endpoints []containers.Endpoint) {
+	var ignored []string
+	for _, e := range endpoints {
+		ignored = append(ignored, e.IgnoredLabels...)
+	}
+	if len(ignored) == 0 || s.Refused {
+		return
+	}
+	slices.Sort(ignored)
+	s.ServedAnyway = s.Reason == ""
+	s.Reason, s.Refused = strings.Join(ignored, "; "), true
 }
 
 // addRollout adds the EDS server's answer about one of the container's endpoints. It keeps an earlier reason.

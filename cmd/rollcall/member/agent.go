@@ -277,6 +277,12 @@ func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 	if e.NotReadyReason != "" {
 		all = append(all, e.NotReadyReason)
 	}
+	for _, reason := range e.IgnoredLabels {
+		all = append(all, "refused "+reason+" (the agent ignores this label)")
+	}
+	if warning := e.HoldWarning(); warning != "" {
+		all = append(all, warning)
+	}
 	if e.Warning != "" {
 		all = append(all, e.Warning)
 	}

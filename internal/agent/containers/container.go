@@ -33,6 +33,11 @@ type container struct {
 		// For example "SIGQUIT", "QUIT" or "3". Empty means SIGTERM.
 		StopSignal  string `json:"StopSignal"`
 		StopTimeout int    `json:"StopTimeout"` // In seconds.
+		Healthcheck struct {
+			Interval      time.Duration `json:"Interval"` // Zero means the engine's default.
+			StartPeriod   time.Duration `json:"StartPeriod"`
+			StartInterval time.Duration `json:"StartInterval"` // Replaces Interval during StartPeriod.
+		} `json:"Healthcheck"`
 	} `json:"Config"`
 	HostConfig struct {
 		NetworkMode string `json:"NetworkMode"`
@@ -94,11 +99,22 @@ const (
 )
 
 // reasonUnchecked is the NotReadyReason of a container whose HEALTHCHECK has no result yet.
-const reasonUnchecked = "the health check of its image has not passed yet"
+const reasonUnchecked = "the health check of its image has not passed yet (set the label rollcall.health to check it sooner)"
 
 // hasHealthCheck reports whether the engine runs a health check for c.
 func (c *container) hasHealthCheck() bool {
 	return c.State.Health.Status != "" && c.State.Health.Status != "none"
+}
+
+// startupCheckInterval returns how often the engine runs c's health check after a start. Only Docker 25 and later have
+// a default for StartInterval, so that default is not assumed.
+func (c *container) startupCheckInterval() time.Duration {
+	const defaultInterval = 30 * time.Second
+	check := c.Config.Healthcheck
+	if check.StartPeriod > 0 && check.StartInterval > 0 {
+		return check.StartInterval
+	}
+	return cmp.Or(check.Interval, defaultInterval)
 }
 
 // notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. checkKind is the kind of

@@ -129,7 +129,7 @@ func TestLabelsDescribeTheEndpoint(t *testing.T) {
 func TestTheImagesOwnCheckCountsWhereNothingElseIsSaid(t *testing.T) {
 	for status, want := range map[string]string{
 		"": "tcp true ", "none": "tcp true ", "healthy": "image true ",
-		"starting": "image false the health check of its image has not passed yet", "unhealthy": "image false the health check of its image fails",
+		"starting": "image false the health check of its image has not passed yet (set the label rollcall.health to check it sooner)", "unhealthy": "image false the health check of its image fails",
 	} {
 		c := recordedContainer(t, "checked", "rollcall.service=shop", "rollcall.admin.port=8080", "rollcall.admin.health=/live")
 		c.State.Health.Status = status

@@ -167,7 +167,7 @@ func TestWhatBecomesOfAContainer(t *testing.T) {
 		{"docker unpause", map[string]any{"State.Paused": false}, "unpause", nil, "web"},
 		{"docker network connect, which says whose it is in another place", map[string]any{"Name": "/connected"}, "connect", map[string]string{"container": here}, "connected"},
 		{"docker rename", map[string]any{"Name": "/shop"}, "rename", nil, "shop"},
-		{"a check of the image that has not passed yet", map[string]any{"State.Health": map[string]any{"Status": "starting"}}, "health_status: starting", nil, "shop the health check of its image has not passed yet"},
+		{"a check of the image that has not passed yet", map[string]any{"State.Health": map[string]any{"Status": "starting"}}, "health_status: starting", nil, "shop the health check of its image has not passed yet (set the label rollcall.health to check it sooner)"},
 		{"it passes", map[string]any{"State.Health": map[string]any{"Status": "healthy"}}, "health_status: healthy", nil, "shop"},
 		{"it fails", map[string]any{"State.Health": map[string]any{"Status": "unhealthy"}}, "health_status", nil, "shop the health check of its image fails"},
 		{"none any more", map[string]any{"State.Health": nil}, "health_status", nil, "shop"},

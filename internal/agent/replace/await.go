@@ -60,7 +60,7 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, st
 			r.printf("%s warning about %s: %s", stepPrefix, fresh.Name, status.Warning)
 		}
 		reason := status.Reason
-		if reason == "" {
+		if status.IsInService() {
 			r.lastServed = fresh.ID
 		}
 		// Acknowledgements matter only before the settling time starts. Later changes, such as the steps of a warm-up,

@@ -39,7 +39,7 @@ func EmptiedServices(ctx context.Context, o Options, stopped []Result) ([]string
 func (o Options) mayBeInService(ctx context.Context, id string) bool {
 	for _, socket := range o.Agents {
 		if status, known, _ := agent.QueryContainer(ctx, socket, id); known {
-			return status.Reason == ""
+			return status.IsInService()
 		}
 	}
 	return true

@@ -70,6 +70,24 @@ func TestCrashLoopsAreLimitedAndSafeToDisplay(t *testing.T) {
 	})
 }
 
+func TestLabelMistakesAndImageChecksAreLimitedAndSafeToDisplay(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, disconnect := r.agent()
+		defer disconnect()
+		report := func(text string, mistakes, checks int) agentproto.MachineReport {
+			return agentproto.MachineReport{
+				LabelMistakes: slices.Repeat([]agentproto.LabelMistake{{Container: text, Service: text, Reason: text}}, mistakes),
+				ImageChecks:   slices.Repeat([]agentproto.ImageCheck{{Container: text, Service: text}}, checks),
+			}
+		}
+		r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: new(report("a\nb", 100, 100))})
+		want := report("a b", agentproto.MaxLabelMistakes, agentproto.MaxImageChecks)
+		if got := r.Reports()[0].MachineReport; !reflect.DeepEqual(got, want) {
+			t.Errorf("the report is %+v", got)
+		}
+	})
+}
+
 func TestAgentLearnsWhichClientsLackItsOwnEndpoint(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.Barrier.Roster = func() roster.List { return roster.List{{Member: new(fleet.Member), State: roster.Active}} }

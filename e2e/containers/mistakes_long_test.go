@@ -1,0 +1,47 @@
+//go:build long
+
+package containers
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+)
+
+func TestLongMistypedHoldIsServedAndReportedButNotRolledOut(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "docker")
+	const mistake = `label rollcall.hold: "30" is not valid`
+	f.Sh(runShop + "--name first --label rollcall.hold=30 my/shop:1")
+	f.awaitEndpoints(1)
+	status := f.awaitOutput("status", "container first on machine web-1: ignoring "+mistake)
+	if said := status + f.operate("hosts shop"); strings.Contains(said, "not served") || strings.Contains(said, "refused") {
+		t.Errorf("a served container is reported as out of service:\n%s", said)
+	}
+	harness.AssertContains(t, f.Sh(fleetAgent+" --check"), "refused "+mistake)
+
+	const replace = " replace shop --settle 0s -- " + runShop
+	for _, rollcall := range []string{"rollcall", harness.Release(t, "0.6.0")} {
+		harness.AssertContains(t, f.ShExit(1, rollcall+replace+"--label rollcall.hold=30 my/shop:2"), "was refused: "+mistake)
+		f.awaitImages("1", 0)
+	}
+	f.ShExit(0, "rollcall"+replace+"--label rollcall.hold=30s my/shop:2")
+	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/first", false)
+}
+
+func TestLongImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "docker")
+	f.Sh(runShop + "my/shop:1")
+	f.Sh(runShop + "--name waits --health-cmd true --health-interval 1h --label rollcall.hold=30s my/shop:1")
+	const warning = "runs only every 1h0m0s, so a restart may outlast the hold of "
+	harness.AssertContains(t, f.Sh(fleetAgent+" --check"), warning+"30s")
+	harness.AwaitLog(t, f.agent, warning+"30s")
+
+	f.awaitEndpoints(1)
+	f.operate("set shop --hold 20s") // Only the EDS server knows this value.
+	f.awaitOutput("status", warning+"20s", "has not passed yet (set the label rollcall.health")
+	f.operate("set shop --hold off")
+	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/waits", false)
+}
