@@ -19,14 +19,15 @@ const (
 	minRepairedRequests = 10
 )
 
-// errorHistory finds lasting errors: those that are too few for one minute to judge, but that do not stop. It holds a
-// service's latest intervals, newest first. Every service has one, so it keeps only two small counters for each interval.
-type errorHistory [historyMinutes * windowIntervals]struct{ requests, serverErrors uint32 }
+// errorHistory finds lasting errors and hangs: those that are too few for one minute to judge, but that do not stop. It holds a
+// service's latest intervals, newest first. Every service has one, so it keeps only three small counters for each interval.
+type errorHistory [historyMinutes * windowIntervals]struct{ requests, responses, serverErrors uint32 }
 
 func (h *errorHistory) addInterval(c counts) {
 	callers := c.view()
 	copy(h[1:], h[:])
 	h[0].requests = uint32(min(callers.Requests, math.MaxUint32))         // #nosec G115 -- min limits it.
+	h[0].responses = uint32(min(c.responses, math.MaxUint32))             // #nosec G115 -- min limits it.
 	h[0].serverErrors = uint32(min(callers.ServerErrors, math.MaxUint32)) // #nosec G115 -- min limits it.
 }
 
@@ -34,6 +35,7 @@ func (h *errorHistory) addInterval(c counts) {
 func (h *errorHistory) sum(from, to int) (c counts) {
 	for _, in := range h[from:to] {
 		c.requests += uint64(in.requests)
+		c.responses += uint64(in.responses)
 		c.serverErrors += uint64(in.serverErrors)
 	}
 	return c
@@ -56,8 +58,8 @@ func (h *errorHistory) latestRequests(wanted float64) (span int, recent counts) 
 
 // isTotalOutage reports whether the latest requests have failed, and are too many for that to be chance.
 func (h *errorHistory) isTotalOutage() bool {
-	_, recent := h.latestRequests(minLastingErrors)
-	return recent.serverErrors >= minLastingErrors && recent.failsAtLeast(totalOutageShare)
+	_, recent := h.latestRequests(minAffected)
+	return recent.serverErrors >= minAffected && recent.failsAtLeast(totalOutageShare)
 }
 
 func (h *errorHistory) isMostlyFailing() bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// failingPeriods returns the numbers of the intervals in which the verdict is F, as in "3-9 12-12". The first is 1.
+// failingPeriods returns the numbers of the intervals that have a problem, as in "3-9 12-12". The first is 1.
 func failingPeriods(verdicts string) string {
 	var periods []string
 	at := 1
@@ -73,6 +73,16 @@ func TestATotalOutageThatHasEndedRaisesAndProlongsNothing(t *testing.T) {
 		if periods := failingPeriods(newFixture(0.1).play(tt.phases...)); periods != tt.want {
 			t.Errorf("%s: failing in the intervals %q, want %q", name, periods, tt.want)
 		}
+	}
+}
+
+func TestTwoShortOutagesEndWithTheirRepair(t *testing.T) {
+	works, fails := got(5, 0, 0), got(0, 5, 0)
+	f := newFixture(0.1)
+	during := f.play(times(30, works), times(7, fails), times(24, works), times(7, fails))
+	after := f.play(times(60, works))
+	if !strings.HasSuffix(during, "F") || strings.Contains(after[recoveryIntervals:], "F") {
+		t.Errorf("the verdicts are %s, and after the repair %s", during, after)
 	}
 }
 

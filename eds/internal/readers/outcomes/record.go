@@ -8,8 +8,8 @@ const maxRestoredAge = 5 * time.Minute
 
 // Record is what the server has concluded about a service. It is saved, so that a restart forgets no outage.
 type Record struct {
-	// HasAnswered is whether the service has ever answered nearly all requests of a minute. Until it has, unanswered
-	// requests are taken to be normal, as with long polls that callers always abandon.
+	// HasAnswered is whether the service has ever answered nearly all requests of a minute, or of its history. Until it
+	// has, unanswered requests are taken to be normal, as with long polls that callers always abandon.
 	HasAnswered bool `json:"has_answered,omitzero"`
 
 	// When each problem began. A time is zero while the service does not have that problem.
@@ -34,11 +34,12 @@ func (r Record) restored(now time.Time) Record {
 // judge returns the record after the given number of intervals since the server started. Until those fill the window, it
 // may have too few requests to confirm a problem, so only successful responses end one. Even they do not at first, because
 // the Envoy with the problem may have yet to report.
-func (r Record) judge(now time.Time, w window, envoys suspects, intervals int, maxFailed float64) Record {
-	r.HasAnswered = r.HasAnswered || w.isAnswering()
+func (r Record) judge(now time.Time, w window, h *errorHistory, envoys suspects, intervals int, maxFailed float64) Record {
+	r.HasAnswered = r.HasAnswered || w.sum().isAnswering() || h.sum(0, len(h)).isAnswering()
 	judgesErrors := maxFailed > 0
 	isFailing := judgesErrors && (r.LastingShare > 0 || w.isFailing(maxFailed))
-	isUnanswered := r.HasAnswered && (w.isUnanswered() || envoys.findUnanswered() != nil)
+	hasLastingHang := h.isHanging(!r.UnansweredSince.IsZero(), intervals)
+	isUnanswered := r.HasAnswered && (hasLastingHang || w.isUnanswered() || envoys.findUnanswered() != nil)
 	if isFailing || isUnanswered {
 		r.ConfirmedAt = now.Truncate(time.Minute)
 	}

@@ -135,7 +135,7 @@ func (s *service) judge(now time.Time, intervals int, maxFailed float64) {
 		s.record.LastingShare = 0
 	}
 	s.record.LastingShare = s.history.judge(s.record.LastingShare, intervals, maxFailed)
-	s.record = s.record.judge(now, s.window(), s.suspects, intervals, maxFailed)
+	s.record = s.record.judge(now, s.window(), &s.history, s.suspects, intervals, maxFailed)
 	if !s.record.FailingSince.IsZero() && s.history.isTotalOutage() {
 		s.hadTotalOutage = true
 	}

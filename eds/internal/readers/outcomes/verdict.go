@@ -68,6 +68,9 @@ func (s *service) describeOutage(name string) Outage {
 		minutes, period := s.history.latestErrors()
 		o.Failing.Minutes, o.Failing.Requests, o.Failing.Affected = minutes, period.requests, period.serverErrors
 	}
+	if minutes, period := s.history.findLastingHang(minStillUnanswered); minutes > 0 && waiting.Unanswered < minAffected {
+		o.Unanswered.Minutes, o.Unanswered.Requests, o.Unanswered.Affected = minutes, period.requests, period.unanswered()
+	}
 	for i := range windowIntervals {
 		o.Failing.Envoys = addNames(o.Failing.Envoys, all[i].withErrors...)
 		o.Unanswered.Envoys = addNames(o.Unanswered.Envoys, hung[i].withUnanswered...)

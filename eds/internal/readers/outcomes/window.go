@@ -149,8 +149,7 @@ func (w window) isUnanswered() bool {
 	return false
 }
 
-// isAnswering reports whether the window shows that the service normally answers its callers.
-func (w window) isAnswering() bool {
-	all := w.sum()
-	return all.responses >= minAffected && reachesShare(all.responses, all.requests, unansweredShare)
+// isAnswering reports whether c shows that the service normally answers its callers.
+func (c counts) isAnswering() bool {
+	return c.responses >= minAffected && reachesShare(c.responses, c.requests, unansweredShare)
 }
