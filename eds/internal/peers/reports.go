@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // reportCacheTTL is how long the other servers' reports are cached. Every open console requests them every few seconds.
@@ -27,6 +28,9 @@ type reportCache struct {
 // Reports returns the other servers' status reports, and the servers that did not respond. It fails only if ctx is
 // done.
 func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, error) {
+	if err := p.awaitFirstContact(ctx); err != nil {
+		return nil, nil, err
+	}
 	if err := p.reportLock.Acquire(ctx, 1); err != nil {
 		return nil, nil, err
 	}
@@ -36,6 +40,21 @@ func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, 
 		p.reports.fetchedAt = time.Now()
 	}
 	return p.reports.received, p.reports.unreachable, nil
+}
+
+// awaitFirstContact gives a server that has just started the time of maxFailedPolls to reach another. It may not have found
+// the others yet, and they drop its questions until gossip has told them about it.
+func (p *Peers) awaitFirstContact(ctx context.Context) error {
+	const checkInterval = 50 * time.Millisecond
+	for time.Since(p.startedAt) < maxFailedPolls*requestTimeout {
+		if len(p.Roster()) == 0 || p.Snapshot().Knowledge.HasSettled() || p.AnySettled() {
+			break
+		}
+		if err := backoff.Sleep(ctx, checkInterval); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // fetchReports queries all other servers in parallel, skipping those that are known to be unreachable.

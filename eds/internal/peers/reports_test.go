@@ -107,3 +107,28 @@ func TestServerThatHasStartedTakesAgesFromAnother(t *testing.T) {
 		p.here.FetchPriorStates(t.Context(), func(context.Context, registry.PriorStates) { t.Error("a silent server has ages") })
 	})
 }
+
+func TestNewServerWaitsALimitedTimeForItsPeerToLearnOfIt(t *testing.T) {
+	for ignoredFor, wantUnreachable := range map[time.Duration]int{300 * time.Millisecond: 0, time.Hour: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := newPair(), time.Now()
+			p.snaps[0].Store(new(registry.Snapshot))
+			p.report = func(time.Time) status.Report {
+				return status.Report{Status: client.Status{Server: client.Server{ID: p.member.ID.String()}}}
+			}
+			ask := p.here.Ask
+			p.here.Ask = func(ctx context.Context, m *fleet.Member, question []byte) ([]byte, error) {
+				if time.Since(began) < ignoredFor {
+					<-ctx.Done()
+					return nil, ctx.Err()
+				}
+				return ask(ctx, m, question)
+			}
+			go p.here.Run(t.Context())
+			_, unreachable, err := p.here.Reports(t.Context())
+			if took := time.Since(began); err != nil || len(unreachable) != wantUnreachable || took > 3*requestTimeout {
+				t.Errorf("ignored for %s: after %s, the unreachable servers are %v: %v", ignoredFor, took, unreachable, err)
+			}
+		})
+	}
+}
