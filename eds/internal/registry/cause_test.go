@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -202,6 +203,24 @@ func TestTimeoutIsNotCalledAFailedConnection(t *testing.T) {
 		s, _ := play(t, "a join\na good\n1s a "+event+"\nwant a contradicted").snap.Find("s")
 		if got := s.Cause(s.Endpoints[0]); got != want {
 			t.Errorf("after %q, the cause is %q, want %q", event, got, want)
+		}
+	}
+}
+
+func TestCauseSaysWhyAKilledRegistrarsEndpointIsOutAfterItsSuccessorHasLeft(t *testing.T) {
+	const story = `a join and a behalf
+		a alone
+		1s a lost
+		2s a2 join and a2 behalf
+		a2 answer
+		3s a2 left
+		want served none
+		want a healthy
+		`
+	for _, ending := range []string{"", "force a"} {
+		s, _ := play(t, story+ending).snap.Find("s")
+		if got := s.Cause(s.Endpoints[0]); !strings.Contains(got, "it answers, but a later registration") {
+			t.Fatalf("the cause is %q", got)
 		}
 	}
 }
