@@ -191,11 +191,16 @@ func TestOnlyBrowsersGetAPageAndOnlyForEnvoysOwnErrors(t *testing.T) {
 		}
 		assertPage(visit("example.org/garbage"), http.StatusBadGateway)
 		assertPage(visit("example.org/drop", "X-Request-Id", "<b>"), http.StatusServiceUnavailable)
+		const acceptOfTurboForm = "text/vnd.turbo-stream.html, text/html, application/xhtml+xml"
+		for _, accept := range []string{acceptOfTurboForm, "application/json,Text/HTML;q=0.9"} {
+			assertPage(s.get("https://example.org/drop", "Accept", accept), http.StatusServiceUnavailable)
+		}
 		assertOwnError(t, s.get("https://example.org/drop"), http.StatusServiceUnavailable)
 		assertHeaders(t, "the application's error", visit("example.org/own").Header,
 			map[string]string{"Cache-Control": "max-age=60", "X-Request-Id": ""})
 		for what, got := range map[string]harness.Response{
 			"an API's caller":         s.get("https://example.org/drop", "Accept", "application/json"),
+			"curl":                    s.get("https://example.org/drop", "Accept", "*/*"),
 			"the application's error": visit("example.org/own"),
 			"a host without a route":  visit("other.example.org/"),
 			"an ACME challenge":       visit("example.org/.well-known/acme-challenge/drop"),

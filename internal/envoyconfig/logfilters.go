@@ -57,3 +57,8 @@ func lacksHeader(name string, m *matcherv3.StringMatcher) *requestFilter {
 func prefixMatcher(prefix string) *matcherv3.StringMatcher {
 	return &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: prefix}}
 }
+
+// containsMatcher ignores case.
+func containsMatcher(part string) *matcherv3.StringMatcher {
+	return &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Contains{Contains: part}}
+}

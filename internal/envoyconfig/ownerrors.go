@@ -50,7 +50,7 @@ func needsErrorPage() *requestFilter {
 	return allOf(
 		statusAtLeast(statusBadGateway),
 		statusAtMost(statusGatewayTimeout),
-		hasHeader(HeaderMatcher("accept", prefixMatcher("text/html"))),
+		hasHeader(HeaderMatcher("accept", containsMatcher("text/html"))), // Turbo lists it second when it submits a form.
 		lacksHeader("content-type", prefixMatcher("application/grpc")),
 		lacksHeader(":path", prefixMatcher(challengePath)),
 	)
