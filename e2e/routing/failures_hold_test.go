@@ -3,6 +3,7 @@ package routing
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 func TestHeldRequestIsLoggedWithoutAnEndpoint(t *testing.T) {
@@ -62,4 +64,27 @@ func TestHeldRequestIsLoggedWithoutAnEndpoint(t *testing.T) {
 	if strings.Contains(log, "/fine") {
 		t.Errorf("a held request that succeeded is logged:\n%s", log)
 	}
+}
+
+func TestLogSaysWhenTooManyRequestsAreHeld(t *testing.T) {
+	harness.Parallel(t)
+	const warning = "limit of 1024 held connections"
+	h := harness.New(t)
+	h.AddEDS()
+	process := h.AddDynamicEnvoy(envoy.DeltaADS) // Without --server, it sends no reports.
+	only := h.AddUpstream("--hold", "60s")
+	h.AwaitServiceUpstreams(h.Service, only)
+	must.NoError(t, only.Stop(harness.Context(t)))
+	h.AwaitStandIn()
+	for range envoyconfig.MaxHeld {
+		conn := must.Get(net.Dial("tcp", h.Addresses.Listener))(t)
+		t.Cleanup(func() { _ = conn.Close() })
+		must.Get(fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: %s\r\n\r\n", h.Service))(t)
+	}
+	h.AwaitHeld(envoyconfig.MaxHeld)
+	if log := process.Log(); strings.Contains(log, warning) {
+		t.Errorf("no request has been refused, but the log says:\n%s", log)
+	}
+	h.AwaitProxied(h.Service, "/", http.StatusServiceUnavailable, "")
+	harness.AwaitLog(t, process, warning)
 }

@@ -69,5 +69,10 @@ func reportOptions(o envoy.Options, servers func() []string, out io.Writer) envo
 			fmt.Fprintf(out, "rollcall: cannot report on Envoy, so rollcall status would not show its failures; "+
 				"check that --server lists the EDS servers' APIs: %v\n", err)
 		},
+		WarnOfHoldLimit: func() {
+			fmt.Fprintf(out, "rollcall: too many requests were held: Envoy reached its limit of %d held connections for all services, "+
+				"so further requests failed without waiting; give the busiest service with the setting hold a second copy\n",
+				envoyconfig.MaxHeld)
+		},
 	}
 }

@@ -53,6 +53,8 @@ type Options struct {
 	Send func(ctx context.Context, server string, r client.EnvoyReport) error
 	// Warn is called once each time that reports begin to fail persistently.
 	Warn func(error)
+	// WarnOfHoldLimit is called at most once a minute while Envoy refuses to hold more connections, even without Servers.
+	WarnOfHoldLimit func()
 }
 
 func (o Options) isCandidate() bool { return o.IsCandidate != nil && o.IsCandidate() }
@@ -127,6 +129,8 @@ type reporter struct {
 	meter    *outcomeMeter
 	outcomes *client.EnvoyOutcomes // The outcomes that have yet to be sent, or nil.
 	denials  map[string]denial     // The latest one from each server.
+
+	holdLimit holdLimitWatch
 }
 
 // denial is a server's rejection of the reporter's credentials.
@@ -156,10 +160,14 @@ func (r *reporter) reportRegularly(ctx context.Context, pid int, ready <-chan st
 		case <-tick.C:
 			tick.Reset(untilNextReport(time.Now()))
 		}
-		if r.isCandidate() || len(r.Servers()) == 0 {
+		if r.isCandidate() {
 			continue
 		}
-		r.takeSample(ctx, admin, pid)
+		hasServers := len(r.Servers()) > 0
+		r.takeSample(ctx, admin, pid, hasServers)
+		if !hasServers {
+			continue
+		}
 		err := r.sendToAll(ctx, sendTimeout, nil)
 		if err == nil || ctx.Err() != nil {
 			failures = 0
@@ -188,16 +196,21 @@ func untilNextReport(now time.Time) time.Duration {
 
 // takeSample adds a sample to the window. It repeats the previous counts if Envoy does not provide them, because the
 // open files matter most when Envoy cannot answer. admin has no address until Envoy is ready.
-func (r *reporter) takeSample(ctx context.Context, admin *envoyadmin.Client, pid int) {
+func (r *reporter) takeSample(ctx context.Context, admin *envoyadmin.Client, pid int, needsOutcomes bool) {
 	s := sample{at: time.Now(), counts: r.samples.latest().counts}
 	s.openFiles, s.fileLimit = readOpenFiles(pid)
 	if admin.Address != "" {
 		ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 		defer cancel()
 		if counts, err := readCounts(ctx, admin); err == nil {
-			s.counts = counts
+			s.counts = counts.EnvoyCounts
+			if r.holdLimit.observe(s.at, counts.holdOverflows) {
+				r.WarnOfHoldLimit()
+			}
 		}
-		r.outcomes = r.meter.measure(ctx, admin)
+		if needsOutcomes {
+			r.outcomes = r.meter.measure(ctx, admin)
+		}
 	}
 	r.samples = r.samples.add(s)
 }

@@ -163,7 +163,7 @@ listener.admin.downstream_global_cx_overflow: 100
 listener.tcp_6379.downstream_global_cx_overflow: 1
 `))
 	want := client.EnvoyCounts{Requests: 40, ServerErrors: 2, NoRoute: 7, RefusedConnections: 6}
-	if err != nil || got != want {
+	if err != nil || got.EnvoyCounts != want {
 		t.Errorf("the counts are %+v, %v, want %+v", got, err, want)
 	}
 }

@@ -10,12 +10,19 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 )
 
 // countersFilter makes Envoy send only the counters that addCounter uses.
 const countersFilter = `^http\..*\.(downstream_rq_total|downstream_rq_5xx|no_route|rbac\.denied)$|` +
-	`^listener\..*\.downstream_global_cx_overflow$`
+	`^listener\..*\.downstream_global_cx_overflow$|^` + envoyconfig.HoldOverflows + `$`
+
+// listenerCounts holds the counters of Envoy's listeners.
+type listenerCounts struct {
+	client.EnvoyCounts
+	holdOverflows uint64 // See envoyconfig.HoldOverflows. The EDS servers do not receive it.
+}
 
 // sample is one reading of an Envoy's counters and open files.
 type sample struct {
@@ -71,17 +78,17 @@ func increase(before, after uint64) uint64 {
 }
 
 // readCounts fetches the counters of Envoy's listeners.
-func readCounts(ctx context.Context, admin *envoyadmin.Client) (client.EnvoyCounts, error) {
+func readCounts(ctx context.Context, admin *envoyadmin.Client) (listenerCounts, error) {
 	stats, err := admin.OpenStats(ctx, "Counters", countersFilter)
 	if err != nil {
-		return client.EnvoyCounts{}, err
+		return listenerCounts{}, err
 	}
 	defer stats.Close()
 	return parseCounts(stats)
 }
 
 // parseCounts sums lines such as "http.http.no_route: 3" over all listeners that serve callers.
-func parseCounts(stats io.Reader) (counts client.EnvoyCounts, err error) {
+func parseCounts(stats io.Reader) (counts listenerCounts, err error) {
 	err = envoyadmin.ScanStats(stats, func(name, text string) {
 		if value, err := strconv.ParseUint(text, 10, 64); err == nil {
 			addCounter(&counts, name, value)
@@ -90,7 +97,7 @@ func parseCounts(stats io.Reader) (counts client.EnvoyCounts, err error) {
 	return counts, err
 }
 
-func addCounter(counts *client.EnvoyCounts, name string, value uint64) {
+func addCounter(counts *listenerCounts, name string, value uint64) {
 	_, scope, _ := strings.Cut(name, ".")
 	switch {
 	case strings.HasPrefix(scope, "admin."), strings.HasPrefix(scope, "async-client."):
@@ -103,6 +110,8 @@ func addCounter(counts *client.EnvoyCounts, name string, value uint64) {
 		counts.NoRoute += value // An HTTPS listener's RBAC filter denies the hosts that it has no certificate for.
 	case strings.HasSuffix(name, ".downstream_global_cx_overflow"):
 		counts.RefusedConnections += value
+	case name == envoyconfig.HoldOverflows:
+		counts.holdOverflows = value
 	}
 }
 
