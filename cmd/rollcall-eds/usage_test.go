@@ -220,6 +220,7 @@ func fakeEnvoy(t *testing.T, dir, admin, then string) string {
 	t.Helper()
 	path := filepath.Join(dir, "envoy")
 	script := `#!/bin/sh
+[ "$1" != --version ] || exit
 echo "$@" > ` + dir + `/args
 while [ "$1" != --admin-address-path ]; do shift; done
 printf ` + admin + ` > "$2"

@@ -163,6 +163,7 @@ func TestASecondSignalLeavesNothingOfEnvoyBehind(t *testing.T) {
 	harness.Parallel(t)
 	dir, tmp := t.TempDir(), t.TempDir()
 	script := `#!/bin/sh
+[ "$1" != --version ] || exit
 trap 'touch ` + dir + `/signalled; until [ -e ` + dir + `/go ]; do sleep 0.01; done; exit 0' TERM
 touch ` + dir + `/up
 while :; do sleep 0.01; done

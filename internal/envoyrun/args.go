@@ -25,7 +25,7 @@ func reloadArgs() []string {
 // repeatsReloadArgs reports whether path is a wrapper script that passes one of reloadArgs itself. Envoy refuses to start
 // with a repeated argument.
 func repeatsReloadArgs(ctx context.Context, path string) bool {
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, slowQueryTime)
 	defer cancel()
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, path, append(reloadArgs(), "--mode", "validate")...)

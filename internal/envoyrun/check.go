@@ -15,6 +15,10 @@ import (
 // Envoy is to check into o.Bootstrap (see LoadCertificates).
 func Check(ctx context.Context, o Options) (err error) {
 	r := &runner{Options: o}
+	r.readVersion(ctx)
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("read Envoy's version: %w", err)
+	}
 	var bootstrap []byte
 	if o.BootstrapFile == "" {
 		if err := r.loadErrorPage(true /* isStrict */); err != nil {
