@@ -148,7 +148,7 @@ func (a *attempt) observe(ctx context.Context, result error) {
 		a.firstPassed = time.Now()
 		a.startTimer.Stop()
 		if a.repeatCrashes != nil {
-			a.recovered = time.After(a.crashes.recoveryTime())
+			a.recovered = time.After(a.crashes.runs.RecoveryPeriod())
 		}
 		if a.crashes.NeverHealthy {
 			a.crashes.NeverHealthy = false
