@@ -85,3 +85,17 @@ func TestControlRequestsWorkWithAnAgentAndAServerOfTwoVersions(t *testing.T) {
 		}
 	})
 }
+
+func TestEarlierServerAcceptsAReportWithLabelMistakes(t *testing.T) {
+	harness.Parallel(t)
+	f := mixed.New(t, harness.Release(t, "0.6.0"))
+	agent := f.StartAgent(harness.Binary)
+	app := f.AddUnregisteredApp()
+	agent.Engine.Add(f.Service, app, "rollcall.hold", "30", "rollcall.health-timeout", "5s")
+	harness.AwaitLog(t, agent.Process, "msg=served")
+
+	// The crash loop shows that the server has read a report that also has the mistake.
+	agent.Engine.AddCrashLoop("cart", "cart-1")
+	harness.AwaitFinding(t, f.APIs[0], "crash_loop", agent.Name+"/cart-1", true)
+	harness.AwaitFinding(t, f.APIs[0], "container", fmt.Sprint(agent.Name, "/app-", app.Port), false)
+}

@@ -45,3 +45,15 @@ func TestLongImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
 	f.operate("set shop --hold off")
 	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/waits", false)
 }
+
+func TestLongSlowHealthPathIsServedWithALongerTimeout(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "podman")
+	const runSlow = runShop + "--label rollcall.health=/700ms "
+	f.Sh(runShop + "my/shop:1") // Without an endpoint that answers, the EDS server would keep one that times out.
+	f.Sh(runSlow + "--label rollcall.health-timeout=10s my/shop:1")
+	f.awaitEndpoints(2)
+	f.Sh(runSlow + "my/shop:1")
+	f.awaitOutput("status", "no response within 500ms, the limit of the label rollcall.health-timeout")
+	f.awaitEndpoints(2)
+}

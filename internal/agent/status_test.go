@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -92,4 +93,36 @@ func TestFailingHealthCheckIsReportedWithItsLastResult(t *testing.T) {
 	awaitReason("no EDS server has answered yet", "")
 	app.Close()
 	awaitReason("its health check fails; last result: connection refused", "")
+}
+
+func TestContainerWithAnIgnoredLabelIsRefusedButMayBeInService(t *testing.T) {
+	endpoints := []containers.Endpoint{{}, {IgnoredLabels: []string{"label x"}}}
+	for reason, want := range map[string]bool{"": true, "it is paused": false} {
+		s := ContainerStatus{Reason: reason}
+		s.refuseIgnoredLabels(endpoints)
+		if !s.Refused || s.Reason != "label x" || s.IsInService() != want {
+			t.Errorf("the reason %q gives %+v", reason, s)
+		}
+	}
+}
+
+func TestFullMachineReportIsStableAndKeepsTheImageCheckOfAHeldService(t *testing.T) {
+	var all []containers.Endpoint
+	for i := range uint16(40) {
+		name := fmt.Sprint("app-", i)
+		e := shopEndpoint(startedAgo(name, 0), i+1)
+		e.Member.Service, e.IgnoredLabels, e.ImageCheckInterval = name, []string{"label x"}, time.Minute
+		all = append(all, e)
+	}
+	all[39].Member.Settings.Hold = "30s"
+	tab := startTable(t)
+	tab.setContainers(all, nil)
+	got := tab.machineReport(time.Now())
+	isFull := len(got.LabelMistakes) == agentproto.MaxLabelMistakes && len(got.ImageChecks) == agentproto.MaxImageChecks
+	if !isFull || len(got.Unserved) > 0 || got.ImageChecks[0].Service != "app-39" {
+		t.Errorf("the report is %+v", got)
+	}
+	if again := tab.machineReport(time.Now()); !reflect.DeepEqual(got, again) {
+		t.Errorf("the report changes to %+v", again)
+	}
 }

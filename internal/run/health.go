@@ -33,6 +33,21 @@ type Health struct {
 	// Shell command of an exec check. Endpoint.prepare rebuilds Check with the program's environment.
 	command string
 	timeout time.Duration // Replaces DefaultHealthTimeout, unless it is zero.
+	// What the user changes the timeout with. Empty means the flag --health-timeout.
+	timeoutSetting string
+	rendersPage    bool // Whether Check requests the home page, which can cost the application a lot of CPU time.
+}
+
+// WithTimeout returns h with another default timeout, unless that is zero. A check that times out refers the user to
+// setting, such as a container's label.
+func (h Health) WithTimeout(timeout time.Duration, setting string) Health {
+	h.timeout, h.timeoutSetting = cmp.Or(timeout, h.timeout), setting
+	return h
+}
+
+// ExplainTimeout adds the limit, and the way to change it, to the error of a check that has timed out.
+func (h Health) ExplainTimeout(limit time.Duration, err error) error {
+	return fmt.Errorf("%w: %w", timeoutError{limit, cmp.Or(h.timeoutSetting, "--health-timeout")}, err)
 }
 
 // DefaultTimeout returns the timeout of Check if the user sets none.
@@ -65,7 +80,12 @@ func ParseHealthOver(protocol, s string, addr netip.AddrPort) (Health, error) {
 	isExec := hasColon && strings.EqualFold(keyword, "exec")
 	switch {
 	case strings.EqualFold(s, "http"): // EDS servers cannot run it, because fleet.ProbeHTTP requires 2xx.
-		return Health{Check: checkHTTP(base+"/", config, isBelow500), Probe: noProbe, timeout: HomePageTimeout}, nil
+		return Health{
+			Check:       checkHTTP(base+"/", config, isBelow500),
+			Probe:       noProbe,
+			timeout:     HomePageTimeout,
+			rendersPage: true,
+		}, nil
 	case strings.EqualFold(s, "tcp"):
 		return Health{Check: withoutBody(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
 	case strings.EqualFold(s, "grpc"):
@@ -152,6 +172,10 @@ const (
 	minStartupInterval = 10 * time.Millisecond
 	maxStartupInterval = 100 * time.Millisecond
 
+	// The rest after a slow pass is restFactor times its duration, so that checks take about 5% of the program's time.
+	restFactor = 20
+	maxRest    = 10 * time.Second
+
 	// reminderInterval is how often to log that no check has passed yet.
 	reminderInterval = 10 * time.Second
 
@@ -207,8 +231,13 @@ func (e *Endpoint) logWaiting(err error, first bool) {
 //
 // While checks pass, this process and the EDS servers that also check the endpoint take turns, to limit the load on the
 // program (see healthcheck.Turn). After a failure they stop taking turns and all check, as in eds/internal/probe.
+//
+// A failure is never followed by a rest, so that the next check confirms it as soon as usual.
 func (e *Endpoint) nextCheckDelay(now time.Time, err error, took time.Duration, servers int) time.Duration {
+	rest := min(restFactor*took, maxRest)
 	switch {
+	case e.restsAfterSlowPass && err == nil && rest > time.Second:
+		return max(e.HealthInterval, rest)
 	case servers == 0:
 		return e.HealthInterval
 	case err != nil:
@@ -237,7 +266,7 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 	case e.isLocal && errors.Is(err, syscall.ECONNREFUSED):
 		err = e.explainRefusal(ctx, err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
-		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
+		err = e.Health.ExplainTimeout(e.HealthTimeout, err)
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.EHOSTDOWN):
 		// The kernel gives up on a dead machine every few seconds, so its checks alternate between this and a timeout.
 		err = fmt.Errorf("%w: %w", errCheckTimeout, err)
@@ -255,3 +284,15 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 // errCheckTimeout is wrapped by the result of a check that got no answer, because it timed out or the machine is
 // unreachable.
 var errCheckTimeout = errors.New("no result")
+
+// timeoutError is the errCheckTimeout of a check that has used up its time. Its text quotes nothing from the check.
+type timeoutError struct {
+	limit   time.Duration
+	setting string // The flag or the label that sets the limit.
+}
+
+func (e timeoutError) Error() string {
+	return fmt.Sprintf("no response within %s, the limit of %s", e.limit, e.setting)
+}
+
+func (timeoutError) Unwrap() error { return errCheckTimeout }

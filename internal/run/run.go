@@ -58,6 +58,8 @@ type Endpoint struct {
 	// The member ID with which the endpoint first joins the gossip pool. A renewed registration gets a new one.
 	id      uuid.UUID
 	isLocal bool // Whether Address belonged to this machine at startup.
+	// Whether a slow check that passes delays the next one. Only Watch sets it, whose users cannot choose the interval.
+	restsAfterSlowPass bool
 }
 
 // Options configure Run. Program is required, in addition to the required fields of Endpoint.

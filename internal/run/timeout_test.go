@@ -2,8 +2,10 @@ package run
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,6 +63,76 @@ func TestWatchWaitsForASlowHomePageOnlyWithTheCheckHTTP(t *testing.T) {
 			})
 			if hasPassed != want {
 				t.Errorf("the check %s has passed: %t, want %t", check, hasPassed, want)
+			}
+		})
+	}
+}
+
+func TestTimedOutCheckNamesItsLimitAndSetting(t *testing.T) {
+	for setting, want := range map[string]string{
+		"":            "no response within 2s, the limit of --health-timeout",
+		"the label x": "no response within 2s, the limit of the label x",
+	} {
+		e := slowEndpoint(t, "/")
+		e.Health = e.Health.WithTimeout(2*time.Second, setting)
+		e.HealthTimeout = e.Health.DefaultTimeout()
+		synctest.Test(t, func(t *testing.T) {
+			_, err := e.checkOnce(t.Context(), func(error) {})
+			var tracker healthTracker
+			for _, result := range []error{nil, err, err} {
+				tracker.observe(time.Now(), result)
+			}
+			for _, text := range []string{err.Error(), SummarizeResult(err), tracker.Detail} {
+				if !strings.Contains(text, want) {
+					t.Errorf("%q lacks %q", text, want)
+				}
+			}
+			tracker.observe(time.Now(), errors.New("another failure"))
+			if strings.Contains(tracker.Detail, want) {
+				t.Errorf("after another failure, the verdict is %+v", tracker.Verdict)
+			}
+		})
+	}
+}
+
+func TestOnlyTheAgentRestsAfterASlowPassOfTheCheckHTTP(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		check                string
+		result               error // Of each check but the first, which passes.
+		took, interval, want time.Duration
+	}{
+		{"http", nil, 50 * ms, 950 * ms, 950 * ms},
+		{"http", nil, 150 * ms, time.Second, 3 * time.Second},
+		{"http", nil, 150 * ms, 5 * time.Second, 5 * time.Second},
+		{"http", nil, 4 * time.Second, time.Second, 10 * time.Second},
+		{"http", errors.New("status 500"), 150 * ms, time.Second, time.Second},
+		{"/", nil, 150 * ms, time.Second, time.Second},
+		{"tcp", nil, 150 * ms, time.Second, time.Second},
+		{"grpc", nil, 150 * ms, time.Second, time.Second},
+	} {
+		e := slowEndpoint(t, tt.check)
+		if err := e.prepare(); err != nil {
+			t.Fatal(err)
+		}
+		if got := e.nextCheckDelay(time.Now(), tt.result, tt.took, 0); got != DefaultHealthInterval {
+			t.Errorf("%+v: rollcall run pauses for %s", tt, got)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			var starts []time.Time
+			e.Health.Check = withoutBody(func(context.Context) error {
+				starts = append(starts, time.Now())
+				time.Sleep(tt.took)
+				if len(starts) == 1 {
+					return nil
+				}
+				return tt.result
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			Watch(ctx, "shop", e.Address, e.Health, func() time.Duration { return tt.interval }, e.Logger, func(Verdict, error) {})
+			if got := starts[2].Sub(starts[1]) - tt.took; got != tt.want {
+				t.Errorf("%+v: the agent pauses for %s", tt, got)
 			}
 		})
 	}

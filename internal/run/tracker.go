@@ -20,7 +20,7 @@ const detailTTL = 30 * time.Second
 // Verdict is what the health checks of an endpoint announce to the EDS servers.
 type Verdict struct {
 	Health fleet.Health // Empty until a check has passed.
-	Detail string       // The fleet.Member.HealthDetail of an unhealthy endpoint, and otherwise empty.
+	Detail string       // The fleet.Member.HealthDetail of an unhealthy or hanging endpoint, and otherwise empty.
 }
 
 // healthTracker derives an endpoint's Verdict from its check results. The zero value is ready to use.
@@ -41,6 +41,9 @@ func (t *healthTracker) observe(now time.Time, err error) bool {
 	// A timeout is weaker evidence than a failure, so an unhealthy endpoint stays unhealthy. Otherwise its health would
 	// flap when the results alternate between the two.
 	case errors.Is(err, errCheckTimeout) && t.Health != fleet.Unhealthy:
+		if timeout, ok := errors.AsType[timeoutError](err); ok {
+			t.Detail = "last check: " + timeout.Error() // detailSeenAt stays zero, so any other failure replaces this at once.
+		}
 		t.Health = fleet.Hanging
 	default:
 		t.Health = fleet.Unhealthy
@@ -59,6 +62,7 @@ func failureKind(err error) string {
 		response   statusError
 		notServing notServingError
 		exit       *exec.ExitError
+		timeout    timeoutError
 		errno      syscall.Errno
 	)
 	switch {
@@ -66,6 +70,8 @@ func failureKind(err error) string {
 		return strings.TrimSpace(fmt.Sprintf("status %d %s", response.code, http.StatusText(response.code)))
 	case errors.As(err, &notServing):
 		return "status " + notServing.status
+	case errors.As(err, &timeout):
+		return timeout.Error()
 	case errors.Is(err, errCheckTimeout):
 		return "no response"
 	case errors.As(err, &exit):

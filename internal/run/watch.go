@@ -13,7 +13,7 @@ import (
 
 // Watch checks the health of the service at addr until ctx is done, and calls onChange whenever the verdict or the
 // SummarizeResult of the last check changes. The health is empty until a check has passed. After that, interval is
-// called before each pause, so its result may vary.
+// called before each pause, so its result may vary. The check http pauses for longer after a slow pass.
 func Watch(
 	ctx context.Context,
 	service string,
@@ -24,12 +24,13 @@ func Watch(
 	onChange func(Verdict, error),
 ) {
 	e := Endpoint{
-		Address:        addr,
-		Service:        upstream.Service{Name: service},
-		Health:         h,
-		HealthInterval: DefaultHealthInterval,
-		HealthTimeout:  h.DefaultTimeout(),
-		Logger:         logger,
+		Address:            addr,
+		Service:            upstream.Service{Name: service},
+		Health:             h,
+		HealthInterval:     DefaultHealthInterval,
+		HealthTimeout:      h.DefaultTimeout(),
+		Logger:             logger,
+		restsAfterSlowPass: h.rendersPage,
 	}
 	beforePause := func() int { // No EDS server shares these checks. The callback only serves to update the interval.
 		e.HealthInterval = interval()
@@ -64,7 +65,7 @@ func SummarizeResult(err error) string {
 		return "status " + response.status
 	}
 	if errors.Is(err, errCheckTimeout) {
-		return "no response"
+		return failureKind(err)
 	}
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)

@@ -197,9 +197,14 @@ func describeServers(s upstream.Status) string {
 
 // runHealthCheck runs the health check once and returns a summary for the user.
 func runHealthCheck(ctx context.Context, e run.Endpoint) (message string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.HealthTimeout, e.Health.DefaultTimeout()))
+	limit := cmp.Or(e.HealthTimeout, e.Health.DefaultTimeout())
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	drainBody, err := e.Health.Check(ctx)
+	if err != nil && time.Since(began) >= limit {
+		err = e.Health.ExplainTimeout(limit, err)
+	}
 	if drainBody != nil {
 		drainBody()
 	}

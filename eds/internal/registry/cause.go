@@ -188,7 +188,7 @@ func (ep *Endpoint) describeEvidence() string {
 		return "its port refuses connections, but its process may still be running"
 	case StateHanging:
 		if ep.basis == basisSelfReported {
-			return "it reports that its application does not answer in time"
+			return "it reports that its application does not answer in time" + ep.healthDetailSuffix()
 		}
 		if ep.basis == basisConsulCheck {
 			return "its Consul check is critical, because it does not answer in time"
