@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	previousRelease = "0.5.0"
+	previousRelease = "0.6.0"
 
 	// The previous release stores this response header, and every later stage must keep sending it.
 	storedHeader, storedValue = "X-Frame-Options", "DENY"
@@ -48,8 +48,9 @@ func TestReleaseUpgradeAndRoutineWorkLoseNothing(t *testing.T) {
 		{name: "renew the certificate", do: f.renewCertificate, changesOverrides: true},
 		{name: "reboot web-1", do: func() { f.reboot(web1) }, turnsOff: web1, changesContainers: true},
 		{name: "reboot web-2 again", do: func() { f.reboot(web2) }, turnsOff: web2, changesContainers: true},
-		{name: "use the new settings", do: f.useNewSettings, changesOverrides: true, changesContainers: true, editsFiles: true},
-		{name: "prepare to go back", do: f.prepareToGoBack, changesContainers: true, editsFiles: true},
+		{name: "change the settings", do: f.changeSettings, changesOverrides: true, changesContainers: true, editsFiles: true},
+		{name: "use the new features", do: f.useNewFeatures, changesOverrides: true, changesContainers: true},
+		{name: "prepare to go back", do: f.prepareToGoBack, changesOverrides: true, changesContainers: true},
 		{name: "downgrade a server and upgrade it again", do: f.downgradeAndReturn},
 		{name: "leave the fleet alone", do: f.leaveAlone},
 	} {
@@ -267,9 +268,8 @@ func (f *loadedFleet) reboot(m *rentedMachine) {
 	f.awaitBothEndpoints("shop", "cart", "pay")
 }
 
-// useNewSettings uses everything that the changelog says to remove before going back. It also stores a hold at the EDS
-// servers, which the previous release must keep without knowing it.
-func (f *loadedFleet) useNewSettings() {
+// changeSettings uses settings that the previous release knows too, so they stay in place for the downgrade.
+func (f *loadedFleet) changeSettings() {
 	f.web1.sh("rollcall set shop --hold 20s --wait")
 	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`)
 	f.onBothMachines("rollcall replace shop --settle 2s -- " + runShop("my/shop:2", "-l rollcall.health=http "+holdLabel))
@@ -281,12 +281,21 @@ func (f *loadedFleet) useNewSettings() {
 		systemctl reload rollcall-envoy rollcall-calls`)
 }
 
-// prepareToGoBack follows the changelog.
+// useNewFeatures drains a container by its name, which the changelog says to revoke before going back.
+func (f *loadedFleet) useNewFeatures() {
+	f.web1.sh(runShop("my/shop:2", "--name spare -l rollcall.health=http "+holdLabel))
+	f.awaitEndpoints(3, "shop")
+	f.web1.sh("rollcall drain shop spare --wait")
+	f.web2.mentions("rollcall export --server "+f.web2.host, "spare@web-1")
+	f.awaitBothEndpoints("shop")
+}
+
+// prepareToGoBack follows the changelog. The revoked drain leaves a tombstone, which the previous release must tolerate.
 func (f *loadedFleet) prepareToGoBack() {
-	f.onBothMachines("rollcall replace shop --settle 2s -- " + runShop("my/shop:2", healthLabel))
-	f.onBothMachines(`cd /etc/rollcall
-		sed -i -E '/^(error-page|access-log-format|no-failure-log):/d' envoy.yaml calls/envoy.yaml
-		systemctl reload rollcall-envoy rollcall-calls`)
+	f.web1.sh("rollcall undrain shop spare --wait")
+	f.awaitEndpoints(3, "shop")
+	f.web1.removeContainer("spare")
+	f.awaitBothEndpoints("shop")
 }
 
 // downgradeAndReturn takes web-2's EDS server back, together with the agent and the Envoys that share its package. It
@@ -295,6 +304,7 @@ func (f *loadedFleet) downgradeAndReturn() {
 	f.web2.sh("dpkg -i old/*.deb")
 	f.restartAndReload(f.web2)
 	f.web2.mentions("rollcall status --server "+f.web2.host, "("+previousRelease+")")
+	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`)
 	f.restart(f.web1, "rollcall-eds")
 	time.Sleep(slowestProblem)
 	for _, m := range f.machines() {
