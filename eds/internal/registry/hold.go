@@ -3,6 +3,7 @@ package registry
 import (
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -66,6 +67,22 @@ func (s *Service) nextRequestHold(now time.Time, last *Snapshot) RequestHold {
 		return RequestHold{Until: now.Add(length), Length: length}
 	}
 	return RequestHold{}
+}
+
+// nextHoldEnd returns the value of HoldEndedAt, once s.RequestHold has been decided.
+func (s *Service) nextHoldEnd(now time.Time, last *Snapshot) time.Time {
+	before, _ := last.Find(s.Name)
+	if before.RequestHold.IsActive() && !s.RequestHold.IsActive() {
+		return now
+	}
+	return before.HoldEndedAt
+}
+
+// WasHeldRecently reports whether the latest load reports can cover a hold. Their failed attempts then show no fault,
+// because a failed attempt and its retry are how a request gets into a hold.
+func (s *Service) WasHeldRecently(now time.Time) bool {
+	hasJustEnded := !s.HoldEndedAt.IsZero() && now.Sub(s.HoldEndedAt) < loadstats.MaxEvidenceAge
+	return s.RequestHold.IsActive() || hasJustEnded
 }
 
 // hasStoppedSince reports whether an endpoint that before served has stopped or failed, as opposed to being taken out of
