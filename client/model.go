@@ -115,6 +115,7 @@ type Host struct {
 	Started   time.Time `json:"started,omitzero"`     // When the member's process started.
 	Cause     string    `json:"cause"`                // The reason for State and Served.
 	CauseCode string    `json:"cause_code,omitempty"` // See [CauseState].
+	Failing   string    `json:"failing,omitempty"`    // How requests to it fail while it is served, or "".
 	Acked     Acked     `json:"acked"`
 	Load      *Load     `json:"load,omitempty"`     // Nil while no xDS client reports load.
 	Override  *Override `json:"override,omitempty"` // The active override, if any.

@@ -107,6 +107,7 @@ type Why struct {
 	State     string         `json:"state"`
 	Cause     string         `json:"cause"`
 	CauseCode string         `json:"cause_code,omitempty"` // See [CauseState].
+	Failing   string         `json:"failing,omitempty"`    // See [Host].
 	Probe     *Probe         `json:"probe,omitempty"`      // Nil if this server does not probe it.
 	Gossip    *Gossip        `json:"gossip,omitempty"`     // Nil if no member has the address.
 

@@ -19,7 +19,7 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 		State:     why.State,
 		Served:    why.Served,
 		Cause:     why.Cause,
-		Load:      why.Load,
+		Failing:   why.Failing,
 		CauseCode: why.CauseCode,
 	})
 	var b bytes.Buffer

@@ -27,7 +27,7 @@ var stateDescriptions = map[string]string{
 	"refusing":     "its port refuses connections",
 	"hanging":      "its port does not answer",
 	"silent":       "none of its ports answer",
-	"contradicted": "connections to it fail, but its process answers",
+	"contradicted": "connections to it fail or time out, but its process answers",
 	"lying":        "all requests to it fail, its health check passes",
 	"damped":       "it has failed and recovered too often",
 }
@@ -56,26 +56,17 @@ func causeCodeOf(h client.Host) string {
 
 const causeRestarted = "has restarted it" // The endpoint's application has crashed recently.
 
-// An endpoint is shown as failing if at least this share of its requests fail, and its request rate is high enough that
-// a single error does not matter.
-const (
-	minFailingShare       = 0.1
-	minFailingRequestRate = 5 // Requests per second, which the API averages over the last 10 seconds.
-)
-
 // DisplayStatus returns an endpoint's displayed status (up, failing, down or out) and the reason for it. The reason may
 // be empty if h has no cause, as in an event.
 func DisplayStatus(h client.Host) (status, reason string) {
 	reason = cmp.Or(h.Cause, stateDescriptions[h.State], h.State)
 	healthy := h.State == "healthy" || h.State == "unprobed"
-	l := h.Load
-	failsRequests := l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests
 	_, isKeptOut := operatorCauses[causeCodeOf(h)]
 	switch {
 	case h.Served && !healthy:
 		return statusFailing, reason
-	case h.Served && failsRequests:
-		return statusFailing, reason + ", but " + errorRate(*l) + " of attempts fail"
+	case h.Served && h.Failing != "":
+		return statusFailing, reason + ", but " + h.Failing
 	case h.Served:
 		return statusUp, reason
 	case healthy:

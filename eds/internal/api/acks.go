@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -22,6 +23,9 @@ type fleetAcks struct {
 	remote []peers.ServiceAcks
 	gaps   barrier.Gaps // The clients whose acknowledgements are unknown, because no server can reach them.
 
+	stalled      []netip.AddrPort // The endpoints that any server finds stalled.
+	failingPaths map[netip.AddrPort]loadstats.FailingPath
+
 	isPartial bool // An EDS server did not respond, so its clients are missing.
 }
 
@@ -32,10 +36,15 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 	for _, name := range services {
 		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.Barrier.Gaps(name, unanswered...)}
 		acks.isPartial = len(unanswered) > 0
+		acks.stalled = a.Loads.StalledAddrs(name, time.Now())
+		if a.FailingPaths != nil {
+			acks.failingPaths = a.FailingPaths()[name]
+		}
 		for _, peerState := range peerAcks {
 			if s, ok := peerState.Services[name]; ok {
 				acks.remote, acks.load = append(acks.remote,
 					s), acks.load.With(s.Reporting, s.Load, s.Loads())
+				acks.stalled = append(acks.stalled, s.Stalled...)
 			}
 		}
 		all[name] = acks

@@ -114,6 +114,8 @@ type Options struct {
 	ClusterAcks func(service string) ledger.AckStatus
 	// The clients' load reports.
 	Loads *loadstats.Table
+	// FailingPaths returns the clients of all servers whose requests to an endpoint all fail. It may be nil.
+	FailingPaths func() loadstats.FailingPaths
 	// RouteAcks returns which clients have acknowledged a route.
 	RouteAcks func(r fleet.Route) ledger.AckStatus
 	// WaitForAcks waits until the clients of all EDS servers have acknowledged a change.

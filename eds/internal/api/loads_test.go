@@ -21,6 +21,7 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 		{Target: loadstats.Target{Locality: zone}, Count: loadstats.Count{Done: 5}},
 	}}}, time.Now())
 	check := r.form()
+	const failing = `"failing":"10% of attempts fail"`
 	const figures = `"requests_per_second":10,"failed_per_second":1,"in_flight":3`
 	for path, want := range map[string]string{
 		"/edsservice/myservice":        `"load":{"requests_per_second":15,"failed_per_second":1,"in_flight":3,"clients":1,"localities":[{"region":"eu","az":"a","requests_per_second":5,`,
@@ -28,8 +29,8 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 		"/why/myservice/" + memberAddr: `"loads":[{"node":"envoy-1","region":"eu","az":"a",` + figures,
 	} {
 		check(answers{200, "GET", path, ""})
-		if got := r.must(200, "GET", path, "").body; !strings.Contains(got, want) {
-			t.Errorf("%s has no %s: %s", path, want, got)
+		if got := r.must(200, "GET", path, "").body; !strings.Contains(got, want) || !strings.Contains(got, failing) {
+			t.Errorf("%s lacks %s or %s: %s", path, want, failing, got)
 		}
 	}
 }

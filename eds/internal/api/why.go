@@ -115,6 +115,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
 	}
+	v.Failing = describeFailing(time.Now(), &s, &ref.endpoint, acks)
 	loads := a.Loads.ClientLoads(v.Service, v.Host)
 	v.Loads = viewClientLoads(loads)
 	if a.FleetClients != nil {

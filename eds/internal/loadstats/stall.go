@@ -89,6 +89,18 @@ func (t *Table) Stalled(now time.Time) map[string][]StalledEndpoint {
 	return all
 }
 
+// StalledAddrs returns the addresses that Stalled has for one service.
+func (t *Table) StalledAddrs(name string, now time.Time) (addrs []netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s := t.services[name]; s != nil {
+		for _, stalled := range s.stalledEndpoints(now) {
+			addrs = append(addrs, stalled.Addr)
+		}
+	}
+	return addrs
+}
+
 // stalledEndpoints compares each suspect, an endpoint that keeps getting requests and finishes none, with the working
 // endpoints over the time of its stall. Requests to any suspect are left out of the working endpoints' counts.
 func (s *serviceStats) stalledEndpoints(now time.Time) (list []StalledEndpoint) {

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
@@ -27,6 +28,8 @@ type ServiceAcks struct {
 	Load      loadstats.Load `json:"load,omitzero"`    // The total load that they report.
 	// Endpoints is keyed by address. An endpoint is omitted if its removal is fully acknowledged and it has no load.
 	Endpoints map[netip.AddrPort]Ack `json:"at,omitempty"`
+	// The endpoints that finish none of these clients' requests. Earlier releases do not send it.
+	Stalled []netip.AddrPort `json:"stalled,omitempty"`
 }
 
 // Ack counts how many of one server's clients have acknowledged the current state of an endpoint or a route.
@@ -95,6 +98,7 @@ func (src Sources) acks(q request) Acks {
 			Clients:   acks.Clients(),
 			Reporting: reported.Clients,
 			Load:      reported.Total,
+			Stalled:   src.Stalled(name, time.Now()),
 			Endpoints: make(map[netip.AddrPort]Ack),
 		}
 		if s.Clients+s.Reporting == 0 {

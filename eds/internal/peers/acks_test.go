@@ -23,6 +23,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	p.standings, p.route = there.ServiceAcks, func(fleet.Route) ledger.AckStatus { return ledger.AckStatus{NumAcked: 2, Total: 3} }
 
 	stays, leaves := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
+	p.stalled = func(string, time.Time) []netip.AddrPort { return []netip.AddrPort{stays} }
 	both := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: stays, InService: true}, {Addr: leaves, InService: true}}}}
 	out := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: leaves, Removed: true}}}}
 	acked := func(when string, endpoint netip.AddrPort, want string) {
@@ -30,6 +31,9 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 		all, _ := p.here.Acks(t.Context(), []string{"web"}, []string{"shop/api"})
 		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Total != 3 {
 			t.Fatalf("%s: %+v", when, all)
+		}
+		if stalled := all[0].Services["web"].Stalled; len(stalled) != 1 || stalled[0] != stays {
+			t.Errorf("%s: the stalled endpoints are %v", when, stalled)
 		}
 		st := all[0].Services["web"].AckAt(endpoint).Add(here.ServiceAcks("web").StatusAt(endpoint))
 		if got := fmt.Sprint(st.NumAcked, "/", st.Total, " ", st.Behind); got != want {

@@ -40,12 +40,13 @@ type pair struct {
 	api         http.HandlerFunc
 	standings   func(service string) ledger.ServiceAcks
 	loads       func(service string) loadstats.Loads
+	stalled     func(service string, now time.Time) []netip.AddrPort
 	route       func(fleet.Route) ledger.AckStatus
 }
 
 // answer is there's.
 func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
-	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, ServiceAcks: p.standings, Loads: p.loads, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
+	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, ServiceAcks: p.standings, Loads: p.loads, Stalled: p.stalled, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
 }
 
 func rosterOf(self uuid.UUID, members func() []*fleet.Member) func() roster.List {

@@ -145,6 +145,7 @@ type Sources struct {
 	Report       func(now time.Time) status.Report                          // This server's status report.
 	ServiceAcks  func(service string) ledger.ServiceAcks
 	Loads        func(service string) loadstats.Loads
+	Stalled      func(service string, now time.Time) []netip.AddrPort
 	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
 	Registered   RegisteredEndpoints
 	HasAgent     func(endpoint probe.Key) bool // Whether the agent of an endpoint is connected to this server.

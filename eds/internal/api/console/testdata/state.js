@@ -86,7 +86,7 @@ const tests = {
   },
   'an endpoint is up, failing, down or out, with the reason beside it': (is) => {
     for (const { word, ...endpoint } of words) is(`${JSON.stringify(endpoint)} ${conditionOf(endpoint).word}`, `${JSON.stringify(endpoint)} ${word}`)
-    is(conditionOf(host(1, { load: { requests_per_second: 10, failed_per_second: 4 } })).reason, 'it answers its health check, but 40% of attempts fail')
+    is(conditionOf(host(1, { failing: '40% of attempts fail' })).reason, 'it answers its health check, but 40% of attempts fail')
     is(conditionOf(host(1, { state: 'dead', served: false })).reason, 'its ports refuse connections')
     is(conditionOf(host(1, { state: 'dead', served: false, override: { state: 'drain' } })).word, 'out')
   },

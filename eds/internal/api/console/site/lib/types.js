@@ -33,7 +33,7 @@
  * @property {number} [p95_ms]
  */
 
-/** @typedef {import('./machines.js').Host & { since: string, cause?: string, override?: Override }} Host */
+/** @typedef {import('./machines.js').Host & { since: string, cause?: string, failing?: string, override?: Override }} Host */
 
 /**
  * The response to GET /edsservice/NAME, with the name added.

@@ -63,7 +63,7 @@ const meanings = {
   draining: 'it is about to leave',
   dead: 'its ports refuse connections',
   refusing: 'its port refuses connections',
-  contradicted: 'its ports refuse, but its process answers',
+  contradicted: 'connections to it fail or time out, but its process answers',
   hanging: 'its port does not answer',
   silent: 'none of its ports answer',
   damped: 'it has failed and recovered too often',
@@ -85,17 +85,14 @@ const leaving = ['draining', 'left', 'unknown'] // unknown: in the history, of o
 // send no code, so each code maps to the words with which their sentence starts.
 const operatorCauses = { drained: 'drained', excluded: 'excluded', maintenance: 'in maintenance', not_in_list: 'not in the list' }
 const causeCodeOf = (host) => host.cause_code ?? Object.keys(operatorCauses).find((code) => host.cause?.startsWith(operatorCauses[code]))
-const failingFrom = { share: 0.1, rate: 5 } // requests a second
 
 // conditionOf says how an endpoint, or what its history has of it, is: up, failing (it gets requests, and something is
 // wrong), down, or out (an operator has taken it out, or it leaves), with a mark and the reason.
 export function conditionOf(host) {
-  const { state, served, override, load } = host
+  const { state, served, override, failing } = host
   const said = (word, reason = causeOf(host)) => ({ word, mark: marks[word], reason })
   if (served && !answering.includes(state)) return said('failing')
-  if (served && load?.requests_per_second >= failingFrom.rate && load.failed_per_second >= failingFrom.share * load.requests_per_second) {
-    return said('failing', `${causeOf(host)}, but ${percent(load.failed_per_second / load.requests_per_second)} of attempts fail`)
-  }
+  if (served && failing) return said('failing', `${causeOf(host)}, but ${failing}`)
   if (served) return said('up')
   if (answering.includes(state)) return said('out', host.cause ?? '') // what it answers is not the reason
   return said(leaving.includes(state) || ['drain', 'exclude'].includes(override?.state) || causeCodeOf(host) in operatorCauses ? 'out' : 'down')
