@@ -95,6 +95,7 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	if err := d.create(); err != nil {
 		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
 	}
+	defer func() { _ = d.RemoveUnusedLock() }() // The join's own error matters more, and rollcall init tries again.
 	// Saving the location first rejects an invalid one before the invitation is used up.
 	if !isReplacement || o.Location != (Location{}) {
 		if err := d.saveLocation(o.Location); err != nil {

@@ -246,3 +246,30 @@ func TestFolderOfAnotherUserStaysAsItIs(t *testing.T) {
 		t.Error("it is gone")
 	}
 }
+
+func TestFailedJoinKeepsItsKeyAndLetsAnotherUserJoin(t *testing.T) {
+	refusing, own, dir := newServer(t), newServer(t), newDir(t)
+	parent := filepath.Dir(string(dir))
+	err := errors.Join(os.Chmod(filepath.Dir(parent), 0o755), os.Chmod(parent, 0o755),
+		os.Mkdir(string(dir), 0o700), os.Chmod(string(dir), 0o770|fs.ModeSetgid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	refusing.Refuse("not now")
+	for range 2 {
+		if _, err := dir.Join(t.Context(), joinclient.Options{Server: refusing.Addr, Token: refusing.CA.Token()}); err == nil {
+			t.Fatal("the join has succeeded")
+		}
+	}
+	if requests, _ := refusing.Requests(); keyOf(t, requests[0].CSR) != keyOf(t, requests[1].CSR) {
+		t.Error("the retry has used another key")
+	}
+	runAsUser(t, 65534, func() {
+		if _, err := dir.Join(t.Context(), joinclient.Options{Server: own.Addr, Token: own.CA.Token()}); err != nil {
+			t.Errorf("another user of the group cannot join: %v", err)
+		}
+	})
+	if _, err := os.Stat(filepath.Join(string(dir), ".lock")); err != nil {
+		t.Errorf("a successful join must keep the lock, whose owner renews the credentials: %v", err)
+	}
+}
