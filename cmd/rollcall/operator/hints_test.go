@@ -2,17 +2,21 @@ package operator
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"log"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
@@ -112,5 +116,31 @@ func TestHintsOnTheCertificateOfAServer(t *testing.T) {
 		s.StartTLS()
 		defer s.Close()
 		r.runSteps(step{"services --server " + s.Listener.Addr().String() + " --ca " + dir + "/ca.pem", cli.ExitFailed, hint})
+	}
+}
+
+func TestUnreachableServerOfThisMachinePointsToItsUnit(t *testing.T) {
+	refusedAt := func(ip string) error {
+		return &net.OpError{Op: "dial", Addr: &net.TCPAddr{IP: net.ParseIP(ip), Port: 8080}, Err: syscall.ECONNREFUSED}
+	}
+	for _, tt := range []struct {
+		servers string
+		cause   error
+		wantLog bool
+	}{
+		{"https://127.0.0.1:8080", refusedAt("127.0.0.1"), true},
+		{"localhost", context.DeadlineExceeded, true},
+		{"web-1.test", refusedAt("127.0.1.1"), true},
+		{"203.0.113.7 [::1]:8080", refusedAt("203.0.113.7"), true},
+		{"203.0.113.7", refusedAt("203.0.113.7"), false},
+		{"web-2.test", context.DeadlineExceeded, false},
+	} {
+		err := errors.Join(client.ErrUnreachable, tt.cause)
+		isLocal := includesThisMachine(strings.Fields(tt.servers), err)
+		text := withHint(err, hintFacts{sentCert: true, isSaved: true, hasLocalUnit: isLocal}).Error()
+		advisesChange := strings.Contains(text, "start one") || strings.Contains(text, "rollcall join")
+		if strings.Contains(text, "journalctl -e -u rollcall-eds") != tt.wantLog || advisesChange == tt.wantLog {
+			t.Errorf("%s: %s", tt.servers, text)
+		}
 	}
 }
