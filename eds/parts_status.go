@@ -65,6 +65,7 @@ func openStatus(
 			ReportedEnvoys:   evidence.fleetClients.reports.List(now),
 			DiskError:        base.db.Failure(),
 			NotifyError:      notifier.Failure(),
+			HeartbeatError:   notifier.HeartbeatFailure(),
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),
 			ZoneScope:        base.zoneScope,

@@ -135,6 +135,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 		"YAML file that lists a webhook or Alertmanagers to notify of persistent problems (docs/guides/send-notifications.md); "+
 			"reloaded when it changes", cli.NonSecret)
 	fs.Lookup("notify").Value = notifyFile{fs.Lookup("notify").Value}
+	cli.AllowMissingFiles(fs, "notify")
 	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, defaults.ShutdownTimeout,
 		"maximum time to shut down, including finishing requests and leaving the gossip pool")
 	e.pool.Add(fs, defaults.Gossip.String(), nil)

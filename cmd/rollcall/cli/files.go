@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 )
@@ -33,10 +34,11 @@ type FileReferrer interface {
 	ReferencedFiles() []File
 }
 
-// FileVar, FilesVar and DirVar mark their flags with these annotations.
+// FileVar, FilesVar, DirVar and AllowMissingFiles mark their flags with these annotations.
 const (
-	fileAnnotation = "rollcall-file"
-	dirAnnotation  = "rollcall-folder"
+	fileAnnotation         = "rollcall-file"
+	dirAnnotation          = "rollcall-folder"
+	mayBeMissingAnnotation = "rollcall-may-be-missing"
 )
 
 // FileVar adds a flag that takes the path of a file. It is empty by default.
@@ -60,6 +62,16 @@ func DirVar(flags *pflag.FlagSet, v *string, name, def, usage, secret string) {
 	flags.StringVar(v, name, def, usage)
 	markPathFlag(flags, name, secret)
 	_ = flags.SetAnnotation(name, dirAnnotation, []string{secret})
+}
+
+// AllowMissingFiles makes CheckFiles skip the files of a flag that it cannot find. It is for files that serving does not
+// depend on, which the command must report by itself.
+func AllowMissingFiles(flags *pflag.FlagSet, name string) {
+	_ = flags.SetAnnotation(name, mayBeMissingAnnotation, []string{"true"}) // The caller has added the flag.
+}
+
+func (f File) mayBeMissing(flags *pflag.FlagSet) bool {
+	return flags.Lookup(strings.TrimPrefix(f.Flag, "--")).Annotations[mayBeMissingAnnotation] != nil
 }
 
 // Files returns the files that the flags refer to, directly or through another file. It includes each file's directory,
@@ -128,6 +140,9 @@ func CheckFiles(warn func(message string, _ ...any), strict bool, flags *pflag.F
 	var problems []error
 	for _, f := range Files(flags) {
 		info, err := os.Stat(f.Path)
+		if err != nil && f.mayBeMissing(flags) {
+			continue
+		}
 		if err != nil {
 			return Usage(fmt.Errorf("%s: %w", f.Flag, err))
 		}

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,6 +39,7 @@ type file struct {
 	AuthorizationFile string `json:"authorization_file"` // A file that contains the Authorization header's value.
 	CAFile            string `json:"ca_file"`
 	PendingFor        string `json:"for"`
+	HeartbeatFile     string `json:"heartbeat_file"` // A file that contains the URL of a dead man's switch.
 }
 
 // config is a validated file, together with the contents of the files that it refers to.
@@ -60,20 +62,28 @@ func Files(path string) (secrets, others []string, err error) {
 		return nil, nil, err
 	}
 	secrets, others = c.referencedFiles()
+	if c.HeartbeatFile != "" {
+		_, heartbeatErr := c.readHeartbeatURL()
+		if heartbeatErr != nil {
+			err = errors.Join(err, fmt.Errorf("--notify %s: %w", path, c.keyError("heartbeat_file", heartbeatErr)))
+		}
+	}
 	return secrets, others, err
 }
 
 func (f file) referencedFiles() (secrets, others []string) {
 	none := func(path string) bool { return path == "" }
-	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile},
+	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile, f.HeartbeatFile},
 		none), slices.DeleteFunc([]string{f.CAFile}, none)
 }
 
-// watchConfig loads the configuration at path, and reloads it when it or a file that it refers to changes.
+// watchConfig loads the configuration at path, and reloads it when it or a file that it refers to changes. The
+// returned function returns nil until the files are usable.
 func watchConfig(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
 	v, err := reload.Watch(files, reload.Source[*config]{
-		Paths: []string{path},
-		Read:  func() (*config, error) { return readConfig(path) },
+		Feature: "notifications",
+		Paths:   []string{path},
+		Read:    func() (*config, error) { return readConfig(path) },
 		ExtraPaths: func(c *config) []string {
 			secrets, others := c.referencedFiles()
 			return append(secrets, others...)
@@ -83,13 +93,16 @@ func watchConfig(path string, files *reload.Watcher, logger *slog.Logger) (func(
 	if err != nil {
 		return nil, err
 	}
-	v.Get().warnIfSecretsExposed(logger)
+	if c := v.Get(); c != nil {
+		c.warnIfSecretsExposed(logger)
+	}
 	return v.Get, nil
 }
 
 // warnIfSecretsExposed logs the secret files that every user of this machine can access.
 func (c *config) warnIfSecretsExposed(logger *slog.Logger) {
-	for _, path := range []string{c.WebhookFile, c.AuthorizationFile} {
+	secrets, _ := c.referencedFiles()
+	for _, path := range secrets {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o006 != 0 {
 			logger.Warn("every user of this machine has access to a secret: chmod 600", "file", path)
 		}
@@ -145,10 +158,14 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 			if value.Kind != yaml.ScalarNode {
 				return yamlfile.ErrorAt(name, "%s must be a string: put it in quotes if it begins with a bracket", key)
 			}
+			if strings.HasSuffix(key, "_file") && strings.Contains(value.Value, "://") {
+				// The error for a missing file would show the secret URL in the log and the status.
+				return yamlfile.ErrorAt(name, "%s is a URL: store the URL in a file, and give that file's path", key)
+			}
 			*target = value.Value
 		}
 	}
-	for _, file := range []*string{&c.WebhookFile, &c.AuthorizationFile, &c.CAFile} {
+	for _, file := range []*string{&c.WebhookFile, &c.AuthorizationFile, &c.CAFile, &c.HeartbeatFile} {
 		if *file = userinput.ExpandHome(*file); *file != "" && !filepath.IsAbs(*file) {
 			*file = filepath.Join(dir, *file)
 		}
@@ -215,21 +232,26 @@ func (c *config) check() (err error) {
 		c.keyError("webhook_file", urlErr)); err != nil {
 		return err
 	}
-	tls, err := certs.Client(certs.Files{PeerCA: c.CAFile})
+	tlsConfig, err := certs.Client(certs.Files{PeerCA: c.CAFile})
 	if !reload.Usable(err) {
 		return c.keyError("ca_file", err)
 	}
-	c.client = &http.Client{
+	c.client = newClient(tlsConfig)
+	return c.keyError("ca_file", err)
+}
+
+// newClient returns a client that follows no redirects. With a nil tlsConfig, it trusts the system's CAs.
+func newClient(tlsConfig *tls.Config) *http.Client {
+	return &http.Client{
 		Timeout:       sendTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			Proxy:             http.ProxyFromEnvironment,
-			TLSClientConfig:   tls,
+			TLSClientConfig:   tlsConfig,
 			DisableKeepAlives: true,
 			ForceAttemptHTTP2: true,
 		},
 	}
-	return c.keyError("ca_file", err)
 }
 
 // keyError adds a key and its line number to err. It returns nil if err is nil.
@@ -244,10 +266,7 @@ func (c *config) keyError(key string, err error) error {
 func (c *config) receivers() (urls []string, err error) {
 	switch {
 	case c.WebhookFile != "":
-		secret, err := readSecret(c.WebhookFile)
-		if err == nil && checkURL(secret) != nil {
-			err = fmt.Errorf("%s: %s", c.WebhookFile, wantURL) // The error must not include the secret.
-		}
+		secret, err := readSecretURL(c.WebhookFile)
 		return []string{secret}, err
 	case c.Webhook != "":
 		return []string{c.Webhook}, nil
@@ -256,6 +275,22 @@ func (c *config) receivers() (urls []string, err error) {
 		urls = append(urls, strings.TrimSuffix(u, "/")+"/api/v2/alerts")
 	}
 	return urls, nil
+}
+
+// readHeartbeatURL is not part of readConfig, so that a mistake in the heartbeat's file does not turn off the alerts.
+func (c *config) readHeartbeatURL() (string, error) {
+	if reload.IsPipe(c.HeartbeatFile) {
+		return "", fmt.Errorf("%s is a pipe, which can be read only once: want a regular file", c.HeartbeatFile)
+	}
+	return readSecretURL(c.HeartbeatFile)
+}
+
+func readSecretURL(path string) (string, error) {
+	secret, err := readSecret(path)
+	if err == nil && checkURL(secret) != nil {
+		err = fmt.Errorf("%s: %s", path, wantURL) // The error must not include the secret.
+	}
+	return secret, err
 }
 
 func readSecret(path string) (string, error) {

@@ -31,6 +31,10 @@ func TestFilesThatCannotBeUsedAreRefused(t *testing.T) {
 		"webhook: http://localhost.example.org":                                  "want an https URL",
 		"alertmanagers: [alertmanager:9093]":                                     "want an https URL",
 		"webhook_file: plain":                                                    "plain: want an https URL",
+		"webhook_file: https://a.example.org/SECRET":                             "line 1: webhook_file is a URL",
+		"heartbeat_file: https://a.example.org/SECRET":                           "line 1: heartbeat_file is a URL",
+		"webhook: https://a.example.org\nheartbeat_file: plain":                  "plain: want an https URL",
+		"webhook: https://a.example.org\nheartbeat_file: missing":                "line 2: heartbeat_file: read a secret",
 		"webhook_file: missing":                                                  "no such file",
 		"webhook: https://a.example.org\nauthorization_file: two":                "want one line",
 		"webhook: https://a.example.org\nca_file: two":                           "ca_file",
@@ -76,6 +80,11 @@ func TestNotificationsAreTheSameHoweverTheFileIsSaved(t *testing.T) {
 		c, err := readConfig(path)
 		return c.urls, err
 	})
+	textfiletest.Check(t, "https://kuma.example.org/api/push/a?status=up&msg=OK&ping=\n", func(content string) (string, error) {
+		c := config{file: file{HeartbeatFile: filepath.Join(dir, "secret")}}
+		write(t, c.HeartbeatFile, content)
+		return c.readHeartbeatURL()
+	})
 }
 
 func TestFilesOfTheDocumentationCanBeUsed(t *testing.T) {
@@ -85,7 +94,7 @@ func TestFilesOfTheDocumentationCanBeUsed(t *testing.T) {
 	}
 	dir, blocks := t.TempDir(), strings.Split(string(doc), "```yaml\n")[1:]
 	write(t, filepath.Join(dir, "authorization"), "Bearer a")
-	for _, name := range []string{"discord-url", "telegram-url", "teams-url"} {
+	for _, name := range []string{"discord-url", "telegram-url", "teams-url", "slack-url", "heartbeat-url"} {
 		write(t, filepath.Join(dir, name), "https://hooks.example.org/a")
 	}
 	srv := httptest.NewTLSServer(nil)

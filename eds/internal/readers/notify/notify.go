@@ -53,12 +53,14 @@ type Options struct {
 //   - asks the tracker which Notifications are due: one when a Condition has lasted long enough for its alert to fire,
 //     and another when it has resolved
 //   - sends all due Notifications in one message to the receiver, which is a webhook or Alertmanager
+//   - lets the heartbeat go out, unless a due Notification could not be sent
 //
 // A Notifier is safe for concurrent use, except that Run must only be called once.
 type Notifier struct {
 	Options
-	config  func() *config
-	syncNow latest.Signal // Set when there are newly sent notifications to tell the other servers about.
+	config    func() *config // Returns nil until the files are usable, and never after that.
+	heartbeat heartbeat
+	syncNow   latest.Signal // Set when there are newly sent notifications to tell the other servers about.
 
 	mu        sync.Mutex
 	tracker   *tracker
@@ -71,17 +73,19 @@ type Notifier struct {
 	lastResend  time.Time     // When all alerts were last sent to Alertmanager.
 }
 
-// New returns a Notifier. It fails if the configuration or the database cannot be read.
+// New returns a Notifier. It fails if the database cannot be read. A configuration that cannot be used is reported
+// by Options.Files instead, because serving does not depend on it.
 func New(opts Options) (*Notifier, error) {
 	config, err := watchConfig(opts.File, opts.Files, opts.Logger)
 	if err != nil {
 		return nil, err
 	}
 	n := &Notifier{
-		Options: opts,
-		config:  config,
-		syncNow: latest.NewSignal(),
-		limit:   rate.NewLimiter(rate.Every(minSendInterval), sendBurst),
+		Options:   opts,
+		config:    config,
+		heartbeat: heartbeat{logger: opts.Logger, client: newClient(nil)},
+		syncNow:   latest.NewSignal(),
+		limit:     rate.NewLimiter(rate.Every(minSendInterval), sendBurst),
 	}
 	n.tracker = newTracker(opts.Self, func(alert string) time.Duration {
 		return cmp.Or(config().pendingFor, defaultPendingFor(alert))
@@ -95,6 +99,11 @@ func New(opts Options) (*Notifier, error) {
 // A server that is still discovering the fleet (not settled) or that cannot reach any endpoint (isolated) may overlook
 // problems, so it does not resolve alerts.
 func (n *Notifier) Run(ctx context.Context) {
+	for n.config() == nil {
+		if backoff.Sleep(ctx, time.Second) != nil {
+			return
+		}
+	}
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { n.syncLoop(ctx) })
@@ -104,6 +113,15 @@ func (n *Notifier) Run(ctx context.Context) {
 	background.Go(func() {
 		for range saveWanted {
 			n.save()
+		}
+	})
+	// The heartbeat has a goroutine too, so that a slow monitor delays no alert. It has no timer, so it stops if the
+	// checks hang.
+	mayBeat := latest.NewSignal()
+	defer close(mayBeat)
+	background.Go(func() {
+		for range mayBeat {
+			n.heartbeat.beat(ctx, n.config(), time.Now())
 		}
 	})
 	for wait := time.Second; ; {
@@ -123,7 +141,18 @@ func (n *Notifier) Run(ctx context.Context) {
 		wait = min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval))
 		n.deliver(ctx, now)
 		saveWanted.Set()
+		if v.Settled && !n.hasUndeliverable(now) {
+			mayBeat.Set()
+		}
 	}
+}
+
+// hasUndeliverable reports whether a notification is due although no receiver accepted the last message. That failure is
+// not enough by itself, because nothing is retried once its problem has ended.
+func (n *Notifier) hasUndeliverable(now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.backoff > 0 && len(n.tracker.dueNotifications(now)) > 0
 }
 
 // deliver sends the notifications that are due. Alertmanager expires alerts that are not repeated, so it is sent all

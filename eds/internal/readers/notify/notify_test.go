@@ -298,3 +298,16 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 		}
 	}
 }
+
+func TestServerWithAnUnusableFileTakesNoTurnUntilItIsFixed(t *testing.T) {
+	n := newNotifier(t, "webhok: https://hooks.test")
+	question := []byte(`{"peer":"notes"}`)
+	if _, ok := n.Answer(question); ok {
+		t.Error("the server offers to send notifications")
+	}
+	write(t, n.File, "webhook: https://hooks.test")
+	n.Files.Poll()
+	if _, ok := n.Answer(question); !ok {
+		t.Error("the server still takes no turn")
+	}
+}

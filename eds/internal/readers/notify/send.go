@@ -55,7 +55,7 @@ func (c *config) send(
 	return accepted, err
 }
 
-// post sends one message. Its errors omit the URL, which may be secret.
+// post sends one message.
 func post(ctx context.Context, client *http.Client, target, authorization string, message []byte, now time.Time) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(message))
 	if err != nil {
@@ -65,6 +65,11 @@ func post(ctx context.Context, client *http.Client, target, authorization string
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}
+	return doRequest(client, req, now)
+}
+
+// doRequest returns an error unless the response has a 2xx status. Its errors omit the URL, which may be secret.
+func doRequest(client *http.Client, req *http.Request, now time.Time) error {
 	resp, err := client.Do(req)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return failed.Err
@@ -77,7 +82,7 @@ func post(ctx context.Context, client *http.Client, target, authorization string
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
-	text := redactSecrets(strings.TrimSpace(string(body)), req.URL.RequestURI(), authorization)
+	text := redactSecrets(strings.TrimSpace(string(body)), req.URL.RequestURI(), req.Header.Get("Authorization"))
 	r := &statusError{
 		message: fmt.Sprintf("the receiver returned %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(text, 300))),
 	}

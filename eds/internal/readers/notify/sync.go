@@ -74,6 +74,9 @@ func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
 
 // Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
 func (n *Notifier) Answer(b []byte) ([]byte, bool) {
+	if n.config() == nil {
+		return nil, false // The other servers must not wait for this one to take its turn.
+	}
 	var q struct {
 		Peer string `json:"peer"`
 	}
