@@ -89,3 +89,16 @@ func TestCheckRefusesFilesWithoutAnEntryAndAStartDoesNot(t *testing.T) {
 		t.Errorf("a check of two names %v", err)
 	}
 }
+
+func TestServerStartsWithoutTheFilesForTracesAndCheckRefusesThat(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "ca.pem")
+	opts := Options{Traces: "https://127.0.0.1:0"}
+	opts.Collector.TLS.PeerCA = missing
+	if err := opts.CheckFiles(); err == nil || !strings.Contains(err.Error(), missing) {
+		t.Errorf("the check says %v", err)
+	}
+	found := problems(t, begin(t, opts))
+	if len(found) != 1 || found[0].Name != missing || !strings.Contains(found[0].Text, "sends no traces") {
+		t.Errorf("the problems are %v", found)
+	}
+}

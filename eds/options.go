@@ -115,6 +115,7 @@ type Options struct {
 	Version string // The version of the program, as shown to operators.
 
 	// A YAML file that says where to report lasting problems (see docs/guides/send-notifications.md). May be empty.
+	// If the file cannot be used, the server runs without notifications, and reports that, until the file is fixed.
 	Notifications string
 
 	Notify bool // Report readiness and status to the service manager with sd_notify(3).
@@ -275,7 +276,8 @@ func (o Options) Check() error {
 }
 
 // CheckFiles validates the files that o refers to. Its error lists everything that Run would reject, and also expired
-// certificates, about which Run only warns. It starts nothing and does not open the database.
+// certificates and unusable files for notifications or traces, which Run only reports. It starts nothing and does not
+// open the database.
 func (o Options) CheckFiles() error {
 	o = o.withDefaults()
 	access, err := o.Access.load(&reload.Watcher{Strict: true}, nil)
@@ -287,7 +289,7 @@ func (o Options) CheckFiles() error {
 		}
 	}
 	_, rootsErr := o.AutoHTTPS.roots()
-	err = errors.Join(err, rootsErr, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
+	err = errors.Join(err, rootsErr, checkTraceFiles(o), admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
 	if o.Notifications != "" {
 		_, _, checkErr := notify.Files(o.Notifications)
 		err = errors.Join(err, checkErr)

@@ -46,7 +46,7 @@ func openReaders(
 	if err != nil {
 		return nil, err
 	}
-	tracer := openTracer(base.opts, base.self.ID, evidence.clients)
+	tracer := openTracer(base.opts, base.self.ID, evidence.clients, base.reloader)
 	stateHistory, err := history.New(history.Options{
 		DB:           base.db,
 		Unreadable:   base.unreadableRecords.Add,

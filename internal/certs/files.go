@@ -45,9 +45,9 @@ func (f Files) Check(flagPrefix string) error {
 	}
 }
 
-// keyMismatchGrace is how long a certificate and its key may mismatch before that is reported. Renewals often replace
+// KeyMismatchGrace is how long a certificate and its key may mismatch before that is reported. Renewals often replace
 // one file after the other.
-const keyMismatchGrace = 30 * time.Second
+const KeyMismatchGrace = 30 * time.Second
 
 // caBundle is a set of trusted certificate authorities.
 type caBundle struct {
@@ -69,7 +69,7 @@ func (b caBundle) entries() (all []string) {
 // certificate. A certificate that is presented must always be valid. The protos are the ALPN protocols.
 func Server(f Files, clientAuth tls.ClientAuthType, watcher *reload.Watcher, protos ...string) (*tls.Config, error) {
 	pair, err := reload.Watch(watcher,
-		reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
+		reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: KeyMismatchGrace})
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,11 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +35,7 @@ const (
 type Collector struct {
 	URL     string            // The full URL for traces. No path is appended.
 	Headers map[string]string // Added to each request.
-	TLS     certs.Files       // The files are read again for each request.
+	TLS     certs.Files       // The files are reloaded when they change.
 	Timeout time.Duration     // Limits each request, up to 1 minute. Zero means 5 seconds.
 }
 
@@ -47,10 +49,28 @@ func (c Collector) Check() error {
 	return nil
 }
 
-// newClient returns an HTTP client for a single request. There is at most one request per second, and this way replaced
-// TLS files take effect immediately.
+// CheckFiles returns an error if anything is wrong with the collector's TLS files.
+func CheckFiles(c Collector) error {
+	_, err := c.newClient()
+	return err
+}
+
+// watchClient returns the client for the collector, which is nil until the TLS files are usable.
+func (c Collector) watchClient(files *reload.Watcher) *reload.Value[*http.Client] {
+	paths := slices.DeleteFunc([]string{c.TLS.PeerCA, c.TLS.Cert, c.TLS.Key}, func(path string) bool { return path == "" })
+	// Watch never fails for a Feature.
+	client, _ := reload.Watch(files, reload.Source[*http.Client]{
+		Feature: "traces", Paths: paths, Read: c.newClient, GracePeriod: certs.KeyMismatchGrace,
+	})
+	return client
+}
+
+// newClient reads the TLS files. The error may be a reload.Incomplete, in which case the client is still usable.
 func (c Collector) newClient() (*http.Client, error) {
 	tls, err := certs.Client(c.TLS)
+	if err != nil {
+		err = fmt.Errorf("TLS files for the trace collector: %w", err)
+	}
 	if !reload.Usable(err) {
 		return nil, err
 	}
@@ -64,7 +84,7 @@ func (c Collector) newClient() (*http.Client, error) {
 			DisableKeepAlives: true,
 			ForceAttemptHTTP2: true,
 		},
-	}, nil
+	}, err
 }
 
 type span struct {
@@ -143,9 +163,9 @@ func (t *Tracer) send(ctx context.Context, spans []span) error {
 	if err != nil {
 		return err
 	}
-	client, err := t.Collector.newClient()
-	if err != nil {
-		return err
+	client := t.client.Get()
+	if client == nil {
+		return errors.New("the TLS files cannot be used")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.Collector.URL, bytes.NewReader(body))
 	if err != nil {

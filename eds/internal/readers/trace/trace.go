@@ -6,6 +6,7 @@ package trace
 import (
 	"context"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/google/uuid"
@@ -13,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
@@ -28,7 +30,8 @@ const (
 // Options configure a Tracer. All are required.
 type Options struct {
 	Collector Collector
-	Self      uuid.UUID // The ID of this EDS server.
+	Files     *reload.Watcher // Reloads the collector's TLS files.
+	Self      uuid.UUID       // The ID of this EDS server.
 	Version   string
 	// Returns the changes that clients have acknowledged since the last call. Despite the name of its type, a change
 	// may add, modify or remove endpoints. Its At field is when it was pushed to the clients.
@@ -39,6 +42,7 @@ type Options struct {
 // Tracer builds and exports traces. Update and Run must each be called from only one goroutine.
 type Tracer struct {
 	Options
+	client *reload.Value[*http.Client]
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
@@ -51,6 +55,7 @@ type Tracer struct {
 func New(opts Options) *Tracer {
 	return &Tracer{
 		Options:       opts,
+		client:        opts.Collector.watchClient(opts.Files),
 		latest:        latest.New[*registry.Snapshot](),
 		memberUpdates: make(map[uuid.UUID][]time.Time),
 	}

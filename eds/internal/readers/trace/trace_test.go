@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 var epoch = time.Unix(1_700_000_000, 0)
@@ -36,6 +37,7 @@ func change() ledger.Removal {
 
 // tracerWithUpdates returns a Tracer that has seen a member change at the given times after epoch.
 func tracerWithUpdates(opts Options, at ...time.Duration) *Tracer {
+	opts.Files = &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 	t := New(opts)
 	for _, d := range at {
 		t.recordMemberUpdates(&registry.Snapshot{Members: []*fleet.Member{{ID: uuid.UUID{7}, Since: epoch.Add(d)}}})
@@ -104,13 +106,17 @@ func TestTracesAreSentWithHeadersToACollectorWithACAOfItsOwn(t *testing.T) {
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	to := Collector{URL: collector.URL + "/own", Headers: map[string]string{"x-team": "edge"}, TLS: certs.Files{PeerCA: ca}}
 	tracer := tracerWithUpdates(Options{Collector: to})
-	if err := tracer.send(t.Context(), tracer.spans(change())); err == nil || !strings.Contains(err.Error(), ca) {
-		t.Errorf("without the file: %v", err)
+	if err := tracer.send(t.Context(), tracer.spans(change())); err == nil {
+		t.Error("a trace was sent without the file")
+	}
+	if problems := tracer.Files.Problems(); len(problems) != 1 || !strings.Contains(problems[0].Text, ca) {
+		t.Errorf("without the file, the problems are %v", problems)
 	}
 	own := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: collector.Certificate().Raw})
 	if err := os.WriteFile(ca, append(own, own[:100]...), 0o600); err != nil { // and one that is damaged
 		t.Fatal(err)
 	}
+	tracer.Files.Poll()
 	if err := tracer.send(t.Context(), tracer.spans(change())); err != nil || got != "/own edge" {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -136,7 +142,7 @@ func TestEndOfTheServerIsNoFailureOfTheCollector(t *testing.T) {
 	}))
 	defer collector.Close()
 	var log bytes.Buffer
-	tracer := New(Options{
+	tracer := tracerWithUpdates(Options{
 		Collector: Collector{URL: collector.URL}, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		Changes: func(time.Time) []ledger.Removal { return []ledger.Removal{change()} },
 	})
