@@ -57,6 +57,8 @@ type Finding struct {
 	Since   time.Time `json:"since,omitzero"`
 	// Dismiss is what to pass to Client.Dismiss. It is zero unless an operator can dismiss the finding.
 	Dismiss Subject `json:"dismiss,omitzero"`
+	// IfIntended is a command that ends the finding without repairing anything, as for a service that is gone for good.
+	IfIntended string `json:"if_intended,omitempty"`
 }
 
 // Peer is another EDS server.

@@ -106,11 +106,11 @@ func TestEveryConsoleActionTakesEffect(t *testing.T) {
 	c.AwaitConfirmation("No service would handle requests for shop.example.org/api")
 	must.NoError(t, c.Page.Until(harness.Context(t), "!document.querySelector('main').innerText.includes('shop.example.org')"))
 
-	c.Visit("#/")
+	c.Visit("#/services/myservice")
 	for _, u := range []*localfleet.Upstream{a, b} {
 		must.NoError(t, u.Signal(syscall.SIGSTOP))
 	}
-	c.Click("", "Remove the unreachable endpoints")
+	c.Click("", "Release the guard")
 	h.Eventually("envoy lets go of them", func(ctx context.Context) error {
 		healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && len(healthy) != 1 {

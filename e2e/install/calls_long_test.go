@@ -259,7 +259,7 @@ func (f callsFleet) rebootWithoutServer() {
 // reportStoppedEnvoy checks the server's Envoy for calls, which was stopped before the EDS server last started.
 func (f callsFleet) reportStoppedEnvoy() {
 	f.server.awaitSuccess("rollcall clients | grep '^envoy .* web-1 '; rollcall status | grep 'Envoy calls on web-1 .* is down'")
-	f.server.mentions("rollcall status || true", repairCalls, "rollcall init --calls=false")
+	f.server.mentions("rollcall status || true", "docs/alerts.md#rollcallcallsdown", "journalctl -u 'rollcall-calls*'")
 }
 
 func (f callsFleet) turnOffAndRemove() {

@@ -51,5 +51,5 @@ func TestWebhookIsToldOfAServiceWithoutEndpoints(t *testing.T) {
 	u := h.AddUpstream()
 	h.Eventually("it is served", harness.HasServed(h.API, "myservice", true))
 	u.Kill()
-	hook.Await(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service; the last endpoint, 127.0.0.1:%d, has been down for ", h.Service, u.Port))
+	hook.Await(fmt.Sprintf("FIRING RollcallServiceHasNoEndpoint: %s: 0 of 1 endpoint in service; Envoys ask for it; the last endpoint, 127.0.0.1:%d, has been down for ", h.Service, u.Port))
 }

@@ -130,7 +130,7 @@ func TestLongSiteOutagesLastUntilTheirCommandEndsThem(t *testing.T) {
 	f.startServer(checkingServer, flags)
 	endings := []string{
 		"rollcall retire blog",
-		"rollcall route rm wiki.example.test",
+		"rollcall dismiss site_down wiki.example.test",
 		"rollcall dismiss address_down " + f.Addr(leavingEdge),
 	}
 	t.Log(f.RequireResult(checkingServer, "rollcall status",

@@ -25,7 +25,7 @@ func TestStatusAndWhyExplainAServiceThatDies(t *testing.T) {
 	h.AwaitOutput(0, []string{"all is well", "Envoys     1, 0 behind, 0 refusing"}, "status")
 	h.AwaitOutput(0, []string{"is up: it answers", "1 of 1 have acknowledged this", "its last health check passed; last answer "}, "why", h.Service, endpoint)
 	u.Kill()
-	h.AwaitOutput(5, []string{h.Service + ": 0 of 1 endpoint in service; the last endpoint, " + endpoint + ", has been down for ", "Envoys ask for it"}, "status")
+	h.AwaitOutput(5, []string{h.Service + ": 0 of 1 endpoint in service; Envoys ask for it; the last endpoint, " + endpoint + ", has been down for "}, "status")
 	h.AwaitOutput(0, []string{"is down: its ports refuse connections"}, "why", h.Service, endpoint)
 }
 

@@ -15,11 +15,13 @@ import (
 const (
 	maxUnknownListed  = 5 // How many requested but unknown services to list by name.
 	maxAffectedListed = 8 // How many of the things affected by a problem to list by name.
+	maxEndingsListed  = 8 // How many commands to list in the footer.
 )
 
 // Verdict writes the output of `rollcall status`, which fits on one screen. The first line says what is wrong and which
 // command to run. The other findings follow, first the problems and then the less serious notes, and the output ends
-// with counts for the whole fleet. isOneServer says that v is the view of a single EDS server.
+// with counts for the whole fleet and a footer (see listEndings).
+// isOneServer says that v is the view of a single EDS server.
 func Verdict(w io.Writer, v client.Verdict, isOneServer bool) error {
 	var b bytes.Buffer
 	printLine := func(format string, args ...any) { fmt.Fprintln(&b, client.Printable(fmt.Sprintf(format, args...))) }
@@ -76,8 +78,37 @@ func Verdict(w io.Writer, v client.Verdict, isOneServer bool) error {
 	if n := len(v.AskedOnly); n > 0 {
 		printLine("asked for  %s: never had a member, check the name", joinFirst(v.AskedOnly, maxUnknownListed))
 	}
+	if endings := listEndings(slices.Concat(v.Problems, v.Notes)); len(endings) > 0 {
+		printLine("intended?  if something is gone for good or meant to be so, these commands end its finding, but repair nothing:")
+		for _, line := range endings {
+			printLine("           %s", line)
+		}
+	}
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// listEndings returns the lines of the footer, which has each command that merely ends a finding once. Next to its finding,
+// such a command would look like the remedy.
+func listEndings(findings []client.Seen) (lines []string) {
+	seen := make(map[string]bool)
+	for _, f := range findings {
+		if f.IfIntended == "" || seen[f.IfIntended] {
+			continue
+		}
+		seen[f.IfIntended] = true
+		if len(seen) > maxEndingsListed {
+			continue
+		}
+		lines = append(lines, f.IfIntended)
+		if strings.HasPrefix(f.IfIntended, "rollcall dismiss unanswered ") {
+			lines = append(lines, "  (only for idle long polls, because it also hides every later hang)")
+		}
+	}
+	if more := len(seen) - maxEndingsListed; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more: see if_intended in rollcall status -o json", more))
+	}
+	return lines
 }
 
 // summarizeClients counts the Envoys. Each EDS server knows only its own, so the text says if a server's are missing.
@@ -133,12 +164,22 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 		name := cmp.Or(f.Service, f.Name)
 		switch cause := &all[last]; {
 		case name == "", isAboutSite(f), name == cause.Service && isAboutCallers(f):
-			cause.summaries = append(cause.summaries, f.Text)
+			cause.summaries = append(cause.summaries, cause.withoutRepeatedClauses(f))
 		case name != cause.Service && !slices.Contains(cause.affected, name):
 			cause.affected = append(cause.affected, name)
 		}
 	}
 	return all
+}
+
+// withoutRepeatedClauses returns the text of an effect without the explanation that it shares with its cause.
+func (g findingGroup) withoutRepeatedClauses(effect client.Seen) string {
+	if effect.Service != g.Service {
+		return effect.Text
+	}
+	shown := strings.Split(g.Text, "; ")[1:]
+	clauses := slices.DeleteFunc(strings.Split(effect.Text, "; "), func(c string) bool { return slices.Contains(shown, c) })
+	return strings.Join(clauses, "; ")
 }
 
 // findingKey returns the string by which Finding.Because refers to f.
@@ -149,7 +190,7 @@ func findingKey(f client.Finding) string {
 }
 
 // isAboutSite reports whether a finding says that callers cannot reach a site. Its text is shown even under its cause,
-// because only that text names the site and says how to end the problem.
+// because only that text names the site.
 func isAboutSite(s client.Seen) bool { return s.Kind == "site_down" || s.Kind == "address_down" }
 
 // isAboutCallers reports whether a finding counts the requests that failed for callers, which its cause does not.

@@ -1,6 +1,7 @@
 package show
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -84,5 +85,27 @@ func TestVerdictCountsEachSilentServerOnce(t *testing.T) {
 	}
 	if want := "3 others, 2 of which did not answer\n"; !strings.Contains(b.String(), want) {
 		t.Errorf("%s lacks %q", b.String(), want)
+	}
+}
+
+func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
+	const retire = "rollcall retire web"
+	v := client.Verdict{Problems: []client.Seen{
+		{Finding: client.Finding{Kind: "empty", Service: "web", Text: "web is empty; it shut down", IfIntended: retire}},
+		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire}},
+	}}
+	for i := range maxEndingsListed + 1 {
+		v.Notes = append(v.Notes, client.Seen{Finding: client.Finding{IfIntended: "rollcall dismiss envoy " + strconv.Itoa(i)}})
+	}
+	var b strings.Builder
+	if err := Verdict(&b, v, false); err != nil {
+		t.Fatal(err)
+	}
+	body, footer, _ := strings.Cut(b.String(), "\nintended?")
+	if !strings.HasPrefix(body, "problem: web is empty; it shut down\n    and a.test is down\n") || strings.Contains(body, retire) {
+		t.Errorf("the status is:\n%s", body)
+	}
+	if strings.Count(footer, retire+"\n") != 1 || !strings.Contains(footer, "envoy 0\n") || !strings.Contains(footer, "and 2 more") {
+		t.Errorf("the footer is:\n%s", footer)
 	}
 }

@@ -48,7 +48,7 @@ func (n *logRecorder) of(at time.Time, s registry.Service) (log string, due time
 func TestGuardIsLoggedWithItsNumberAtTheEndOfTheRound(t *testing.T) {
 	began := time.Unix(1e9, 0).UTC()
 	for until, want := range map[time.Time]string{
-		{}:                          `level=ERROR msg="guard active: most endpoints of the service stopped answering at once; keeping them in service" service=web kept=3 of=4 release="rollcall guards release web"` + "\n",
+		{}:                          `level=ERROR msg="guard active: most endpoints of the service stopped answering at once; keeping them in service" service=web kept=3 of=4 see="rollcall status"` + "\n",
 		began.Add(10 * time.Minute): "until=2001-09-09T01:56:40.000Z service=web kept=3 of=4",
 	} {
 		n := newLogRecorder()

@@ -7,6 +7,7 @@ package finding
 import (
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -24,6 +25,18 @@ type Row struct {
 	Overflow  Overflow // Zero if every problem of this kind is listed.
 	// Whether a dismissal also covers later occurrences, because the condition can be normal for its subject.
 	DismissedForGood bool
+	// Whether the check states only a symptom of a service, to which the status adds that service's explanation.
+	IsSymptom bool
+	// Whether the finding asks an operator to confirm what rollcall cannot know, so that its dismissal is the next step.
+	EndsByDismissal bool
+}
+
+// MaxNotifiedBytes is how much of a finding's text a notification includes. An Envoy's NACK message can have thousands.
+const MaxNotifiedBytes = 500
+
+// Runbook returns the section of the manual that has the remedies for a kind of problem.
+func Runbook(kind Kind) string {
+	return "docs/alerts.md#" + strings.ToLower(Lookup(string(kind)).Alert.Name)
 }
 
 // Scope says when the findings of different EDS servers are about the same thing.

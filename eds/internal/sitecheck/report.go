@@ -15,7 +15,6 @@ import (
 // Report is the state of a host, with what the status needs in addition to explain it.
 type Report struct {
 	client.Site
-	OperatorRoute  string    // The operator's route to the host, or "" if a service claims the host.
 	HasLoss        bool      // The host has lost its route or its endpoints.
 	IsStopped      bool      // None of the host's services has an endpoint in service.
 	UnwatchedSince time.Time // When the host's trial ended without a pass. Zero if it is watched or new.
@@ -55,9 +54,6 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 		}
 		report.UnwatchedAddresses = r.unwatchedAddresses(now)
 		report.StrayAddresses = r.strayAddresses()
-		if r.Route.IsByOperator {
-			report.OperatorRoute = host + strings.TrimSuffix(r.Route.Prefix, "/")
-		}
 		for i, a := range report.Addresses {
 			report.Addresses[i].Machine, report.MainAddresses[a.Address] = w.opts.MachineAt(a.Address)
 		}

@@ -10,8 +10,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-const maxTextLen = 500 // In bytes. An Envoy's NACK message can have thousands.
-
 // Condition is a problem that needs an operator's attention, such as a service without endpoints. If it lasts long
 // enough, its alert fires. Alert, Service and Subject identify it, while its text may change.
 type Condition struct {
@@ -63,7 +61,7 @@ func conditionsOf(v *client.Verdict) (conditions []Condition) {
 			Severity: row.Alert.Severity,
 			Service:  p.Service,
 			Subject:  finding.AlertSubject(p.Finding),
-			Text:     sanitize.Clip(p.Text, maxTextLen),
+			Text:     sanitize.Clip(p.Text, finding.MaxNotifiedBytes),
 			Command:  p.Command,
 			Cause:    p.Because,
 		})

@@ -12,9 +12,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// failedRequestAdvice ends a text about 5xx responses. Only the logs say which requests failed, and why.
-const failedRequestAdvice = "; look for `request failed` in Envoy's log, and read the application's log"
-
 // checkCallers reports the services that give too many callers errors or no answer, whatever the cause.
 func (s *statusBuilder) checkCallers(in Input) {
 	s.failingCallers = make(map[string]client.Finding)
@@ -24,23 +21,12 @@ func (s *statusBuilder) checkCallers(in Input) {
 			continue
 		}
 		if !o.Failing.Since.IsZero() {
-			f := dismissible(finding.KindFailing, s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response"))
-			if svc.HasShutDown() {
-				f.Then = "" // The text has the remedy, and a dismissal would only hide the outage.
-			} else {
-				f.Text += failedRequestAdvice
-			}
+			f := s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response")
 			s.failingCallers[o.Service] = f
 			s.Problems = append(s.Problems, f)
 		}
 		if !o.Unanswered.Since.IsZero() {
-			f := s.describeSymptom(finding.KindUnanswered, &svc, o.Unanswered, "no answer")
-			f.Dismiss = client.Subject{Kind: f.Kind, Service: f.Service}
-			// The dismissal is not offered as the next step, because it would hide every later hang too.
-			f.Text += "; the application may be hung, so check its log or restart it; " +
-				"if other Envoys get answers, check the network instead; " +
-				"if these are only idle long polls, turn this off for good with `" + finding.DismissCommand(f.Dismiss) + "`"
-			s.Problems = append(s.Problems, f)
+			s.Problems = append(s.Problems, s.describeSymptom(finding.KindUnanswered, &svc, o.Unanswered, "no answer"))
 		}
 	}
 }
@@ -69,11 +55,7 @@ func (s *statusBuilder) describeSymptom(
 		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, which has yet to confirm a recovery",
 			svc.Name, result)
 	}
-	if svc.HasShutDown() {
-		f.Text += "; its last endpoint was stopped" + restartAdvice(svc.Name)
-		f.Command = "rollcall history " + shellQuote(svc.Name)
-	}
-	return f
+	return dismissible(kind, f)
 }
 
 // mayBeOneCrawler reports whether a service has so few requests that one crawler could cause all of its errors. It checks the

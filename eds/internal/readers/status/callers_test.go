@@ -31,7 +31,8 @@ func inputWithFailingCallers(services int) Input {
 }
 
 func TestFailingCallersAreOneProblemWithTheirOwnCount(t *testing.T) {
-	const want = "57 of 60 requests got a 5xx response in the last minute, at Envoys a, b, c and others" + failedRequestAdvice
+	const want = "57 of 60 requests got a 5xx response in the last minute, at Envoys a, b, c and others; " +
+		"look for `request failed` in Envoy's log, and read the application's log"
 	withoutReports := inputWithFailingCallers(1)
 	withoutReports.Outcomes = outcomes.Verdict{}
 	for name, servers := range map[string][2]Input{
@@ -86,8 +87,7 @@ func TestAStoppedServiceWithCallersIsAProblemUntilItIsRetired(t *testing.T) {
 	in := inputWithFailingCallers(1)
 	in.Traffic = nil
 	in.Snapshot = settled(registry.Service{Name: "web0", Last: endpoint("10.0.0.1:80", registry.StateLeft, false), OutSince: now})
-	const advice = "start the service again, or if it is gone for good, run `rollcall retire web0`"
-	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Then != "" || !strings.HasSuffix(problems[0].Text, advice) {
+	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Then != "" || problems[0].IfIntended != "rollcall retire web0" {
 		t.Fatalf("the problems are %+v", problems)
 	}
 	in.Dismissed = dismissal.Set{{Kind: "empty", Service: "web0", Through: now}}

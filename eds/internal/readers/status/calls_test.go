@@ -40,12 +40,12 @@ func TestCallsOutageIsAProblemOnceOverdue(t *testing.T) {
 }
 
 // The status is usually read on another machine, where a pasted command would change the wrong Envoy.
-func TestCallsOutageSuggestsNoCommandToPaste(t *testing.T) {
+func TestCallsOutageSuggestsOnlyReadingTheLog(t *testing.T) {
 	var agent observed.AgentReport
 	agent.CallsOutage = agentproto.CallsOutage{Since: time.Now(), Overdue: true}
 	got := status.Evaluate(status.Input{Now: time.Now(), Snapshot: new(registry.Snapshot), Agents: []observed.AgentReport{agent}})
 	isWanted := func(f client.Finding) bool {
-		return f.Command == "" && f.Then == "" && strings.Contains(f.Text, "systemctl restart rollcall-calls-network")
+		return strings.HasPrefix(f.Command, "journalctl ") && f.Then == "" && strings.Contains(f.Text, "docs/alerts.md#rollcallcallsdown")
 	}
 	if !slices.ContainsFunc(got.Problems, isWanted) {
 		t.Errorf("the problems are %+v", got.Problems)

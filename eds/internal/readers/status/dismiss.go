@@ -9,12 +9,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
-// dismissible marks f as a finding that an operator can dismiss, and suggests the command unless f already has one.
+// dismissible marks f as a finding that an operator can dismiss, and offers the command.
 // f.Since identifies the occurrence, so it must be set, and must not change while the condition lasts.
 func dismissible(kind finding.Kind, f client.Finding) client.Finding {
 	f.Dismiss = client.Subject{Kind: string(kind), Service: f.Service, Name: f.Name}
-	if f.Then == "" {
+	if finding.Lookup(string(kind)).EndsByDismissal {
 		f.Then = finding.DismissCommand(f.Dismiss)
+	} else {
+		f.IfIntended = finding.DismissCommand(f.Dismiss) // In Then, it would look like the remedy for what it hides.
 	}
 	return f
 }

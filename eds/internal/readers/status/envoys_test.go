@@ -32,7 +32,7 @@ func TestAFailingEnvoyComesFirstAndChangesNoOtherFinding(t *testing.T) {
 		t.Fatalf("the problems were %+v, and are now %+v", before, after)
 	}
 	const want = "Envoy edge on web-3 (10.0.0.7, listener 0.0.0.0:443) keeps exiting"
-	if f := after[0]; f.Text != want || f.Then != "rollcall dismiss envoy edge@10.0.0.7:443" {
+	if f := after[0]; f.Text != want || f.Then != "" || f.IfIntended != "rollcall dismiss envoy edge@10.0.0.7:443" {
 		t.Errorf("the finding is %+v", f)
 	}
 }

@@ -84,11 +84,11 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
 		switch clients := subscribers[name].byName; {
 		case clients > 0:
-			text = s.withSubscribers(text, clients, restartAdvice(name))
+			text = s.withSubscribers(text, clients)
 		case len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name):
-			text += "; a route leads to it" + restartAdvice(name)
+			text += "; a route leads to it"
 		case hasCalls && e.HasFailed:
-			text += "; it did not shut down normally, and applications may still call it" + restartAdvice(name)
+			text += "; it did not shut down normally, and applications may still call it"
 		default:
 			continue
 		}

@@ -25,7 +25,7 @@ func TestForgottenServiceIsAProblemWhileItIsAskedForByName(t *testing.T) {
 	p.expectProblem(0, "empty")
 	p.forgetWeb()
 	s := p.expectProblem(0, "empty", "web: no endpoint in service for 1h0m0s; 1 Envoy asks for it",
-		"start the service again, or if it is gone for good, run `rollcall retire web`")
+		"if intended, rollcall retire web")
 	if len(s.AskedOnly) > 0 {
 		t.Errorf("%q is said never to have had a member", s.AskedOnly)
 	}

@@ -1,10 +1,7 @@
 package status
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
@@ -47,28 +44,4 @@ func mergeHoldNotes(notes []client.Seen, reports []Report) []client.Seen {
 		return notes
 	}
 	return slices.DeleteFunc(notes, func(n client.Seen) bool { return n.Kind == string(finding.KindNoHold) && n.Service == "" })
-}
-
-// mentionHolds says in the findings about an outage that its requests wait. It changes only their text, because the
-// service may never come back.
-func (s *statusBuilder) mentionHolds(in Input, subscribers map[string]subscriberCount) {
-	if ledger.NoneCanHold(in.Envoys) {
-		return
-	}
-	outages := []finding.Kind{finding.KindEmpty, finding.KindUnused, finding.KindSiteDown}
-	for _, list := range [][]client.Finding{s.Problems, s.Notes} {
-		for i := range list {
-			f := &list[i]
-			svc, _ := in.Snapshot.Find(f.Service)
-			if !svc.RequestHold.IsActive() || !slices.Contains(outages, finding.Kind(f.Kind)) {
-				continue
-			}
-			if f.Kind == string(finding.KindUnused) && subscribers[svc.Name].total == 0 {
-				continue // The note says that no Envoy asks for the service.
-			}
-			clause := fmt.Sprintf("; requests will wait for up to %s", roundDuration(max(0, svc.RequestHold.Until.Sub(in.Now))))
-			reword := func(text string) string { return strings.TrimSuffix(text, restartAdvice(svc.Name)) + clause }
-			f.Text = s.withClientsClause("", reword(f.Text), reword(cmp.Or(s.fleetTexts[f.Text], f.Text)))
-		}
-	}
 }

@@ -32,7 +32,7 @@ func TestHoldChangesOnlyTheTextOfAnOutage(t *testing.T) {
 		t.Errorf("with an Envoy that cannot hold, the problems are %+v", got)
 	}
 	held := problems(true)
-	if len(held) != 1 || !strings.HasSuffix(held[0].Text, "; Envoys ask for it; requests will wait for up to 25s") {
+	if len(held) != 1 || !strings.HasSuffix(held[0].Text, "shut down 5s ago; requests will wait for up to 25s") {
 		t.Fatalf("the problems are %+v", held)
 	}
 	held[0].Text = usual[0].Text

@@ -96,7 +96,7 @@ func (p *pool) expectProblem(after time.Duration, want string, parts ...string) 
 	if len(s.Problems) > 0 {
 		first = s.Problems[0]
 	}
-	said := first.Text + " → " + first.Command + ", then " + first.Then
+	said := first.Text + " → " + first.Command + ", then " + first.Then + "; if intended, " + first.IfIntended
 	if first.Kind != want || first.Because != "" {
 		p.Errorf("after %s the first problem is %+v, want %s", p.in.Now.Sub(now), s.Problems, want)
 	}

@@ -89,7 +89,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 	}
 	if len(r.Holdups) > 0 && r.Holdups[0].Member != uuid.Nil {
 		f.Text += "; run rollcall join on their machines, or continue without those members"
-		f.Then = "rollcall keys use " + r.Key + " --yes --without " + r.Holdups[0].Member.String()
+		f.Then = "rollcall keys use " + r.Key + " --without " + r.Holdups[0].Member.String()
 		for _, h := range r.Holdups[1:min(len(r.Holdups), maxListedPerCause)] {
 			f.Then += "," + h.Member.String()
 		}

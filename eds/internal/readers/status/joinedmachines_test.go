@@ -22,7 +22,7 @@ func TestKeyRotationIsANoteUntilItIsOverdue(t *testing.T) {
 		t.Errorf("after a minute, the problems are %+v and the notes %+v", early.Problems, early.Notes)
 	}
 	late := Evaluate(Input{Now: began.Add(time.Hour), Snapshot: settled(), JoinedMachines: machines})
-	if len(late.Problems) != 1 || late.Problems[0].Then != "rollcall keys use 3f2a --yes --without "+member.String() {
+	if len(late.Problems) != 1 || late.Problems[0].Then != "rollcall keys use 3f2a --without "+member.String() {
 		t.Errorf("after an hour, the problems are %+v", late.Problems)
 	}
 }

@@ -25,7 +25,7 @@ type lostMachine struct {
 	ip      netip.Addr
 	since   time.Time
 	dismiss client.Subject // The finding of its EDS server. Zero if it ran none.
-	detail  string         // What to add to the text of the machine's finding.
+	revoke  string         // See revokeCommand.
 }
 
 // findLostMachines returns the lost machines, those with an EDS server first. A machine can be listed twice.
@@ -43,7 +43,7 @@ func findLostMachines(in Input) (lost []lostMachine) {
 			ip:      m.Address.Addr(),
 			since:   since,
 			dismiss: client.Subject{Kind: string(kind), Name: m.Address.String()},
-			detail:  fmt.Sprintf("; EDS server %s is missing too%s", m.Address, revokeAdvice(m)),
+			revoke:  revokeCommand(in, m),
 		})
 	}
 	for _, a := range in.LostAgents {
@@ -114,7 +114,8 @@ func (s *statusBuilder) adviseOnLostMachines(lost []lostMachine) {
 		key := s.causes.keyForIP(m.ip)
 		for i := range s.Problems {
 			if f := &s.Problems[i]; keyOf(f) == key && f.Then == "" {
-				f.Text += m.detail
+				f.Text += "; EDS server " + m.dismiss.Name + " is missing too"
+				f.IfIntended = m.revoke
 				f.Then = finding.DismissCommand(m.dismiss)
 			}
 		}

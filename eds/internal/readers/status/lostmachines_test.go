@@ -59,7 +59,10 @@ func TestStoppedServerIsAProblemOnceARebootWouldBeOver(t *testing.T) {
 	p := containerPool(t, "web")
 	p.stopServer()
 	p.expectProblem(119*time.Second, "")
-	p.expectProblem(time.Second, "server_away", "rollcall machines revoke web-2", "rollcall dismiss server_away 10.0.0.2:7946")
+	s := p.expectProblem(time.Second, "server_away", "then rollcall dismiss server_away 10.0.0.2:7946")
+	if command := s.Problems[0].IfIntended; command != "" {
+		t.Errorf("the machine's endpoints still serve, but the status offers %q", command)
+	}
 }
 
 func TestLostMachineWithAServerIsOneProblemThatNeverAges(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -39,9 +40,14 @@ type Report struct {
 	FleetTexts map[string]string `json:"fleet_texts,omitempty"`
 	// The problems that Status.Problems only counts. Releases up to 0.4.0 do not send them.
 	Omitted []client.Finding `json:"omitted,omitempty"`
+	// What explain needs to know about the services without an endpoint in service. Releases up to 0.6.0 send neither,
+	// and have advice in their findings instead.
+	LastEndpoints map[string]LastEndpoint `json:"last_endpoints,omitempty"`
+	Obstacles     map[string]Obstacle     `json:"obstacles,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now              time.Time
+	snapshot         *registry.Snapshot
 	maxFailureRatio  float64  // Copied from Input.MaxFailureRatio.
 	served           []string // Services that have an endpoint in service.
 	causes           causeIndex
@@ -60,15 +66,19 @@ func ReportOf(in Input) Report {
 		GossipAddr:       in.GossipAddr,
 		Traffic:          requestsByService(in),
 		Reach:            found.reachability(in.Snapshot),
+		Obstacles:        findObstacles(in),
 		now:              in.Now,
+		snapshot:         in.Snapshot,
 		maxFailureRatio:  in.MaxFailureRatio,
 		causes:           found.causes,
 		dismissed:        in.Dismissed,
 		dismissedServers: findDismissedServers(in),
 		failingCallers:   found.failingCallers,
 	}
+	findings := slices.Concat(r.Problems, r.Omitted, r.Notes)
+	r.LastEndpoints = findLastEndpoints(in, findings)
 	r.FleetTexts = make(map[string]string)
-	for _, f := range slices.Concat(r.Problems, r.Omitted, r.Notes) {
+	for _, f := range findings {
 		if text, differs := found.fleetTexts[f.Text]; differs {
 			r.FleetTexts[f.Text] = text
 		}
@@ -153,7 +163,6 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	nameBlockedServers(notes.list, reports, local.now, local.Server.ID)
 	notes.list = mergeHoldNotes(notes.list, reports)
 	problems.list = mergeFailing(problems.list, failing, local)
-	blameUnservedContainers(problems.list, notes.list)
 	for _, s := range unreachable {
 		problems.addUnreachable(s, local.Server.ID)
 	}
@@ -184,6 +193,11 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	})
 	for i := range v.Problems {
 		targetCommands(&v.Problems[i], local.Server.ID)
+	}
+	for _, list := range [][]client.Seen{v.Problems, v.Notes} {
+		for i := range list {
+			explain(&list[i].Finding, list[i].SeenBy, local, reports)
+		}
 	}
 	return v
 }
@@ -277,30 +291,17 @@ func (set *findingSet) preferSubscribedWording(r Report) {
 		}
 		for _, at := range set.positions[[2]string{f.Kind, f.Service}] {
 			set.list[at].Text = r.rewordForFleet(f).Text
-			set.list[at].Then = f.Then
 		}
 	}
 }
 
-// targetCommands adds --at to a problem's suggested commands where necessary. Clients and guards are local to each
+// targetCommands adds --at to a problem's suggested commands where necessary. Clients are local to each
 // server, so the commands must go to the servers that see the problem.
 func targetCommands(p *client.Seen, localID string) {
 	switch finding.Kind(p.Kind) {
 	case finding.KindClientNACK, finding.KindClientBehind, finding.KindClientDenied:
 		if !slices.Contains(p.SeenBy, localID) {
 			p.Command += " --at " + p.SeenBy[0]
-		}
-	case finding.KindGuarded:
-		var commands []string
-		for _, server := range p.SeenBy {
-			command := "rollcall guards release "
-			if server != localID {
-				command += "--at " + server + " "
-			}
-			commands = append(commands, command+shellQuote(p.Service))
-		}
-		if p.Service != "" {
-			p.Then = strings.Join(commands, " && ")
 		}
 	}
 }

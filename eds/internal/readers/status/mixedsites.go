@@ -6,9 +6,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/agentproto"
-	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // mixedSitesGracePeriod lets a deploy change a service's host without a problem being reported.
@@ -28,15 +25,8 @@ func (s *statusBuilder) checkMixedSites(in Input) {
 			Since:   mixed.Since,
 			Text: fmt.Sprintf("%s: %s claims %s and %s claims %s, but they answer each other's requests because service "+
 				"names are fleet-wide; if they are different applications, give each its own service name", svc.Name,
-				describeClaimant(mixed.Endpoints[0]), mixed.Hosts[0], describeClaimant(mixed.Endpoints[1]), mixed.Hosts[1]),
+				nameEndpoint(mixed.Endpoints[0]), mixed.Hosts[0], nameEndpoint(mixed.Endpoints[1]), mixed.Hosts[1]),
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 		}))
 	}
-}
-
-func describeClaimant(e *registry.Endpoint) string {
-	if name := e.Tags[agentproto.TagContainer]; name != "" {
-		return fmt.Sprintf("container %s (%s)", sanitize.Clean(name), e.Addr)
-	}
-	return e.Addr.String()
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
@@ -25,8 +27,7 @@ func (s *statusBuilder) checkPins(in Input) {
 		if svc.Mode != override.Pin || svc.List == nil {
 			continue
 		}
-		listText := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"),
-			roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
+		listText := describePin(in.Now, svc.List)
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + shellQuote(svc.Name)}
 		down, up := downEndpoints(svc)
 		downButServed := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool {
@@ -57,6 +58,11 @@ func (s *statusBuilder) checkPins(in Input) {
 		}
 		s.addProblem(finding.KindPinned, f)
 	}
+}
+
+func describePin(now time.Time, list *override.Override) string {
+	return fmt.Sprintf("the list that %s pinned %s ago%s",
+		cmp.Or(sanitize.Clean(list.Actor), "an operator"), roundDuration(now.Sub(list.Since)), reasonSuffix(list))
 }
 
 // unprobedFailureRatio is the share of failed requests at which pinned endpoints without a health check are presumed
@@ -165,7 +171,6 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Text: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s",
 					group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
 				Command: "rollcall clients",
-				Then:    "rollcall ramp go " + shellQuote(r.Service),
 			})
 		}
 	}
@@ -193,9 +198,17 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Because: s.causes.keyForService(svc.Name),
 		}
-		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.LostAddrs),
-			plural.Count(l.PreviousSize, "endpoint"), roundDuration(age),
-			plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
+		size := plural.Count(l.PreviousSize, "endpoint")
+		switch gone := countOutOfService(&svc, l.LostAddrs); {
+		case gone > 0:
+			f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
+				svc.Name, gone, size, roundDuration(age), plural.Phrase(served, "is", "are"))
+		case svc.Guard != nil, svc.Mode == override.Pin: // Their own findings report the endpoints that they keep.
+			continue
+		default:
+			f.Text = fmt.Sprintf("%s: %d of %s began to fail %s ago without being taken out of service",
+				svc.Name, len(l.LostAddrs), size, roundDuration(age))
+		}
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
 			s.addProblem(finding.KindPartialLoss, f)
 		} else {
@@ -203,6 +216,16 @@ func (s *statusBuilder) checkLosses(in Input) {
 			s.addNote(notes, finding.KindPartialLoss, f)
 		}
 	}
+}
+
+// countOutOfService counts the addresses that get none of a service's traffic.
+func countOutOfService(svc *registry.Service, addrs []netip.AddrPort) (n int) {
+	for _, addr := range addrs {
+		if !slices.ContainsFunc(svc.EndpointsAt(addr), func(e *registry.Endpoint) bool { return e.Served }) {
+			n++
+		}
+	}
+	return n
 }
 
 // checkErrorRates reports services with a high error rate, according to the load reports of this server's clients.

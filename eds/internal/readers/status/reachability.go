@@ -108,6 +108,9 @@ func (o Outage) describe(age time.Duration, blocked, reaching []string) string {
 		text += ", but the processes there are alive"
 	}
 	text += ": check the network and the firewalls in between"
+	if len(reaching) == 0 {
+		text += ", and the load there" // An overloaded machine's health checks time out too.
+	}
 	if len(o.Services) > 1 {
 		text += "; affected services: " + strings.Join(o.Services, ", ")
 	}
@@ -138,7 +141,7 @@ func nameBlockedServers(findings []client.Seen, reports []Report, now time.Time,
 		case len(reaching) == 0 && (!outage.Alive || isGuard): // There is nothing to add to the text.
 			continue
 		case isGuard:
-			f.Text += fmt.Sprintf(" to %s, but %s can reach them", serverList(blocked), serverList(reaching))
+			f.Text += fmt.Sprintf("; that is the view of %s, but %s can reach them", serverList(blocked), serverList(reaching))
 		default:
 			f.Text = sanitize.Clean(outage.describe(now.Sub(f.Since), blocked, reaching))
 		}

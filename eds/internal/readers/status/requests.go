@@ -22,13 +22,11 @@ func (s *statusBuilder) checkStalledEndpoints(in Input) {
 			if len(atAddr) == 0 || !atAddr[0].Served || atAddr[0].Held {
 				continue
 			}
-			args := shellQuote(svc.Name) + " " + stalled.Addr.String()
 			s.addProblem(finding.KindStalled, client.Finding{
 				Service: svc.Name,
 				Name:    stalled.Addr.String(),
 				Since:   stalled.Since,
-				Command: "rollcall why " + args,
-				Then:    "rollcall drain " + args,
+				Command: "rollcall why " + shellQuote(svc.Name) + " " + stalled.Addr.String(),
 				Text: fmt.Sprintf("%s: none of the last %d requests to %s has finished, but requests to other "+
 					"endpoints do; its application may be hung even though its health check passes",
 					svc.Name, stalled.Requests, stalled.Addr),

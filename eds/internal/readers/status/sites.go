@@ -35,20 +35,16 @@ func (s *statusBuilder) checkSites(in Input) {
 }
 
 func describeDownSite(in Input, site sitecheck.Report) client.Finding {
-	f := client.Finding{
+	// The dismissal has no service, because the host may lead to another one while it is down.
+	f := dismissible(finding.KindSiteDown, client.Finding{
 		Name:  site.Host,
 		Since: site.Since,
 		Text:  fmt.Sprintf("%s has been down for %s: ", site.Host, roundDuration(in.Now.Sub(site.Since))),
-		// The subject has no service, because the host may lead to another one while it is down.
-		Dismiss: client.Subject{Kind: string(finding.KindSiteDown), Name: site.Host},
-	}
+	})
 	if len(site.Services) == 1 {
 		f.Service = site.Services[0]
 	}
-	isRetirable := site.IsStopped && f.Service != ""
-	if isRetirable {
-		f.Command = "rollcall history " + shellQuote(f.Service)
-	} else if site.HasLoss {
+	if site.HasLoss {
 		f.Command = "rollcall routes"
 	}
 	culprits := addressesToBlame(site)
@@ -57,23 +53,10 @@ func describeDownSite(in Input, site sitecheck.Report) client.Finding {
 	}
 	hasExpired := slices.ContainsFunc(culprits, func(a client.SiteAddress) bool { return needsRenewal(site, a) })
 	if hasExpired && !site.HasLoss {
-		// The text does not offer to remove the route, because a host without one gets no new certificate.
 		f.Text += sitecheck.ReasonExpired
 		return withRenewalAdvice(f, in.SiteCerts, site.Host)
 	}
-	ending := finding.DismissCommand(f.Dismiss)
-	switch {
-	case site.OperatorRoute != "":
-		ending = "rollcall route rm " + shellQuote(site.OperatorRoute)
-	case isRetirable:
-		ending = "rollcall retire " + shellQuote(f.Service)
-	}
-	remedy := ""
-	if site.IsStopped {
-		remedy = "start its service again, or "
-	}
-	// The command is not in Then, where it would look like the remedy for an outage.
-	f.Text += fmt.Sprintf("%s; %sif the site is gone for good, run `%s`", site.Reason, remedy, ending)
+	f.Text += site.Reason
 	return f
 }
 
@@ -140,24 +123,37 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 
 func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, hosts []string) client.Finding {
 	ip := outage.Address
-	f := client.Finding{
+	f := dismissible(finding.KindAddressDown, client.Finding{
 		Name:    ip.String(),
 		Since:   outage.Since,
 		Because: s.causes.keyForIP(cmp.Or(outage.site.MainAddresses[ip], ip)),
-		Dismiss: client.Subject{Kind: string(finding.KindAddressDown), Name: ip.String()},
-	}
+	})
 	place := ip.String()
 	if outage.Machine != "" {
 		place += " (" + outage.Machine + ")"
 	}
 	f.Text = fmt.Sprintf("DNS sends callers of %s to %s, but %s", joinFirst(maxListedPerKind, hosts), place, outage.Reason)
-	if needsRenewal(outage.site, outage.SiteAddress) {
+	switch {
+	case needsRenewal(outage.site, outage.SiteAddress):
 		f = withRenewalAdvice(f, in.SiteCerts, outage.site.Host)
-	} else {
-		f.Text += "; check its Envoy and firewall, or take it out of DNS"
+	case isDispensable(ip, hosts, in.Sites):
+		f.Text += "; no check there has ever passed, so repair it or take it out of DNS"
+	default:
+		f.Text += "; check its Envoy, its firewall and the DNS record"
 	}
-	f.Text += fmt.Sprintf("; if this is intended, run `%s`", finding.DismissCommand(f.Dismiss))
 	return f
+}
+
+// isDispensable reports whether an address has never served any of the hosts, and each of them works at another address.
+func isDispensable(ip netip.Addr, hosts []string, sites []sitecheck.Report) bool {
+	for _, site := range sites {
+		worksElsewhere := slices.ContainsFunc(site.Addresses, func(a client.SiteAddress) bool { return a.State == client.SiteUp })
+		mayNeedIt := !worksElsewhere || !slices.Contains(site.StrayAddresses, ip)
+		if mayNeedIt && slices.Contains(hosts, site.Host) {
+			return false
+		}
+	}
+	return true
 }
 
 // checkLastHTTPSEnvoy reports that no Envoy serves the sites any more. It is for servers that can check none of them.

@@ -25,8 +25,8 @@ func siteSince(host, state string, since time.Time) sitecheck.Report {
 }
 
 func inputWithSites(sites ...sitecheck.Report) Input {
-	settled := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
-	return Input{Now: time.Now(), Snapshot: settled, Sites: sites}
+	shop := service("shop", endpoint("10.0.0.1:80", registry.StateHealthy, true))
+	return Input{Now: time.Now(), Snapshot: settled(shop), Sites: sites}
 }
 
 func requireOnlySiteFinding(t *testing.T, found []client.Finding, want string) {
@@ -38,14 +38,25 @@ func requireOnlySiteFinding(t *testing.T, found []client.Finding, want string) {
 
 func TestDownSiteNamesTheCommandThatEndsIt(t *testing.T) {
 	site := siteSince("a.test", client.SiteDown, time.Now().Add(-1000*time.Hour))
-	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall dismiss site_down a.test")
-	site.IsStopped = true
-	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems,
-		"start its service again, or if the site is gone for good, run `rollcall retire shop`")
-	_, retired := Dismiss([]Report{ReportOf(inputWithSites(site))}, dismissal.Dismissal{Kind: "empty", Service: "shop"})
+	site.Reason = "the name is not in DNS"
+	in := inputWithSites(site)
+	// A service that serves does not explain the outage.
+	if f := Evaluate(in).Problems[0]; f.IfIntended != "rollcall dismiss site_down a.test" || !strings.HasSuffix(f.Text, site.Reason) {
+		t.Errorf("the problem is %+v", f)
+	}
+	in.Sites[0].IsStopped = true
+	in.Snapshot = settled()
+	if f := Evaluate(in).Problems[0]; f.IfIntended != "rollcall retire shop" {
+		t.Errorf("with a stopped service, the problem is %+v", f)
+	}
+	_, retired := Dismiss([]Report{ReportOf(in)}, dismissal.Dismissal{Kind: "empty", Service: "shop"})
 	requireOnlySiteFinding(t, retired, "a.test")
-	site.OperatorRoute = "a.test"
-	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "rollcall route rm a.test")
+}
+
+func TestSitesLastAddressIsNeverToLeaveDNS(t *testing.T) {
+	site := siteSince("a.test", client.SiteDegraded, time.Now())
+	site.StrayAddresses = []netip.Addr{site.Addresses[0].Address}
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "check its Envoy, its firewall and the DNS record")
 }
 
 func TestDismissedAddressIsReportedForAHostThatFailsLater(t *testing.T) {
@@ -90,10 +101,9 @@ func TestAddressThatNeverPassedIsNamedOnceInTheNote(t *testing.T) {
 	requireOnlySiteFinding(t, Evaluate(in).Notes, "(a.test: not in DNS; b.test at 192.0.2.2: refused)")
 }
 
-// siteWithExpiredCertificate returns an operator's site that is down at both of its addresses.
+// siteWithExpiredCertificate returns a site that is down at both of its addresses.
 func siteWithExpiredCertificate() sitecheck.Report {
 	site := siteSince("a.test", client.SiteDown, time.Now())
-	site.OperatorRoute = site.Host
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2"} {
 		site.Addresses = append(site.Addresses, client.SiteAddress{
 			Address: netip.MustParseAddr(ip), State: client.SiteDown, Reason: sitecheck.ReasonExpired, Since: site.Since,

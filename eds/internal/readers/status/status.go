@@ -2,6 +2,9 @@
 // and the state of the other EDS servers into problems, notes and counts, and groups the problems by root cause. A
 // problem needs attention now, while a note is only informational.
 //
+// Advice must do no harm. A finding's Command only looks, and its Then only reverses an operator's change or confirms what
+// rollcall cannot know. The checks for a service's outage state only the symptom, and leave the rest to explain.
+//
 // The HTTP API calls this package for `rollcall status` and the console, and the notifier calls it for alerts. It has
 // no clock and does no I/O.
 package status
@@ -124,9 +127,8 @@ func (s *statusBuilder) withClientsClause(text, own, fleetWide string) string {
 	return text + own
 }
 
-// withSubscribers ends a text with the number of clients that ask for a service, and then any advice. Each server
-// counts only its own clients, so the text for the whole fleet has no number.
-func (s *statusBuilder) withSubscribers(text string, clients int, advice string) string {
-	return s.withClientsClause(text,
-		"; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it"+advice, "; Envoys ask for it"+advice)
+// withSubscribers ends a text with the number of clients that ask for a service. Each server counts only its own
+// clients, so the text for the whole fleet has no number.
+func (s *statusBuilder) withSubscribers(text string, clients int) string {
+	return s.withClientsClause(text, "; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it", "; Envoys ask for it")
 }

@@ -5,11 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 func inputWithStoppedService(hold time.Duration) Input {
@@ -22,7 +19,7 @@ func inputWithStoppedService(hold time.Duration) Input {
 }
 
 func TestAStoppedServiceIsDescribedByTheServerThatHasItsEnvoy(t *testing.T) {
-	for hold, ending := range map[time.Duration]string{0: restartAdvice("web"), 30 * time.Second: "; requests will wait for up to 30s"} {
+	for hold, ending := range map[time.Duration]string{0: "", 30 * time.Second: "; requests will wait for up to 30s"} {
 		in := inputWithStoppedService(hold)
 		idle := ReportOf(in)
 		in.Envoys = []ledger.Envoy{{Client: ledger.Client{All: true, CanHold: true, Services: []ledger.Progress{{Name: "web"}}}}}
@@ -31,24 +28,6 @@ func TestAStoppedServiceIsDescribedByTheServerThatHasItsEnvoy(t *testing.T) {
 			if len(notes) != 1 || notes[0].Then != "" || !strings.HasSuffix(notes[0].Text, " ago"+ending) {
 				t.Errorf("with a hold of %v, the notes are %+v", hold, notes)
 			}
-		}
-	}
-}
-
-func TestARefusedContainerExplainsTheOutageOfItsService(t *testing.T) {
-	for service, ending := range map[string]string{
-		"web":  "was stopped; container new on machine m1 is not served: invalid label",
-		"cart": restartAdvice("web"),
-	} {
-		in := inputWithStoppedService(0)
-		in.Outcomes.Outages = []outcomes.Outage{{Service: "web", Failing: symptomSince(now)}}
-		withoutAgent := ReportOf(in)
-		in.Agents = make([]observed.AgentReport, 1)
-		in.Agents[0].Name = "m1"
-		in.Agents[0].Unserved = []agentproto.UnservedContainer{{Container: "new", Service: service, Reason: "invalid label", Refused: true}}
-		problems := MergeReports([]Report{withoutAgent, ReportOf(in)}, nil).Problems
-		if len(problems) != 1 || !strings.HasSuffix(problems[0].Text, ending) {
-			t.Errorf("with a container of %s, the problems are %+v", service, problems)
 		}
 	}
 }

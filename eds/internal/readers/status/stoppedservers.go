@@ -35,17 +35,19 @@ func (s *statusBuilder) checkStoppedServers(in Input) {
 			Name:    m.Address.String(),
 			Since:   m.StoppedAt,
 			Because: s.causes.keyForMachineAt(m.Address.String()),
-			Text: fmt.Sprintf("EDS server %s shut down %s ago and has not returned; start rollcall-eds there%s",
-				m.Address, roundDuration(in.Now.Sub(m.StoppedAt)), revokeAdvice(m)),
-			Command: "rollcall machines",
+			Text: fmt.Sprintf("EDS server %s shut down %s ago and has not returned; start rollcall-eds there",
+				m.Address, roundDuration(in.Now.Sub(m.StoppedAt))),
+			Command:    "rollcall machines",
+			IfIntended: revokeCommand(in, m),
 		}))
 	}
 }
 
-// revokeAdvice returns a clause that says how to remove the machine of a missing server, if it has joined.
-func revokeAdvice(m roster.Missing) string {
-	if m.JoinedAs == "" {
+// revokeCommand returns the command that removes the machine of a missing server. It returns "" if the machine has not
+// joined, or if anything still runs there, because a revocation also removes the machine's endpoints.
+func revokeCommand(in Input, m roster.Missing) string {
+	if m.JoinedAs == "" || showsSignsOfLife(in, m.Address.Addr()) {
 		return ""
 	}
-	return "; if the machine is gone for good, run `rollcall machines revoke " + shellQuote(sanitize.Clean(m.JoinedAs)) + "`"
+	return "rollcall machines revoke " + shellQuote(sanitize.Clean(m.JoinedAs))
 }

@@ -66,7 +66,7 @@ func TestDeadAgentIsTheCauseOfWhatFollows(t *testing.T) {
 	p.loseAgent(nil)
 	p.updateMember(0, func(m *fleet.Member) { m.Liveness = fleet.Dead })
 	s := p.expectProblem(time.Minute, "no_agent", "the agent on machine web-1 (10.0.0.1) has not responded for 1m0s",
-		"then rollcall dismiss no_agent web-1")
+		"if intended, rollcall dismiss no_agent web-1")
 	if len(s.Notes) != 1 || s.Notes[0].Kind != "late" || s.Notes[0].Because != "no_agent web-1" {
 		t.Errorf("the missing renewal is not attributed to the agent: %+v", s.Notes)
 	}
@@ -171,7 +171,7 @@ func TestServiceThatShutsDownIsANoteUnlessItIsAskedForByName(t *testing.T) {
 			p := newPool(t)
 			p.shutDown(liveness, webMembers...)
 			p.expectProblem(time.Second, "empty", "shut down 1s ago",
-				"start the service again, or if it is gone for good, run `rollcall retire web`")
+				"if intended, rollcall retire web")
 			p.in.Envoys[0].All = true
 			if s := p.expectProblem(time.Second, ""); len(s.Notes) != 1 || s.Notes[0].Kind != "unused" {
 				t.Errorf("the notes are %+v", s.Notes)
@@ -228,7 +228,7 @@ func TestVerdictNamesTheServerThatCannotReachAMachine(t *testing.T) {
 		"nothing answers": {probe.Silent, []string{"cart", "web"}, "machine", time.Minute, "reaches",
 			"EDS server " + b + " cannot reach machine 10.0.0.1 (2 endpoints, for 1m0s), but EDS server " + a + " can"},
 		"it has one endpoint": {probe.Contradicted, []string{"web"}, "guard", time.Second, "reaches",
-			"do not respond to EDS server " + b + ", but EDS server " + a + " can reach them"},
+			"that is the view of EDS server " + b + ", but EDS server " + a + " can reach them"},
 		"the other server may be about to notice": {probe.Silent, []string{"cart", "web"}, "machine", time.Second, "reaches",
 			"machine 10.0.0.1: all 2 endpoints have been down"},
 		"no server reaches it": {probe.Silent, []string{"cart", "web"}, "machine", time.Minute, "fails",

@@ -14,7 +14,7 @@ import { servicePage } from './service.js'
 import { services } from './services.js'
 import { sites } from './sites.js'
 
-export { release, unpin } from './actions.js'
+export { unpin } from './actions.js'
 export { dismiss } from './dismiss.js'
 export { revoke } from './overrides.js'
 export { keys } from './keys.js'

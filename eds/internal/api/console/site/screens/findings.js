@@ -98,10 +98,8 @@ const operatorScreens = (app) => app.state.status?.you.role === 'operator' && ap
 function remedyButton(app, { then = '', service }) {
   const screens = operatorScreens(app)
   if (!screens) return null
-  const [, command, argument] = /^rollcall (guards release|unpin|undo) (.*)/.exec(then) ?? []
+  const [, command, argument] = /^rollcall (unpin|undo) (.*)/.exec(then) ?? []
   switch (command) {
-    case 'guards release':
-      return h('button', { onclick: () => screens.release(app, service) }, 'Remove the unreachable endpoints')
     case 'unpin':
       return h('button', { onclick: () => screens.unpin(app, service) }, 'Unpin')
     case 'undo':

@@ -7,7 +7,7 @@ import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
 import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/words.js'
-import { listActions, may } from './actions.js'
+import { listActions, may, release } from './actions.js'
 import { assignment } from './assignment.js'
 import { badge, card, pageHeading, withCommas } from './blocks.js'
 import { commandOf } from './commands.js'
@@ -80,10 +80,13 @@ function heading(app, service) {
   const { name } = service
   const counts = tally(service)
   const health = healthOfService(app.state.status, name, counts, service.callers)
+  // Another EDS server may have a guard that this one lacks.
+  const isGuarded = service.guard || app.state.status?.problems.some((p) => p.kind === 'guard' && p.service === name)
   return pageHeading(name, [badge(health.kind, health.word), ` ${counts.served} of ${counts.of} in service`], may(app) && [
     listActions(app, service),
     h('button', { onclick: () => editSplit(app, name) }, 'Split traffic'),
     h('button', { onclick: () => editSettings(app, name) }, 'Settings'),
+    isGuarded && h('button', { onclick: () => release(app, name) }, 'Release the guard'),
   ])
 }
 

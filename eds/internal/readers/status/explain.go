@@ -1,0 +1,201 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// Clause is one part of an explanation. Neither its hint nor its command may change anything.
+type Clause struct {
+	Text    string `json:"text,omitempty"`
+	Hint    string `json:"hint,omitempty"` // Where else to look, such as a log on another machine.
+	Command string `json:"command,omitempty"`
+}
+
+// LastEndpoint says how a service lost its last endpoint. Its text is empty if the server does not know.
+type LastEndpoint struct {
+	Clause
+	Since time.Time `json:"since,omitzero"`
+}
+
+// explain completes a finding that states only a symptom, from the reports of all servers. seenBy has the IDs of those
+// that report the finding. It runs after the merge, and nothing may edit the finding's text or command afterwards.
+//
+//	The service has           The explanation
+//	no endpoint in service    What happened to the last one, what keeps a new one out, and whether requests wait. Either of
+//	                          the first two may be stale, so it gives both.
+//	endpoints in service      See explainFailedRequests. A site that is down gets none, because the fault is then in front
+//	                          of the service: in DNS, an Envoy, a certificate or a route.
+func explain(f *client.Finding, seenBy []string, local Report, reports []Report) {
+	if f.Service == "" || !finding.Lookup(f.Kind).IsSymptom {
+		return
+	}
+	svc, _ := cmp.Or(local.snapshot, new(registry.Snapshot)).Find(f.Service)
+	last, isEmpty := mergeLastEndpoints(f.Service, seenBy, reports)
+	switch kind := finding.Kind(f.Kind); {
+	case isEmpty:
+		obstacle := mergeObstacles(f.Service, reports)
+		hold := describeHold(local.now, &svc, reports)
+		hint := last.Hint
+		if obstacle.Text != "" {
+			hint = obstacle.Hint
+			last.Text = shortenToFit(last.Text, joinClauses(f.Text, obstacle.Text, hold))
+		}
+		f.Text = joinClauses(f.Text, last.Text, obstacle.Text, hold, hint)
+		f.Command = cmp.Or(obstacle.Command, last.Command)
+		f.IfIntended = "rollcall retire " + shellQuote(f.Service) // This ends all of the service's symptoms.
+	case isServing(&svc) && (kind == finding.KindFailing || kind == finding.KindUnanswered):
+		cause := explainFailedRequests(local.now, &svc, kind)
+		f.Text = joinClauses(f.Text, cause.Text, cause.Hint)
+		f.Command = cause.Command
+	}
+}
+
+// explainFailedRequests explains the errors or missing answers of a service that has endpoints in service. It blames an
+// endpoint that is kept although it fails, or else a pin. Otherwise only the logs can tell.
+func explainFailedRequests(now time.Time, svc *registry.Service, kind finding.Kind) Clause {
+	served := svc.Served()
+	var addrs []string
+	for _, e := range served {
+		if e.IsDown() || e.State == registry.StateLying {
+			return Clause{
+				Text:    fmt.Sprintf("%s still gets traffic: %s", nameEndpoint(e), svc.Cause(e)),
+				Hint:    endpointLogHint(e),
+				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
+			}
+		}
+		addrs = append(addrs, e.Addr.String())
+	}
+	c := Clause{Command: "rollcall hosts " + shellQuote(svc.Name)}
+	switch {
+	case svc.Mode == override.Pin && svc.List != nil:
+		c.Text = fmt.Sprintf("all requests go to %s, because of %s", joinFirst(maxListedPerKind, addrs), describePin(now, svc.List))
+	case kind == finding.KindUnanswered:
+		c.Text = "the application may be hung, so read its log; if other Envoys get answers, check the network instead"
+	default:
+		c.Text = "look for `request failed` in Envoy's log, and read the application's log"
+	}
+	if len(served) == 1 {
+		c.Hint = endpointLogHint(served[0])
+	}
+	return c
+}
+
+// findLastEndpoints returns an entry for each service that has a symptom among the findings, and no endpoint in service.
+// It is part of the Report, because the server that merges may have started later, or may still reach the endpoint.
+func findLastEndpoints(in Input, findings []client.Finding) map[string]LastEndpoint {
+	found := make(map[string]LastEndpoint)
+	for _, f := range findings {
+		if f.Service == "" || !finding.Lookup(f.Kind).IsSymptom {
+			continue
+		}
+		svc, known := in.Snapshot.Find(f.Service)
+		if isServing(&svc) {
+			continue
+		}
+		var last LastEndpoint
+		last.Command = "rollcall hosts " + shellQuote(f.Service)
+		if !known || svc.HasShutDown() {
+			last.Command = "rollcall history " + shellQuote(f.Service)
+		}
+		if svc.Last != nil {
+			last.Text = describeLastEndpoint(in.Now, &svc)
+			last.Since = svc.OutSince
+			if !svc.IsOutOnPurpose(svc.Last) {
+				last.Hint = endpointLogHint(svc.Last)
+			}
+		}
+		found[f.Service] = last
+	}
+	return found
+}
+
+// mergeLastEndpoints returns the earliest account among the given servers, or false if none finds the service empty.
+func mergeLastEndpoints(service string, serverIDs []string, reports []Report) (earliest LastEndpoint, isEmpty bool) {
+	for _, r := range reports {
+		last, exists := r.LastEndpoints[service]
+		if !exists || !slices.Contains(serverIDs, r.Server.ID) {
+			continue
+		}
+		isEmpty = true
+		if earliest.Text == "" || (last.Text != "" && last.Since.Before(earliest.Since)) {
+			earliest = last
+		}
+	}
+	return earliest, isEmpty
+}
+
+func describeLastEndpoint(now time.Time, svc *registry.Service) string {
+	subject := "the last endpoint, " + nameEndpoint(svc.Last)
+	age := roundDuration(now.Sub(svc.OutSince))
+	switch state := svc.Last.State; {
+	case state == registry.StateLeft:
+		return fmt.Sprintf("%s, shut down %s ago", subject, age)
+	case state == registry.StateDraining:
+		return fmt.Sprintf("%s, began to shut down %s ago", subject, age)
+	case state == registry.StateHealthy, state == registry.StateUnprobed, svc.Last.IsInMaintenance():
+		// If the endpoint works, an operator must have taken it out.
+		return fmt.Sprintf("%s, has been out of service for %s: %s", subject, age, svc.Cause(svc.Last))
+	}
+	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, svc.Cause(svc.Last))
+}
+
+// describeHold returns "" unless the requests for a service are waiting for an endpoint.
+func describeHold(now time.Time, svc *registry.Service, reports []Report) string {
+	canHold := func(r Report) bool { return r.CanHold && slices.Contains(r.SubscribedServices, svc.Name) }
+	if !svc.RequestHold.IsActive() || !slices.ContainsFunc(reports, canHold) {
+		return ""
+	}
+	return fmt.Sprintf("requests will wait for up to %s", roundDuration(max(0, svc.RequestHold.Until.Sub(now))))
+}
+
+func nameEndpoint(e *registry.Endpoint) string {
+	if name := e.Tags[agentproto.TagContainer]; name != "" {
+		return fmt.Sprintf("container %s (%s)", sanitize.Clean(name), e.Addr)
+	}
+	return e.Addr.String()
+}
+
+// endpointLogHint returns "" unless e is a container on a machine that responds.
+func endpointLogHint(e *registry.Endpoint) string {
+	container := e.Tags[agentproto.TagContainer]
+	if container == "" || e.State == registry.StateSilent {
+		return ""
+	}
+	return sanitize.Clean(containerLogHint(machineOf("", e).String(), container))
+}
+
+// containerLogHint is not a finding's command, because the EDS servers do not know which engine a machine has.
+func containerLogHint(machine, container string) string {
+	return fmt.Sprintf("run `docker logs %s` on %s, or the same with podman", shellQuote(container), machine)
+}
+
+const clauseSeparator = "; "
+
+func joinClauses(clauses ...string) string {
+	return strings.Join(slices.DeleteFunc(clauses, func(c string) bool { return c == "" }), clauseSeparator)
+}
+
+// shortenToFit shortens or drops a clause, so that a notification has room for the rest of the text.
+func shortenToFit(clause, rest string) string {
+	const mark = "…"
+	const minUsefulBytes = 40
+	switch room := finding.MaxNotifiedBytes - len(rest) - len(clauseSeparator); {
+	case len(clause) <= room:
+		return clause
+	case room < minUsefulBytes:
+		return ""
+	default:
+		return sanitize.Shorten(clause, room-len(mark)) + mark
+	}
+}
