@@ -41,6 +41,7 @@ type machine struct {
 	hasEnvoy    bool
 	hasDatabase bool
 	engine      string // The container engine's socket, or "" if there is none.
+	podman      podmanFacts
 
 	// The packaged state directories that were there before this run.
 	existingDirs []string
@@ -111,6 +112,7 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	if m.engine = cmp.Or(m.agent.settings.get("containers"), containers.FindSocket()); m.engine == "none" {
 		m.engine = ""
 	}
+	m.podman = readPodman(ctx, m.engine)
 	api, err := newClient(dir)
 	if err != nil {
 		return m, err

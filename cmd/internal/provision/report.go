@@ -175,18 +175,19 @@ func printNextCommand(out io.Writer, p plan, m machine) {
 	}
 	switch {
 	case hasAgent && m.engine != "":
-		program := "docker"
-		if strings.Contains(m.engine, "podman") {
-			program = "podman"
+		run := "docker run -d --restart unless-stopped"
+		if m.podman.isEngine {
+			run = "podman run -d --restart always"
 		}
 		if route != "" {
 			route = " -l rollcall.route=" + route
 		}
 		fmt.Fprintf(out, "Next, run a container. Replace 8080 with its port, and /healthz with its health check:%s\n",
 			indent([]string{
-				fmt.Sprintf(`%s run -d --restart unless-stopped -p %s -l rollcall.service=shop \`, program, publishFlag(p.address)),
+				fmt.Sprintf(`%s -p %s -l rollcall.service=shop \`, run, publishFlag(p.address)),
 				fmt.Sprintf(" %s -l rollcall.health=/healthz my/shop", route),
 			}))
+		printPodmanAdvice(out, m.podman)
 	case m.isServer() || m.role == joinclient.Upstream:
 		if route != "" {
 			route = " --route " + route
