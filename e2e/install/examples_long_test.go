@@ -12,14 +12,38 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 )
 
-func TestLongExampleForNomadWorks(t *testing.T) {
-	harness.Parallel(t)
+// nomadConfig keeps Nomad from looking for updates and for a cloud's metadata service, and from registering itself.
+const nomadConfig = `disable_update_check = true
+client {
+  options = {
+    "fingerprint.denylist" = "env_aws,env_azure,env_digitalocean,env_gce"
+  }
+}
+consul {
+  auto_advertise = false
+}
+`
+
+func newNomadHost(t *testing.T) *systemd.Host {
 	nomad := harness.ReadFile(t, harness.FetchCondaBinary(t, "nomad"))
 	h := systemd.NewHost(t, true)
 	h.WriteFile("/usr/bin/nomad", 0o755, nomad)
 	h.Sh("ip link add own type veth peer name other; ip address add 10.0.0.5/24 dev own; for link in lo own other; do ip link set $link up; done")
-	h.Sh("systemd-run --quiet --uid rollcall -p StateDirectory=nomad nomad agent -dev -bind 127.0.0.1 -network-interface own -data-dir /var/lib/nomad/data") // as root it would make cgroups
+	return h
+}
+
+// startNomad does not run Nomad as root, because it would then create cgroups.
+func startNomad(h *systemd.Host) {
+	h.WriteFile("/etc/nomad.hcl", 0o644, []byte(nomadConfig))
+	h.Sh("systemd-run --quiet --uid rollcall -p StateDirectory=nomad nomad agent -dev -config /etc/nomad.hcl " +
+		"-bind 127.0.0.1 -network-interface own -data-dir /var/lib/nomad/data")
 	h.Sh("until nomad node status | grep ready; do sleep 0.2; done")
+}
+
+func TestLongExampleForNomadWorks(t *testing.T) {
+	harness.Parallel(t)
+	h := newNomadHost(t)
+	startNomad(h)
 	for _, name := range []string{"eds", "web"} {
 		job := string(harness.ReadFile(t, "examples/nomad/"+name+".nomad.hcl"))
 		job = strings.Replace(job, `"exec"`, `"raw_exec"`, 1) // exec copies the whole system, for each task

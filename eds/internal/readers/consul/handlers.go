@@ -214,6 +214,10 @@ func (s *Server) awaitVersion(
 	return version, nil
 }
 
+// consulVersion is the oldest version with which Nomad places a job that has a Consul service. A later version would
+// invite clients to use more of Consul's API.
+const consulVersion = "1.8.0"
+
 // handleSelf tells clients the datacenter and address of what they take for their Consul agent.
 func (s *Server) handleSelf(w http.ResponseWriter, _ *http.Request) {
 	host, _, _ := net.SplitHostPort(s.opts.Address) // This is a listener's address, so it is valid.
@@ -223,7 +227,8 @@ func (s *Server) handleSelf(w http.ResponseWriter, _ *http.Request) {
 			"NodeName":   s.opts.Name,
 			"NodeID":     s.opts.Name,
 			"Server":     true,
-			"Version":    s.opts.Version,
+			"Version":    consulVersion,
+			"Revision":   "rollcall " + s.opts.Version,
 		},
 		"Member": map[string]any{"Name": s.opts.Name, "Addr": host, "Tags": emptyObject, "Status": serfAlive},
 	}, 1), false).write(w)
