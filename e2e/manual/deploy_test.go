@@ -21,6 +21,8 @@ var deployCommands = map[string]string{
 	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestReleaseIsReproducibleAndCanBeInstalled",
 	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestReleaseIsReproducibleAndCanBeInstalled",
 
+	"dpkg -i dist/rollcall-envoy_*.deb": "TestReleaseEnvoyIsUpdatedByAPackageOfTheSameVersion",
+
 	"make envoy": "TestDownloadedEnvoyCanBeInstalled",
 	"install -m 755 ~/.cache/rollcall/envoy-1.40.2/envoy /usr/local/bin/": "TestDownloadedEnvoyCanBeInstalled",
 
