@@ -15,6 +15,7 @@ contents:
   - {dst: /etc/rollcall, type: dir, file_info: {mode: 0755}}
   - {dst: /etc/rollcall/calls, type: dir, file_info: {mode: 0755}}
   - {dst: /usr/lib/rollcall, type: dir, file_info: {mode: 0755}}
+  - {dst: /usr/lib/systemd/system/libpod-.scope.d, type: dir, file_info: {mode: 0755}}
   - {src: "${BUILD}/rollcall-manual", dst: /usr/share/doc/rollcall, type: tree, expand: true}
   - {src: "${BUILD}/linux-${ARCH}/rollcall", dst: /usr/bin/rollcall, expand: true, file_info: {mode: 0755}}
   - {src: "${BUILD}/linux-${ARCH}/rollcall-eds", dst: /usr/bin/rollcall-eds, expand: true, file_info: {mode: 0755}}
@@ -26,6 +27,7 @@ contents:
   - {src: packaging/systemd/rollcall@.service, dst: /usr/lib/systemd/system/rollcall@.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-renew.service, dst: /usr/lib/systemd/system/rollcall-renew.service, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/rollcall-renew.timer, dst: /usr/lib/systemd/system/rollcall-renew.timer, expand: true, file_info: {mode: 0644}}
+  - {src: packaging/systemd/libpod-.scope.d/rollcall.conf, dst: /usr/lib/systemd/system/libpod-.scope.d/rollcall.conf, expand: true, file_info: {mode: 0644}}
   - {src: packaging/systemd/strict.conf, dst: /usr/share/doc/rollcall/strict.conf, expand: true, file_info: {mode: 0644}}
   - {src: packaging/prometheus/rules.yaml, dst: /usr/share/doc/rollcall/rules.yaml, expand: true, file_info: {mode: 0644}}
   - {src: packaging/grafana/rollcall.json, dst: /usr/share/doc/rollcall/grafana.json, expand: true, file_info: {mode: 0644}}
