@@ -17,7 +17,7 @@ const podmanBootUnit = "podman-restart.service"
 // podmanFacts is empty unless the container engine is Podman.
 type podmanFacts struct {
 	isEngine     bool
-	startsAtBoot bool // Whether podmanBootUnit is enabled.
+	startsAtBoot bool // Whether podmanBootUnit is enabled and active.
 }
 
 func readPodman(ctx context.Context, socket string) podmanFacts {
@@ -25,7 +25,7 @@ func readPodman(ctx context.Context, socket string) podmanFacts {
 		return podmanFacts{}
 	}
 	unit, _ := systemd.ReadUnit(ctx, podmanBootUnit) // If its state is unknown, the advice to enable it does no harm.
-	return podmanFacts{isEngine: true, startsAtBoot: unit.IsEnabled}
+	return podmanFacts{isEngine: true, startsAtBoot: unit.IsEnabled && unit.IsRunning}
 }
 
 // isPodmanSocket follows links, because the package podman-docker makes Docker's socket a link to Podman's.
@@ -41,8 +41,9 @@ func printPodmanAdvice(out io.Writer, podman podmanFacts) {
 		return
 	}
 	if !podman.startsAtBoot {
-		// With --now, the unit would at once start the containers that the user has stopped.
-		fmt.Fprintf(out, "Podman starts no container after a reboot until you run:\n    systemctl enable %s\n", podmanBootUnit)
+		// Only an active unit stops the containers cleanly at the next shutdown, so the advice has --now.
+		fmt.Fprintf(out, "Podman needs this unit, which starts all containers that have --restart always, now and at each boot:\n"+
+			"    systemctl enable --now %s\n", podmanBootUnit)
 	}
 	fmt.Fprintln(out, "With --restart always, a stopped container returns at the next boot, unless you remove it with podman rm.")
 }

@@ -21,7 +21,7 @@ func TestSuggestedContainerReturnsAfterAReboot(t *testing.T) {
 		m := emptyMachine()
 		m.podman = tt.facts
 		out := initOutput(t, t.TempDir(), Request{}, m)
-		saysEnable := strings.Contains(out, "systemctl enable podman-restart.service\n")
+		saysEnable := strings.Contains(out, "systemctl enable --now podman-restart.service\n")
 		warns := strings.Contains(out, "a stopped container returns at the next boot")
 		if !strings.Contains(out, tt.wantCommand) || saysEnable != tt.wantEnable || warns != tt.wantWarning {
 			t.Errorf("%s: init prints\n%s", name, out)
