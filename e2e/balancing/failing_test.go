@@ -1,0 +1,43 @@
+package balancing
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+// Release 0.6.0 neither sends nor reads stalls, but the rest of its exchange with the other server must keep working.
+func TestStalledEndpointIsShownAsFailingByAServerWithoutEnvoys(t *testing.T) {
+	harness.Parallel(t)
+	release := harness.Release(t, "0.6.0")
+	for name, tt := range map[string]struct{ withEnvoy, without, want string }{
+		"both are current":      {harness.Binary, harness.Binary, ", but requests to it do not finish"},
+		"the sender is older":   {release, harness.Binary, "is up"},
+		"the receiver is older": {harness.Binary, release, "is up"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			f := mixed.New(t, tt.withEnvoy)
+			f.AddDynamicEnvoy(envoy.DeltaADS)
+			f.StartServer(1, tt.without)
+			shop := newBalancedService(f.Fleet, "shop")
+			hung := shop.addEndpoints(0, untagged(3)...)[0]
+			hung.hangs.Store(true)
+			f.Eventually("the status reports the hung endpoint", func(ctx context.Context) error {
+				shop.sendInTurn(20, "/")
+				time.Sleep(100 * time.Millisecond) // This limits the load.
+				reported, err := problemsOfKind(ctx, f.Fleet, "stalled")
+				if err == nil && len(reported) == 0 {
+					err = errors.New("it reports none")
+				}
+				return err
+			})
+			f.AwaitCommandAt(1, 0, "why shop "+hung.addr.String(), tt.want, "1 of 1", "in flight")
+		})
+	}
+}
