@@ -1,10 +1,17 @@
 package upgrade
 
 import (
+	"bufio"
+	"crypto/tls"
+	"fmt"
+	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
@@ -14,7 +21,13 @@ import (
 
 func TestServerUpgradeChangesOnlyAListenerThatAsksForMore(t *testing.T) {
 	harness.Parallel(t)
-	release := harness.Release(t, "0.5.0")
+	for _, version := range []string{"0.5.0", "0.6.0"} {
+		t.Run(version, func(t *testing.T) { assertUpgradeKeepsListeners(t, version) })
+	}
+}
+
+func assertUpgradeKeepsListeners(t *testing.T, version string) {
+	release := harness.Release(t, version)
 	h := harness.New(t)
 	h.Binary = release
 	server := h.AddEDS()
@@ -67,10 +80,66 @@ func TestServerUpgradeChangesOnlyAListenerThatAsksForMore(t *testing.T) {
 	restarted := listenersAfter("third")
 
 	harness.AssertContains(t, strings.Join(upgraded["current"], ""), "no-store")
-	before["current"] = upgraded["current"]
+	if version == "0.5.0" { // This release ignores the features that a current Envoy asks for.
+		before["current"] = upgraded["current"]
+	}
 	for name := range proxies {
 		if len(before[name]) != 1 || !slices.Equal(before[name], restarted[name]) {
 			t.Errorf("the listener of the Envoy %q was\n%s\nand is\n%s", name, before[name], restarted[name])
 		}
+	}
+}
+
+func TestOlderEnvoyKeepsItsConnectionsErrorPageAndHoldAfterAServerUpgrade(t *testing.T) {
+	harness.Parallel(t)
+	const host, page = "shop.example.org", "<p>Back soon"
+	h := harness.New(t)
+	h.Binary = harness.Release(t, "0.6.0")
+	h.EnvoyRunner = h.Binary
+	server := h.AddEDS()
+	sites := h.NewHTTPS()
+	sites.Issue(host)
+	pageFile := filepath.Join(t.TempDir(), "error.html")
+	must.NoError(t, os.WriteFile(pageFile, []byte(page), 0o600))
+	h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", sites.LiveDir(), "--error-page", pageFile)
+	only := h.AddUpstream("--route", host)
+	h.AwaitHealthyCount(h.Service, 1)
+	h.Rollcall("set", h.Service, "--hold", "60s", "--wait")
+
+	// All requests use one connection, which a changed listener would close.
+	browser := must.Get(tls.Dial("tcp", h.Addresses.Listener, &tls.Config{RootCAs: sites.Trusted, ServerName: host}))(t)
+	defer browser.Close()
+	responses := bufio.NewReader(browser)
+	send := func() {
+		must.Get(io.WriteString(browser, "GET / HTTP/1.1\r\nHost: "+host+"\r\nAccept: text/html\r\n\r\n"))(t)
+	}
+	receive := func() string {
+		must.NoError(t, browser.SetReadDeadline(time.Now().Add(harness.Timeout)))
+		return must.Get(harness.ReadResponse(http.ReadResponse(responses, nil)))(t).Text
+	}
+	admin := localfleet.NewAPI(h.Addresses.Admin)
+	defer admin.Close()
+	listeners := func() string {
+		static := must.Get(admin.Expect(harness.Context(t), http.StatusOK, http.MethodGet, "/config_dump?resource=static_listeners", ""))(t)
+		return fmt.Sprintln(static, must.Get(h.ConfigDump(harness.Context(t)))(t).Listeners())
+	}
+	send()
+	harness.AssertContains(t, receive(), only.ID)
+	before := listeners()
+	harness.AssertContains(t, before, "internal_listener", "text/html; charset=utf-8")
+
+	must.NoError(t, server.Stop(harness.Context(t)))
+	h.Binary = harness.Binary
+	h.AddEDS()
+	h.AwaitServedCount(h.Service, 1)
+	h.AwaitWords(`"can_hold": true`, "clients", "-o", "json")
+	must.NoError(t, only.Stop(harness.Context(t)))
+	h.AwaitStandIn()
+	send()
+	h.AwaitHeld(1)
+	h.Rollcall("set", h.Service, "--hold", "off")
+	harness.AssertContains(t, receive(), page)
+	if after := listeners(); after != before {
+		t.Errorf("the listeners were\n%s\nand are\n%s", before, after)
 	}
 }
