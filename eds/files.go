@@ -5,8 +5,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// reloadProblems returns the files that have changed but could not be reloaded. The gossip pool reloads its key file
-// itself, so it is asked separately.
+// reloadProblems returns the files that cannot be used. The gossip pool reloads its key file itself, so it is asked
+// separately.
 func reloadProblems(files *reload.Watcher, pool *gossip.Pool, keyFile string) []reload.Problem {
 	problems := files.Problems()
 	if text := pool.KeyFileProblem(); text != "" {

@@ -71,7 +71,7 @@ func reportOptions(o envoy.Options, servers func() []string, out io.Writer) envo
 		},
 		WarnOfHoldLimit: func() {
 			fmt.Fprintf(out, "rollcall: too many requests were held: Envoy reached its limit of %d held connections for all services, "+
-				"so further requests failed without waiting; give the busiest service with the setting hold a second copy\n",
+				"so further requests failed without waiting; run a second copy of the busiest service that uses hold\n",
 				envoyconfig.MaxHeld)
 		},
 	}
