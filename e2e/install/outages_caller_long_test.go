@@ -160,6 +160,8 @@ func (c *outsideCaller) tallySince(start time.Time) (tally callTally) {
 
 func (t callTally) mostlyFails() bool { return t.failed >= 10 && t.failed > t.succeeded }
 
+func (t callTally) mostlySucceeds() bool { return t.succeeded > t.failed }
+
 func (t callTally) String() string {
 	return fmt.Sprintf("%d of %d calls failed (last error: %v)", t.failed, t.failed+t.succeeded, t.lastError)
 }

@@ -19,17 +19,18 @@ const (
 	establishedAfter = 45
 )
 
-// outage is a fault that makes a caller fail.
+// outage is a fault that makes a caller fail, or that looks as if it did.
 type outage struct {
 	name          string
-	fails         []siteAt // Each of these must be reported.
-	spares        []string // Sites that keep working, and that no problem or alert may name.
-	apply, repair func()
+	fails         []siteAt      // Each of these must be reported.
+	survives      []siteAt      // These keep working although a problem names them, so they have the most to lose from advice.
+	spares        []string      // Sites that keep working, and that no problem or alert may name.
+	apply, repair func()        // Without a repair, following the advice must end the outage.
 	console       []consoleClue // How the console must show the outage, once the status has reported it.
 }
 
-// compare applies outages at the same time, checks that each is reported, and repairs them. The outages must concern
-// different sites. It starts and ends with no problem and no alert, so nothing can be left from an earlier outage.
+// compare applies outages at the same time, checks that each is reported, follows the advice, and repairs them. The outages
+// must concern different sites. It starts and ends with no problem and no alert, so nothing can be left from an earlier outage.
 func (p *productionFleet) compare(outages ...outage) {
 	p.awaitWell()
 	start := time.Now()
@@ -45,13 +46,23 @@ func (p *productionFleet) compare(outages ...outage) {
 		reports = slices.DeleteFunc(reports, p.judge)
 	}
 
-	// A report that ends while the callers still fail is no better than none.
+	for _, o := range outages {
+		for _, at := range o.survives {
+			p.awaitReportOfWorkingSite(at)
+		}
+	}
 	p.web1.sh(lan.PrintStatus)
 	for _, o := range outages {
 		p.followClues(o)
 	}
+	p.followAdvice(start)
+
+	// A report that ends while the callers still fail, by itself or through its advice, is no better than none.
 	view := p.monitor.latest()
 	for _, o := range outages {
+		if o.repair == nil {
+			continue
+		}
 		for _, at := range o.fails {
 			if !view.hasProblemWith(at.site) {
 				p.T.Errorf("%s: no problem names %s at the end of the outage", o.name, at.site)
@@ -64,6 +75,17 @@ func (p *productionFleet) compare(outages ...outage) {
 	for _, o := range outages {
 		p.assertNeverNamed(start, o.name, o.spares...)
 	}
+}
+
+// awaitReportOfWorkingSite waits until a problem names a site whose caller succeeds.
+func (p *productionFleet) awaitReportOfWorkingSite(at siteAt) {
+	p.await(at.site+" is reported although it works", func() error {
+		view, tally := p.monitor.latest(), p.callers[at].tallySince(time.Now().Add(-10*time.Second))
+		if !view.hasProblemWith(at.site) || !tally.mostlySucceeds() {
+			return fmt.Errorf("%s, and there are %s", tally, view)
+		}
+		return nil
+	})
 }
 
 // dueReport is the report that the status and Prometheus owe for one failing caller.

@@ -18,6 +18,8 @@ import (
 // fails, rollcall status and Prometheus must say so within 90 s. Unusual traffic and routine work must page nobody. The
 // test knows no kind of finding and no alert by name, and shortens no timer.
 //
+// Before each repair, the test runs every command that the findings suggest, and no caller may be worse off for it.
+//
 // Four outages must also show on the console's Overview, and be explained within one click: a site that answers 500, a
 // service that hangs, a stopped Envoy and a machine that is off.
 //
@@ -135,7 +137,9 @@ func breakAddresses(p *productionFleet) {
 
 // breakSites applies faults to separate sites at once, while other sites get unusual traffic.
 func breakSites(p *productionFleet) {
-	for _, site := range []string{"blog", "wiki", "forum", "crm", "billing", "careers", "tickets", "uploads", "burst"} {
+	for _, site := range []string{
+		"blog", "wiki", "forum", "crm", "billing", "careers", "tickets", "uploads", "burst", "library", "payroll",
+	} {
 		p.addSite(p.web1, site)
 	}
 	p.setDNS("gallery", publicWeb1, publicWeb2)
@@ -150,7 +154,9 @@ func breakSites(p *productionFleet) {
 
 	outages := siteOutages(p)
 	for _, o := range outages {
-		p.call(o.fails[0].site, o.fails[0].address)
+		for _, at := range slices.Concat(o.fails, o.survives) {
+			p.call(at.site, at.address)
+		}
 	}
 	p.call("shop", publicWeb1, publicWeb2)
 	p.call("burst", publicWeb1)
@@ -185,6 +191,15 @@ func siteOutages(p *productionFleet) []outage {
 		return firewallCommand(site, "output", "meta skuid rollcall-envoy tcp dport "+port+" "+action)
 	}
 	return []outage{{
+		name:     "the only container is too busy for its health check, but still answers",
+		survives: []siteAt{{"library", publicWeb1}, {"library", publicWeb2}},
+		apply:    p.web1.step(setModeCommand("library", "busy")),
+		repair:   p.web1.step(setModeCommand("library", "ok")),
+	}, {
+		name:  "an operator has pinned a port on which nothing listens",
+		fails: []siteAt{{"payroll", publicWeb1}},
+		apply: p.web1.step("rollcall pin payroll " + p.web1.host + ":9 --probe --yes"),
+	}, {
 		name:   "every request hangs",
 		fails:  []siteAt{{"forum", publicWeb1}},
 		apply:  p.web1.step(setModeCommand("forum", "hang")),
@@ -288,7 +303,7 @@ func startQuietCases(p *productionFleet) (assertQuiet func()) {
 			tally := callers[c.site].tallySince(start)
 			callers[c.site].stop()
 			p.logf("%s: %s", c.name, tally)
-			if succeeds := tally.succeeded > tally.failed; succeeds != c.succeeds {
+			if tally.mostlySucceeds() != c.succeeds {
 				p.T.Errorf("%s: the traffic is not as intended: %s", c.name, tally)
 			}
 			p.assertNeverNamed(start, c.name, c.site)

@@ -30,6 +30,7 @@ type fleetMonitor struct {
 type operatorView struct {
 	at       time.Time
 	problems []client.Finding
+	notes    []client.Finding
 	alerts   []prometheusAlert // Pending or firing.
 	err      error
 }
@@ -77,22 +78,22 @@ systemctl restart rollcall-eds`, p.web1.sh("cat tokens")))
 }
 
 func (p *productionFleet) fetchView(ctx context.Context) operatorView {
-	problems, statusErr := p.fetchProblems(ctx)
+	status, statusErr := p.fetchStatus(ctx)
 	alerts, alertsErr := p.fetchAlerts()
-	return operatorView{time.Now(), problems, alerts, errors.Join(statusErr, alertsErr)}
+	return operatorView{time.Now(), status.Problems, status.Notes, alerts, errors.Join(statusErr, alertsErr)}
 }
 
-func (p *productionFleet) fetchProblems(ctx context.Context) ([]client.Finding, error) {
+func (p *productionFleet) fetchStatus(ctx context.Context) (client.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()
 	out, err := p.web1.try(ctx, "rollcall status -o json >status.json || test $? = 5\necho ---; cat status.json")
 	if err != nil {
-		return nil, err
+		return client.Status{}, err
 	}
 	_, stdout, _ := strings.Cut(out, "---\n")
 	var status client.Status
 	err = json.Unmarshal([]byte(stdout), &status)
-	return status.Problems, err
+	return status, err
 }
 
 func (p *productionFleet) fetchAlerts() ([]prometheusAlert, error) {
@@ -116,12 +117,16 @@ func (m *fleetMonitor) latest() operatorView {
 	return m.views[len(m.views)-1]
 }
 
-// firstSince returns the earliest view since start that matches.
-func (m *fleetMonitor) firstSince(start time.Time, matches func(operatorView) bool) (operatorView, bool) {
+func (m *fleetMonitor) viewsSince(start time.Time) []operatorView {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, view := range m.views {
-		if view.at.After(start) && matches(view) {
+	return slices.DeleteFunc(slices.Clone(m.views), func(v operatorView) bool { return !v.at.After(start) })
+}
+
+// firstSince returns the earliest view since start that matches.
+func (m *fleetMonitor) firstSince(start time.Time, matches func(operatorView) bool) (operatorView, bool) {
+	for _, view := range m.viewsSince(start) {
+		if matches(view) {
 			return view, true
 		}
 	}

@@ -49,6 +49,7 @@ func TestReleaseStatusAgreesWithAnOutsideCallerOnPartialFailures(t *testing.T) {
 		f.apply()
 	}
 	p.awaitSteadyReports(start, failures)
+	p.followAdvice(start)
 	for _, f := range failures {
 		p.logf("repair: %s", f.name)
 		f.repair()

@@ -165,7 +165,7 @@ systemd-run --quiet --remain-after-exit -p After=docker.service -p 'ExecStop=sh 
 	f.web1.awaitSuccess("rollcall hosts cart | grep ' up .* yes '")
 	f.turnOff(f.web2)
 	for end := time.Now().Add(70 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Second) {
-		problems := must.Get(f.fetchProblems(f.T.Context()))(f.T)
+		problems := must.Get(f.fetchStatus(f.T.Context()))(f.T).Problems
 		for _, subject := range []string{"machine web-2", "part shop", "empty cart"} {
 			if !slices.ContainsFunc(problems, func(p client.Finding) bool { return p.Kind+" "+p.Service+p.Name == subject }) {
 				f.T.Errorf("web-2 is off, but %q is not among the problems: %+v", subject, problems)

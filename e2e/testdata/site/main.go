@@ -5,6 +5,7 @@
 //	fail   They get status 500.
 //	hang   They get no response.
 //	reset  Their connections are closed.
+//	busy   They succeed after 1.5 s. So does the health check, which is too late for rollcall.
 //
 // A request for /crash makes the process exit with code 3. The other paths stand for traffic that is unusual, but
 // no outage.
@@ -59,7 +60,12 @@ func (s *site) serveByMode(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *site) succeed(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, s.id) }
+func (s *site) succeed(w http.ResponseWriter, _ *http.Request) {
+	if s.mode.Load() == "busy" {
+		time.Sleep(1500 * time.Millisecond)
+	}
+	_, _ = io.WriteString(w, s.id)
+}
 
 func (s *site) succeedAfterDelay(w http.ResponseWriter, r *http.Request) {
 	delay, err := time.ParseDuration(r.PathValue("delay"))
