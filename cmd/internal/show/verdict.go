@@ -101,7 +101,10 @@ func listEndings(findings []client.Seen) (lines []string) {
 			continue
 		}
 		lines = append(lines, f.IfIntended)
-		if strings.HasPrefix(f.IfIntended, "rollcall dismiss unanswered ") {
+		switch {
+		case strings.HasPrefix(f.IfIntended, "rollcall machines revoke "):
+			lines = append(lines, "  (not if it is only cut off, because this locks the machine out and removes its endpoints)")
+		case strings.HasPrefix(f.IfIntended, "rollcall dismiss unanswered "):
 			lines = append(lines, "  (only for idle long polls, because it also hides every later hang)")
 		}
 	}
@@ -172,12 +175,15 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 	return all
 }
 
-// withoutRepeatedClauses returns the text of an effect without the explanation that it shares with its cause.
+// withoutRepeatedClauses returns the text of an effect without the clauses that its cause or an earlier effect has.
 func (g findingGroup) withoutRepeatedClauses(effect client.Seen) string {
 	if effect.Service != g.Service {
 		return effect.Text
 	}
 	shown := strings.Split(g.Text, "; ")[1:]
+	for _, summary := range g.summaries {
+		shown = append(shown, strings.Split(summary, "; ")[1:]...)
+	}
 	clauses := slices.DeleteFunc(strings.Split(effect.Text, "; "), func(c string) bool { return slices.Contains(shown, c) })
 	return strings.Join(clauses, "; ")
 }

@@ -109,3 +109,26 @@ func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 		t.Errorf("the footer is:\n%s", footer)
 	}
 }
+
+func TestEffectsDoNotRepeatAnExplanationThatTheirCauseLacks(t *testing.T) {
+	groups := groupByCause([]client.Seen{
+		{Finding: client.Finding{Kind: "pinned", Service: "web", Text: "web is pinned"}},
+		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "pinned web", Text: "a.test is down; it shut down"}},
+		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "pinned web", Text: "b.test is down; it shut down"}},
+	})
+	if got := strings.Join(groups[0].summaries, "\n"); got != "a.test is down; it shut down\nb.test is down" {
+		t.Errorf("the effects are:\n%s", got)
+	}
+}
+
+func TestFooterWarnsOfCommandsWithLastingEffects(t *testing.T) {
+	for command, warning := range map[string]string{
+		"rollcall dismiss unanswered --service web": "hides every later hang",
+		"rollcall machines revoke web-2":            "locks the machine out",
+	} {
+		lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: command}}})
+		if len(lines) != 2 || lines[0] != command || !strings.Contains(lines[1], warning) {
+			t.Errorf("the footer is %q, want the warning %q", lines, warning)
+		}
+	}
+}
