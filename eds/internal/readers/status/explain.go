@@ -62,7 +62,8 @@ func explain(f *client.Finding, seenBy []string, local Report, reports []Report)
 }
 
 // explainFailedRequests explains the errors or missing answers of a service that has endpoints in service. It blames an
-// endpoint that is kept although it fails, or else a pin. Otherwise only the logs can tell.
+// endpoint that is kept although it fails, or for errors a pin, which may serve a maintenance page.
+// Otherwise only the logs can tell.
 func explainFailedRequests(now time.Time, svc *registry.Service, kind finding.Kind) Clause {
 	served := svc.Served()
 	var addrs []string
@@ -78,10 +79,10 @@ func explainFailedRequests(now time.Time, svc *registry.Service, kind finding.Ki
 	}
 	c := Clause{Command: "rollcall hosts " + shellQuote(svc.Name)}
 	switch {
-	case svc.Mode == override.Pin && svc.List != nil:
-		c.Text = fmt.Sprintf("all requests go to %s, because of %s", joinFirst(maxListedPerKind, addrs), describePin(now, svc.List))
 	case kind == finding.KindUnanswered:
 		c.Text = "the application may be hung, so read its log; if other Envoys get answers, check the network instead"
+	case svc.Mode == override.Pin && svc.List != nil:
+		c.Text = fmt.Sprintf("all requests go to %s, because of %s", joinFirst(maxListedPerKind, addrs), describePin(now, svc.List))
 	default:
 		c.Text = "look for `request failed` in Envoy's log, and read the application's log"
 	}
@@ -168,11 +169,10 @@ func nameEndpoint(e *registry.Endpoint) string {
 
 // endpointLogHint returns "" unless e is a container on a machine that responds.
 func endpointLogHint(e *registry.Endpoint) string {
-	container := e.Tags[agentproto.TagContainer]
-	if container == "" || e.State == registry.StateSilent {
+	if agentproto.ContainerKey(e.Tags) == "" || e.State == registry.StateSilent {
 		return ""
 	}
-	return sanitize.Clean(containerLogHint(machineOf("", e).String(), container))
+	return sanitize.Clean(containerLogHint(e.Tags[agentproto.TagMachine], e.Tags[agentproto.TagContainer]))
 }
 
 // containerLogHint is not a finding's command, because the EDS servers do not know which engine a machine has.

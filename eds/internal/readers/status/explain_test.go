@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -99,12 +100,17 @@ func withoutAgent(in *Input) {
 	in.Snapshot.Members[0].Liveness = fleet.Left
 }
 
+func withHang(in *Input) {
+	in.Outcomes.Outages[0] = outcomes.Outage{Service: "shop", Unanswered: symptomSince(now)}
+}
+
 func incidents() map[string]incident {
 	const (
 		stopped = "the last endpoint, container old (10.0.0.1:80), shut down 12s ago"
 		down    = "the last endpoint, container old (10.0.0.1:80), has been down for 12s: "
 		crashed = down + "its ports refuse connections"
 		waiting = "; container new on machine m1 is not served: not ready"
+		hung    = "the application may be hung, so read its log; if other Envoys get answers, check the network instead"
 		oldLog  = "; run `docker logs old` on m1, or the same with podman"
 		newLog  = "; run `docker logs new` on m1, or the same with podman"
 		hosts   = "rollcall hosts shop"
@@ -152,6 +158,14 @@ func incidents() map[string]incident {
 			explanation: crashed + "; no agent responds on machine m1, so no container there can be registered; run this on m1",
 			command:     "journalctl -u rollcall-agent",
 		},
+		"a crash of an application that sets the tag container itself": {
+			state: registry.StateDead,
+			change: func(in *Input) {
+				withoutAgent(in)
+				delete(in.Snapshot.Services[0].Last.Tags, agentproto.TagMachine)
+			},
+			explanation: crashed, command: hosts,
+		},
 		"a machine that is down": {
 			state: registry.StateSilent, change: withoutAgent,
 			explanation: down + "none of its ports answer", command: hosts,
@@ -193,13 +207,18 @@ func incidents() map[string]incident {
 			state: registry.StateHealthy, isServed: true, change: withUnserved("shop", "not ready", false),
 			explanation: "look for `request failed` in Envoy's log, and read the application's log" + oldLog, command: hosts,
 		},
-		"a hang": {
+		"a hang of a pinned application": {
 			state: registry.StateHealthy, isServed: true,
 			change: func(in *Input) {
-				in.Outcomes.Outages[0] = outcomes.Outage{Service: "shop", Unanswered: symptomSince(now)}
+				withHang(in)
+				in.Snapshot.Services[0].Mode = override.Pin
+				in.Snapshot.Services[0].List = new(override.Override)
 			},
-			explanation: "the application may be hung, so read its log; if other Envoys get answers, check the network instead" + oldLog,
-			command:     hosts,
+			explanation: hung + oldLog, command: hosts,
+		},
+		"a hang": {
+			state: registry.StateHealthy, isServed: true, change: withHang,
+			explanation: hung + oldLog, command: hosts,
 		},
 	}
 }
@@ -278,6 +297,23 @@ func TestEndpointThatStillGetsTrafficIsNotCountedAsGone(t *testing.T) {
 		problems := MergeReports([]Report{ReportOf(in)}, nil).Problems
 		if len(problems) != 1 || !strings.HasSuffix(problems[0].Text, want) || problems[0].Then != "" {
 			t.Errorf("the problems are %+v, want only %q", problems, want)
+		}
+	}
+}
+
+func TestRollbackNeverAdvisesStoppingTheLastEndpoints(t *testing.T) {
+	by := &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{}}
+	canary := endpoint("10.0.0.2:80", registry.StateHealthy, false)
+	canary.Tags = map[string]string{"version": "2"}
+	for oldState, isServed := range map[string]bool{registry.StateHealthy: true, registry.StateDead: false} {
+		in := Input{Now: now, Snapshot: settled(service("web", endpoint("10.0.0.1:80", oldState, isServed), canary))}
+		in.Ramps = []override.Ramp{{
+			Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: by},
+			Rollback: &override.Override{Actor: override.SystemActor, Since: now},
+		}}
+		problems := Evaluate(in).Problems
+		if len(problems) != 1 || strings.Contains(problems[0].Text, "stop its endpoints") != isServed {
+			t.Errorf("while the old version is %s, the problems are %+v", oldState, problems)
 		}
 	}
 }

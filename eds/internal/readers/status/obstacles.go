@@ -81,10 +81,10 @@ func findObstacles(in Input) map[string]Obstacle {
 
 // findMachineObstacle checks whether the machine of a service's last container could register another one.
 func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
-	if svc.Last == nil || svc.Last.Tags[agentproto.TagContainer] == "" {
+	if svc.Last == nil || agentproto.ContainerKey(svc.Last.Tags) == "" {
 		return Obstacle{}, false
 	}
-	machine := sanitize.Clean(machineOf("", svc.Last).String())
+	machine := sanitize.Clean(svc.Last.Tags[agentproto.TagMachine])
 	for _, a := range in.Agents {
 		if a.Name == machine && a.EngineError != "" {
 			text := fmt.Sprintf("the agent on machine %s has lost its container engine: %s", machine, a.EngineError)
@@ -101,7 +101,7 @@ func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 
 // hasAgent reports whether an agent is alive on the machine of e. The address finds an agent that has changed its name.
 func hasAgent(in Input, e *registry.Endpoint) bool {
-	machine := machineOf("", e).String()
+	machine := e.Tags[agentproto.TagMachine]
 	isConnected := slices.ContainsFunc(in.Agents, func(a observed.AgentReport) bool { return a.Name == machine })
 	return isConnected || slices.ContainsFunc(in.Snapshot.Members, func(m *fleet.Member) bool {
 		if m.Role != fleet.RoleAgent || m.Liveness != fleet.Alive {

@@ -151,7 +151,11 @@ func (s *statusBuilder) checkRamps(in Input) {
 			svc, _ := in.Snapshot.Find(r.Service)
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.GroupOf(r.Split.TagValue(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
-				f.Text += "; stop its endpoints, or try again with rollcall split"
+				if isServing(&svc) {
+					f.Text += "; stop its endpoints, or try again with rollcall split"
+				} else { // They may be the only ones that still run.
+					f.Text += "; no other endpoint is in service (see " + finding.Runbook(finding.KindRampStopped) + ")"
+				}
 				s.addProblem(finding.KindRampStopped, f)
 				continue
 			}
@@ -168,8 +172,9 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Service: r.Service,
 				Name:    r.Split.GroupName(0),
 				Since:   r.CourseChange.Since,
-				Text: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s",
-					group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
+				Text: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s (see %s)",
+					group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason),
+					finding.Runbook(finding.KindRampStopped)),
 				Command: "rollcall clients",
 			})
 		}
