@@ -86,7 +86,7 @@ func (s Service) describeCauseCode(ep *Endpoint) string {
 	case client.CauseNoShare:
 		return s.describeShare(ep)
 	case client.CauseForced:
-		return "forced into service" + attribution(ep.Override) + "; " + ep.describeState() + ep.outrankedSuffix()
+		return "forced into service" + attribution(ep.Override) + "; " + ep.describeStateOrSuccessor()
 	case client.CauseNotInList:
 		return "not in the list pinned" + attribution(s.List)
 	case client.CausePinned:
@@ -96,17 +96,17 @@ func (s Service) describeCauseCode(ep *Endpoint) string {
 	case client.CauseGuarded:
 		return ep.describeState() + "; kept in service by the guard"
 	default:
-		return ep.describeState() + ep.outrankedSuffix()
+		return ep.describeStateOrSuccessor()
 	}
 }
 
-// outrankedSuffix explains why a healthy endpoint is out of service although no override or listed endpoint keeps it out.
-// Its address then belongs to a departed member, which Service.Endpoints omits. See compareCandidates.
-func (ep *Endpoint) outrankedSuffix() string {
+// describeStateOrSuccessor describes an endpoint that no override or listed endpoint keeps out of service. If it is healthy
+// and still out, its address belongs to a departed member, which Service.Endpoints omits. See compareCandidates.
+func (ep *Endpoint) describeStateOrSuccessor() string {
 	if ep.Served || ep.State != StateHealthy {
-		return ""
+		return ep.describeState()
 	}
-	return ", but a later registration at its address has ended, so it must be registered again"
+	return "a later registration at its address has ended, so it must be registered again"
 }
 
 // WhyNotServed explains why a member's endpoint is not in service.

@@ -219,7 +219,7 @@ func TestCauseSaysWhyAKilledRegistrarsEndpointIsOutAfterItsSuccessorHasLeft(t *t
 		`
 	for _, ending := range []string{"", "force a"} {
 		s, _ := play(t, story+ending).snap.Find("s")
-		if got := s.Cause(s.Endpoints[0]); !strings.Contains(got, "it answers, but a later registration") {
+		if got := s.Cause(s.Endpoints[0]); !strings.Contains(got, "a later registration at its address has ended") {
 			t.Fatalf("the cause is %q", got)
 		}
 	}
