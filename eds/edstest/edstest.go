@@ -101,7 +101,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Discovery:          discovery,
 		Loads:              reports,
 		Clients:            clients.Clients,
-		ServiceAcks:        discovery.ServiceAcks,
+		NewAcksReader:      discovery.NewAcksReader,
 		RouteAcks:          discovery.RouteAckStatus,
 		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false },
 		PreviewAssignment:  discovery.Preview,

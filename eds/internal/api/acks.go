@@ -32,9 +32,10 @@ type fleetAcks struct {
 // collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.
 func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[string]fleetAcks {
 	peerAcks, unanswered := a.Peers.Acks(ctx, services, nil)
+	readAcks := a.NewAcksReader()
 	all := make(map[string]fleetAcks, len(services))
 	for _, name := range services {
-		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.Barrier.Gaps(name, unanswered...)}
+		acks := fleetAcks{load: a.Loads.Loads(name), local: readAcks(name), gaps: a.Barrier.Gaps(name, unanswered...)}
 		acks.isPartial = len(unanswered) > 0
 		acks.stalled = a.Loads.StalledAddrs(name, time.Now())
 		if a.FailingPaths != nil {

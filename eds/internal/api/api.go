@@ -104,10 +104,11 @@ type Options struct {
 	// SinceLastTCPAck returns how long the caller's machine has been unresponsive. It defaults to sender.SinceLastAck.
 	SinceLastTCPAck func(r *http.Request) time.Duration
 
-	Discovery   Discovery
-	Clients     func() []ledger.Client // Clients lists the connected xDS clients.
-	Consul      ConsulAPI              // Nil if the Consul API is disabled.
-	ServiceAcks func(service string) ledger.ServiceAcks
+	Discovery Discovery
+	Clients   func() []ledger.Client // Clients lists the connected xDS clients.
+	Consul    ConsulAPI              // Nil if the Consul API is disabled.
+	// NewAcksReader is called once for all services of a request. See xds.Server.NewAcksReader.
+	NewAcksReader func() func(service string) ledger.ServiceAcks
 	// FleetClients knows about the clients of other servers, and about missing ones. It may be nil.
 	FleetClients FleetClients
 	// ClusterAcks returns which clients have acknowledged the cluster of a service. It may be nil.

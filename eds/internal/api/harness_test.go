@@ -166,7 +166,7 @@ func newRig(t testing.TB) *rig {
 		}},
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
-		ServiceAcks: discovery.ServiceAcks, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) barrier.Result {
+		NewAcksReader: discovery.NewAcksReader, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) barrier.Result {
 			r.asking.Lock()
 			defer r.asking.Unlock()
 			r.asked = append(r.asked, q)

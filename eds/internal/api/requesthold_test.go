@@ -66,10 +66,14 @@ func TestListOfHeldServicesReadsTheClientsOnce(t *testing.T) {
 	for i := range services {
 		services[i] = heldService(fmt.Sprint("web", i))
 	}
-	var reads atomic.Int32
+	var reads, groupings atomic.Int32
 	r := newRig(t)
 	r.registry.stale = registrytest.Settled(services...)
 	r.restartWith(func(o *Options) {
+		o.NewAcksReader = func() func(string) ledger.ServiceAcks {
+			groupings.Add(1)
+			return r.discovery.NewAcksReader()
+		}
 		o.Clients = func() []ledger.Client {
 			reads.Add(1)
 			return []ledger.Client{{CanHold: true}}
@@ -78,5 +82,8 @@ func TestListOfHeldServicesReadsTheClientsOnce(t *testing.T) {
 	held := strings.Count(r.must(200, "GET", "/edsservice", "").body, "hold_until")
 	if held != len(services) || reads.Load() != 1 {
 		t.Errorf("%d of %d services are held, and the clients were read %d times", held, len(services), reads.Load())
+	}
+	if n := groupings.Load(); n != 1 {
+		t.Errorf("the clients were grouped %d times", n)
 	}
 }

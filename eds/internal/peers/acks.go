@@ -92,8 +92,9 @@ func (s ServiceAcks) AckAt(addr netip.AddrPort) Ack {
 // acks answers another server's request for this server's Acks, using the local data sources.
 func (src Sources) acks(q request) Acks {
 	result := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
+	readAcks := src.NewAcksReader()
 	for _, name := range q.Services {
-		acks, reported := src.ServiceAcks(name), src.Loads(name)
+		acks, reported := readAcks(name), src.Loads(name)
 		s := ServiceAcks{
 			Clients:   acks.Clients(),
 			Reporting: reported.Clients,
@@ -124,7 +125,8 @@ func (src Sources) acks(q request) Acks {
 // holders answers another server's call of Peers.Holders: it says which local clients have been sent an endpoint.
 func (src Sources) holders(q request) (h ledger.Holders) {
 	if len(q.Services) == 1 {
-		h = src.ServiceAcks(q.Services[0]).Holders(q.Addr)
+		readAcks := src.NewAcksReader()
+		h = readAcks(q.Services[0]).Holders(q.Addr)
 	}
 	return h
 }

@@ -46,7 +46,8 @@ type pair struct {
 
 // answer is there's.
 func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
-	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, ServiceAcks: p.standings, Loads: p.loads, Stalled: p.stalled, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
+	newAcksReader := func() func(string) ledger.ServiceAcks { return p.standings }
+	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, NewAcksReader: newAcksReader, Loads: p.loads, Stalled: p.stalled, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
 }
 
 func rosterOf(self uuid.UUID, members func() []*fleet.Member) func() roster.List {

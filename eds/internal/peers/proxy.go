@@ -141,14 +141,14 @@ func (p *Peers) sendProxied(ctx context.Context, m *fleet.Member, q request) (Re
 
 // Sources provides the local data with which this server answers other servers' requests.
 type Sources struct {
-	Observations func(about loadstats.EndpointSet) loadstats.ServerEvidence // What this server's clients report about the endpoints.
-	Report       func(now time.Time) status.Report                          // This server's status report.
-	ServiceAcks  func(service string) ledger.ServiceAcks
-	Loads        func(service string) loadstats.Loads
-	Stalled      func(service string, now time.Time) []netip.AddrPort
-	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
-	Registered   RegisteredEndpoints
-	HasAgent     func(endpoint probe.Key) bool // Whether the agent of an endpoint is connected to this server.
+	Observations  func(about loadstats.EndpointSet) loadstats.ServerEvidence // What this server's clients report about the endpoints.
+	Report        func(now time.Time) status.Report                          // This server's status report.
+	NewAcksReader func() func(service string) ledger.ServiceAcks
+	Loads         func(service string) loadstats.Loads
+	Stalled       func(service string, now time.Time) []netip.AddrPort
+	RouteAcks     func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
+	Registered    RegisteredEndpoints
+	HasAgent      func(endpoint probe.Key) bool // Whether the agent of an endpoint is connected to this server.
 	// The API without access control, because the requesting server has already authorized the caller.
 	API http.Handler
 

@@ -144,14 +144,21 @@ func hasWholeTable(c *ledger.Account, table *routing.Table) bool {
 // ServiceAcks returns a snapshot from which the AckStatus of each endpoint of a service can be read. A client that gets
 // its clusters or routes from this server counts as behind on a new service until it has accepted those too, because it
 // cannot use the endpoints before then.
-func (s *Server) ServiceAcks(service string) ledger.ServiceAcks {
-	var unrouted []*ledger.Account
-	for _, group := range s.feed.clientGroups() {
-		if _, lacks := group.unrouted[service]; lacks {
-			unrouted = append(unrouted, group.clients...)
+func (s *Server) ServiceAcks(service string) ledger.ServiceAcks { return s.NewAcksReader()(service) }
+
+// NewAcksReader returns a function like ServiceAcks for the services of one request. It groups the clients only once.
+// Grouping takes time in proportion to all services, and while those keep changing, ServiceAcks repeats it at every call.
+func (s *Server) NewAcksReader() func(service string) ledger.ServiceAcks {
+	groups := s.feed.clientGroups()
+	return func(service string) ledger.ServiceAcks {
+		var unrouted []*ledger.Account
+		for _, group := range groups {
+			if _, lacks := group.unrouted[service]; lacks {
+				unrouted = append(unrouted, group.clients...)
+			}
 		}
+		return s.ledger.ServiceAcksWithUnrouted(service, unrouted)
 	}
-	return s.ledger.ServiceAcksWithUnrouted(service, unrouted)
 }
 
 // clientGroups returns the current groups, and recomputes them if necessary.
