@@ -27,7 +27,7 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 			Because: because,
 			Text: fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
 				"if it is still running, it is using outdated endpoints: "+
-				"check its machine's network, and restart it if it hangs",
+				"check its machine's network, and restart it if it hangs; dismiss this only if it is gone for good",
 				v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
 		})
 		if observed.IsCutOffProblem(v, in.Now) {

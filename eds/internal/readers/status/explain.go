@@ -53,7 +53,9 @@ func explain(f *client.Finding, seenBy []string, local Report, reports []Report)
 		}
 		f.Text = joinClauses(f.Text, last.Text, obstacle.Text, hold, hint)
 		f.Command = cmp.Or(obstacle.Command, last.Command)
-		f.IfIntended = "rollcall retire " + shellQuote(f.Service) // This ends all of the service's symptoms.
+		if countStandby(&svc) == 0 { // A service with a healthy endpoint is not gone.
+			f.IfIntended = "rollcall retire " + shellQuote(f.Service) // This ends all of the service's symptoms.
+		}
 	case isServing(&svc) && (kind == finding.KindFailing || kind == finding.KindUnanswered):
 		cause := explainFailedRequests(local.now, &svc, kind)
 		f.Text = joinClauses(f.Text, cause.Text, cause.Hint)

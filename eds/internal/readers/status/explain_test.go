@@ -151,7 +151,8 @@ func incidents() map[string]incident {
 		},
 		"a lost engine": {
 			state: registry.StateDead, change: func(in *Input) { in.Agents[0].EngineError = "no socket" },
-			explanation: crashed + "; the agent on machine m1 has lost its container engine: no socket; run this on m1", command: check,
+			explanation: crashed + "; the agent on machine m1 has lost its container engine: no socket; check that the engine is running",
+			command:     hosts,
 		},
 		"a stopped agent": {
 			state: registry.StateDead, change: withoutAgent,
@@ -247,7 +248,15 @@ func TestEachIncidentHasOneExplanationEverywhere(t *testing.T) {
 	}
 }
 
-func TestLongestObstacleFitsInANotification(t *testing.T) {
+func TestServiceThatOnlyAPinKeepsEmptyIsNotOfferedForRetirement(t *testing.T) {
+	in := incident{state: registry.StateHealthy}.input()
+	in.Snapshot.Services[0].Mode = override.Pin
+	if f := Evaluate(in).Problems[0]; f.Kind != "empty" || f.IfIntended != "" {
+		t.Errorf("the first problem is %+v", f)
+	}
+}
+
+func TestNotificationHasRoomForTheLongestObstacle(t *testing.T) {
 	reason := strings.Repeat("x", agentproto.MaxReasonBytes)
 	in := incident{state: registry.StateRefusing, change: withUnserved("shop", reason, true)}.input()
 	for view, symptoms := range symptomsByView(t, in) {

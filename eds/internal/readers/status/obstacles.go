@@ -88,7 +88,7 @@ func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 	for _, a := range in.Agents {
 		if a.Name == machine && a.EngineError != "" {
 			text := fmt.Sprintf("the agent on machine %s has lost its container engine: %s", machine, a.EngineError)
-			return Obstacle{Clause{text, runOnHint(machine), checkAgentCommand}, rankEngineLost}, true
+			return Obstacle{Clause{Text: text, Hint: "check that the engine is running"}, rankEngineLost}, true
 		}
 	}
 	// If the container is silent, the whole machine may be down, and the agent is not to blame.
