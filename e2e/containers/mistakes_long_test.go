@@ -46,6 +46,18 @@ func TestLongImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
 	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/waits", false)
 }
 
+func TestLongWhyExplainsAContainerThatIsNotRegistered(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "podman")
+	f.Sh(runShop + "--name old my/shop:1")
+	f.awaitEndpoints(1)
+	f.Sh(runShop + "--name new --label rollcall.wieght=2 my/shop:1")
+	const reason = "container new on machine web-1 is not served: label rollcall.wieght is unknown"
+	f.awaitOutput("why shop new", reason)
+	f.Sh("docker kill old")
+	f.awaitOutput("why shop old", "in container old", reason)
+}
+
 func TestLongSlowHealthPathIsServedWithALongerTimeout(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "podman")

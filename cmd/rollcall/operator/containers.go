@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
 // containerNoteKind is the kind of the notes about containers that an agent has not registered.
@@ -43,10 +44,13 @@ func printUnservedContainers(ctx context.Context, w io.Writer, c *client.Client,
 	return err
 }
 
-// withUnservedContainers adds the result of unservedContainers to an error, because a service is unknown if none of its
-// containers could be registered.
+// withUnservedContainers adds the result of unservedContainers to an error, because a container that could not be
+// registered is unknown, and so is a service that has no other.
 func withUnservedContainers(ctx context.Context, err error, c *client.Client, service string) error {
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
+	p, isProblem := errors.AsType[*client.Problem](err)
+	_, isUnknownName := errors.AsType[cli.UsageError](err)
+	_, isUnknownID := errors.AsType[cli.NotFoundError](err)
+	if isUnknownName || isUnknownID || (isProblem && p.Status == http.StatusNotFound) {
 		if lines := unservedContainers(ctx, c, service); len(lines) > 0 {
 			return fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))
 		}

@@ -79,14 +79,18 @@ endpoint.`,
 			}
 			host, err := resolveEndpoint(ctx, c, args[0], args[1])
 			if err != nil {
-				return err
+				return withUnservedContainers(ctx, err, c, args[0])
 			}
 			resp, err := c.Why(ctx, args[0], host)
 			if err != nil {
-				return err
+				return withUnservedContainers(ctx, err, c, args[0])
 			}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-				return show.Why(w, now, resp.Value)
+				if err := show.Why(w, now, resp.Value); err != nil || resp.Value.Served {
+					return err
+				}
+				// A new container with the same name or address may be waiting to take this endpoint's place.
+				return printUnservedContainers(ctx, w, c, args[0])
 			})
 		}),
 	}
