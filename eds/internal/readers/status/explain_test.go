@@ -122,7 +122,7 @@ func incidents() map[string]incident {
 		"a crash": {state: registry.StateDead, explanation: crashed + oldLog, command: hosts},
 		"a long migration": {
 			state: registry.StateLeft, change: withUnserved("shop", "not ready", false),
-			explanation: stopped + waiting + newLog, command: check,
+			explanation: stopped + waiting + newLog, command: history,
 		},
 		"a migration with a hold": {
 			state: registry.StateLeft,
@@ -131,7 +131,7 @@ func incidents() map[string]incident {
 				in.Envoys[0].CanHold = true
 				in.Snapshot.Services[0].RequestHold = registry.RequestHold{Until: now.Add(18 * time.Second), Length: 30 * time.Second}
 			},
-			explanation: stopped + waiting + "; requests will wait for up to 18s" + newLog, command: check,
+			explanation: stopped + waiting + "; requests will wait for up to 18s" + newLog, command: history,
 		},
 		"a crash and a refused container": {
 			state: registry.StateDead, change: withUnserved("shop", "invalid label", true),

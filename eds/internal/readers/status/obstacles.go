@@ -52,11 +52,12 @@ func findObstacles(in Input) map[string]Obstacle {
 			})
 		}
 		for _, c := range a.Unserved {
-			hint := containerLogHint(a.Name, c.Container)
+			clause := Clause{Text: describeUnserved(a.Name, c), Hint: containerLogHint(a.Name, c.Container)}
 			if c.Refused { // The fault is in its labels or ports, which its log does not show.
-				hint = runOnHint(a.Name)
+				clause.Hint = runOnHint(a.Name)
+				clause.Command = checkAgentCommand
 			}
-			add(c.Service, rankContainer, Clause{describeUnserved(a.Name, c), hint, checkAgentCommand})
+			add(c.Service, rankContainer, clause)
 		}
 	}
 	for i := range in.Snapshot.Services {
