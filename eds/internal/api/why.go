@@ -166,7 +166,7 @@ var verdictDescriptions = map[probe.Verdict]string{
 	probe.Refused:      "its port refuses connections, but its process may still be running",
 	probe.Dead:         "all its ports refuse connections",
 	probe.Hanging:      "its port does not respond, but its gossip port does",
-	probe.Silent:       "neither its port nor its gossip port responds",
+	probe.Silent:       "it does not respond",
 	probe.Contradicted: "connections to it fail, but its process answers",
 }
 
