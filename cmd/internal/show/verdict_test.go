@@ -124,6 +124,7 @@ func TestEffectsDoNotRepeatAnExplanationThatTheirCauseLacks(t *testing.T) {
 func TestFooterWarnsOfCommandsWithLastingEffects(t *testing.T) {
 	for command, warning := range map[string]string{
 		"rollcall dismiss unanswered --service web": "hides every later hang",
+		"rollcall dismiss failing --service web":    "hides errors with a new cause",
 		"rollcall machines revoke web-2":            "locks the machine out",
 	} {
 		lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: command}}})
