@@ -281,9 +281,10 @@ func (f *loadedFleet) changeSettings() {
 		systemctl reload rollcall-envoy rollcall-calls`)
 }
 
-// useNewFeatures drains a container by its name, which the changelog says to revoke before going back.
+// useNewFeatures gives a container a health timeout, and drains it by its name. The changelog says to undo both before
+// going back.
 func (f *loadedFleet) useNewFeatures() {
-	f.web1.sh(runShop("my/shop:2", "--name spare -l rollcall.health=http "+holdLabel))
+	f.web1.sh(runShop("my/shop:2", "--name spare -l rollcall.health=http -l rollcall.health-timeout=2s "+holdLabel))
 	f.awaitEndpoints(3, "shop")
 	f.web1.sh("rollcall drain shop spare --wait")
 	f.web2.mentions("rollcall export --server "+f.web2.host, "spare@web-1")
