@@ -24,7 +24,7 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 			must.NoError(t, m.Reject(ctx, tt.with))
 			harness.AssertKeepsEndpoints(t, m, 5*time.Second)
 			must.NoError(t, m.AwaitGuarded(ctx, tt.upstreams))
-			harness.AwaitLog(t, m.EDS, "endpoints fail, but their processes are alive")
+			harness.AwaitLog(t, m.EDS, "endpoints fail or time out, but their processes are alive")
 			must.NoError(t, m.Kill(1))
 			took, err := m.AwaitEndpointCount(ctx, tt.upstreams-1)
 			if must.Get(took, err)(t) > 10*time.Second {

@@ -20,7 +20,7 @@ func TestEndpointsThatOthersReachStayInService(t *testing.T) {
 	must.NoError(t, m.Net.Partition(ctx, 0, apart...))
 	harness.AssertKeepsEndpoints(t, m, 15*time.Second)
 	must.NoError(t, m.AwaitGuarded(ctx, len(apart)))
-	harness.AwaitLog(t, m.EDS, "endpoints fail, but their processes are alive")
+	harness.AwaitLog(t, m.EDS, "endpoints fail or time out, but their processes are alive")
 	for _, host := range apart {
 		must.NoError(t, m.Kill(host))
 	}
