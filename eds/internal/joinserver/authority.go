@@ -1,13 +1,3 @@
-// Package joinserver admits machines to the fleet. It is the server side of package joinclient, and runs in each EDS
-// server behind the HTTP API. An operator creates an invitation, and a machine that presents its token gets a
-// certificate from the fleet's own CA, along with the keys that its role allows. EDS servers replicate the list of
-// machines by anti-entropy, so that all of them reject a revoked machine. Conflicts are resolved by last-writer-wins,
-// except that a revocation always wins.
-//
-// Only hashes of invitation secrets are stored. If a machine asks for a name that is taken, part of its key ID is
-// appended, so that the audit log can tell the two apart. A server admits machines only if it trusts no certificates
-// from another CA, which could otherwise sign a machine's identity. A revocation takes effect even if the disk is full,
-// or if another server renews the machine's certificate at the same time.
 package joinserver
 
 import (
@@ -39,6 +29,8 @@ const (
 	// caRenewBefore is how long before its expiry a CA gets a successor. The successor signs nothing until every
 	// machine has renewed and therefore trusts it.
 	caRenewBefore = 365 * day
+	// caTrustedAfter is the time from a CA's NotBefore until every machine has renewed its certificate and trusts the CA.
+	caTrustedAfter = backdate + leafLifetime
 )
 
 // storedCA is a CA as it is stored on disk and sent to other EDS servers.
@@ -58,8 +50,8 @@ type secrets struct {
 type Authority struct {
 	db database.Transactor
 
-	mu         sync.Mutex // Guards the fields below. Every TLS handshake locks it, so it is not held during writes.
-	cas        []*certs.CA
+	mu         sync.Mutex  // Guards the fields below. Every TLS handshake locks it, so it is not held during writes.
+	cas        []*certs.CA // Oldest first.
 	signingKey ed25519.PrivateKey
 	serverCert *tls.Certificate // This server's certificate. Nil until it is first needed.
 	serverCA   *certs.CA        // The CA that signed serverCert.
@@ -101,13 +93,13 @@ func OpenAuthority(db database.Transactor, exported []byte, hosts []string) (*Au
 		return nil, fmt.Errorf("read the fleet's CA from the database: %w", err)
 	}
 	for _, s := range stored {
-		if _, err := a.add(s); err != nil {
+		if _, err := a.addSecrets(s); err != nil {
 			return nil, fmt.Errorf("read the fleet's CA from the database: %w", err)
 		}
 	}
 	storedCAs := len(a.cas)
 	if len(exported) > 0 {
-		overlaps, err := a.merge(exported)
+		overlaps, err := a.addExported(exported)
 		if err == nil && storedCAs > 0 && !overlaps {
 			err = ErrOtherFleet
 		}
@@ -141,9 +133,9 @@ func (a *Authority) createCA(now time.Time) error {
 	return a.save()
 }
 
-// add adds the CAs in s that are new, and reports whether s also had a known one. The caller must hold mu or have
+// addSecrets adds the CAs in s that are new, and reports whether s also had a known one. The caller must hold mu or have
 // exclusive access.
-func (a *Authority) add(s secrets) (overlaps bool, err error) {
+func (a *Authority) addSecrets(s secrets) (overlaps bool, err error) {
 	var read []*certs.CA
 	for _, c := range s.CAs {
 		if slices.ContainsFunc(a.cas, func(have *certs.CA) bool { return bytes.Equal(have.PEM, c.Cert) }) {
@@ -207,14 +199,15 @@ func (a *Authority) mergeInMemory(b []byte) (changed bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := len(a.cas)
-	_, err = a.merge(b)
+	_, err = a.addExported(b)
 	return len(a.cas) > before, err
 }
 
-func (a *Authority) merge(b []byte) (overlaps bool, err error) {
+// addExported is like addSecrets for the result of another server's Export.
+func (a *Authority) addExported(b []byte) (overlaps bool, err error) {
 	var s secrets
 	if err = json.Unmarshal(b, &s); err == nil {
-		overlaps, err = a.add(s)
+		overlaps, err = a.addSecrets(s)
 	}
 	if err != nil {
 		return false, fmt.Errorf("read the CA of another EDS server: %w", err)
@@ -240,7 +233,7 @@ func (a *Authority) Renew(now time.Time) error {
 // all have expired, because a clock was wrong or the server was off, it is the newest. The caller must hold mu.
 func (a *Authority) signer(now time.Time) *certs.CA {
 	for _, c := range slices.Backward(a.cas) {
-		if now.Sub(c.Certificate().NotBefore) > backdate+leafLifetime && now.Before(c.Certificate().NotAfter) {
+		if now.Sub(c.Certificate().NotBefore) > caTrustedAfter && now.Before(c.Certificate().NotAfter) {
 			return c
 		}
 	}
@@ -277,15 +270,16 @@ func (a *Authority) signerCertificate() *x509.Certificate {
 	return a.signer(time.Now()).Certificate()
 }
 
-// limitToSigner shortens ttl so that it expires no later than when the next CA starts signing. An invitation pins the
-// CA that signs when it is created, so it cannot be used after that.
-func (a *Authority) limitToSigner(now time.Time, ttl time.Duration) time.Duration {
+// limitInvitationTTL shortens ttl so that it expires no later than when the next CA starts signing. An invitation pins
+// the CA that signs when it is created, so it cannot be used after that.
+func (a *Authority) limitInvitationTTL(now time.Time, ttl time.Duration) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	current := a.signer(now)
 	for _, c := range a.cas {
-		for _, change := range []time.Time{c.Certificate().NotBefore.Add(backdate + leafLifetime), c.Certificate().NotAfter} {
-			if !change.Before(now) && a.signer(change.Add(time.Nanosecond)) != current {
+		for _, change := range []time.Time{c.Certificate().NotBefore.Add(caTrustedAfter), c.Certificate().NotAfter} {
+			signerChanges := a.signer(change.Add(time.Nanosecond)) != current
+			if !change.Before(now) && signerChanges {
 				ttl = min(ttl, change.Sub(now))
 			}
 		}
@@ -304,7 +298,7 @@ func (a *Authority) Succession(now time.Time) (signerExpiry, takeover time.Time)
 	if signer == last || now.Add(caRenewBefore).Before(signer.NotAfter) {
 		return signerExpiry, takeover
 	}
-	return signer.NotAfter, last.NotBefore.Add(backdate + leafLifetime)
+	return signer.NotAfter, last.NotBefore.Add(caTrustedAfter)
 }
 
 // Sign issues a machine's certificate. It returns the PEM chain and its expiry time.
@@ -318,15 +312,15 @@ func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, u
 	return chain, now.Add(leafLifetime), err
 }
 
-// certificate returns this server's certificate, which it renews when due, and the pool of CAs for verifying peers. The
-// chain includes the CA's certificate, because a joining machine knows only its hash.
-func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
+// serverCredentials returns this server's certificate, which it renews when due, and the pool of CAs for verifying
+// peers. The chain includes the CA's certificate, because a joining machine knows only its hash.
+func (a *Authority) serverCredentials() (*tls.Certificate, *x509.CertPool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	peers := x509.NewCertPool()
+	trustedCAs := x509.NewCertPool()
 	for _, c := range a.cas {
-		peers.AddCert(c.Certificate())
+		trustedCAs.AddCert(c.Certificate())
 	}
 	// The certificate is replaced as soon as another CA signs, because new invitations pin that CA. The times are
 	// compared by the wall clock, as clients do.
@@ -335,7 +329,7 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 		leaf := a.serverCert.Leaf
 		renewAt := leaf.NotAfter.Add(-leafLifetime * 2 / 3)
 		if now.After(leaf.NotBefore) && now.Before(renewAt) {
-			return a.serverCert, peers, nil
+			return a.serverCert, trustedCAs, nil
 		}
 	}
 	cert, key, err := signer.Issue(a.serverLeaf)
@@ -348,5 +342,12 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	}
 	a.serverCert = &pair
 	a.serverCA = signer
-	return a.serverCert, peers, nil
+	return a.serverCert, trustedCAs, nil
+}
+
+// FoundedAt returns when the oldest CA was created.
+func (a *Authority) FoundedAt() time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.cas[0].Certificate().NotBefore.Add(backdate)
 }

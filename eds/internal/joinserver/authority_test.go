@@ -22,7 +22,7 @@ func openAuthority(t *testing.T, given []byte) *Authority {
 }
 
 func TestMachineWhoseClockIsBehindTrustsANewFleet(t *testing.T) {
-	own, roots, err := openAuthority(t, nil).certificate()
+	own, roots, err := openAuthority(t, nil).serverCredentials()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,11 +35,11 @@ func TestMachineWhoseClockIsBehindTrustsANewFleet(t *testing.T) {
 func TestCertificatesFromBeforeTheClockWasSetAreReplaced(t *testing.T) {
 	a := openAuthority(t, nil)
 	a.serverLeaf.Validity = -time.Hour
-	if _, _, err := a.certificate(); err != nil {
+	if _, _, err := a.serverCredentials(); err != nil {
 		t.Fatal(err)
 	}
 	a.serverLeaf.Validity = leafLifetime
-	if own, _, err := a.certificate(); err != nil || time.Now().After(own.Leaf.NotAfter) {
+	if own, _, err := a.serverCredentials(); err != nil || time.Now().After(own.Leaf.NotAfter) {
 		t.Errorf("the server shows a certificate that has ended, %v", err)
 	}
 

@@ -21,20 +21,20 @@ const keepsAuthorityUnit = "keeps authority"
 
 // authorityGrant decides whether a response includes the CA's key.
 type authorityGrant struct {
-	send bool   // Whether to send the key, if the machine has the role eds.
-	unit string // The organizational unit of any certificate that is issued.
+	sendsCAKey bool   // Whether to send the key, if the machine has the role eds.
+	certUnit   string // The organizational unit of any certificate that is issued.
 }
 
 // grantAtJoin returns the authorityGrant for a machine that has redeemed an invitation for the given role.
 func grantAtJoin(role joinclient.Role, request joinclient.Request) authorityGrant {
 	if role == EDS && request.KeepsAuthority {
-		return authorityGrant{send: true, unit: keepsAuthorityUnit}
+		return authorityGrant{sendsCAKey: true, certUnit: keepsAuthorityUnit}
 	}
-	return authorityGrant{send: true}
+	return authorityGrant{sendsCAKey: true}
 }
 
 // grantAtRenewal sets req.grant for a renewal. If the machine's certificate still needs the mark, it also sets
-// req.public, so that a new certificate is issued. Only the role eds is concerned:
+// req.keyToCertify, so that a new certificate is issued. Only the role eds is concerned:
 //
 //	Requester          Certificate   Result
 //	an EDS server      its own       gets the CA's key
@@ -46,20 +46,20 @@ func grantAtRenewal(w http.ResponseWriter, r *http.Request, request joinclient.R
 	cert := r.TLS.PeerCertificates[0]
 	isMarked := slices.Contains(cert.Subject.OrganizationalUnit, keepsAuthorityUnit)
 	switch {
-	case req.Role != EDS:
+	case req.Role != EDS: // Other roles get neither the key nor the mark.
 	case req.isServer, !isMarked && !request.KeepsAuthority:
-		req.grant.send = true
+		req.grant.sendsCAKey = true
 	case !request.KeepsAuthority:
 		// A successful response would make an earlier release delete the machine's copy of the key.
 		return problem.Errorf(http.StatusForbidden, "this machine has been upgraded, so its certificate can no longer "+
 			"fetch the key of the fleet's CA: renew with the current release of `rollcall join`, and restart any "+
 			"rollcall process that still runs an earlier release")
 	case isMarked:
-		req.grant.unit = keepsAuthorityUnit
+		req.grant.certUnit = keepsAuthorityUnit
 	default:
-		req.grant.unit = keepsAuthorityUnit
+		req.grant.certUnit = keepsAuthorityUnit
 		// The TLS handshake has proved that the machine has the private key, so no CSR is needed.
-		req.public, _ = cert.PublicKey.(*ecdsa.PublicKey)
+		req.keyToCertify, _ = cert.PublicKey.(*ecdsa.PublicKey)
 		// Further requests on this connection would present the old certificate, and each would get a new one.
 		w.Header().Set("Connection", "close")
 	}

@@ -56,7 +56,7 @@ func TestInvitationsMatchTheServerCertificateWhenTheSuccessorTakesOver(t *testin
 			{-40 * day, maxInvitationTTL}, {-time.Hour, time.Hour}, {time.Second, maxInvitationTTL},
 		} {
 			time.Sleep(time.Until(takeover.Add(step.sinceTakeover)))
-			cert, _, err := a.certificate()
+			cert, _, err := a.serverCredentials()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestInvitationsMatchTheServerCertificateWhenTheSuccessorTakesOver(t *testin
 			if _, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: pinned}); err != nil {
 				t.Errorf("%s after the takeover, an invitation pins the wrong CA: %v", step.sinceTakeover, err)
 			}
-			if ttl := a.limitToSigner(time.Now(), maxInvitationTTL); ttl != step.wantTTL {
+			if ttl := a.limitInvitationTTL(time.Now(), maxInvitationTTL); ttl != step.wantTTL {
 				t.Errorf("%s after the takeover, an invitation lasts %s, want %s", step.sinceTakeover, ttl, step.wantTTL)
 			}
 		}

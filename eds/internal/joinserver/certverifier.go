@@ -105,9 +105,9 @@ func (c *trackedConn) CloseWrite() error {
 }
 
 const (
-	connSweepInterval = 250 * time.Millisecond
-	maxCloseDelay     = 30 * time.Second // Limit on the time that a revocation may take to be written.
-	responseTime      = time.Second      // Time allowed for sending the response after that.
+	connSweepInterval   = 250 * time.Millisecond
+	maxCloseDelay       = 30 * time.Second // Limit on the time that a revocation may take to be written.
+	responseGracePeriod = time.Second      // Time allowed for sending the response after that.
 )
 
 // Run closes the connections of machines as they are revoked, and records which certificates are in use, until ctx is
@@ -151,7 +151,7 @@ func (v *CertVerifier) DelayClose(conn net.Conn) (done func()) {
 	return func() {
 		v.conns.mu.Lock()
 		defer v.conns.mu.Unlock()
-		c.keepOpenUntil = time.Now().Add(responseTime)
+		c.keepOpenUntil = time.Now().Add(responseGracePeriod)
 	}
 }
 
@@ -190,7 +190,7 @@ func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Confi
 			if v.IsRetired() {
 				return nil, errRevokedServer
 			}
-			cert, peers, err := v.Authority.certificate()
+			cert, trustedCAs, err := v.Authority.serverCredentials()
 			if err != nil {
 				return nil, err
 			}
@@ -199,7 +199,7 @@ func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Confi
 				NextProtos:             protos,
 				Certificates:           []tls.Certificate{*cert},
 				ClientAuth:             auth,
-				ClientCAs:              peers,
+				ClientCAs:              trustedCAs,
 				SessionTicketsDisabled: true, // A revoked machine could otherwise resume a session.
 				VerifyConnection: func(state tls.ConnectionState) error {
 					if len(state.PeerCertificates) == 0 {

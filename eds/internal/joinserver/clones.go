@@ -14,10 +14,10 @@ const (
 	// sightingTTL is how long a renewal counts as evidence that its sender exists. The packages' timer renews at least
 	// every 90 seconds.
 	sightingTTL = 3 * time.Minute
-	// minReturns is how many times a key's renewals must switch back to an earlier sender before the key is considered
+	// minSwitchBacks is how many times a key's renewals must switch back to an earlier sender before the key is considered
 	// shared. If a machine only changes its address, they never switch back. If it later gets its old address again,
 	// they switch back once.
-	minReturns         = 3
+	minSwitchBacks     = 3
 	maxSightingsPerKey = 8
 )
 
@@ -44,17 +44,17 @@ func (s sighting) isSameSender(other sighting) bool {
 
 // keyUsage is the recent history of one machine key.
 type keyUsage struct {
-	name      string
-	sightings []sighting // One entry per sender, with the most recent last.
-	returns   int        // How many times the renewals have switched back to an earlier sender.
-	since     time.Time  // When returns reached minReturns.
+	name        string
+	sightings   []sighting // One entry per sender, with the most recent last.
+	switchBacks int        // How many times the renewals have switched back to an earlier sender.
+	since       time.Time  // When switchBacks reached minSwitchBacks.
 }
 
 // expire drops the senders that have stopped renewing.
 func (u *keyUsage) expire(now time.Time) {
 	u.sightings = slices.DeleteFunc(u.sightings, func(s sighting) bool { return now.Sub(s.at) > sightingTTL })
 	if len(u.sightings) < 2 {
-		u.returns = 0
+		u.switchBacks = 0
 	}
 }
 
@@ -63,7 +63,7 @@ func (u *keyUsage) expire(now time.Time) {
 type cloneDetector struct {
 	mu     sync.Mutex
 	byKey  map[string]*keyUsage
-	shared map[string]*keyUsage // The entries of byKey that have reached minReturns.
+	shared map[string]*keyUsage // The entries of byKey that have reached minSwitchBacks.
 }
 
 // observe records a renewal by m, with its source address and the addresses that it reported.
@@ -93,8 +93,8 @@ func (d *cloneDetector) observe(m Machine, from netip.Addr, reported []string, n
 	if slices.ContainsFunc(u.sightings, s.isSameSender) {
 		hasSwitchedBack := !s.isSameSender(u.sightings[len(u.sightings)-1])
 		if hasSwitchedBack {
-			u.returns++
-			if u.returns == minReturns {
+			u.switchBacks++
+			if u.switchBacks == minSwitchBacks {
 				u.since = now
 				d.shared[m.Key] = u
 			}
@@ -120,7 +120,7 @@ func (d *cloneDetector) clones(now time.Time) (list []Clone) {
 	defer d.mu.Unlock()
 	for key, u := range d.shared {
 		u.expire(now)
-		if u.returns < minReturns {
+		if u.switchBacks < minSwitchBacks {
 			delete(d.shared, key)
 			continue
 		}

@@ -45,11 +45,11 @@ func (h *Handler) recordRenewal(certified Machine, request joinclient.Request) (
 		}
 		if !request.Leaving {
 			m.LeftAt = time.Time{}
-		} else if m.LeftAt.IsZero() {
+		} else if !m.hasLeft() {
 			m.LeftAt = now
 		}
 	})
-	if err == nil && !request.Leaving && !m.AdoptedAt.IsZero() {
+	if err == nil && !request.Leaving && m.isKnownOnlyByCertificate() {
 		err = h.checkRevocationsKnown()
 	}
 	return m, err
@@ -76,17 +76,21 @@ func (h *Handler) respondToLeave(w http.ResponseWriter, m Machine) error {
 func (s *Store) recordContact(now time.Time, certified Machine, edit func(*Machine)) (Machine, error) {
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	m, changed, err := s.withContact(now, certified, edit)
+	m, changed, err := s.machineAfterContact(now, certified, edit)
 	if !changed {
 		return m, err
 	}
-	s.commitObservation(now, m)
+	s.commitBestEffort(now, m)
 	return s.machines.Get(m.Key), nil
 }
 
-// withContact returns the record that recordContact is to store, and whether it differs from the current one. The
-// caller must hold mu.
-func (s *Store) withContact(now time.Time, certified Machine, edit func(*Machine)) (m Machine, changed bool, err error) {
+// machineAfterContact returns the record that recordContact is to store, and whether it differs from the current one.
+// The caller must hold mu.
+func (s *Store) machineAfterContact(
+	now time.Time,
+	certified Machine,
+	edit func(*Machine),
+) (m Machine, changed bool, err error) {
 	prev, known := s.machines.Lookup(certified.Key)
 	m = prev
 	switch {
@@ -109,8 +113,8 @@ func (s *Store) withContact(now time.Time, certified Machine, edit func(*Machine
 	// The first contact after another machine has joined from the same address is always recorded, because it shows that
 	// the two machines share the address and that the newer one has not replaced this one.
 	unseenFor := now.Sub(m.SeenAt)
-	hasNewNeighbour := s.lastJoinAt[m.Address].After(m.SeenAt) && unseenFor > time.Second
-	if unseenFor > seenResolution || hasNewNeighbour {
+	otherJoinedSince := s.lastJoinAt[m.Address].After(m.SeenAt) && unseenFor > time.Second
+	if unseenFor > seenResolution || otherJoinedSince {
 		m.SeenAt = now
 	}
 	return m, !known || !m.hasSameContact(prev), nil
@@ -124,10 +128,10 @@ func (m Machine) hasSameContact(o Machine) bool {
 	return sameAddresses && sameCertificate && samePresence
 }
 
-// commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written.
+// commitBestEffort is like commitLocal, but the change takes effect and is replicated even if it cannot be written.
 // The status report shows a full disk, and it must not prevent machines from renewing. The caller must have called
 // lockForChange.
-func (s *Store) commitObservation(now time.Time, changed ...Machine) {
+func (s *Store) commitBestEffort(now time.Time, changed ...Machine) {
 	for i := range changed {
 		changed[i].Stamp = s.clock.Next(now)
 	}

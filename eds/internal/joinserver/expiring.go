@@ -21,7 +21,7 @@ func (r *Roster) Expiring(now time.Time, members []*fleet.Member) (expiring []Ma
 		if alive == nil {
 			alive = liveAddresses(members)
 		}
-		return slices.ContainsFunc(append([]netip.Addr{m.Address}, m.Addresses...), func(addr netip.Addr) bool {
+		return slices.ContainsFunc(m.allAddresses(), func(addr netip.Addr) bool {
 			if !alive[addr] {
 				return false
 			}
@@ -31,7 +31,7 @@ func (r *Roster) Expiring(now time.Time, members []*fleet.Member) (expiring []Ma
 	}
 	for _, namesakes := range r.byName {
 		for _, m := range namesakes {
-			if m.IsRevoked() || !m.LeftAt.IsZero() || m.UsableUntil().Sub(now) > ExpiryWarning {
+			if !m.isInFleet() || m.UsableUntil().Sub(now) > ExpiryWarning {
 				continue
 			}
 			if now.Sub(m.SeenAt) < 2*seenResolution || hasLiveMember(m) {

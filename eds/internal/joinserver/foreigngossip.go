@@ -88,10 +88,3 @@ func (f *ForeignGossip) persistentSenders(now time.Time) (addrs []netip.Addr) {
 	}
 	return addrs
 }
-
-// FoundedAt returns when the oldest CA was created.
-func (a *Authority) FoundedAt() time.Time {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.cas[0].Certificate().NotBefore.Add(backdate)
-}

@@ -31,7 +31,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
-// Options holds the dependencies of a Handler. All of them are required.
+// Options holds the dependencies of a Handler. Only RememberedServers and IsLossConfirmed may be nil.
 type Options struct {
 	*CertVerifier
 	Fleet             string
@@ -81,13 +81,15 @@ const (
 	reachabilityTimeout = time.Second
 )
 
+func (h *Handler) thisServer() joinclient.Server { return h.Servers()[0] }
+
 // Invite creates an invitation that is valid for ttl, and returns its token.
 func (h *Handler) Invite(i Invitation, ttl time.Duration) (token string, created Invitation, err error) {
-	if here := h.Servers()[0]; here.HTTP == "" || here.XDS == "" {
+	if here := h.thisServer(); here.HTTP == "" || here.XDS == "" {
 		return "", created, problem.Errorf(http.StatusConflict, "other machines cannot reach this server: "+
 			"set --http and --xds to the --ip address, or omit them")
 	}
-	secret, created, err := h.Store.Invite(i, h.Authority.limitToSigner(time.Now(), ttl))
+	secret, created, err := h.Store.Invite(i, h.Authority.limitInvitationTTL(time.Now(), ttl))
 	if err != nil {
 		return "", created, withStatusIfFull(err)
 	}
@@ -138,7 +140,7 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		At:      m.JoinedAt,
 	})
 	if rejection, ok := errors.AsType[RejectedError](err); ok {
-		if ok, leftOut := h.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
+		if mayLog, leftOut := h.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); mayLog {
 			h.Logger.Warn("join request rejected",
 				"name", m.Name, "address", from, "reason", string(rejection), "left_out", leftOut)
 		}
@@ -155,12 +157,18 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	m.HTTPS = invitation.HTTPS
 	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
 	return h.respond(w, r, requester{
-		Machine: m, public: public, port: request.Port, grant: grantAtJoin(m.Role, request), gainsHTTPS: m.HTTPS,
+		Machine: m, keyToCertify: public, port: request.Port, grant: grantAtJoin(m.Role, request), gainsHTTPS: m.HTTPS,
 	})
 }
 
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
-// the request has a CSR.
+// the request has a CSR. There are four kinds of request:
+//
+//	Sender                                   Result
+//	Another EDS server (see queryPeer)       gets the gossip keys, the CAs and the revocations
+//	A machine that runs `rollcall leave`     is recorded as having left, and gets no secrets
+//	A machine that repeats `rollcall join`   renews, and may gain the permission HTTPS from the invitation
+//	Any other machine                        gets the credentials that its role allows
 func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	request, public, from, err := parseRequest(r)
 	if err != nil {
@@ -189,6 +197,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	}
 	if !isServer {
 		h.clones.observe(m, from, request.Addresses, time.Now())
+		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
 	}
 	presentsOldCert := cert.NotAfter.Add(time.Minute).Before(m.CertExpiry)
 	if public != nil || presentsOldCert {
@@ -196,13 +205,11 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		// certificate.
 		w.Header().Set("Connection", "close")
 	}
-	if !isServer {
-		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
-	}
-	req := requester{Machine: m, public: public, isServer: isServer}
+	req := requester{Machine: m, keyToCertify: public, isServer: isServer}
 	// A renewal has an invitation's secret if somebody repeats `rollcall join` on a machine that has already joined.
-	if request.Secret != "" && !isServer && hasName(m, request.Name) {
-		req.isRedundant = h.Store.isRedundant(m, request.Secret)
+	isRepeatedJoin := request.Secret != "" && !isServer && hasName(m, request.Name)
+	if isRepeatedJoin {
+		req.isRedundant = h.Store.isRedundantInvitation(m, request.Secret)
 		if req.Machine, req.gainsHTTPS, err = h.grantHTTPS(m, request.Secret); err != nil {
 			return err
 		}
@@ -299,10 +306,10 @@ func machineFromCert(cert *x509.Certificate) (m Machine, isServer, ok bool) {
 // requester is an authenticated machine that is waiting for a response.
 type requester struct {
 	Machine
-	public   *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
-	port     uint16           // The port for the reachability test, or 0 to skip it.
-	isServer bool             // The request is from an EDS server process, not from the machine that it runs on.
-	grant    authorityGrant
+	keyToCertify *ecdsa.PublicKey // Nil unless a certificate is to be issued.
+	port         uint16           // The port for the reachability test, or 0 to skip it.
+	isServer     bool             // The request is from an EDS server process, not from its machine.
+	grant        authorityGrant
 	// The request has redeemed an invitation with the permission HTTPS.
 	gainsHTTPS bool
 	// The request is a repeated join, which would change nothing.
@@ -325,9 +332,9 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		GrantsHTTPS: req.gainsHTTPS,
 		IsRedundant: req.isRedundant,
 	}
-	if req.public != nil {
-		leaf := certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key)), Unit: req.grant.unit}
-		chain, until, err := h.Authority.Sign(leaf, req.public)
+	if req.keyToCertify != nil {
+		leaf := certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key)), Unit: req.grant.certUnit}
+		chain, until, err := h.Authority.Sign(leaf, req.keyToCertify)
 		if err != nil {
 			return err
 		}
@@ -358,7 +365,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 	}
 	if m.Role == joinclient.EDS {
 		response.Servers = withLocalServerFirst(m.Address, response.Servers)
-		if req.grant.send {
+		if req.grant.sendsCAKey {
 			response.Authority = h.Authority.Export()
 		}
 	}

@@ -100,7 +100,7 @@ func TestStatusAndAuthenticationDoNotWaitForAHungWrite(t *testing.T) {
 				if machines := s.Store.Machines(); len(machines) != 2 {
 					t.Errorf("before the write has finished, the machines are %+v", machines)
 				}
-				_, _, err := s.Authority.certificate()
+				_, _, err := s.Authority.serverCredentials()
 				if err := errors.Join(err, operator.sendsWrite(s)); err != nil {
 					t.Errorf("the operator cannot authenticate: %v", err)
 				}

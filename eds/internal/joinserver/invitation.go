@@ -189,7 +189,7 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 	case i.From.IsValid() && i.From != u.Address:
 		return i, "", RejectedError(
 			fmt.Sprintf("the invitation is for the machine at %s, but the request comes from %s", i.From, u.Address))
-	case s.machines.Get(u.Key).RevokedAt != time.Time{}:
+	case s.machines.Get(u.Key).IsRevoked():
 		return i, "", RejectedError(
 			"this machine was revoked: run `rollcall leave` on it to remove its key, and " + inviteAgainHint)
 	case s.IsRevoked(i.CreatorKey):

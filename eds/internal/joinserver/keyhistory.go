@@ -14,7 +14,11 @@ import (
 // pool can also change. A server or a machine adopts only a list with a version at least as high as its own, so the
 // version has to rise whenever a key is removed.
 
-const maxRemovedKeys = 64
+const (
+	maxRemovedKeys = 64
+	// deriveVersion is the version to pass to recordKeys for a key file that somebody else may have changed.
+	deriveVersion = 0
+)
 
 // syncState is the local state with which this server syncs its keys and revocations with the other servers. It is
 // saved, but not replicated.
@@ -32,13 +36,13 @@ var syncStateTable = database.Table[syncState]{Bucket: "machine_sync"}
 
 const syncStateKey = "state"
 
-// observeKeys returns the keys in the key file, after raising the version by one for each key that was removed from it.
+// reloadKeys returns the keys in the key file, after raising the version by one for each key that was removed from it.
 // Incrementing the version, rather than using the current time, gives the same version on every server that sees the
 // same removal. The caller must hold keysMu.
-func (h *Handler) observeKeys() ([]Key, error) {
+func (h *Handler) reloadKeys() ([]Key, error) {
 	list, err := h.Keys.List()
 	if err == nil {
-		h.warnIfUnwritten(h.Store.recordKeys(fingerprints(list), 0))
+		h.warnIfUnwritten(h.Store.recordKeys(fingerprints(list), deriveVersion))
 	}
 	return list, err
 }
@@ -47,7 +51,7 @@ func (h *Handler) observeKeys() ([]Key, error) {
 func (h *Handler) noticeKeyChanges() {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
-	_, _ = h.observeKeys() // The gossip pool reports a key file that cannot be read.
+	_, _ = h.reloadKeys() // The gossip pool reports a key file that cannot be read.
 }
 
 // replaceKeys writes the key file and records its version. The caller must hold keysMu.
@@ -77,8 +81,8 @@ func (h *Handler) warnIfUnwritten(err error) {
 func (h *Handler) adoptKeys(texts []string, version int64) error {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
-	own, _ := h.observeKeys() // A file that cannot be read is replaced too.
-	if current, _ := h.Store.KeysVersion(); version <= current {
+	own, _ := h.reloadKeys() // A file that cannot be read is replaced too.
+	if version <= h.Store.KeysVersion() {
 		return nil
 	}
 	theirs := h.parseKeys(texts)
@@ -100,21 +104,21 @@ func (h *Handler) adoptKeys(texts []string, version int64) error {
 	return nil
 }
 
-// recordKeys records the fingerprints in the key file. If version is zero, it raises the current version by the number
-// of keys that are gone. The change takes effect in memory even if the write fails.
+// recordKeys records the fingerprints in the key file. If version is deriveVersion, it raises the current version by
+// the number of keys that are gone. The change takes effect in memory even if the write fails.
 func (s *Store) recordKeys(current []string, version int64) error {
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	if version <= s.keysVersion && slices.Equal(current, s.sync.Keys) {
+	if version <= s.keysVersion && slices.Equal(current, s.syncState.Keys) {
 		return nil
 	}
 	isCurrent := func(fingerprint string) bool { return slices.Contains(current, fingerprint) }
-	gone := slices.DeleteFunc(slices.Clone(s.sync.Keys), isCurrent)
+	gone := slices.DeleteFunc(slices.Clone(s.syncState.Keys), isCurrent)
 	// A key that is back in this server's own file was put there by an operator.
-	removed := append(slices.DeleteFunc(s.sync.Removed, isCurrent), gone...)
-	s.sync.Keys = current
-	s.sync.Removed = removed[max(0, len(removed)-maxRemovedKeys):]
-	if version == 0 {
+	removed := append(slices.DeleteFunc(s.syncState.Removed, isCurrent), gone...)
+	s.syncState.Keys = current
+	s.syncState.Removed = removed[max(0, len(removed)-maxRemovedKeys):]
+	if version == deriveVersion {
 		version = s.keysVersion + int64(len(gone))
 	}
 	s.keysVersion = max(s.keysVersion, version)
@@ -132,7 +136,7 @@ func (s *Store) saveSyncState() error {
 		if err := keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil); err != nil {
 			return err
 		}
-		return syncStateTable.Write(tx, map[string]syncState{syncStateKey: s.sync}, nil)
+		return syncStateTable.Write(tx, map[string]syncState{syncStateKey: s.syncState}, nil)
 	})
 	s.unwritten.syncState = err != nil
 	if err != nil {
@@ -145,14 +149,14 @@ func (s *Store) saveSyncState() error {
 func (s *Store) isSecondaryKey(fingerprint string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Index(s.sync.Keys, fingerprint) > 0
+	return slices.Index(s.syncState.Keys, fingerprint) > 0
 }
 
 // WasKeyRemoved reports whether this server used to have the gossip key with the given fingerprint.
 func (s *Store) WasKeyRemoved(fingerprint string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Contains(s.sync.Removed, fingerprint)
+	return slices.Contains(s.syncState.Removed, fingerprint)
 }
 
 // highestKeysVersion returns the highest version of the gossip keys that any server is known to have had.
@@ -182,7 +186,7 @@ func (s *Store) recordKeysSent(key string, version int64) {
 	now := time.Now().UTC()
 	m.KeysVersion = version
 	m.KeysFetchedAt = now
-	s.commitObservation(now, m)
+	s.commitBestEffort(now, m)
 }
 
 // setRotation records r for each of the revoked machines, except those that already have a later rotation.
@@ -196,5 +200,5 @@ func (s *Store) setRotation(machines []*Machine, r *Rotation) {
 			changed = append(changed, m)
 		}
 	}
-	s.commitObservation(time.Now(), changed...)
+	s.commitBestEffort(time.Now(), changed...)
 }

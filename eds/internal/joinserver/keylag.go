@@ -6,7 +6,7 @@ import "time"
 // cut off keeps the old key beyond the end of the rotation, so the machine's agent can still register endpoints there.
 type keyLag struct {
 	started time.Time            // When this server started.
-	until   map[string]time.Time // By the key of a machine that is locked out.
+	until   map[string]time.Time // When the lag ends, by the key ID of a machine that is locked out.
 }
 
 // newKeyLag takes the Roster from this server's disk. The machines that are locked out there get no lag, because the

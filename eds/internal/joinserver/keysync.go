@@ -80,7 +80,7 @@ type keySyncer struct {
 
 // sync queries all other servers if that is due.
 func (k *keySyncer) sync(ctx context.Context, now time.Time) {
-	if k.isSupplanted() {
+	if k.shouldRetire() {
 		k.retire()
 	}
 	_ = k.Store.retryUnwritten() // The status reports a failing disk, and the next call tries again.
@@ -92,7 +92,7 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 			k.warnIfUnwritten(k.Store.recordPeer(s.HTTP))
 		}
 	}
-	version, newest := k.Store.KeysVersion()
+	version, newest := k.Store.keysVersionAndRotation()
 	lacksKey := newest != nil && newest.Version > version
 	if lacksKey {
 		k.remember(newest.API)
@@ -121,7 +121,7 @@ func (k *keySyncer) remember(api string) {
 }
 
 func (k *keySyncer) syncFromAll(ctx context.Context) {
-	self := k.Servers()[0].HTTP
+	self := k.thisServer().HTTP
 	var wg sync.WaitGroup
 	var accepted, rejected atomic.Bool
 	for _, api := range k.knownAPIs {
@@ -181,14 +181,14 @@ func (h *Handler) syncFrom(ctx context.Context, api string) error {
 
 // queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
 func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclient.Response, err error) {
-	cert, peers, err := h.Authority.certificate()
+	cert, trustedCAs, err := h.Authority.serverCredentials()
 	if err != nil {
 		return response, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
 	defer cancel()
 	// The request includes this server's gossip address, because the connection may have a different source address.
-	ip, _, _ := net.SplitHostPort(h.Servers()[0].Gossip)
+	ip, _, _ := net.SplitHostPort(h.thisServer().Gossip)
 	body, err := json.Marshal(joinclient.Request{Addresses: []string{ip}}) // #nosec G117 -- The field Secret is empty.
 	if err != nil {
 		return response, err
@@ -203,7 +203,7 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 		DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{
 			MinVersion:   tls.VersionTLS12,
-			RootCAs:      peers,
+			RootCAs:      trustedCAs,
 			Certificates: []tls.Certificate{*cert},
 		},
 	}

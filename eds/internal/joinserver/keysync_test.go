@@ -12,7 +12,7 @@ import (
 
 // behind reports whether another server has newer keys.
 func (s *server) behind() bool {
-	has, newest := s.Store.KeysVersion()
+	has, newest := s.Store.keysVersionAndRotation()
 	return newest != nil && newest.Version > has
 }
 

@@ -21,7 +21,8 @@ const (
 )
 
 // Lockout closes the tunnels of revoked machines' agents, and has their registrations ended. Their connections to the
-// TLS ports are closed by CertVerifier, and the gossip key is replaced by Rotator.
+// TLS ports are closed by CertVerifier, and the gossip key is replaced by Rotator. A tunnel is the connection over
+// which an agent sends its registrations to this server.
 type Lockout struct {
 	verifier         *CertVerifier
 	endRegistrations func(now time.Time, roster *Roster)

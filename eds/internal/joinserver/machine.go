@@ -24,7 +24,7 @@ type Machine struct {
 	Name       string          `json:"Name"`
 	Role       joinclient.Role `json:"Role"`
 	Address    netip.Addr      `json:"Address"`    // The address that it last connected from.
-	Invitation string          `json:"Invitation"` // The ID and creator of the invitation that it used.
+	Invitation string          `json:"Invitation"` // The invitation that it used, as "ID of CREATOR".
 	JoinedAt   time.Time       `json:"Joined"`
 	CertExpiry time.Time       `json:"Until"`              // When its certificate expires.
 	RevokedAt  time.Time       `json:"Revoked,omitzero"`   // When it was revoked, or zero.
@@ -53,6 +53,17 @@ type Machine struct {
 
 // IsRevoked reports whether the machine has been revoked.
 func (m Machine) IsRevoked() bool { return !m.RevokedAt.IsZero() }
+
+func (m Machine) hasLeft() bool { return !m.LeftAt.IsZero() }
+
+func (m Machine) isInFleet() bool { return !m.IsRevoked() && !m.hasLeft() }
+
+// isKnownOnlyByCertificate reports whether there is no record of the machine's join, and so a record of its revocation
+// could be missing too. That includes the zero Machine, which the Store returns for an unknown key ID.
+func (m Machine) isKnownOnlyByCertificate() bool { return m.Key == "" || !m.AdoptedAt.IsZero() }
+
+// allAddresses returns the address that the machine last connected from, followed by the addresses that it reported.
+func (m Machine) allAddresses() []netip.Addr { return append([]netip.Addr{m.Address}, m.Addresses...) }
 
 // UsableUntil returns when the certificate that the machine is known to have expires.
 func (m Machine) UsableUntil() time.Time {
@@ -140,7 +151,7 @@ func (m Machine) isObsolete(now time.Time, needsRoom bool) bool {
 	case m.IsRevoked():
 		return now.Sub(m.RevokedAt) > machineRetention
 	default:
-		return !m.LeftAt.IsZero() || needsRoom
+		return m.hasLeft() || needsRoom
 	}
 }
 

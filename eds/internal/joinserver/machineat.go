@@ -6,7 +6,7 @@ import "net/netip"
 // address. It returns zero values unless exactly one machine in the fleet has.
 func (r *Roster) MachineAt(addr netip.Addr) (name string, main netip.Addr) {
 	for _, m := range r.byAddress[addr] {
-		if m.IsRevoked() || !m.LeftAt.IsZero() {
+		if !m.isInFleet() {
 			continue
 		}
 		if name != "" {

@@ -17,7 +17,7 @@ import (
 // prepareFirstSync makes renewals wait for Run's first sync, if this server has ever had peers.
 func (h *Handler) prepareFirstSync() {
 	h.firstSync = make(chan struct{})
-	self := h.Servers()[0].HTTP
+	self := h.thisServer().HTTP
 	if !slices.ContainsFunc(h.serversKnownAtStart(), func(api string) bool { return api != self }) {
 		close(h.firstSync)
 		return
@@ -64,7 +64,7 @@ func (h *Handler) CheckOperator(r *http.Request) error {
 	if !ok || certified.Role != joinclient.Operator {
 		return nil
 	}
-	if m := h.Store.machine(certified.Key); m.Key == "" || !m.AdoptedAt.IsZero() {
+	if h.Store.machine(certified.Key).isKnownOnlyByCertificate() {
 		if err := h.checkRevocationsKnown(); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (h *Handler) endRecoveryIfConfirmed() {
 func (s *Store) RecoveringSince() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sync.RecoveringSince
+	return s.syncState.RecoveringSince
 }
 
 // beginRecoveryIfNew starts the recovery if nothing has ever been stored. The state is written, so that a restart does
@@ -110,19 +110,19 @@ func (s *Store) RecoveringSince() time.Time {
 func (s *Store) beginRecoveryIfNew(now time.Time) error {
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	if s.machines.Len() > 0 || len(s.sync.Keys) > 0 || !s.sync.RecoveringSince.IsZero() {
+	if s.machines.Len() > 0 || len(s.syncState.Keys) > 0 || !s.syncState.RecoveringSince.IsZero() {
 		return nil
 	}
-	s.sync.RecoveringSince = now.UTC()
+	s.syncState.RecoveringSince = now.UTC()
 	return s.saveSyncState()
 }
 
 func (s *Store) endRecovery() error {
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	if s.sync.RecoveringSince.IsZero() {
+	if s.syncState.RecoveringSince.IsZero() {
 		return nil
 	}
-	s.sync.RecoveringSince = time.Time{}
+	s.syncState.RecoveringSince = time.Time{}
 	return s.saveSyncState()
 }

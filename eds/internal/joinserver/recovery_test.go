@@ -198,7 +198,7 @@ func TestKeyThatARestoredServerGaveToARevokedMachineIsReplaced(t *testing.T) {
 	rotator.advance(t.Context())
 	peer.wantKeys("new 1")
 
-	if err := restored.Store.stampKeys(time.Now().Add(time.Minute)); err != nil {
+	if err := restored.Store.advanceKeysVersion(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if _, refusal := lost.ask(restored, joinclient.RenewPath, joinclient.Request{}); refusal != "" {

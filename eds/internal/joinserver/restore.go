@@ -51,9 +51,9 @@ func MarkRestored(db database.Transactor, exported []byte, backupMadeAt, now tim
 	if err != nil {
 		return true, err
 	}
-	// A copy that is restored as a drill must not sync with the real fleet. stampKeys writes this change too.
-	store.sync.Peers = nil
-	if err := store.stampKeys(now); err != nil {
+	// A copy that is restored as a drill must not sync with the real fleet. advanceKeysVersion writes this change too.
+	store.syncState.Peers = nil
+	if err := store.advanceKeysVersion(now); err != nil {
 		return true, err
 	}
 	return true, db.Update(func(tx *bbolt.Tx) error {
@@ -63,9 +63,10 @@ func MarkRestored(db database.Transactor, exported []byte, backupMadeAt, now tim
 	})
 }
 
-// stampKeys raises the version of the gossip keys to the current time, or above every known version if that is higher.
-func (s *Store) stampKeys(now time.Time) error {
-	version, newest := s.KeysVersion()
+// advanceKeysVersion raises the version of the gossip keys to the current time, or above every known version if that
+// is higher.
+func (s *Store) advanceKeysVersion(now time.Time) error {
+	version, newest := s.keysVersionAndRotation()
 	if newest != nil {
 		version = max(version, newest.Version)
 	}

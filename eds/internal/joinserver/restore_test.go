@@ -49,7 +49,7 @@ func TestMachineThatIsAheadRevealsARestoreButSetsNoVersion(t *testing.T) {
 	if r := updateMonitor(t, m, now, false); r == nil || r.RevealedBy != "web-1" {
 		t.Fatalf("the restore is %+v, want one that web-1 revealed", r)
 	}
-	if version, _ := m.store.KeysVersion(); version != 0 {
+	if version := m.store.KeysVersion(); version != 0 {
 		t.Errorf("before the confirmation, the version is %d, want 0", version)
 	}
 
@@ -60,7 +60,7 @@ func TestMachineThatIsAheadRevealsARestoreButSetsNoVersion(t *testing.T) {
 	if updateMonitor(t, restarted, now, true) != nil || openMonitor(t, db, nil).Unconfirmed() != nil {
 		t.Error("the confirmation has not cleared the restore")
 	}
-	if version, _ := restarted.store.KeysVersion(); version != now.UnixMilli() {
+	if version := restarted.store.KeysVersion(); version != now.UnixMilli() {
 		t.Errorf("after the confirmation, the version is %d, want the server's time %d", version, now.UnixMilli())
 	}
 }
@@ -70,7 +70,7 @@ func TestServerWithPeersHasTimeToCatchUpWithAMachine(t *testing.T) {
 		m := openMonitor(t, databasetest.New(t), map[string]joinclient.Role{"eds-1": EDS, "eds-2": EDS})
 		now := time.Now()
 		m.recordClaim(m.store.machine("eds-2"), 7, now)
-		if r := updateMonitor(t, m, now.Add(aheadGracePeriod-time.Second), false); r != nil {
+		if r := updateMonitor(t, m, now.Add(claimGracePeriod-time.Second), false); r != nil {
 			t.Errorf("a restore is reported before the servers could sync: %+v", r)
 		}
 		if catchesUp {
@@ -79,7 +79,7 @@ func TestServerWithPeersHasTimeToCatchUpWithAMachine(t *testing.T) {
 			}
 			m.recordPeerSync(7)
 		}
-		if r := updateMonitor(t, m, now.Add(aheadGracePeriod), false); (r == nil) != catchesUp {
+		if r := updateMonitor(t, m, now.Add(claimGracePeriod), false); (r == nil) != catchesUp {
 			t.Errorf("the server has caught up: %t, and the restore is %+v", catchesUp, r)
 		}
 	}
@@ -93,7 +93,7 @@ func TestRevocationDuringTheGracePeriodDoesNotHideARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	updateMonitor(t, m, now.Add(time.Second), false)
-	now = now.Add(aheadGracePeriod)
+	now = now.Add(claimGracePeriod)
 	if r := updateMonitor(t, m, now, false); r == nil || r.RevealedBy != "web-1" || !m.isRejoining(now) {
 		t.Fatalf("the restore is %+v, want a recent one that web-1 revealed", r)
 	}
@@ -128,7 +128,7 @@ func TestRestoreListsTheMachinesThatWereLetIn(t *testing.T) {
 	}
 
 	m := openMonitor(t, db, nil)
-	if version, _ := m.store.KeysVersion(); version != now.UnixMilli() || len(m.store.OpenInvitations(now)) > 0 {
+	if version := m.store.KeysVersion(); version != now.UnixMilli() || len(m.store.OpenInvitations(now)) > 0 {
 		t.Errorf("the version is %d, want %d, and the invitations are %v", version, now.UnixMilli(), m.store.OpenInvitations(now))
 	}
 	m.recordConnection("desk")

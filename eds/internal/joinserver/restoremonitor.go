@@ -15,10 +15,10 @@ import (
 
 const (
 	restoreCheckInterval = time.Second
-	// aheadGracePeriod is how long a machine may have newer gossip keys than this server before a restore is assumed.
+	// claimGracePeriod is how long a machine may have newer gossip keys than this server before a restore is assumed.
 	// It applies only if there are other servers. The machine may have received the keys from one of them, and this
 	// server syncs with them well within that time.
-	aheadGracePeriod = 3 * peerSyncInterval
+	claimGracePeriod = 3 * peerSyncInterval
 	// RejoinPeriod is how long members may be unable to reach a restored server, because their machine has not fetched
 	// the server's new gossip key yet. That takes the packaged timer up to 90 seconds.
 	RejoinPeriod = 2 * time.Minute
@@ -26,6 +26,9 @@ const (
 
 // RestoreMonitor notices that this server's data was restored, and tracks the machines that it has let in since. Its
 // methods are safe for concurrent use, and do nothing if the RestoreMonitor is nil.
+//
+// `rollcall restore` leaves a record in the database (see MarkRestored), but copying old files back does not. The only
+// sign of that is a claim: a renewal in which a machine reports a newer version of the gossip keys than this server has.
 type RestoreMonitor struct {
 	store  *Store
 	logger *slog.Logger
@@ -35,7 +38,7 @@ type RestoreMonitor struct {
 	mu      sync.Mutex // Guards the fields below.
 	current *Restore   // Nil unless a restore is unconfirmed. The value is immutable.
 	// By key ID, the machines that claim newer gossip keys. Since is the time of the first such claim.
-	ahead map[string]Restore
+	claims map[string]Restore
 	// The highest version of the gossip keys at any other EDS server that this one has synced with.
 	peerVersion int64
 	rejoinUntil time.Time // The end of RejoinPeriod, or zero if there was no restore.
@@ -45,7 +48,7 @@ type RestoreMonitor struct {
 
 // OpenRestoreMonitor loads any unconfirmed restore from the store's database.
 func OpenRestoreMonitor(store *Store, logger *slog.Logger) (*RestoreMonitor, error) {
-	m := &RestoreMonitor{store: store, logger: logger, ahead: make(map[string]Restore)}
+	m := &RestoreMonitor{store: store, logger: logger, claims: make(map[string]Restore)}
 	err := store.db.View(func(tx *bbolt.Tx) error {
 		return restoreTable.Read(tx,
 			func(_ string, r Restore) error { m.current = &r; return nil },
@@ -74,13 +77,13 @@ func (m *RestoreMonitor) recordClaim(machine Machine, claimed int64, now time.Ti
 	if m == nil || !machine.Role.HasGossipKeys() {
 		return
 	}
-	if version, _ := m.store.KeysVersion(); claimed <= version {
+	if claimed <= m.store.KeysVersion() {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, known := m.ahead[machine.Key]; !known {
-		m.ahead[machine.Key] = Restore{Since: now.UTC(), RevealedBy: machine.Name, ClaimedVersion: claimed}
+	if _, known := m.claims[machine.Key]; !known {
+		m.claims[machine.Key] = Restore{Since: now.UTC(), RevealedBy: machine.Name, ClaimedVersion: claimed}
 	}
 }
 
@@ -120,7 +123,7 @@ func (m *RestoreMonitor) AdmittedNames(r *Restore, memberAddrs map[netip.Addr]bo
 	for _, machine := range m.store.Machines() {
 		_, hasConnected := slices.BinarySearch(r.Admitted, machine.Key)
 		isMemberAddr := func(a netip.Addr) bool { return memberAddrs[a] }
-		mayGossip := machine.Role.HasGossipKeys() && machine.LeftAt.IsZero()
+		mayGossip := machine.Role.HasGossipKeys() && !machine.hasLeft()
 		isMember := mayGossip && (isMemberAddr(machine.Address) || slices.ContainsFunc(machine.Addresses, isMemberAddr))
 		if !machine.IsRevoked() && (hasConnected || isMember) {
 			names = append(names, machine.Name)
@@ -180,24 +183,24 @@ func (m *RestoreMonitor) update(now time.Time, isConfirmed func(since time.Time)
 // findLastingClaim drops the claims that this server has caught up with. It returns the oldest remaining claim if that
 // has lasted too long to be explained by a delayed sync with another EDS server, and otherwise nil.
 func (m *RestoreMonitor) findLastingClaim(now time.Time) *Restore {
-	version, _ := m.store.KeysVersion()
+	version := m.store.KeysVersion()
 	isRecovering := !m.store.RecoveringSince().IsZero()
 	m.mu.Lock()
 	if !isRecovering {
 		// Only another server can explain a claim. A rotation here raises the version without recovering anything.
 		version = min(version, m.peerVersion)
 	}
-	maps.DeleteFunc(m.ahead, func(key string, r Restore) bool {
+	maps.DeleteFunc(m.claims, func(key string, r Restore) bool {
 		return r.ClaimedVersion <= version || m.store.IsRevoked(key)
 	})
-	claims := slices.Collect(maps.Values(m.ahead))
+	claims := slices.Collect(maps.Values(m.claims))
 	m.mu.Unlock()
 	// A server that has lost its database reports that by itself.
 	if len(claims) == 0 || isRecovering {
 		return nil
 	}
 	oldest := slices.MinFunc(claims, func(a, b Restore) int { return a.Since.Compare(b.Since) })
-	if now.Sub(oldest.Since) < aheadGracePeriod && m.store.countEDSMachines() > 1 {
+	if now.Sub(oldest.Since) < claimGracePeriod && m.store.countEDSMachines() > 1 {
 		return nil
 	}
 	return &oldest
@@ -205,7 +208,7 @@ func (m *RestoreMonitor) findLastingClaim(now time.Time) *Restore {
 
 func (s *Store) countEDSMachines() (n int) {
 	for _, m := range s.Machines() {
-		if m.Role == EDS && m.RevokedAt.IsZero() {
+		if m.Role == EDS && !m.IsRevoked() {
 			n++
 		}
 	}
@@ -215,18 +218,18 @@ func (s *Store) countEDSMachines() (n int) {
 // acceptRestoredKeys makes the machines that are still ahead adopt this server's gossip keys. The new version comes
 // from this server's clock, and never from a claim.
 func (m *RestoreMonitor) acceptRestoredKeys(r Restore, now time.Time) error {
-	version, _ := m.store.KeysVersion()
+	version := m.store.KeysVersion()
 	m.mu.Lock()
 	isBehind := r.ClaimedVersion > version
-	for _, claim := range m.ahead {
+	for _, claim := range m.claims {
 		isBehind = isBehind || claim.ClaimedVersion > version
 	}
-	clear(m.ahead)
+	clear(m.claims)
 	m.mu.Unlock()
 	if !isBehind {
 		return nil
 	}
-	return m.store.stampKeys(now)
+	return m.store.advanceKeysVersion(now)
 }
 
 // withConnectedMachines returns r, or a copy that also lists the machines that have newly connected.

@@ -29,7 +29,7 @@ import (
 //	                             another server rejects it as revoked
 //
 // For example, an operator revokes the machine of server B at server A. If gossip brings B the revocation, B sees that A
-// can take over (isSupplanted) and retires. If it does not, A rejects B's next request for the keys (machinesOfServer),
+// can take over (shouldRetire) and retires. If it does not, A rejects B's next request for the keys (machinesOfServer),
 // and B retires on that answer (saysServerIsRevoked). B leaves retirement only when another server accepts it and none
 // rejects it, which happens after its machine has joined again (see keySyncer.syncFromAll).
 
@@ -72,7 +72,7 @@ func (s *Store) revokedServers() (addresses []netip.Addr) {
 		if m.Role != EDS {
 			continue
 		}
-		for _, addr := range append([]netip.Addr{m.Address}, m.Addresses...) {
+		for _, addr := range m.allAddresses() {
 			if roster.IsRevokedServer(now, addr) && !slices.Contains(addresses, addr) {
 				addresses = append(addresses, addr)
 			}
@@ -90,10 +90,10 @@ func (h *Handler) activeServers() []joinclient.Server {
 	return append(servers[:1:1], others...)
 }
 
-// isSupplanted reports whether this server's machine is revoked and another server can take over. A fleet's last server
+// shouldRetire reports whether this server's machine is revoked and another server can take over. A fleet's last server
 // keeps working, because the fleet could not be managed at all if it retired.
-func (h *Handler) isSupplanted() bool {
-	return h.isRevokedServer(h.Servers()[0].HTTP) && len(h.activeServers()) > 1
+func (h *Handler) shouldRetire() bool {
+	return h.isRevokedServer(h.thisServer().HTTP) && len(h.activeServers()) > 1
 }
 
 // machinesOfServer returns the machines that the EDS server which sent a request may be running on, or an error if it
@@ -101,7 +101,7 @@ func (h *Handler) isSupplanted() bool {
 func (h *Handler) machinesOfServer(server Machine) (machines []*Machine, err error) {
 	now := time.Now()
 	roster := h.Store.Roster()
-	for _, addr := range append([]netip.Addr{server.Address}, server.Addresses...) {
+	for _, addr := range server.allAddresses() {
 		revoked, valid := roster.owners(now, addr, now, isServerMachine)
 		if len(revoked) > 0 && len(valid) == 0 {
 			rejection := problem.Errorf(http.StatusForbidden, "%v", errRevokedServer)

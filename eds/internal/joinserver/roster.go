@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// A machine that is in use renews at least once a minute. If it makes no contact for this long after another
+	// A machine that is in use renews at least every 90 seconds. If it makes no contact for this long after another
 	// machine has joined from its address, the other machine has replaced it.
 	replacedAfter = 2 * time.Minute
 	// How long the members of a machine may take to load a key after the machine has fetched it.
@@ -95,13 +95,13 @@ func isServerMachine(m *Machine) bool { return m.Role == joinclient.EDS }
 
 // owners returns the machines that could have started a process at addr at the given time, among those for which
 // include returns true. A machine that has left is an owner only if it is revoked, because its credentials are gone
-// unless somebody has copied them.
+// unless somebody has copied them. The valid owners are those that are still in the fleet.
 func (r *Roster) owners(
 	now time.Time,
 	addr netip.Addr,
 	started time.Time,
 	include func(*Machine) bool,
-) (revoked, others []*Machine) {
+) (revoked, valid []*Machine) {
 	all := r.byAddress[addr.Unmap()]
 	for _, m := range all {
 		tookOver := func(next *Machine) bool {
@@ -113,11 +113,11 @@ func (r *Roster) owners(
 		switch {
 		case m.IsRevoked():
 			revoked = append(revoked, m)
-		case m.LeftAt.IsZero():
-			others = append(others, m)
+		case !m.hasLeft():
+			valid = append(valid, m)
 		}
 	}
-	return revoked, others
+	return revoked, valid
 }
 
 // isReplacedBy reports whether next has taken over the address of m, as opposed to sharing it.
@@ -125,7 +125,7 @@ func (m Machine) isReplacedBy(now time.Time, next *Machine) bool {
 	if next.Address != m.Address || !next.JoinedAt.After(m.JoinedAt) {
 		return false
 	}
-	if !m.LeftAt.IsZero() {
+	if m.hasLeft() {
 		return true
 	}
 	if m.IsRevoked() { // A revoked machine cannot renew, so the time since its revocation proves nothing.
@@ -181,21 +181,21 @@ func (m Machine) hasLoaded(now time.Time, r *Rotation) bool {
 }
 
 // memberOwners is like owners for a member of the gossip pool. It omits revoked machines that are already locked out.
-func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, others []*Machine) {
+func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, valid []*Machine) {
 	include := isGossipMachine
 	if member.Role == fleet.RoleEDS {
 		include = isServerMachine
 	}
-	revoked, others = r.owners(now, member.Gossip.Addr(), member.Started, include)
-	return slices.DeleteFunc(revoked, (*Machine).isLockedOut), others
+	revoked, valid = r.owners(now, member.Gossip.Addr(), member.Started, include)
+	return slices.DeleteFunc(revoked, (*Machine).isLockedOut), valid
 }
 
 // IsCutOff reports whether a recent revocation explains why a member of the gossip pool has gone out of service. If
 // another machine shares the member's address, the revocation is blamed only if gossip has declared the member dead and
 // the member is no longer admitted.
 func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
-	revoked, others := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
-	isOnlyOwner := len(others) == 0
+	revoked, valid := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
+	isOnlyOwner := len(valid) == 0
 	isExpelled := member.Liveness == fleet.Dead && member.Quarantine != ""
 	gossipedRecently := func(m *Machine) bool { return m.couldGossipAt(now.Add(-manualRotationTime)) }
 	return (isOnlyOwner || isExpelled) && slices.ContainsFunc(revoked, gossipedRecently)
@@ -204,14 +204,14 @@ func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
 // IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
 // say which machine it is on.
 func (r *Roster) IsRevokedServer(now time.Time, addr netip.Addr) bool {
-	revoked, others := r.owners(now, addr, now, isServerMachine)
-	return len(revoked) > 0 && len(others) == 0
+	revoked, valid := r.owners(now, addr, now, isServerMachine)
+	return len(revoked) > 0 && len(valid) == 0
 }
 
 // IsRevokedAgent reports whether an agent at addr runs on a revoked machine that still has the gossip key.
 func (r *Roster) IsRevokedAgent(now time.Time, addr netip.Addr) bool {
-	revoked, others := r.owners(now, addr, now, isGossipMachine)
-	return len(others) == 0 && slices.ContainsFunc(revoked, (*Machine).AwaitsRotation)
+	revoked, valid := r.owners(now, addr, now, isGossipMachine)
+	return len(valid) == 0 && slices.ContainsFunc(revoked, (*Machine).AwaitsRotation)
 }
 
 // Registration is what a Roster needs to know about a registered endpoint.
@@ -241,29 +241,34 @@ func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
 		}
 	}
 	if !reg.ByToken && len(namesakes) > 0 {
-		return slices.ContainsFunc(namesakes, func(m *Machine) bool {
-			isValidAlternative := func(other *Machine) bool { return !other.IsRevoked() && other.couldHaveMade(reg, m) }
-			return m.IsRevoked() && !slices.ContainsFunc(namesakes, isValidAlternative)
-		})
+		return isFromRevokedNamesake(reg, namesakes)
 	}
 	// The registration was made with a token, which may have been removed since. A token does not identify a machine,
 	// so the endpoint's address is used instead. A registration from after the revocation belongs to whoever uses that
 	// address now, and so does one from after the machine's last contact, which is only known to within seenResolution.
-	revoked, others := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
-	return len(others) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
+	revoked, valid := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
+	return len(valid) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
 		return reg.Started.Before(m.RevokedAt) && reg.Started.Before(m.lastSeen().Add(seenResolution))
+	})
+}
+
+// isFromRevokedNamesake reports whether, of the machines with the name reg.By, only a revoked one could have made reg.
+func isFromRevokedNamesake(reg Registration, namesakes []*Machine) bool {
+	return slices.ContainsFunc(namesakes, func(m *Machine) bool {
+		isValidAlternative := func(other *Machine) bool { return !other.IsRevoked() && other.couldHaveMade(reg, m) }
+		return m.IsRevoked() && !slices.ContainsFunc(namesakes, isValidAlternative)
 	})
 }
 
 // cameThroughRevokedAgent reports whether the agent at addr, which forwarded a registration, ran on a revoked machine.
 func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Registration) bool {
-	revoked, others := r.owners(now, addr, reg.Started, isGossipMachine)
+	revoked, valid := r.owners(now, addr, reg.Started, isGossipMachine)
 	return slices.ContainsFunc(revoked, func(m *Machine) bool {
 		// At a shared address, the revoked machine's registrations are recognized by their renewals, which stop when
 		// the old key is removed.
 		stoppedWithOldKey := m.isLockedOut() && reg.Abandoned
 		couldConnect := m.couldGossipAt(reg.Started) || r.lag.covers(m, reg.Started)
-		return couldConnect && (len(others) == 0 || stoppedWithOldKey)
+		return couldConnect && (len(valid) == 0 || stoppedWithOldKey)
 	})
 }
 

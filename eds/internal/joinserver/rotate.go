@@ -9,6 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
+// This file starts gossip key rotations, and picks the target: the rotation whose key the pool is to switch to.
+// rotationplan.go decides whether the switch is safe, and rotator.go carries it out.
+
 // maxKeys limits the key file, which gains a key with each revocation until a rotation completes. A member can hold at
 // most 16 keys.
 const maxKeys = 8
@@ -20,16 +23,17 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
 	// Revoke first and record the rotation afterwards, so that the machine can never receive the new key.
-	m, err := h.Store.Revoke(key, by, nil)
+	m, err := h.Store.Revoke(key, by, nil) // A failed write is reported last, because the revocation still takes effect.
+	knowsGossipKey := m.Role.HasGossipKeys() && !m.isLockedOut()
 	// If this server's own machine is revoked, another server creates the key, so that this server never sees it.
-	if m.Role.HasGossipKeys() && !m.isLockedOut() && !h.isSupplanted() {
-		rotation := m.Rotation
+	if knowsGossipKey && !h.shouldRetire() {
 		// If the machine already has a rotation, it is being revoked again and may need no further key. Use the latest
 		// rotation then, because a machine that was revoked in the meantime knows the key of the earlier one.
-		if rotation != nil {
-			_, rotation = h.Store.KeysVersion()
+		var reusable *Rotation
+		if m.Rotation != nil {
+			reusable = h.Store.newestRotation()
 		}
-		rotation, rotateErr := h.rotate(rotation)
+		rotation, rotateErr := h.ensureRotationKey(reusable)
 		if rotateErr != nil {
 			h.Logger.Error("a revoked machine still has the gossip key", "name", m.Name, "key", m.Key, "err", rotateErr)
 			return m, problem.Errorf(http.StatusInsufficientStorage,
@@ -50,10 +54,10 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 	return m, nil
 }
 
-// rotate adds a new gossip key, unless r is not nil and its key is already present. It returns the rotation that the
-// servers are to complete. The caller must hold keysMu.
-func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
-	list, err := h.observeKeys()
+// ensureRotationKey adds a new gossip key, unless r is not nil and its key is already present. It returns the rotation
+// that the servers are to complete. The caller must hold keysMu.
+func (h *Handler) ensureRotationKey(r *Rotation) (*Rotation, error) {
+	list, err := h.reloadKeys()
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +80,7 @@ func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
 	if err := h.replaceKeys(keyTexts(list), version); err != nil {
 		return nil, err
 	}
-	return &Rotation{Fingerprint: key.Fingerprint, API: h.Servers()[0].HTTP, Version: version, Automatic: true}, nil
+	return &Rotation{Fingerprint: key.Fingerprint, API: h.thisServer().HTTP, Version: version, Automatic: true}, nil
 }
 
 // machinesToLockOut returns the revoked machines whose rotation has not been completed. The status report calls it, so
@@ -84,19 +88,19 @@ func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
 func (h *Handler) machinesToLockOut() []*Machine {
 	roster := h.Store.Roster()
 	machines := roster.awaitingRotation()
-	_, r := h.Store.KeysVersion()
+	r := h.Store.newestRotation()
 	if len(machines) > 0 || r == nil || r.Automatic {
 		return machines
 	}
 	if h.Store.isSecondaryKey(r.Fingerprint) {
 		// An earlier release started the rotation, and its key is not primary yet.
-		return roster.revokedBy(r)
+		return roster.machinesOfRotation(r)
 	}
 	return nil
 }
 
-// revokedBy returns the machines whose records refer to the given rotation.
-func (r *Roster) revokedBy(rotation *Rotation) (machines []*Machine) {
+// machinesOfRotation returns the machines whose records refer to the given rotation.
+func (r *Roster) machinesOfRotation(rotation *Rotation) (machines []*Machine) {
 	for _, m := range r.revoked {
 		if m.Rotation != nil && m.Rotation.Fingerprint == rotation.Fingerprint {
 			machines = append(machines, m)
@@ -108,7 +112,7 @@ func (r *Roster) revokedBy(rotation *Rotation) (machines []*Machine) {
 // takeOverManualRotation makes the servers responsible for a rotation that an earlier release started. It first gives
 // the operator's command time to complete the rotation.
 func (h *Handler) takeOverManualRotation(now time.Time) {
-	_, r := h.Store.KeysVersion()
+	r := h.Store.newestRotation()
 	if r == nil || r.Automatic || now.Sub(time.UnixMilli(r.Version)) < manualRotationTime {
 		return
 	}
@@ -124,7 +128,7 @@ func (h *Handler) needsNewKey() bool {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
 	roster := h.Store.Roster()
-	_, target := h.Store.KeysVersion()
+	target := h.Store.newestRotation()
 	if roster.isKeyExposed(target) || h.isFromRevokedServer(target) {
 		return true
 	}
@@ -137,7 +141,7 @@ func (h *Handler) needsNewKey() bool {
 
 // isFromRevokedServer reports whether another server created the key of r, and has been revoked. r may be nil.
 func (h *Handler) isFromRevokedServer(r *Rotation) bool {
-	return r != nil && h.isRevokedServer(r.API) && !h.isRevokedServer(h.Servers()[0].HTTP)
+	return r != nil && h.isRevokedServer(r.API) && !h.isRevokedServer(h.thisServer().HTTP)
 }
 
 // restartRotation adds a new key, and makes it the target for all machines that are waiting to be locked out.
@@ -146,13 +150,13 @@ func (h *Handler) restartRotation() error {
 	defer h.keysMu.Unlock()
 	roster := h.Store.Roster()
 	machines := roster.awaitingRotation()
-	if _, target := h.Store.KeysVersion(); h.isFromRevokedServer(target) {
-		machines = append(machines, roster.revokedBy(target)...)
+	if target := h.Store.newestRotation(); h.isFromRevokedServer(target) {
+		machines = append(machines, roster.machinesOfRotation(target)...)
 	}
 	if len(machines) == 0 {
 		return nil
 	}
-	rotation, err := h.rotate(nil)
+	rotation, err := h.ensureRotationKey(nil)
 	if err != nil {
 		return err
 	}
@@ -167,12 +171,12 @@ func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldK
 	h.keysMu.Lock() // A concurrent revocation's key must not be taken for an old one.
 	defer h.keysMu.Unlock()
 	roster := h.Store.Roster()
-	_, target = h.Store.KeysVersion()
+	target = h.Store.newestRotation()
 	machines = roster.awaitingRotation()
 	if len(machines) == 0 || roster.isKeyExposed(target) {
 		return nil, nil, nil
 	}
-	list, err := h.observeKeys()
+	list, err := h.reloadKeys()
 	if err != nil || !hasKey(list, target.Fingerprint) {
 		return nil, nil, nil
 	}
@@ -186,7 +190,7 @@ func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldK
 
 // isCurrent reports whether target is still the newest rotation, and no revoked machine is known to have its key.
 func (h *Handler) isCurrent(target *Rotation) bool {
-	_, newest := h.Store.KeysVersion()
+	newest := h.Store.newestRotation()
 	return newest.Fingerprint == target.Fingerprint && !h.Store.Roster().isKeyExposed(newest)
 }
 
@@ -224,11 +228,11 @@ func (h *Handler) keysFor(req requester) (*joinclient.Keys, error) {
 			return nil, err
 		}
 	}
-	list, err := h.observeKeys()
+	list, err := h.reloadKeys()
 	if err != nil {
 		return nil, err
 	}
-	version, _ := h.Store.KeysVersion()
+	version := h.Store.KeysVersion()
 	for _, m := range recipients {
 		h.Store.recordKeysSent(m.Key, version)
 	}

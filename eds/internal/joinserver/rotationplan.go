@@ -14,8 +14,9 @@ import (
 
 // This file decides, without any I/O, whether a gossip key rotation may go ahead.
 
-// recentlyDead is how long a member that has dropped out of the pool holds up a rotation, because it may only be paused.
-const recentlyDead = 15 * time.Second
+// deadMemberGrace is how long a member that has dropped out of the pool holds up a rotation, because it may only be
+// paused.
+const deadMemberGrace = 15 * time.Second
 
 // Holdup is a member or a machine that a rotation is waiting for.
 type Holdup struct {
@@ -32,7 +33,7 @@ type poolKeys map[uuid.UUID][]string
 func (r *Roster) revokedMembers(now time.Time, members []*fleet.Member, self uuid.UUID) map[uuid.UUID]bool {
 	ids := make(map[uuid.UUID]bool)
 	for _, m := range members {
-		if revoked, others := r.memberOwners(now, m); len(revoked) > 0 && len(others) == 0 && m.ID != self {
+		if revoked, valid := r.memberOwners(now, m); len(revoked) > 0 && len(valid) == 0 && m.ID != self {
 			ids[m.ID] = true
 		}
 	}
@@ -50,7 +51,7 @@ func (r *Roster) revokedMembers(now time.Time, members []*fleet.Member, self uui
 //	It is alive                                                                holdup
 //	It is dead, and its machine has the key                                    ready
 //	It is dead, and an earlier rotation has locked it out                      ignored
-//	It died less than recentlyDead ago                                         holdup
+//	It died less than deadMemberGrace ago                                      holdup
 //	It died earlier                                                            holdup only if most machines look dead
 func (r *Roster) planSwitch(
 	now time.Time,
@@ -67,25 +68,25 @@ func (r *Roster) planSwitch(
 		if leftBehind[m.ID] || m.Liveness == fleet.Left {
 			continue
 		}
-		revoked, others := r.memberOwners(now, m)
-		othersHaveKey := len(others) > 0 &&
-			!slices.ContainsFunc(others, func(o *Machine) bool { return !o.hasLoaded(now, target) })
+		revoked, valid := r.memberOwners(now, m)
+		validOwnersHaveKey := len(valid) > 0 &&
+			!slices.ContainsFunc(valid, func(o *Machine) bool { return !o.hasLoaded(now, target) })
 		reported, answered := keys[m.ID]
-		holdup := Holdup{Member: m.ID, Address: m.Gossip.Addr(), Machines: machineNames(others), Answered: answered}
+		holdup := Holdup{Member: m.ID, Address: m.Gossip.Addr(), Machines: machineNames(valid), Answered: answered}
 		if m.Liveness == fleet.Alive {
 			aliveAt[holdup.Address] = true
 		}
 		// A member that shares its address with a revoked machine would have the key by now if it belonged to a valid one.
-		mustBeRevoked := len(revoked) > 0 && othersHaveKey && m.Role != fleet.RoleEDS
+		isRevokedIfKeyMissing := len(revoked) > 0 && validOwnersHaveKey && m.Role != fleet.RoleEDS
 		switch {
 		case slices.Contains(reported, target.Fingerprint): // It is ready.
-		case answered && mustBeRevoked:
+		case answered && isRevokedIfKeyMissing:
 			leftBehind[m.ID] = true
 		case m.Liveness == fleet.Alive:
 			holdups = append(holdups, holdup)
-		case othersHaveKey: // If it returns, it finds the key in its machine's directory.
-		case len(others) == 0 && r.hadRevokedOwner(now, m): // An earlier rotation has locked it out.
-		case now.Sub(m.Since) < recentlyDead:
+		case validOwnersHaveKey: // If it returns, it finds the key in its machine's directory.
+		case len(valid) == 0 && r.hadRevokedOwner(now, m): // An earlier rotation has locked it out.
+		case now.Sub(m.Since) < deadMemberGrace:
 			holdups = append(holdups, holdup)
 		default:
 			longDead = append(longDead, holdup)
@@ -107,8 +108,8 @@ func (r *Roster) planSwitch(
 func (r *Roster) machinesWithoutKey(now time.Time, target *Rotation) (holdups []Holdup) {
 	for _, name := range slices.Sorted(maps.Keys(r.byName)) {
 		for _, m := range r.byName[name] {
-			isInFleet := !m.IsRevoked() && m.LeftAt.IsZero() && now.Before(m.CertExpiry)
-			if m.Role == joinclient.Upstream && isInFleet && !m.hasLoaded(now, target) {
+			canRenew := m.isInFleet() && now.Before(m.CertExpiry)
+			if m.Role == joinclient.Upstream && canRenew && !m.hasLoaded(now, target) {
 				holdups = append(holdups, Holdup{Address: m.Address, Machines: []string{name}})
 			}
 		}
@@ -121,9 +122,9 @@ func (r *Roster) hadRevokedOwner(now time.Time, member *fleet.Member) bool {
 	return len(revoked) > 0
 }
 
-// liveMembersWhere returns the live members, except those in skip, that did not answer or for whose keys isPending
+// pendingMembers returns the live members, except those in skip, that did not answer or for whose keys isPending
 // returns true.
-func liveMembersWhere(
+func pendingMembers(
 	members []*fleet.Member,
 	skip map[uuid.UUID]bool,
 	keys poolKeys,

@@ -66,7 +66,7 @@ func (r *Rotator) Status() (s RotationStatus) {
 	}
 	s.Revoked = machineNames(machines)
 	s.Since = slices.MinFunc(machines, func(a, b *Machine) int { return a.RevokedAt.Compare(b.RevokedAt) }).RevokedAt
-	if _, target := r.Handler.Store.KeysVersion(); target != nil {
+	if target := r.Handler.Store.newestRotation(); target != nil {
 		s.Fingerprint = target.Fingerprint
 	}
 	if last := r.lastAttempt.Load(); last != nil && last.fingerprint == s.Fingerprint {
@@ -88,7 +88,7 @@ func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
 // The `rollcall revoke` of an earlier release removes the old keys itself, and must not fail if a Rotator was faster.
 func (r *Rotator) HasJustRemoved(fingerprint string) bool {
 	r.Handler.noticeKeyChanges()
-	_, target := r.Handler.Store.KeysVersion()
+	target := r.Handler.Store.newestRotation()
 	if target == nil || !target.Automatic {
 		return false
 	}
@@ -160,12 +160,14 @@ func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []st
 	roster := h.Store.Roster()
 	members := r.Pool.Members()
 	result := attempt{fingerprint: target.Fingerprint}
+
+	// Step 1: check who has the new key.
 	keys := poolKeys(r.Pool.ListKeys(ctx, roster.revokedMembers(time.Now(), members, self)))
-	members = r.Pool.Members()
+	members = r.Pool.Members() // The pool may have changed during the query.
 	result.holdups, result.leftBehind = roster.planSwitch(time.Now(), target, members, keys, self)
 	if own := keys[self]; len(own) > 0 && own[0] == target.Fingerprint {
 		// Another server or an operator has made the switch, so the members that have dropped out are already cut off.
-		result.holdups = liveMembersWhere(members, result.leftBehind, keys, func(reported []string) bool {
+		result.holdups = pendingMembers(members, result.leftBehind, keys, func(reported []string) bool {
 			return !slices.Contains(reported, target.Fingerprint)
 		})
 	} else if now := time.Now(); len(result.holdups) == 0 && h.Restore.isRejoining(now) {
@@ -174,12 +176,15 @@ func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []st
 	if len(result.holdups) > 0 || !h.isCurrent(target) {
 		return result
 	}
+
+	// Step 2: make it the primary key.
 	usesOtherKey := func(reported []string) bool { return reported[0] != target.Fingerprint }
-	if len(liveMembersWhere(members, result.leftBehind, keys, usesOtherKey)) > 0 {
+	if len(pendingMembers(members, result.leftBehind, keys, usesOtherKey)) > 0 {
 		keys = r.Pool.UseKey(ctx, target.Fingerprint, result.leftBehind)
-		result.holdups = liveMembersWhere(r.Pool.Members(), result.leftBehind, keys, usesOtherKey)
+		result.holdups = pendingMembers(r.Pool.Members(), result.leftBehind, keys, usesOtherKey)
 	}
-	// An interrupted attempt may have removed a key here but not from every member.
+
+	// Step 3: remove the old keys. An interrupted attempt may have removed a key here but not from every member.
 	for _, reported := range keys {
 		for _, fingerprint := range reported {
 			if h.Store.WasKeyRemoved(fingerprint) && !slices.Contains(oldKeys, fingerprint) {
@@ -192,7 +197,7 @@ func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []st
 			break
 		}
 		keys = r.Pool.RemoveKey(ctx, old, result.leftBehind)
-		result.holdups = liveMembersWhere(r.Pool.Members(), result.leftBehind, keys, func(reported []string) bool {
+		result.holdups = pendingMembers(r.Pool.Members(), result.leftBehind, keys, func(reported []string) bool {
 			return slices.Contains(reported, old)
 		})
 	}

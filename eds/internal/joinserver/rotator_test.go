@@ -221,7 +221,7 @@ func TestRotationSoonAfterARestoreWaitsForMachinesThatGossipCannotReach(t *testi
 			m := s.Store.machine("good")
 			m.KeysFetchedAt = m.KeysFetchedAt.Add(-keyReloadGrace)
 			s.Store.lockForChange()
-			s.Store.commitObservation(time.Now(), m)
+			s.Store.commitBestEffort(time.Now(), m)
 			s.Store.unlockAfterChange()
 		} else {
 			s.Restore.rejoinUntil = s.Restore.rejoinUntil.Add(-RejoinPeriod)

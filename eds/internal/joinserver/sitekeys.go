@@ -1,21 +1,18 @@
 package joinserver
 
 import (
-	"context"
-	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
-	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
-// This file decides who may receive the private keys of the sites' automatic certificates.
+// This file decides who may receive the private keys of the sites' automatic certificates. A site is a host name that
+// the fleet's Envoys serve over HTTPS.
 
 // MayHaveSiteKeys reports whether the machine is allowed the sites' keys, or was until it was revoked.
 func (m Machine) MayHaveSiteKeys() bool { return m.HTTPS || m.Role == EDS }
@@ -51,8 +48,7 @@ func (h *Handler) AuthorizeSiteKeys(r *http.Request) (isServer bool, err error) 
 		}
 		return true, err
 	}
-	// If this server knows the machine only by its certificate, it may have lost a revocation (see recovery.go).
-	if m := h.Store.machine(certified.Key); m.Key == "" || !m.AdoptedAt.IsZero() {
+	if h.Store.machine(certified.Key).isKnownOnlyByCertificate() {
 		if err := h.checkRevocationsKnown(); err != nil {
 			return false, err
 		}
@@ -60,7 +56,7 @@ func (h *Handler) AuthorizeSiteKeys(r *http.Request) (isServer bool, err error) 
 	switch m := h.Store.machine(certified.Key); {
 	case m.IsRevoked():
 		return false, problem.Errorf(http.StatusForbidden, "%v", errRevoked)
-	case !m.MayHaveSiteKeys() || !m.LeftAt.IsZero():
+	case !m.MayHaveSiteKeys() || m.hasLeft():
 		return false, problem.Errorf(http.StatusForbidden, "%s may not receive the sites' keys: run `rollcall invite --https` "+
 			"on an EDS server, and the command that it prints on %[1]s", certified.Name)
 	}
@@ -96,32 +92,4 @@ func (s *Store) isHTTPSInvitation(secret []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.invitations[hashSecret(secret)].HTTPS
-}
-
-// PeerAPIs returns the API addresses of the other EDS servers that are not revoked. It includes those from before this
-// server's start, which gossip may not have found yet.
-func (h *Handler) PeerAPIs() []string {
-	servers := h.Servers()
-	apis := slices.Clone(h.RememberedServers)
-	for _, s := range servers {
-		apis = append(apis, s.HTTP)
-	}
-	slices.Sort(apis)
-	return slices.DeleteFunc(slices.Compact(apis), func(api string) bool {
-		return api == "" || api == servers[0].HTTP || h.isRevokedServer(api)
-	})
-}
-
-// DialPeer connects to the API of another EDS server with this server's certificate.
-func (h *Handler) DialPeer(ctx context.Context, api string) (*tls.Conn, error) {
-	cert, peers, err := h.Authority.certificate()
-	if err != nil {
-		return nil, err
-	}
-	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: peers, Certificates: []tls.Certificate{*cert}}
-	conn, err := hostos.From(ctx).DialTLS(ctx, &tls.Dialer{Config: config}, api)
-	if err != nil {
-		return nil, err
-	}
-	return conn.(*tls.Conn), nil
 }

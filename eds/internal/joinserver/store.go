@@ -61,7 +61,7 @@ type Store struct {
 	// When a machine last joined from each address. An older machine that makes contact from there afterwards has not
 	// been replaced by the new one, so Store.recordContact always records that contact.
 	lastJoinAt map[netip.Addr]time.Time
-	sync       syncState // This server's own state for syncing keys and revocations with its peers.
+	syncState  syncState // This server's own state for syncing keys and revocations with its peers.
 	unwritten  unwritten
 }
 
@@ -105,7 +105,7 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 		}, skip)
 		return cmp.Or(err,
 			invitationTable.Read(tx, func(key string, i Invitation) error { s.invitations[key] = i; return nil }, skip),
-			syncStateTable.Read(tx, func(_ string, state syncState) error { s.sync = state; return nil }, skip),
+			syncStateTable.Read(tx, func(_ string, state syncState) error { s.syncState = state; return nil }, skip),
 			keysVersionTable.Read(tx, func(_ string, version int64) error { s.keysVersion = version; return nil }, skip))
 	})
 	if err != nil {
@@ -148,7 +148,7 @@ func (s *Store) put(m Machine) {
 	if m.Rotation.supersedes(s.rotation) {
 		s.rotation = m.Rotation
 	}
-	if !m.RevokedAt.IsZero() {
+	if m.IsRevoked() {
 		s.revokedKeys.Store(m.Key, true)
 		s.hasRevocations.Store(true)
 		if m.Role == EDS {
@@ -262,7 +262,7 @@ func (s *Store) machine(key string) Machine {
 func (s *Store) uniqueName(name, key string) string {
 	for m := range s.machines.Values() {
 		isNamesake := m.Name == name && m.Key != key
-		if isNamesake && m.RevokedAt.IsZero() && time.Now().Before(m.CertExpiry) {
+		if isNamesake && !m.IsRevoked() && time.Now().Before(m.CertExpiry) {
 			return name + "-" + shortKey(key)
 		}
 	}
@@ -301,7 +301,7 @@ func (s *Store) Find(name string) (found []Machine) {
 			return []Machine{m}
 		case m.Name != name && !matchesKey:
 			continue
-		case m.RevokedAt.IsZero():
+		case !m.IsRevoked():
 			found = append(found, m)
 		default:
 			revoked = append(revoked, m)
@@ -319,7 +319,7 @@ func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	defer s.unlockAfterChange()
 	now := time.Now()
 	m := s.machines.Get(key)
-	if m.RevokedAt.IsZero() {
+	if !m.IsRevoked() {
 		m.RevokedAt = now.UTC()
 		m.RevokedBy = by
 	}
@@ -328,9 +328,20 @@ func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	return s.machines.Get(key), err
 }
 
-// KeysVersion returns the Rotation.Version of the gossip keys that this server has, and the latest rotation by any
-// server, which is nil if there has been none.
-func (s *Store) KeysVersion() (version int64, newest *Rotation) {
+// KeysVersion returns the version of the gossip keys that this server has. It is comparable with Rotation.Version.
+func (s *Store) KeysVersion() int64 {
+	version, _ := s.keysVersionAndRotation()
+	return version
+}
+
+// newestRotation returns the latest rotation by any server, or nil. This server may not have its key yet.
+func (s *Store) newestRotation() *Rotation {
+	_, newest := s.keysVersionAndRotation()
+	return newest
+}
+
+// keysVersionAndRotation returns KeysVersion and newestRotation as of the same moment.
+func (s *Store) keysVersionAndRotation() (version int64, newest *Rotation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.keysVersion, s.rotation
@@ -409,16 +420,16 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 			}
 			continue
 		}
-		isTheirs := m.Stamp.Compare(prev.Stamp) > 0
+		incomingIsNewer := m.Stamp.Compare(prev.Stamp) > 0
 		newer, older := prev, m
-		if isTheirs {
+		if incomingIsNewer {
 			newer, older = m, prev
 		}
 		if newer.inherit(older) {
 			newer.Stamp = s.clock.Next(now)
 			winners[m.Key] = newer
 			resolved = append(resolved, newer)
-		} else if isTheirs {
+		} else if incomingIsNewer {
 			winners[m.Key] = m
 		}
 	}

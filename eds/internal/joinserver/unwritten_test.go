@@ -20,8 +20,8 @@ func TestRevocationOnAFullDiskIsWrittenOnceThereIsRoom(t *testing.T) {
 	s.syncWith()
 
 	restarted := newStore(t, db, 1)
-	want, _ := s.Store.KeysVersion()
-	if got, _ := restarted.KeysVersion(); got != want {
+	want := s.Store.KeysVersion()
+	if got := restarted.KeysVersion(); got != want {
 		t.Errorf("after a restart the keys have version %d, but machines were sent %d", got, want)
 	}
 	if !restarted.IsRevoked(key) {

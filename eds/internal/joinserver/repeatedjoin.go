@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// isRedundant reports whether an invitation offers a machine nothing new: either the machine joined with it, or it is
-// for the role and permissions that the machine has. Every server can tell the first case, even after the invitation has
-// been deleted.
-func (s *Store) isRedundant(m Machine, encodedSecret string) bool {
+// isRedundantInvitation reports whether an invitation offers a machine nothing new: either the machine joined with it,
+// or it is for the role and permissions that the machine has. Every server can tell the first case, even after the
+// invitation has been deleted.
+func (s *Store) isRedundantInvitation(m Machine, encodedSecret string) bool {
 	secret, err := base64.RawURLEncoding.DecodeString(encodedSecret)
 	if err != nil {
 		return false

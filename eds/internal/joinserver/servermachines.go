@@ -13,14 +13,14 @@ func (s *Store) HasServerLeft(addr netip.Addr) bool {
 	machines := s.Roster()
 	_, remaining := machines.owners(now, addr, now, isServerMachine)
 	return len(remaining) == 0 && slices.ContainsFunc(machines.byAddress[addr.Unmap()], func(m *Machine) bool {
-		return isServerMachine(m) && !m.LeftAt.IsZero()
+		return isServerMachine(m) && m.hasLeft()
 	})
 }
 
 // serverAddresses returns the sorted addresses of the machines that are still in the fleet and may run an EDS server.
 func (r *Roster) serverAddresses() (addresses []netip.Addr) {
 	for _, m := range r.servers {
-		if !m.IsRevoked() && m.LeftAt.IsZero() {
+		if m.isInFleet() {
 			addresses = append(addresses, m.Address)
 			addresses = append(addresses, m.Addresses...)
 		}

@@ -89,9 +89,9 @@ func (s *Store) recordPresented(now time.Time, presented map[string]Machine) {
 	var changed []Machine
 	for _, certified := range presented {
 		// The only error is that the Store is full, which joins and renewals report.
-		if m, isChanged, err := s.withContact(now, certified, func(*Machine) {}); err == nil && isChanged {
+		if m, isChanged, err := s.machineAfterContact(now, certified, func(*Machine) {}); err == nil && isChanged {
 			changed = append(changed, m)
 		}
 	}
-	s.commitObservation(now, changed...)
+	s.commitBestEffort(now, changed...)
 }
