@@ -68,7 +68,7 @@ func TestServicePageShowsItsHostNamesItsCallersAndItsVersions(t *testing.T) {
 	c.until("says(document.querySelector('.flags')) === '2 Override'") // The split is older than the charts.
 }
 
-func TestServiceChartsShowTheirValuesToAMouseAFingerAndAKeyboard(t *testing.T) {
+func TestServiceChartsShowATooltipForMouseTouchAndKeyboard(t *testing.T) {
 	t.Parallel()
 	const (
 		before = "Requests 20/s Errors 0% 5xx Latency p95 45 ms, median 20 ms Availability 100%"
@@ -92,7 +92,7 @@ func TestServiceChartsShowTheirValuesToAMouseAFingerAndAKeyboard(t *testing.T) {
 	}
 }
 
-func TestServiceWithoutReportsAboutCallersClaimsNoAvailability(t *testing.T) {
+func TestServicePageOmitsAvailabilityWithoutReportsAboutCallers(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{
 		{"name": "shop", "zones": []object{}, "done": []int{100, 100, 370}, "failures": []int{0, 0, 20}, "bar": "uuup"},
@@ -106,7 +106,7 @@ func TestServiceWithoutReportsAboutCallersClaimsNoAvailability(t *testing.T) {
 	c.until("!/availability/i.test(says(document.body))")
 }
 
-func TestActivityListsEverythingInTheOrderOfTime(t *testing.T) {
+func TestActivityListsAllKindsOfEventsNewestFirst(t *testing.T) {
 	t.Parallel()
 	period := func(minutesAgo time.Duration, more object) object {
 		begin := time.Now().Add(-minutesAgo * time.Minute)
@@ -143,7 +143,7 @@ func TestActivityListsEverythingInTheOrderOfTime(t *testing.T) {
 	lists(reboot + " | " + deploy)
 }
 
-func TestActivityListsAVersionThatReplacedNothing(t *testing.T) {
+func TestActivityListsADeployThatReplacedNoEndpoints(t *testing.T) {
 	t.Parallel()
 	canary := object{"service": "shop", "begin": ago(time.Minute), "end": ago(time.Minute), "replaced": 0, "from": []string{"1"}, "to": "2"}
 	c := openShop(t, "#/activity", object{"timeline": object{"deploys": []object{canary}, "reboots": []object{}}})

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// canned is the console at a server whose API answers as a test says, and a tab with it.
+// canned is a browser tab that shows the console, backed by an API whose responses the test sets.
 type canned struct {
 	t      *testing.T
 	server *httptest.Server
@@ -82,7 +82,7 @@ func (c *canned) answer(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-// events says that something has changed whenever a test says so.
+// events sends an event when the stream opens, and another after each call of set.
 func (c *canned) events(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	for n := 0; ; n++ {
@@ -99,7 +99,7 @@ func (c *canned) events(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// set changes an answer, and has an event sent.
+// set changes the response for a path, and sends an event.
 func (c *canned) set(path string, v any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +147,7 @@ func (c *canned) shows(text string) {
 	c.until(fmt.Sprintf("says(document.body).includes(%q)", text))
 }
 
-// read returns a file of testdata.
+// read decodes a JSON file in testdata.
 func read(t *testing.T, name string) map[string]any {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", name))

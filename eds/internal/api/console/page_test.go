@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 )
 
-// Whoever is paged reads what is wrong by its causes, and can do something about it.
+// An operator who is paged sees the problems grouped by cause, with buttons to act on them.
 func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 	t.Parallel()
 	c := newCanned(t, read(t, "incident.json"))
@@ -40,9 +40,9 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 	c.shows("Remove the manual list of orders")
 }
 
-// A page that is open all day says what has changed, also to those who do not see it, and never that all is well
-// while it does not know.
-func TestOpenPageFollowsTheVerdict(t *testing.T) {
+// A page that stays open announces changes, including to screen readers. It never claims that all is well
+// while it is disconnected.
+func TestOpenPageAnnouncesNewProblemsRecoveryAndDisconnection(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
@@ -52,7 +52,7 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 	c.open("")
 	c.shows("✓ All is well")
 	c.shows("orders ◐ Down")
-	c.until("!document.querySelector('.cell.bad, .count.bad, b.bad, .badge.bad, .figure .bad')") // nothing is red below a green line
+	c.until("!document.querySelector('.cell.bad, .count.bad, b.bad, .badge.bad, .figure .bad')") // Nothing is red under a green headline.
 	c.set("verdict", verdict)
 	c.until("says(document.querySelector('[role=status].unseen')).startsWith('New: zone eu-1c: none')")
 	c.set("verdict", well)
@@ -66,7 +66,7 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 }
 
 // A server that hangs, or whose machine is off, closes no connection.
-func TestOpenPageNoticesThatItsServerIsSilent(t *testing.T) {
+func TestOpenPageReportsStaleDataWhileTheEDSServerHangs(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
@@ -75,7 +75,7 @@ func TestOpenPageNoticesThatItsServerIsSilent(t *testing.T) {
 	c.open("")
 	c.shows("✓ All is well")
 	func() {
-		c.mu.Lock() // no request is answered
+		c.mu.Lock() // Holding the lock blocks every response.
 		defer c.mu.Unlock()
 		c.shows("This page shows data from")
 		c.until("document.title.startsWith('? no connection') && !document.querySelector('h1.good')")
@@ -96,9 +96,9 @@ func withField(o object, name string, value any) object {
 	return other
 }
 
-// While a page is open, endpoints restart: what an operator pins then has the zone and the version that it has now, or
-// is refused.
-func TestPinFromAnOpenPageHasTheEndpointsAsTheyAre(t *testing.T) {
+// Endpoints may restart while the dialog is open. The pin must use their current zone and version, and is rejected
+// if an endpoint is no longer registered.
+func TestPinDialogSavesTheCurrentTagsOfRestartedEndpoints(t *testing.T) {
 	t.Parallel()
 	host := func(port int, id, version string) object {
 		return object{"ip_address": "10.0.0.7", "port": port, "id": id, "state": "healthy", "served": true, "since": "2026-12-24T11:00:00Z",
@@ -122,8 +122,8 @@ func TestPinFromAnOpenPageHasTheEndpointsAsTheyAre(t *testing.T) {
 	c.wrote("PUT /edsservice/web?", `"port":8081,"tags":{"az":"eu-1a","canary":false,"version":"2"}`, `"port":8082,"tags":{"az":"eu-1a","canary":false,"version":"2"}`)
 }
 
-// A telephone in a train has the verdict within 3 s. The best of three counts: the machine may be busy.
-func TestVerdictIsQuickOnASlowLine(t *testing.T) { // alone, since it measures
+// The test takes the best of three attempts, because the machine may be busy.
+func TestOverviewShowsProblemsWithin3SecondsOnASlowNetwork(t *testing.T) { // It measures time, so it is not parallel.
 	const want = 3000 // ms
 	best := math.Inf(1)
 	for range 3 {
@@ -137,9 +137,9 @@ func TestVerdictIsQuickOnASlowLine(t *testing.T) { // alone, since it measures
 	}
 }
 
-// slowVerdict returns after how many milliseconds a new browser has the verdict, with 400 ms from a request to its
-// answer, and 50 kB/s. The line takes 2 s of the 3, and a busy machine more than the rest. So this plays in slow
-// motion: each round trip and byte counts in full, and the wait for a processor by a quarter.
+// slowVerdict returns the milliseconds until a new tab shows the verdict, with 400 ms of latency and 50 kB/s.
+// The network takes 2 of the 3 seconds, and a busy machine could take more than the rest. The function therefore slows
+// the network down by a factor of four and divides the result by four, which cuts the effect of CPU waits to a quarter.
 func slowVerdict(t *testing.T) float64 {
 	const slowMotion = 4
 	c := newCanned(t, read(t, "incident.json"))
@@ -164,8 +164,8 @@ func slowVerdict(t *testing.T) float64 {
 	return took / slowMotion
 }
 
-// What is imported before the first screen is asked for at once, and not one file after the other.
-func TestPagePreloadsWhatTheOverviewNeeds(t *testing.T) {
+// Preloading lets the browser fetch the modules of the first screen in parallel.
+func TestPagePreloadsEveryStaticallyImportedModule(t *testing.T) {
 	html, err := fs.ReadFile(pages, "pages/console.html")
 	if err != nil {
 		t.Fatal(err)

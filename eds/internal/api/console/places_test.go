@@ -126,7 +126,7 @@ func (c *canned) lacks(texts ...string) {
 	}
 }
 
-func TestOverviewShowsWhatCallersGetWithTheWorstFirst(t *testing.T) {
+func TestOverviewShowsErrorsAndLatencyWithTheWorstServiceFirst(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, fleetInAnOutage(t), "")
 	c.shows("Requests 100 per second")
@@ -138,7 +138,7 @@ func TestOverviewShowsWhatCallersGetWithTheWorstFirst(t *testing.T) {
 		"shop ◐ Degraded 2 of 3 80 0% 1.5 s cart ● Healthy 1 of 1 10 0% 20 ms")
 }
 
-func TestOverviewLeadsToTheExplanationOfEachFault(t *testing.T) {
+func TestOverviewLinksToTheExplanationOfEachFault(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, fleetInAnOutage(t), "")
 	for _, clue := range []struct{ entry, link, explanation string }{
@@ -156,7 +156,7 @@ func TestOverviewLeadsToTheExplanationOfEachFault(t *testing.T) {
 	c.shows("shop 10.0.0.7:80 ✕ down none of its ports answer")
 }
 
-func TestServicesThatTheVerdictOnlyCountsAreNotShownAsWorking(t *testing.T) {
+func TestFailingServicesAreMarkedEvenIfTheProblemListOmitsTheirNames(t *testing.T) {
 	t.Parallel()
 	answers := fleetInAnOutage(t)
 	answers["verdict"].(object)["problems"] = []object{
@@ -171,7 +171,7 @@ func TestServicesThatTheVerdictOnlyCountsAreNotShownAsWorking(t *testing.T) {
 	c.shows("cart.example.org ● Up")
 }
 
-func TestSitesServicesAndMachinesAnswerTheirQuestions(t *testing.T) {
+func TestSitesServicesAndMachinesPagesShowEachStatusDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	answers := fleetInAnOutage(t)
 	answers["overrides"] = object{"overrides": []object{{"id": "1", "service": "cart", "lb_policy": "random"}}}
@@ -203,7 +203,7 @@ func TestEmptyFleetShowsTheNextCommand(t *testing.T) {
 	}
 }
 
-func TestSimpleFleetHasNoEmptyFrames(t *testing.T) {
+func TestMinimalFleetShowsNoEmptySectionsOrColumns(t *testing.T) {
 	t.Parallel()
 	answers := emptyFleet(t)
 	addService(answers, "shop", nil, withField(shopHost("10.0.0.5", ""), "tags", object{}))
@@ -217,7 +217,7 @@ func TestSimpleFleetHasNoEmptyFrames(t *testing.T) {
 	c.lacks("Envoys", "agents", "Zones")
 }
 
-func TestFailingServiceStandsOutAmong500(t *testing.T) {
+func TestFailingServiceIsListedFirstAmong500(t *testing.T) {
 	t.Parallel()
 	answers := emptyFleet(t)
 	for i := range 500 {
@@ -236,7 +236,7 @@ func TestFailingServiceStandsOutAmong500(t *testing.T) {
 	c.until("(scrollTo(0, 1e9), says(document.body).includes('service-499')) && document.querySelectorAll('tbody tr').length < 100")
 }
 
-func TestEveryPageHasItsKeyAndItsPlace(t *testing.T) {
+func TestEveryPageHasAKeyboardShortcutAndANavigationEntry(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, emptyFleet(t), "")
 	const currentEntries = "[...document.querySelectorAll('.side [aria-current]')].map(says).join(' > ')"
@@ -267,7 +267,7 @@ func TestEveryPageHasItsKeyAndItsPlace(t *testing.T) {
 }
 
 // The test of the same kind in e2e/console covers every screen, but its fleet has no outage and no working site.
-func TestPlacesAreAccessibleInAnOutage(t *testing.T) {
+func TestMainPagesPassAccessibilityChecksDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, fleetInAnOutage(t), "")
 	axe, err := browser.AxeSource("../../../../scripts/fetch/axe.sh")

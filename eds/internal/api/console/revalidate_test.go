@@ -37,13 +37,13 @@ func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
 				}
 			}
 			if other := ask(h, "GET", path, "Accept-Encoding", accepts, "If-None-Match", `"other"`); other.Code != 200 || other.Body.Len() == 0 {
-				t.Errorf("%s: with another tag status %d", path, other.Code)
+				t.Errorf("%s: the status with a different ETag is %d, want 200 with a body", path, other.Code)
 			}
 		}
 	}
 }
 
-func TestFolderOfSwaggerUILeadsToItsPage(t *testing.T) {
+func TestSwaggerUIDirectoryRedirectsToTheAPIPage(t *testing.T) {
 	if got := ask(APIFiles(http.NotFoundHandler()), "GET", APIPrefix); got.Code != http.StatusFound || got.Header().Get("Location") != "/api" {
 		t.Errorf("status %d, Location %s", got.Code, got.Header().Get("Location"))
 	}

@@ -144,7 +144,7 @@ func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
 }
 
-func TestViewOfAnEndpointThatFailsRequestsShowsWhatTheyGot(t *testing.T) {
+func TestViewLinkOfAFailingEndpointShowsThe5xxCount(t *testing.T) {
 	t.Parallel()
 	const text = "shop: all requests to 10.0.0.7:80 fail; they either get 5xx responses or cannot connect"
 	answers := emptyFleet(t)
@@ -200,7 +200,7 @@ func TestOverviewFitsOverridesOnASmallLaptop(t *testing.T) {
 	c.until("innerWidth === 1360 && [...document.querySelectorAll('.scroll')].every((table) => table.scrollWidth <= table.clientWidth)")
 }
 
-func TestOverviewSaysIfTheEnvoysOfAServerAreNotCounted(t *testing.T) {
+func TestOverviewMarksTheEnvoyCountIncompleteIfAnEDSServerIsUnreachable(t *testing.T) {
 	t.Parallel()
 	for connected, want := range []string{"An unknown number of Envoys", "At least 1 Envoy"} {
 		answers := emptyFleet(t)
@@ -242,7 +242,7 @@ func TestFindingIsDismissedWithAReason(t *testing.T) {
 	c.until("!document.querySelector('dialog')")
 }
 
-func TestEnvoysScreenShowsTheWholeFleetAndItsCallers(t *testing.T) {
+func TestEnvoysScreenShowsTheEnvoysOfAllServersAndTheirRequestCounts(t *testing.T) {
 	t.Parallel()
 	elsewhere := object{"node": "edge-1", "transport": "ads", "peer": "10.0.0.2:4000", "server": "10.0.0.6:7946", "connected": ago(time.Hour)}
 	report := object{

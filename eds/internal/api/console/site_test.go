@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// The modules that decide what is shown are tested by modules in testdata, in the browser that runs
-// them.
-func TestModulesInABrowser(t *testing.T) {
+// The JavaScript modules that decide what the console shows have unit tests in testdata. The tests run in a browser,
+// as the modules do.
+func TestJavaScriptUnitTestsPassInABrowser(t *testing.T) {
 	prereq.Browser(t)
 	server := httptest.NewServer(http.FileServer(http.Dir(".")))
 	t.Cleanup(server.Close)
