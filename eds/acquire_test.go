@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
+func TestSecondServerReportsEveryPortAndDataDirInUse(t *testing.T) {
 	// The ports are closed and opened again, so no other test may be given them meanwhile.
 	free, err := localfleet.FreeAddresses()
 	if err != nil {
@@ -19,7 +19,7 @@ func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
 	}
 	dir := t.TempDir()
 	var first, second stopper
-	has, err := acquire(Options{
+	acquired, err := acquire(Options{
 		HTTP: netip.MustParseAddrPort(free.HTTP), XDS: netip.MustParseAddrPort(free.XDS),
 		Gossip: netip.MustParseAddrPort(free.Gossip), DataDir: dir,
 	}, &first, panics.Catcher{})
@@ -32,21 +32,21 @@ func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
 	}
 	defer gossip.Close()
 	taken := Options{
-		HTTP: netip.MustParseAddrPort(has.http.Addr().String()), XDS: netip.MustParseAddrPort(has.xds.Addr().String()),
+		HTTP: netip.MustParseAddrPort(acquired.http.Addr().String()), XDS: netip.MustParseAddrPort(acquired.xds.Addr().String()),
 		Gossip: netip.MustParseAddrPort(gossip.Addr().String()), DataDir: dir,
 	}
 	began := time.Now()
 	_, err = acquire(taken, &second, panics.Catcher{})
 	if err == nil {
-		t.Fatal("it has them all")
+		t.Fatal("acquire succeeded, want an error for the resources in use")
 	}
 	for _, want := range []string{"option HTTP " + taken.HTTP.String(), "option XDS " + taken.XDS.String(), "option Gossip " + taken.Gossip.String(), "option DataDir " + dir} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error does not name %s: %v", want, err)
+			t.Errorf("the error does not mention %s: %v", want, err)
 		}
 	}
 	if took := time.Since(began); took >= dbLockTimeout {
-		t.Errorf("it waited for %s", took)
+		t.Errorf("acquire took %s, want less than the database's lock timeout", took)
 	}
 	if err := first.stop(); err != nil {
 		t.Error(err)
@@ -58,7 +58,7 @@ func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := acquire(taken, &second, panics.Catcher{}); err != nil {
-		t.Errorf("what the first one let go of cannot be had: %v", err)
+		t.Errorf("acquire failed after the first server released its resources: %v", err)
 	}
 	if err := second.stop(); err != nil {
 		t.Error(err)

@@ -16,8 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
-// claims joins as a member that gossips at bind and announces endpoint for service.
-func (w *world) claims(seed *gossip.Pool, service string, endpoint netip.Addr, opts gossip.Options) *gossip.Pool {
+// announceEndpoint starts a member that announces endpoint for service. The zero endpoint means the member's own address.
+func (w *world) announceEndpoint(seed *gossip.Pool, service string, endpoint netip.Addr, opts gossip.Options) *gossip.Pool {
 	opts.Bind = w.addr()
 	opts.Seeds = []string{seed.Self().Gossip.String()}
 	if !endpoint.IsValid() {
@@ -30,7 +30,7 @@ func (w *world) claims(seed *gossip.Pool, service string, endpoint netip.Addr, o
 	}, opts)
 }
 
-func quarantine(s *node, id uuid.UUID) string {
+func quarantineReason(s *node, id uuid.UUID) string {
 	for _, m := range s.Snapshot().Members {
 		if m.ID == id {
 			return m.Quarantine
@@ -39,16 +39,16 @@ func quarantine(s *node, id uuid.UUID) string {
 	return "not there"
 }
 
-func TestMemberCannotPointEnvoyAtADatabase(t *testing.T) {
-	play(t, func(t *testing.T, w *world) {
+func TestMemberThatAnnouncesAnotherMachinesAddressIsQuarantined(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, openTestDB(t))
 		w.upstream(s.pool)
 		database := netip.MustParseAddr("10.9.9.9")
-		declared := w.claims(s.pool, service, database, gossip.Options{})
-		advertised := w.claims(s.pool, service, database, gossip.Options{Advertise: netip.AddrPortFrom(database, gossip.DefaultPort)})
+		declared := w.announceEndpoint(s.pool, service, database, gossip.Options{})
+		advertised := w.announceEndpoint(s.pool, service, database, gossip.Options{Advertise: netip.AddrPortFrom(database, gossip.DefaultPort)})
 		w.within(5*time.Second, "the honest upstream is served", func() bool { return served(s.Snapshot()) == 1 })
 		for _, p := range []*gossip.Pool{declared, advertised} {
-			w.within(10*time.Second, "the claim is refused", func() bool { q := quarantine(s, p.Self().ID); return q != "" && q != "not there" })
+			w.within(10*time.Second, "the member is quarantined", func() bool { q := quarantineReason(s, p.Self().ID); return q != "" && q != "not there" })
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -56,7 +56,7 @@ func TestMemberCannotPointEnvoyAtADatabase(t *testing.T) {
 			for _, svc := range snap.Services {
 				for _, h := range svc.Endpoints {
 					if h.Addr.Addr() == database {
-						t.Fatalf("the database became a host: %+v", h)
+						t.Fatalf("the database is listed as endpoint %+v, want it in no Snapshot", h)
 					}
 				}
 			}
@@ -64,17 +64,17 @@ func TestMemberCannotPointEnvoyAtADatabase(t *testing.T) {
 	})
 }
 
-func TestAllowedAddressIsServedForAnother(t *testing.T) {
-	play(t, func(t *testing.T, w *world) {
+func TestMemberMayAnnounceAnotherMachinesAddressInAnAllowedNetwork(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
 		w.trust.AllowAddresses = []netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")}
 		s := w.eds(gossip.Options{}, openTestDB(t))
-		w.claims(s.pool, service, netip.MustParseAddr("10.9.9.9"), gossip.Options{})
-		w.within(5*time.Second, "the legacy host is served", func() bool { return served(s.Snapshot()) == 1 })
+		w.announceEndpoint(s.pool, service, netip.MustParseAddr("10.9.9.9"), gossip.Options{})
+		w.within(5*time.Second, "the endpoint in the allowed network is served", func() bool { return served(s.Snapshot()) == 1 })
 	})
 }
 
-func TestProofDelaysAnUpstreamOnlyBriefly(t *testing.T) {
-	play(t, func(t *testing.T, w *world) {
+func TestAddressVerificationDelaysANewUpstreamByAtMost100ms(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, openTestDB(t))
 		time.Sleep(time.Second)
 		w.upstream(s.pool)
@@ -82,8 +82,8 @@ func TestProofDelaysAnUpstreamOnlyBriefly(t *testing.T) {
 	})
 }
 
-func TestOwnedServiceIsServedFromItsHoldersAndKeysAreReplaced(t *testing.T) {
-	play(t, func(t *testing.T, w *world) {
+func TestServiceWithKeysAdmitsOnlyMembersSignedWithACurrentKey(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
 		path := filepath.Join(t.TempDir(), "service.keys")
 		pair := func() (ed25519.PrivateKey, string) {
 			private, public, err := keyfile.NewService("payments")
@@ -103,36 +103,36 @@ func TestOwnedServiceIsServedFromItsHoldersAndKeysAreReplaced(t *testing.T) {
 		write(t, path, public)
 		w.trust.ServiceKeys = path
 		s := w.eds(gossip.Options{}, openTestDB(t))
-		holder := w.claims(s.pool, "payments", netip.Addr{}, gossip.Options{SigningKey: key})
-		thief := w.claims(s.pool, "payments", netip.Addr{}, gossip.Options{})
-		w.claims(s.pool, "users", netip.Addr{}, gossip.Options{})
-		later := w.claims(s.pool, "payments", netip.Addr{}, gossip.Options{SigningKey: next})
-		w.within(5*time.Second, "holder and free service are served", func() bool { return servedOfAll(s.Snapshot()) == 2 })
-		w.within(time.Second, "the thief is refused", func() bool { return quarantine(s, thief.Self().ID) != "" })
+		holder := w.announceEndpoint(s.pool, "payments", netip.Addr{}, gossip.Options{SigningKey: key})
+		unsigned := w.announceEndpoint(s.pool, "payments", netip.Addr{}, gossip.Options{})
+		w.announceEndpoint(s.pool, "users", netip.Addr{}, gossip.Options{})
+		later := w.announceEndpoint(s.pool, "payments", netip.Addr{}, gossip.Options{SigningKey: next})
+		w.within(5*time.Second, "the key's holder and the service without keys are served", func() bool { return totalServed(s.Snapshot()) == 2 })
+		w.within(time.Second, "the unsigned member is quarantined", func() bool { return quarantineReason(s, unsigned.Self().ID) != "" })
 		changed := holder.Self()
 		changed.Endpoint.Weight = 7
 		if _, err := holder.Announce(changed); err != nil {
 			t.Fatal(err)
 		}
-		w.within(2*time.Second, "what the holder says later is signed too", func() bool {
-			h := hostOf(s.Snapshot(), "payments", holder.Self().ID)
+		w.within(2*time.Second, "the holder's new weight is accepted", func() bool {
+			h := findEndpoint(s.Snapshot(), "payments", holder.Self().ID)
 			return h.Served && h.Weight == 7
 		})
 		write(t, path, public+"\n"+nextPublic)
-		w.within(5*time.Second, "both keys count", func() bool { return servedOfAll(s.Snapshot()) == 3 })
+		w.within(5*time.Second, "both keys are accepted", func() bool { return totalServed(s.Snapshot()) == 3 })
 		write(t, path, nextPublic)
-		w.within(5*time.Second, "the old key counts no more", func() bool {
-			return quarantine(s, holder.Self().ID) != "" && hostOf(s.Snapshot(), "payments", later.Self().ID).Served
+		w.within(5*time.Second, "only the new key is accepted", func() bool {
+			return quarantineReason(s, holder.Self().ID) != "" && findEndpoint(s.Snapshot(), "payments", later.Self().ID).Served
 		})
 		write(t, path, "nonsense")
 		time.Sleep(5 * time.Second)
-		if n := servedOfAll(s.Snapshot()); n != 2 {
-			t.Errorf("with a file that cannot be read %d are served", n)
+		if n := totalServed(s.Snapshot()); n != 2 {
+			t.Errorf("%d endpoints are served with an invalid key file, want 2 as before", n)
 		}
 	})
 }
 
-func servedOfAll(snap *registry.Snapshot) int {
+func totalServed(snap *registry.Snapshot) int {
 	n := 0
 	for _, s := range snap.Services {
 		n += len(s.Served())
@@ -140,7 +140,7 @@ func servedOfAll(snap *registry.Snapshot) int {
 	return n
 }
 
-func hostOf(snap *registry.Snapshot, service string, id uuid.UUID) *registry.Endpoint {
+func findEndpoint(snap *registry.Snapshot, service string, id uuid.UUID) *registry.Endpoint {
 	s, _ := snap.Find(service)
 	for _, h := range s.Endpoints {
 		if h.ID == id {

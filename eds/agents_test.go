@@ -30,32 +30,32 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-var agentCount = flag.Int("machines", 8, "with an agent and 100 endpoints each, 8 or more; make bench BENCH=gossip has 1000")
+var agentCount = flag.Int("machines", 8, "number of machines with 100 endpoints each, at least 8; make bench BENCH=gossip uses 1000")
 
 const (
 	agentEndpoints = 100
-	agentServices  = 1000 // at most
+	agentServices  = 1000 // The maximum number of services.
 )
 
-// watchedMachine is a machine with its programs, as an EDS server sees it through its agent.
+// watchedMachine is a machine with its applications, as an EDS server sees it through its agent.
 type watchedMachine struct {
-	net.Conn // nil: nothing is read of it but Heard
-	ip       netip.Addr
-	services int
-	table    agentproto.Writer
-	silent   atomic.Pointer[time.Time] // since when; nil: it is heard
+	net.Conn    // Nil, because the server calls only Heard.
+	ip          netip.Addr
+	services    int
+	table       agentproto.Writer
+	unreachable atomic.Pointer[time.Time] // When the agent stopped responding. Nil while it responds.
 }
 
 // Heard implements agentserver.Conn.
 func (a *watchedMachine) Heard() (uuid.UUID, time.Time) {
-	if since := a.silent.Load(); since != nil {
+	if since := a.unreachable.Load(); since != nil {
 		return uuid.Nil, *since
 	}
 	return uuid.Nil, time.Now()
 }
 
-// program returns the i-th one of the machine.
-func (a *watchedMachine) program(i int) fleet.Member {
+// app returns the machine's application with index i.
+func (a *watchedMachine) app(i int) fleet.Member {
 	ip := a.ip.As4()
 	return fleet.Member{
 		Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion,
@@ -65,34 +65,34 @@ func (a *watchedMachine) program(i int) fleet.Member {
 	}
 }
 
-func (a *watchedMachine) say(t *testing.T, i int, state agentproto.State) {
+func (a *watchedMachine) report(t *testing.T, i int, state agentproto.State) {
 	t.Helper()
-	m := a.program(i)
+	m := a.app(i)
 	meta, err := fleet.Encode(m)
 	if err := errors.Join(err, a.table.Write(agentproto.Entry{Addr: m.Endpoint.Addr, State: state, Instance: "first", Meta: meta})); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// start says that all its programs run.
+// start reports all of the machine's applications as running.
 func (a *watchedMachine) start(t *testing.T) {
 	t.Helper()
 	for i := range agentEndpoints {
-		a.say(t, i, agentproto.Running)
+		a.report(t, i, agentproto.Running)
 	}
 }
 
-// cut has a machine and its programs fall silent.
-func (w *world) cut(a *watchedMachine) {
-	a.silent.Store(new(time.Now()))
-	w.endpoints.set(func() { w.endpoints.silent[a.ip] = true })
+// disconnectMachine makes a machine's agent and applications stop responding.
+func (w *world) disconnectMachine(a *watchedMachine) {
+	a.unreachable.Store(new(time.Now()))
+	w.endpoints.set(func() { w.endpoints.unreachable[a.ip] = true })
 }
 
-// served counts the programs of a that a server serves.
+// served counts the machine's endpoints that s serves.
 func (a *watchedMachine) served(s *node) (n int) {
 	snap := s.Snapshot()
 	for i := range agentEndpoints {
-		m := a.program(i)
+		m := a.app(i)
 		svc, _ := snap.Find(m.Service)
 		if at := svc.EndpointsAt(m.Endpoint.Addr); len(at) > 0 && at[0].Served {
 			n++
@@ -106,8 +106,8 @@ type agentResponseWriter struct{ *httptest.ResponseRecorder }
 
 func (agentResponseWriter) SetWriteDeadline(time.Time) error { return nil }
 
-// agents has s hear n machines, which have said nothing yet.
-func (w *world) agents(s *node, n int) (all []*watchedMachine) {
+// connectAgents connects the agents of n machines to s. They have not reported any endpoints yet.
+func (w *world) connectAgents(s *node, n int) (all []*watchedMachine) {
 	reaches := func(ctx context.Context, at netip.AddrPort) error {
 		conn, err := w.endpoints.dial(ctx, "tcp", at.String())
 		if err != nil {
@@ -134,7 +134,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	s.subscribe(agentServer.Update)
 	for range n {
 		lines, to := io.Pipe()
-		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{Out: to}}
+		a := &watchedMachine{ip: w.startApp().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{Out: to}}
 		r := httptest.NewRequestWithContext(agentserver.WithConn(ctx, a), http.MethodPost, agentproto.Path+"?"+agentproto.ParamSession+"=1", lines)
 		r.RemoteAddr = netip.AddrPortFrom(a.ip, 1).String()
 		running.Go(func() { agentServer.ServeHTTP(agentResponseWriter{httptest.NewRecorder()}, r) })
@@ -143,18 +143,18 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	return all
 }
 
-// Each of two servers is connected to half of the machines. The network and the processors take no time.
-func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
+// Each of two servers is connected to half of the machines. The network and the CPUs add no delay.
+func TestAllServersQuicklyApplyAgentReportsAndMachineCrashes(t *testing.T) {
 	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, one)
 		second := w.eds(gossip.Options{Seeds: []string{first.pool.Self().Gossip.String()}}, other)
-		all := append(w.agents(first, *agentCount/2), w.agents(second, *agentCount/2)...)
+		all := append(w.connectAgents(first, *agentCount/2), w.connectAgents(second, *agentCount/2)...)
 		serve := func(a *watchedMachine, n int) func() bool {
 			return func() bool {
-				first.forget()
-				second.forget()
+				first.resetHistory()
+				second.resetHistory()
 				return a.served(first) == n && a.served(second) == n
 			}
 		}
@@ -168,7 +168,7 @@ func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 			w.within(time.Minute, "each machine is served", serve(a, agentEndpoints))
 		}
 		a := all[0]
-		takes := func(limit time.Duration, what string, n int, do func()) {
+		measure := func(limit time.Duration, what string, n int, do func()) {
 			t.Helper()
 			time.Sleep(2 * time.Second)
 			began := time.Now()
@@ -176,53 +176,53 @@ func TestAllServersKnowSoonWhatBecomesOfAMachine(t *testing.T) {
 			w.within(limit, what, serve(a, n))
 			t.Logf("%d machines: %s after %s", len(all), what, time.Since(began))
 		}
-		takes(time.Second, "a program that has ended is out", agentEndpoints-1, func() { a.say(t, 0, agentproto.Exited) })
-		takes(time.Second, "a program that runs is served", agentEndpoints, func() { a.say(t, 0, agentproto.Running) })
-		takes(1500*time.Millisecond, "the programs of a machine that has crashed are out", 0, func() {
-			w.cut(a)
+		measure(time.Second, "an application that has exited is removed", agentEndpoints-1, func() { a.report(t, 0, agentproto.Exited) })
+		measure(time.Second, "a running application is served", agentEndpoints, func() { a.report(t, 0, agentproto.Running) })
+		measure(1500*time.Millisecond, "the endpoints of a crashed machine are removed", 0, func() {
+			w.disconnectMachine(a)
 		})
 	})
 }
 
-// The network is back before a check of its programs has failed.
-func TestProgramsOfAMachineThatVanishedForAMomentAreServedAgainWithoutItsAgent(t *testing.T) {
+// The network recovers before any health check of the machine's endpoints has failed.
+func TestEndpointsReturnAfterABriefNetworkOutageBeforeTheirAgentReconnects(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
-		all := w.agents(s, 8)
+		all := w.connectAgents(s, 8)
 		for _, a := range all {
 			a.start(t)
 		}
-		time.Sleep(2 * agentproto.ProbeInterval(agentEndpoints)) // each was checked
+		time.Sleep(2 * agentproto.ProbeInterval(agentEndpoints)) // Every endpoint is checked in this time.
 		a := all[0]
-		w.cut(a)
-		w.within(1500*time.Millisecond, "they are out", func() bool { return a.served(s) == 0 })
-		w.endpoints.set(func() { delete(w.endpoints.silent, a.ip) })
-		w.within(5*time.Second, "they are served again", func() bool { return a.served(s) == agentEndpoints })
+		w.disconnectMachine(a)
+		w.within(1500*time.Millisecond, "the machine's endpoints are removed", func() bool { return a.served(s) == 0 })
+		w.endpoints.set(func() { delete(w.endpoints.unreachable, a.ip) })
+		w.within(5*time.Second, "the endpoints are served again", func() bool { return a.served(s) == agentEndpoints })
 	})
 }
 
-// Servers look at each in turns, and while its agent is heard a turn takes minutes.
-func TestProgramsOfAMachineThatIsBackAreServedSoonByEachServer(t *testing.T) {
+// The servers must not wait for the next regular health check, which can be minutes away while the agent is connected.
+func TestEveryServerServesAReconnectedMachinesEndpointsWithinFiveSeconds(t *testing.T) {
 	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, one)
 		second := w.eds(gossip.Options{Seeds: []string{first.pool.Self().Gossip.String()}}, other)
-		all := w.agents(first, 8)
+		all := w.connectAgents(first, 8)
 		for _, a := range all {
 			a.start(t)
 		}
 		time.Sleep(10 * time.Second)
 		a := all[0]
-		w.cut(a)
-		time.Sleep(30 * time.Second) // checks have failed, and nothing is forgotten yet
+		w.disconnectMachine(a)
+		time.Sleep(30 * time.Second) // The health checks fail, but the registrations are still stored.
 		if n := a.served(first) + a.served(second); n > 0 {
-			t.Fatalf("%d are served of a machine that is gone", n)
+			t.Fatalf("%d endpoints of the unreachable machine are served, want 0", n)
 		}
-		a.silent.Store(nil)
-		w.endpoints.set(func() { delete(w.endpoints.silent, a.ip) })
-		w.within(5*time.Second, "they are served again", func() bool { return a.served(first)+a.served(second) == 2*agentEndpoints })
+		a.unreachable.Store(nil)
+		w.endpoints.set(func() { delete(w.endpoints.unreachable, a.ip) })
+		w.within(5*time.Second, "the endpoints are served again", func() bool { return a.served(first)+a.served(second) == 2*agentEndpoints })
 	})
 }

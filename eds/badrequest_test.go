@@ -32,17 +32,17 @@ func (s *syncBuffer) String() string {
 	return s.b.String()
 }
 
-func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
+func TestMalformedHTTPRequestIsLoggedOnce(t *testing.T) {
 	const line = "HTTP request could not be read"
 	for _, tt := range []struct {
 		name, request string
 		logged        int
 	}{
-		{"a cluster that is no host name", "POST /v3/discovery:endpoints HTTP/1.1\r\nHost: outbound|8080||a b\r\n\r\n", 1},
-		{"no host", "GET / HTTP/1.1\r\n\r\n", 1},
+		{"a cluster name that is not a valid Host", "POST /v3/discovery:endpoints HTTP/1.1\r\nHost: outbound|8080||a b\r\n\r\n", 1},
+		{"no Host header", "GET / HTTP/1.1\r\n\r\n", 1},
 		{"a good request", "GET / HTTP/1.1\r\nHost: xds_cluster\r\nConnection: close\r\n\r\n", 0},
 		{"two good requests", "GET / HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", 0},
-		{"nothing", "", 0},
+		{"no request", "", 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var log syncBuffer
@@ -50,7 +50,7 @@ func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
 			u := &badRequestLogger{logger: slog.New(slog.NewTextHandler(&log, nil))}
 			u.attach(server.Config)
 			server.Start()
-			for range 3 { // one line a minute
+			for range 3 { // Only the first is logged, because the limit is one line per minute.
 				conn, err := net.Dial("tcp", server.Listener.Addr().String())
 				if err != nil {
 					t.Fatal(err)
@@ -67,12 +67,12 @@ func TestRequestThatNetHTTPRefusesIsLogged(t *testing.T) {
 				}
 				_ = conn.Close()
 			}
-			server.Close() // waits until the connections are closed
+			server.Close() // Close waits until the connections are closed.
 			if got := strings.Count(log.String(), line); got != tt.logged {
 				t.Errorf("logged %d times, want %d: %s", got, tt.logged, log.String())
 			}
 			if len(u.unhandled) > 0 {
-				t.Errorf("%d connections are kept", len(u.unhandled))
+				t.Errorf("%d closed connections are still tracked, want 0", len(u.unhandled))
 			}
 		})
 	}
@@ -98,7 +98,7 @@ func TestGRPCOnTheHTTPPortIsLogged(t *testing.T) {
 		_, err = conn.Read(make([]byte, 1))
 		_ = conn.Close()
 		if err != nil || strings.Contains(log.String(), "xDS port") != want {
-			t.Errorf("%q: %v, and the log has %q", request, err, log.String())
+			t.Errorf("%q: error %v and log %q, want no error, and a hint only for gRPC", request, err, log.String())
 		}
 	}
 }

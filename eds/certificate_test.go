@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
+func TestStatusReportsAnExpiredServerCertificateUntilItIsRenewed(t *testing.T) {
 	ca, err := certs.NewCA("test", 0)
 	if err != nil {
 		t.Fatal(err)
@@ -39,9 +39,9 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 	}
 	issue(-time.Minute)
 	options := Options{Access: Access{XDS: files}}
-	s := begin(t, options)
+	s := startServer(t, options)
 	if err := options.CheckFiles(); err == nil || !strings.Contains(err.Error(), "--xds-cert "+files.Cert+" expired on ") {
-		t.Errorf("with a certificate that has ended the check says %v", err)
+		t.Errorf("CheckFiles returned %v, want an error about the expired certificate", err)
 	}
 	found := func() (kinds []finding.Kind) {
 		for _, p := range problems(t, s) {
@@ -50,25 +50,25 @@ func TestStatusNamesTheServersOwnCertificateUntilItIsRenewed(t *testing.T) {
 		return kinds
 	}
 	if kinds := found(); len(kinds) != 1 || kinds[0] != finding.KindCertExpired {
-		t.Errorf("with a certificate that has ended it finds %v", kinds)
+		t.Errorf("the status reports %v, want only the expired certificate", kinds)
 	}
 	issue(time.Hour)
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(30 * time.Second); len(found()) > 0; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("with a new certificate it finds %v", found())
+			t.Fatalf("the status reports %v after the renewal, want no problems", found())
 		}
 	}
 	if err := options.CheckFiles(); err != nil {
-		t.Errorf("with a new certificate the check says %v", err)
+		t.Errorf("CheckFiles returned %v after the renewal, want nil", err)
 	}
 }
 
-func TestTheEndOfACertificateIsLoggedDaily(t *testing.T) {
+func TestCertificateExpiryIsLoggedDailyUntilRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		began := time.Now()
-		shown := func() []status.Certificate { // one that ends after 36 hours, and is renewed after 3 days
+		certificates := func() []status.Certificate { // The certificate expires after 36 hours, and is renewed after 3 days.
 			cert := status.Certificate{Flag: "--http-cert", File: "eds.pem", NotBefore: began.Add(-30 * day), NotAfter: began.Add(36 * time.Hour)}
 			if time.Since(began) >= 3*day {
 				cert.NotBefore, cert.NotAfter = began.Add(3*day), began.Add(300*day)
@@ -78,18 +78,18 @@ func TestTheEndOfACertificateIsLoggedDaily(t *testing.T) {
 		var logged []string
 		handler := slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.MessageKey {
-				said, _, _ := strings.Cut(a.Value.String(), ",")
-				said, _, _ = strings.Cut(said, ":")
-				logged = append(logged, fmt.Sprint(time.Since(began), " ", said))
+				message, _, _ := strings.Cut(a.Value.String(), ",")
+				message, _, _ = strings.Cut(message, ":")
+				logged = append(logged, fmt.Sprint(time.Since(began), " ", message))
 			}
 			return a
 		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 9*day)
 		defer cancel()
-		warnAboutCertificates(ctx, shown, slog.New(handler))
-		const soon, ended = " certificate of this server expires soon", " certificate of this server has expired"
-		if want := []string{"0s" + soon, "24h0m0s" + soon, "36h0m0s" + ended, "60h0m0s" + ended}; !slices.Equal(logged, want) {
-			t.Errorf("it logs %q, want %q", logged, want)
+		warnAboutCertificates(ctx, certificates, slog.New(handler))
+		const soon, expired = " certificate of this server expires soon", " certificate of this server has expired"
+		if want := []string{"0s" + soon, "24h0m0s" + soon, "36h0m0s" + expired, "60h0m0s" + expired}; !slices.Equal(logged, want) {
+			t.Errorf("the log has %q, want %q", logged, want)
 		}
 	})
 }

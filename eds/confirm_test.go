@@ -7,10 +7,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// By the time the request to confirm dead endpoints is answered, they are removed.
-func TestConfirmedGuardHasEndedWhenTheAnswerArrives(t *testing.T) {
+// The guard keeps endpoints in service when most of them time out at once. An operator releases it to confirm their death.
+func TestReleaseGuardRemovesUnreachableEndpointsBeforeItReturns(t *testing.T) {
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
 		var fleet []*gossip.Pool
 		for range 10 {
@@ -20,17 +20,17 @@ func TestConfirmedGuardHasEndedWhenTheAnswerArrives(t *testing.T) {
 		for _, p := range fleet[:6] {
 			at := p.Self().Gossip
 			w.net.Cut(at)
-			w.endpoints.set(func() { w.endpoints.silent[at.Addr()] = true })
+			w.endpoints.set(func() { w.endpoints.unreachable[at.Addr()] = true })
 		}
 		time.Sleep(time.Minute)
 		if held, err := s.ReleaseGuard(t.Context(), service); !held || err != nil {
-			t.Errorf("confirmed: %v, %v", held, err)
+			t.Errorf("ReleaseGuard returned %v, %v, want true, nil", held, err)
 		}
 		if n := served(s.Snapshot()); n != 4 {
-			t.Errorf("%d are served when the answer comes, want 4", n)
+			t.Errorf("%d endpoints are served when ReleaseGuard returns, want 4", n)
 		}
 		if held, err := s.ReleaseGuard(t.Context(), service); held || err != nil {
-			t.Errorf("confirmed again: %v, %v", held, err)
+			t.Errorf("the second ReleaseGuard returned %v, %v, want false, nil", held, err)
 		}
 	})
 }

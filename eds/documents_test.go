@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Earlier releases read the first document of a file and ignored the others, so that such a server has to start.
-func TestServerStartsWithFilesOfSeveralDocumentsAndCheckRefusesThem(t *testing.T) {
+// Earlier releases read the first document of a file and ignored the others, so a server with such a file must still start.
+func TestMultiDocumentYAMLFailsCheckFilesButOnlyWarnsAtStartup(t *testing.T) {
 	write := func(name, text string) string {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, []byte(text+"\n---\nmore: [a]\n"), 0o600); err != nil {
@@ -20,7 +20,7 @@ func TestServerStartsWithFilesOfSeveralDocumentsAndCheckRefusesThem(t *testing.T
 	}
 	policy, routes, notify := write("policy", "envoy-1: [web]"), write("routes", "web: [web.test]"), write("notify", "webhook: https://hooks.test")
 	var log bytes.Buffer
-	s := begin(t, Options{Access: Access{Policy: policy}, Trust: Trust{RoutePolicy: routes}, Notifications: notify, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+	s := startServer(t, Options{Access: Access{Policy: policy}, Trust: Trust{RoutePolicy: routes}, Notifications: notify, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	if err := s.stops.stop(); err != nil {
 		t.Error(err)
 	}
@@ -28,7 +28,7 @@ func TestServerStartsWithFilesOfSeveralDocumentsAndCheckRefusesThem(t *testing.T
 		path := o.Access.Policy + o.Trust.RoutePolicy + o.Notifications
 		want := path + ": line 3: a second document begins here"
 		if err := o.CheckFiles(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the check says %v, want %s", err, want)
+			t.Errorf("CheckFiles returned %v, want %s", err, want)
 		}
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log lacks %q: %s", want, &log)

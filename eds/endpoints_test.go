@@ -19,15 +19,15 @@ import (
 // endpoints simulates the serving and the gossip ports of a world, as probes reach them. A port is
 // up or down together with its IP address.
 type endpoints struct {
-	mu     sync.Mutex
-	ids    map[netip.Addr]string // addresses that answer; the others refuse connections
-	silent map[netip.Addr]bool
-	deaf   bool // no packet reaches the prober
-	conns  map[netip.Addr][]net.Conn
+	mu             sync.Mutex
+	ids            map[netip.Addr]string // The member ID at each address that answers. Other addresses refuse connections.
+	unreachable    map[netip.Addr]bool
+	proberIsolated bool // Whether all packets to the prober are dropped.
+	conns          map[netip.Addr][]net.Conn
 }
 
 func newEndpoints() *endpoints {
-	return &endpoints{ids: make(map[netip.Addr]string), silent: make(map[netip.Addr]bool), conns: make(map[netip.Addr][]net.Conn)}
+	return &endpoints{ids: make(map[netip.Addr]string), unreachable: make(map[netip.Addr]bool), conns: make(map[netip.Addr][]net.Conn)}
 }
 
 // set changes which addresses answer, and closes the connections of the others.
@@ -45,16 +45,16 @@ func (e *endpoints) set(change func()) {
 	}
 }
 
-func (e *endpoints) mute(addr netip.Addr) bool {
+func (e *endpoints) isUnreachable(addr netip.Addr) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.deaf || e.silent[addr]
+	return e.proberIsolated || e.unreachable[addr]
 }
 
 // dial connects to an address.
 func (e *endpoints) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	addr := netip.MustParseAddrPort(address).Addr()
-	if e.mute(addr) {
+	if e.isUnreachable(addr) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -70,7 +70,7 @@ func (e *endpoints) dial(ctx context.Context, _, address string) (net.Conn, erro
 	return client, nil
 }
 
-// serve answers until the connection breaks; with silence it sends nothing.
+// serve answers health checks until the connection closes. It sends nothing while addr is unreachable.
 func (e *endpoints) serve(addr netip.Addr, id string, conn net.Conn) {
 	defer conn.Close()
 	r := bufio.NewReader(conn)
@@ -78,7 +78,7 @@ func (e *endpoints) serve(addr netip.Addr, id string, conn net.Conn) {
 		if _, err := http.ReadRequest(r); err != nil {
 			return
 		}
-		if e.mute(addr) {
+		if e.isUnreachable(addr) {
 			continue
 		}
 		if _, err := fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\n%s: %s\r\nContent-Length: 0\r\n\r\n", fleet.IDHeader, id); err != nil {
@@ -87,8 +87,8 @@ func (e *endpoints) serve(addr netip.Addr, id string, conn net.Conn) {
 	}
 }
 
-// serving returns the member of an endpoint, which it opens.
-func (w *world) serving(at netip.AddrPort) fleet.Member {
+// openEndpoint opens a simulated endpoint, and returns the member that announces it.
+func (w *world) openEndpoint(at netip.AddrPort) fleet.Member {
 	id := uuid.New()
 	w.endpoints.set(func() { w.endpoints.ids[at.Addr()] = id.String() })
 	return fleet.Member{

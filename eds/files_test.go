@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
-// problems returns what a server reports in its status, but that it has just started.
+// problems returns the problems in a server's status, except for the finding that the server has not settled yet.
 func problems(t *testing.T, s *server) []client.Finding {
 	t.Helper()
 	resp, err := http.Get("http://" + s.resources.http.Addr().String() + "/status")
@@ -23,14 +23,14 @@ func problems(t *testing.T, s *server) []client.Finding {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	var is client.Status
-	if err := json.NewDecoder(resp.Body).Decode(&is); err != nil {
+	var report client.Status
+	if err := json.NewDecoder(resp.Body).Decode(&report); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(is.Problems, func(p client.Finding) bool { return p.Kind == string(finding.KindUnsettled) })
+	return slices.DeleteFunc(report.Problems, func(p client.Finding) bool { return p.Kind == string(finding.KindUnsettled) })
 }
 
-func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
+func TestStatusReportsFilesThatFailToReloadUntilTheyAreFixed(t *testing.T) {
 	dir := t.TempDir()
 	files := map[string]string{
 		filepath.Join(dir, "policy.yaml"): "a: [shop]",
@@ -43,7 +43,7 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 		}
 	}
 	restore()
-	s := begin(t, Options{
+	s := startServer(t, Options{
 		Access: Access{Policy: filepath.Join(dir, "policy.yaml")}, Trust: Trust{RoutePolicy: filepath.Join(dir, "routes.yaml")}, KeyFile: filepath.Join(dir, "gossip.key"),
 	})
 	await := func(want int) (found []client.Finding) {
@@ -54,7 +54,7 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 				return found
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("it finds %v, want %d problems", found, want)
+				t.Fatalf("the status reports %v, want %d problems", found, want)
 			}
 		}
 	}
@@ -66,39 +66,39 @@ func TestStatusNamesTheFilesThatCannotBeFollowed(t *testing.T) {
 		if !slices.ContainsFunc(found, func(p client.Finding) bool {
 			return p.Kind == string(finding.KindFile) && strings.Contains(p.Text, path)
 		}) {
-			t.Errorf("%s is not named in %v", path, found)
+			t.Errorf("%s is missing from the problems %v", path, found)
 		}
 	}
 	restore()
 	await(0)
 }
 
-func TestCheckRefusesFilesWithoutAnEntryAndAStartDoesNot(t *testing.T) {
+func TestEmptyTokenOrPolicyFileFailsCheckFilesButNotStartup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "empty")
 	write(t, path, "# nothing yet")
 	for name, opts := range map[string]Options{
 		"tokens": {Access: Access{Tokens: path}}, "policy": {Access: Access{Policy: path}}, "routes": {Trust: Trust{RoutePolicy: path}},
 	} {
 		if err := opts.CheckFiles(); err == nil || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s: a check says %v", name, err)
+			t.Errorf("%s: CheckFiles returned %v, want an error with the file's path", name, err)
 		}
-		begin(t, opts)
+		startServer(t, opts)
 	}
 	both := Options{Access: Access{Tokens: path, Policy: path}}
 	if err := both.CheckFiles(); err == nil || strings.Count(err.Error(), path) != 2 {
-		t.Errorf("a check of two names %v", err)
+		t.Errorf("CheckFiles returned %v, want an error for each of the two options", err)
 	}
 }
 
-func TestServerStartsWithoutTheFilesForTracesAndCheckRefusesThat(t *testing.T) {
+func TestMissingTraceCollectorCAFailsCheckFilesButNotStartup(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "ca.pem")
 	opts := Options{Traces: "https://127.0.0.1:0"}
 	opts.Collector.TLS.PeerCA = missing
 	if err := opts.CheckFiles(); err == nil || !strings.Contains(err.Error(), missing) {
-		t.Errorf("the check says %v", err)
+		t.Errorf("CheckFiles returned %v, want an error with the missing file's path", err)
 	}
-	found := problems(t, begin(t, opts))
+	found := problems(t, startServer(t, opts))
 	if len(found) != 1 || found[0].Name != missing || !strings.Contains(found[0].Text, "sends no traces") {
-		t.Errorf("the problems are %v", found)
+		t.Errorf("the problems are %v, want only that the missing file prevents traces", found)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-func TestFiftyUpstreamsJoinAndLeave(t *testing.T) {
+func TestServedEndpointsTrackFiftyUpstreamsAsTheyJoinCrashAndLeave(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
 		if !s.Snapshot().Knowledge.HasSettled() {
 			synctest.Wait()
@@ -35,62 +35,62 @@ func TestFiftyUpstreamsJoinAndLeave(t *testing.T) {
 		for range 5 {
 			w.upstream(fleet[30])
 		}
-		w.within(5*time.Second, "34 are served after 5 came", func() bool { return served(s.Snapshot()) == 34 })
+		w.within(5*time.Second, "34 are served after 5 joined", func() bool { return served(s.Snapshot()) == 34 })
 	})
 }
 
-func TestSilentEndpointIsRemovedAndReturns(t *testing.T) {
+func TestUnreachableEndpointIsRemovedUntilItRespondsAgain(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
-		var silent *gossip.Pool
+		var unreachable *gossip.Pool
 		for range 10 {
-			silent = w.upstream(s.pool)
+			unreachable = w.upstream(s.pool)
 		}
 		w.within(10*time.Second, "all 10 are served", func() bool { return served(s.Snapshot()) == 10 })
-		at := silent.Self().Gossip
+		at := unreachable.Self().Gossip
 		w.net.Cut(at)
-		w.endpoints.set(func() { w.endpoints.silent[at.Addr()] = true })
+		w.endpoints.set(func() { w.endpoints.unreachable[at.Addr()] = true })
 		w.within(4*time.Second, "9 are served", func() bool { return served(s.Snapshot()) == 9 })
-		time.Sleep(5 * time.Minute) // gossip has declared it dead long before
+		time.Sleep(5 * time.Minute) // Gossip declares the member dead early in this time.
 		w.net.Heal(at)
-		w.endpoints.set(func() { delete(w.endpoints.silent, at.Addr()) })
+		w.endpoints.set(func() { delete(w.endpoints.unreachable, at.Addr()) })
 		w.within(2*time.Second, "all 10 are served again", func() bool { return served(s.Snapshot()) == 10 })
 	})
 }
 
-func TestMajorityThatFallsSilentIsHeld(t *testing.T) {
+func TestEndpointsStayInServiceWhenAMajorityTimesOutAtOnce(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
 		var fleet []*gossip.Pool
 		for range 10 {
 			fleet = append(fleet, w.upstream(s.pool))
 		}
 		w.within(10*time.Second, "all 10 are served", func() bool { return served(s.Snapshot()) == 10 })
-		s.forget()
-		quiet := func(silent bool) {
+		s.resetHistory()
+		setUnreachable := func(unreachable bool) {
 			for _, p := range fleet[:6] {
 				at := p.Self().Gossip
-				if silent {
+				if unreachable {
 					w.net.Cut(at)
 				} else {
 					w.net.Heal(at)
 				}
-				w.endpoints.set(func() { w.endpoints.silent[at.Addr()] = silent })
+				w.endpoints.set(func() { w.endpoints.unreachable[at.Addr()] = unreachable })
 			}
 		}
-		quiet(true)
+		setUnreachable(true)
 		time.Sleep(time.Minute)
 		if svc, _ := s.Snapshot().Find(service); svc.Guard == nil || svc.Guard.Held != 6 {
-			t.Errorf("the guard holds %+v, want 6 hosts", svc.Guard)
+			t.Errorf("the guard holds %+v, want 6 endpoints", svc.Guard)
 		}
-		quiet(false)
-		w.within(3*time.Second, "the guard lets go", func() bool { svc, _ := s.Snapshot().Find(service); return svc.Guard == nil })
-		if least := s.least(); least < 10 {
-			t.Errorf("only %d of 10 were served at some time", least)
+		setUnreachable(false)
+		w.within(3*time.Second, "the guard is released", func() bool { svc, _ := s.Snapshot().Find(service); return svc.Guard == nil })
+		if least := s.minServed(); least < 10 {
+			t.Errorf("the number of served endpoints fell to %d, want 10 throughout", least)
 		}
 	})
 }

@@ -36,10 +36,9 @@ import (
 
 const service = "myservice"
 
-// world is a fleet in virtual time: real gossip on a network in memory, with the goroutine of the
-// registry.
+// world is a fleet in virtual time: real gossip and real decision loops on an in-memory network.
 type world struct {
-	published func(*registry.Snapshot) // called with each Snapshot of a server
+	published func(*registry.Snapshot) // Receives each Snapshot of every server.
 	t         *testing.T
 	net       *memnet.Network
 	endpoints *endpoints
@@ -47,14 +46,14 @@ type world struct {
 	trust     Trust
 }
 
-// play runs f in a synctest bubble with a new world.
-func play(t *testing.T, f func(*testing.T, *world)) {
+// simulate runs f in a synctest bubble with a new world.
+func simulate(t *testing.T, f func(*testing.T, *world)) {
 	t.Helper()
 	// The race detector of Go 1.26 crashes in bubbles with many timers on several CPUs.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, published: func(*registry.Snapshot) {}, net: memnet.New(1), endpoints: newEndpoints()}
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // memberlist's last probes end
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // Let memberlist's last probes finish.
 		f(t, w)
 	})
 }
@@ -84,10 +83,10 @@ func (w *world) join(m fleet.Member, opts gossip.Options) *gossip.Pool {
 // upstream starts a member with an endpoint.
 func (w *world) upstream(seed *gossip.Pool) *gossip.Pool {
 	bind := w.addr()
-	return w.join(w.serving(bind), gossip.Options{Bind: bind, Seeds: []string{seed.Self().Gossip.String()}})
+	return w.join(w.openEndpoint(bind), gossip.Options{Bind: bind, Seeds: []string{seed.Self().Gossip.String()}})
 }
 
-// kill ends an upstream as kill -9 does.
+// kill stops an upstream as kill -9 does.
 func (w *world) kill(p *gossip.Pool) {
 	addr := p.Self().Gossip.Addr()
 	w.net.Cut(p.Self().Gossip)
@@ -95,7 +94,7 @@ func (w *world) kill(p *gossip.Pool) {
 	_ = p.Close()
 }
 
-// drain has an upstream say that it drains.
+// drain makes an upstream announce that it is draining.
 func (w *world) drain(p *gossip.Pool) {
 	w.t.Helper()
 	m := p.Self()
@@ -113,7 +112,7 @@ type node struct {
 	stop     func()
 
 	mu       sync.Mutex
-	snapshot []*registry.Snapshot // every published Snapshot
+	snapshot []*registry.Snapshot // Every Snapshot since resetHistory.
 	readers  []func(*registry.Snapshot)
 }
 
@@ -216,15 +215,15 @@ func (s *node) subscribe(read func(*registry.Snapshot)) {
 	}
 }
 
-// forget resets least.
-func (s *node) forget() {
+// resetHistory discards the recorded Snapshots.
+func (s *node) resetHistory() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.snapshot = nil
 }
 
-// least returns the smallest number of endpoints served since forget.
-func (s *node) least() int {
+// minServed returns the smallest number of endpoints served since resetHistory.
+func (s *node) minServed() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	least := served(s.Snapshot())
@@ -256,7 +255,7 @@ func (w *world) within(limit time.Duration, what string, ok func() bool) {
 	w.t.Helper()
 	for start := time.Now(); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(start) > limit {
-			w.t.Fatalf("not within %s: %s", limit, what)
+			w.t.Fatalf("timed out after %s waiting until %s", limit, what)
 		}
 	}
 }
@@ -271,9 +270,9 @@ func openTestDB(t *testing.T) *bbolt.DB {
 	return db
 }
 
-func TestWriteIsVisibleAfterWait(t *testing.T) {
+func TestSnapshotIncludesAnOverrideOnceWaitReturns(t *testing.T) {
 	db := openTestDB(t)
-	play(t, func(t *testing.T, w *world) {
+	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
 		_, revision, err := s.Overrides.Edit(override.Edit{Key: override.Key{Service: service}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.Mode = override.Merge
@@ -287,12 +286,12 @@ func TestWriteIsVisibleAfterWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := served(s.Snapshot()); n != 1 {
-			t.Errorf("%d endpoints, want the manual one", n)
+			t.Errorf("%d endpoints are served, want only the manual endpoint", n)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := s.Wait(ctx, revision+1); err == nil {
-			t.Error("a revision that never comes was there")
+			t.Error("Wait succeeded for a revision that does not exist, want a timeout")
 		}
 	})
 }

@@ -24,15 +24,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// fleetServer is an EDS server that lets machines in, and whose own one has joined.
+// fleetServer is an EDS server that machines join by invitation. Its own machine has joined.
 type fleetServer struct {
 	*server
 	machine joinclient.Dir
 	api     *client.Client
 }
 
-// lets starts an EDS server that lets machines in. With another one it is the second server of that one's fleet.
-func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
+// startFleetServer starts a fleetServer. It joins the fleet of other, or founds a new fleet if other is nil.
+func startFleetServer(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 	t.Helper()
 	f := &fleetServer{machine: joinclient.Dir(filepath.Join(t.TempDir(), "machine"))}
 	done := make(chan error, 1)
@@ -49,20 +49,20 @@ func lets(t *testing.T, opts Options, other *fleetServer) *fleetServer {
 		}
 		opts.Machines.Authority, opts.Machines.Keys, opts.Seeds = authority, keys, []string{other.pool.Self().Gossip.String()}
 	}
-	f.server = begin(t, opts)
+	f.server = startServer(t, opts)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 	var err error
-	if f.api, err = client.New(client.Options{Servers: []string{"https://" + f.resources.http.Addr().String()}, TLS: trust(t, f.machine)}); err != nil {
+	if f.api, err = client.New(client.Options{Servers: []string{"https://" + f.resources.http.Addr().String()}, TLS: machineTLS(t, f.machine)}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(f.api.Close)
 	return f
 }
 
-// trust returns how a machine that has joined speaks to EDS servers.
-func trust(t *testing.T, machine joinclient.Dir) *tls.Config {
+// machineTLS returns the TLS configuration with which a joined machine connects to EDS servers.
+func machineTLS(t *testing.T, machine joinclient.Dir) *tls.Config {
 	t.Helper()
 	at := func(name string) string { return filepath.Join(string(machine), name) }
 	config, err := certs.Client(certs.Files{PeerCA: at("ca.pem"), Cert: at("machine.pem"), Key: at("machine-key.pem")})
@@ -82,49 +82,49 @@ func (f *fleetServer) edsInvite(t *testing.T) client.Invite {
 	return client.Invite{Role: string(joinclient.EDS), From: "127.0.0.1", Authority: string(authority)}
 }
 
-// joins has a machine join.
-func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Dir {
+// joinMachine invites and joins a machine with the given role, and returns the directory of its credentials.
+func (f *fleetServer) joinMachine(t *testing.T, role joinclient.Role) joinclient.Dir {
 	t.Helper()
 	asked := client.Invite{Role: string(role)}
 	if role == joinclient.EDS {
 		asked = f.edsInvite(t)
 	}
-	made, err := f.api.Invite(t.Context(), asked)
+	invited, err := f.api.Invite(t.Context(), asked)
 	if err != nil {
 		t.Fatal(err)
 	}
 	machine := joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
-	if _, err := machine.Join(t.Context(), joinclient.Options{Server: made.Value.Server, Token: made.Value.Token, Name: "my-" + string(role)}); err != nil {
+	if _, err := machine.Join(t.Context(), joinclient.Options{Server: invited.Value.Server, Token: invited.Value.Token, Name: "my-" + string(role)}); err != nil {
 		t.Fatal(err)
 	}
 	return machine
 }
 
-// until waits for something that another server is to hear.
-func until(t *testing.T, what string, ready func() bool) {
+// eventually polls a condition for up to 20 s of real time.
+func eventually(t *testing.T, what string, ready func() bool) {
 	t.Helper()
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(20 * time.Second); !ready(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within 20 s", what)
+			t.Fatalf("timed out after 20 s waiting until %s", what)
 		}
 	}
 }
 
-func TestRevokedMachineIsCutOffAtEachPortOfEachServer(t *testing.T) {
-	first := lets(t, Options{}, nil)
-	second := lets(t, Options{}, first)
-	machine := first.joins(t, joinclient.Envoy)
-	until(t, "the second server knows the machine", func() bool {
+func TestRevokedMachineIsDisconnectedFromHTTPAndXDSOnEveryServer(t *testing.T) {
+	first := startFleetServer(t, Options{}, nil)
+	second := startFleetServer(t, Options{}, first)
+	machine := first.joinMachine(t, joinclient.Envoy)
+	eventually(t, "the second server knows the machine", func() bool {
 		known, err := second.api.Machines(t.Context())
 		return err == nil && slices.ContainsFunc(known.Value, func(m client.Machine) bool { return m.Name == "my-envoy" })
 	})
-	const greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // of HTTP/2, RFC 9113, section 3.4
+	const greeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00" // The HTTP/2 preface (RFC 9113, section 3.4).
 	ports := map[string]string{
 		first.resources.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n", second.resources.http.Addr().String(): "GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n",
 		first.resources.xds.Addr().String(): greeting, second.resources.xds.Addr().String(): greeting,
 	}
-	config := trust(t, machine)
+	config := machineTLS(t, machine)
 	connect := func(addr, hello string) (*tls.Conn, error) {
 		own := config.Clone()
 		if own.NextProtos = []string{"http/1.1"}; hello == greeting {
@@ -155,20 +155,20 @@ func TestRevokedMachineIsCutOffAtEachPortOfEachServer(t *testing.T) {
 	}
 	for range ports {
 		if err, ok := errors.AsType[net.Error](<-ended); ok && err.Timeout() {
-			t.Error("a connection goes on")
+			t.Error("a connection of the revoked machine is still open, want it closed")
 		}
 	}
-	t.Logf("cut off after %s", time.Since(begin))
+	t.Logf("disconnected after %s", time.Since(begin))
 	for addr, hello := range ports {
 		if conn, err := connect(addr, hello); err == nil {
 			_ = conn.Close()
-			t.Errorf("%s lets it in again", addr)
+			t.Errorf("%s accepted a new connection from the revoked machine, want it rejected", addr)
 		}
 	}
 }
 
 func TestEachMachineRoleHasOnlyItsPermissions(t *testing.T) {
-	s := lets(t, Options{}, nil)
+	s := startFleetServer(t, Options{}, nil)
 	program, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -190,8 +190,8 @@ func TestEachMachineRoleHasOnlyItsPermissions(t *testing.T) {
 		joinclient.Envoy: reads, joinclient.Upstream: reads + ", register",
 		joinclient.Operator: reads + ", register, change, invite, revoke", joinclient.EDS: reads + ", register, change, invite, revoke",
 	} {
-		machine := s.joins(t, role)
-		web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust(t, machine)}, Timeout: 20 * time.Second}
+		machine := s.joinMachine(t, role)
+		web := &http.Client{Transport: &http.Transport{TLSClientConfig: machineTLS(t, machine)}, Timeout: 20 * time.Second}
 		for _, r := range requests {
 			req, _ := http.NewRequestWithContext(t.Context(), r.method, "https://"+s.resources.http.Addr().String()+r.path, strings.NewReader(r.body))
 			req.Header.Set("Content-Type", "application/json")
@@ -199,79 +199,79 @@ func TestEachMachineRoleHasOnlyItsPermissions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said, _ := io.ReadAll(resp.Body)
+			body, _ := io.ReadAll(resp.Body)
 			_ = resp.Body.Close()
-			if may := resp.StatusCode != http.StatusForbidden && resp.StatusCode != http.StatusUnauthorized; may != slices.Contains(strings.Split(want, ", "), r.what) {
-				t.Errorf("%s may %s: %t (%d %.200s)", role, r.what, may, resp.StatusCode, said)
+			if allowed := resp.StatusCode != http.StatusForbidden && resp.StatusCode != http.StatusUnauthorized; allowed != slices.Contains(strings.Split(want, ", "), r.what) {
+				t.Errorf("role %s may %s: %t (%d %.200s), want the opposite", role, r.what, allowed, resp.StatusCode, body)
 			}
 		}
 		web.CloseIdleConnections()
 		keys, err := machine.GossipKeys()
 		authority, err2 := machine.Authority()
 		if err := errors.Join(err, err2); err != nil || (keys != nil) != role.HasGossipKeys() || (authority != nil) != (role == joinclient.EDS) {
-			t.Errorf("%s has the gossip key: %t, the CA's: %t, %v", role, keys != nil, authority != nil, err)
+			t.Errorf("role %s has the wrong keys: gossip key %t, CA key %t, error %v", role, keys != nil, authority != nil, err)
 		}
 	}
 }
 
-// On loopback Consul's port has no TLS, so no certificate of a machine either.
-func TestProgramsOfAnEDSServersMachineFindConsulsPortOpen(t *testing.T) {
+// On loopback, Consul's port has no TLS, so it cannot ask for a machine's certificate.
+func TestLoopbackConsulPortRequiresAuthenticationOnlyWithATokenFile(t *testing.T) {
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(tokens, []byte("viewer alice "+strings.Repeat("ab", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]int{"": http.StatusOK, tokens: http.StatusForbidden} {
-		s := lets(t, Options{ConsulHTTP: netip.MustParseAddrPort("127.0.0.1:0"), Access: Access{Tokens: file}}, nil)
+		s := startFleetServer(t, Options{ConsulHTTP: netip.MustParseAddrPort("127.0.0.1:0"), Access: Access{Tokens: file}}, nil)
 		resp, err := http.Get("http://" + s.resources.consul.Addr().String() + "/v1/agent/services")
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != want {
-			t.Errorf("with the tokens %q: %s", file, resp.Status)
+			t.Errorf("token file %q: status %s, want 403 with a file and 200 without", file, resp.Status)
 		}
 	}
 }
 
-func TestCertificateCountsWhereverMachinesReachTheServer(t *testing.T) {
+func TestServerCertificateCoversListenAddressesAndConfiguredHosts(t *testing.T) {
 	hosts := certificateHosts(Options{
 		HTTP: netip.MustParseAddrPort("0.0.0.0:8080"), XDS: netip.MustParseAddrPort("[fd00::5%eth0]:18000"),
 		Access: Access{Hosts: []string{"eds.example.org", "*"}}, Machines: Machines{Hosts: []string{"198.51.100.7"}},
 	})
 	for _, want := range []string{"127.0.0.1", "fd00::5", "eds.example.org", "198.51.100.7"} {
 		if !slices.Contains(hosts, want) {
-			t.Errorf("it is not for %s: %v", want, hosts)
+			t.Errorf("%s is missing from the certificate's hosts %v", want, hosts)
 		}
 	}
 	if slices.Contains(hosts, "*") {
-		t.Error("it is for any name")
+		t.Error("the certificate's hosts include *, want it left out")
 	}
 }
 
-func TestMachinesAreNotMixedWithCertificatesOfAnotherCA(t *testing.T) {
+func TestBuiltInCACannotBeCombinedWithExternalCertificates(t *testing.T) {
 	for _, access := range []Access{{HTTP: TLSFiles{Cert: "a", Key: "b"}}, {XDS: TLSFiles{Cert: "a", Key: "b"}}} {
 		opts := Options{DataDir: t.TempDir(), Machines: Machines{Join: true}, Access: access}
 		if err := opts.Check(); err == nil {
-			t.Errorf("%+v: a CA of one's own could sign for machines", access)
+			t.Errorf("%+v: Check succeeded, want an error because an external CA could sign for machines", access)
 		}
 	}
 }
 
-// notes is a text that several goroutines write.
-type notes struct {
+// captureBuffer collects what several goroutines write.
+type captureBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (n *notes) Write(b []byte) (int, error) {
+func (n *captureBuffer) Write(b []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.text = append(n.text, b...)
 	return len(b), nil
 }
 
-// tap passes on connections to an address, and writes down what is sent.
-func tap(t *testing.T, to string, sent io.Writer) (at string) {
+// startRecordingProxy forwards TCP connections to an address, and copies the traffic of both directions to sent.
+func startRecordingProxy(t *testing.T, to string, sent io.Writer) (at string) {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -301,46 +301,46 @@ func tap(t *testing.T, to string, sent io.Writer) (at string) {
 	return lis.Addr().String()
 }
 
-func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
-	var seen notes
-	s := lets(t, Options{Logger: slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))}, nil)
-	made, err := s.api.Invite(t.Context(), s.edsInvite(t))
+func TestJoinExposesNoSecretOnTheWireOrInTheLog(t *testing.T) {
+	var seen captureBuffer
+	s := startFleetServer(t, Options{Logger: slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))}, nil)
+	invited, err := s.api.Invite(t.Context(), s.edsInvite(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	machine := joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
-	if _, err := machine.Join(t.Context(), joinclient.Options{Server: tap(t, s.resources.http.Addr().String(), &seen), Token: made.Value.Token}); err != nil {
+	if _, err := machine.Join(t.Context(), joinclient.Options{Server: startRecordingProxy(t, s.resources.http.Addr().String(), &seen), Token: invited.Value.Token}); err != nil {
 		t.Fatal(err)
 	}
-	invitation, _ := joinclient.ParseInvitation(made.Value.Token)
+	invitation, _ := joinclient.ParseInvitation(invited.Value.Token)
 	keys, _ := machine.GossipKeys()
 	authority, _ := machine.Authority()
 	lines := strings.Fields(string(keys))
 	seen.mu.Lock()
 	defer seen.mu.Unlock()
 	for what, secret := range map[string]string{
-		"the token": made.Value.Token, "its secret": base64.RawURLEncoding.EncodeToString(invitation.Secret[:]), "the gossip key": lines[len(lines)-1], "the CA's key": string(authority[len(authority)-99:]),
+		"the token": invited.Value.Token, "the token's secret": base64.RawURLEncoding.EncodeToString(invitation.Secret[:]), "the gossip key": lines[len(lines)-1], "the CA's key": string(authority[len(authority)-99:]),
 	} {
 		if len(secret) < 16 || bytes.Contains(seen.text, []byte(secret)) {
-			t.Errorf("%s can be read", what)
+			t.Errorf("%s is too short, or appears in the log or on the wire", what)
 		}
 	}
-	if !bytes.Contains(seen.text, []byte("join request accepted")) || !bytes.Contains(seen.text, []byte{22, 3, 1}) { // a handshake of TLS
-		t.Error("the test has not seen the log, or what was sent")
+	if !bytes.Contains(seen.text, []byte("join request accepted")) || !bytes.Contains(seen.text, []byte{22, 3, 1}) { // These bytes begin a TLS handshake.
+		t.Error("the capture lacks the join's log line or the TLS handshake, want both")
 	}
 }
 
 func TestRequestWithAnUnknownParameterCancelsNoInvitation(t *testing.T) {
-	s := lets(t, Options{}, nil)
+	s := startFleetServer(t, Options{}, nil)
 	if _, err := s.api.Invite(t.Context(), client.Invite{Role: string(joinclient.Envoy)}); err != nil {
 		t.Fatal(err)
 	}
 	open, err := s.api.Invitations(t.Context())
 	if err != nil || len(open.Value.Invitations) == 0 {
-		t.Fatalf("the invitations are %+v, error %v", open.Value, err)
+		t.Fatalf("the invitations are %+v with error %v, want at least one", open.Value, err)
 	}
 	url := "https://" + s.resources.http.Addr().String() + "/invitations/" + open.Value.Invitations[0].ID
-	web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust(t, s.machine)}, Timeout: 20 * time.Second}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: machineTLS(t, s.machine)}, Timeout: 20 * time.Second}
 	defer web.CloseIdleConnections()
 	for _, step := range []struct {
 		query string

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// A rule for an alert counts from the first value that it has seen.
+// Prometheus measures an increase from the first sample, so an alert would miss a counter that first appears at 1.
 func TestMetricsThatAlertsNeedExistFromTheStart(t *testing.T) {
-	s := begin(t, Options{Version: "v1.2.3"})
+	s := startServer(t, Options{Version: "v1.2.3"})
 	resp, err := http.Get("http://" + s.resources.http.Addr().String() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestMetricsThatAlertsNeedExistFromTheStart(t *testing.T) {
 		`rollcall_xds_pushes_total 0`, `rollcall_probe_seconds_count{outcome="refused"} 0`, `rollcall_blocking_queries 0`, `version="v1.2.3"`,
 	} {
 		if !strings.Contains(text.String(), want) {
-			t.Errorf("%s is missing", want)
+			t.Errorf("%s is missing from /metrics", want)
 		}
 	}
 }

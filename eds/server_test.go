@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// begin runs a server on free ports until the test ends.
-func begin(t *testing.T, opts Options) *server {
+// startServer runs a server on free ports until the test ends.
+func startServer(t *testing.T, opts Options) *server {
 	t.Helper()
 	free := netip.MustParseAddrPort("127.0.0.1:0")
 	opts.HTTP, opts.XDS, opts.Gossip, opts.DataDir = free, free, free, t.TempDir()
@@ -29,8 +29,8 @@ func begin(t *testing.T, opts Options) *server {
 }
 
 // Long polls last longer than the HTTP server may take to stop.
-func TestStoppingServerAnswersOpenPolls(t *testing.T) {
-	s := begin(t, Options{})
+func TestShutdownAnswersOpenLongPollsWithNotModified(t *testing.T) {
+	s := startServer(t, Options{})
 	poll := func(version string) (status int, body string) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.resources.http.Addr().String()+"/v3/discovery:endpoints",
 			strings.NewReader(fmt.Sprintf(`{"node":{"id":"a"},"resource_names":["web"],"version_info":%q}`, version)))
@@ -56,7 +56,7 @@ func TestStoppingServerAnswersOpenPolls(t *testing.T) {
 			version, _, _ = strings.Cut(version, `"`)
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("it has not settled")
+			t.Fatal("the server did not settle in time")
 		}
 	}
 	answered := make(chan int, 1)
@@ -66,13 +66,13 @@ func TestStoppingServerAnswersOpenPolls(t *testing.T) {
 	}()
 	select {
 	case status := <-answered:
-		t.Fatalf("it is answered %d at once", status)
-	case <-time.After(time.Second): // the server answers it after five
+		t.Fatalf("the poll returned %d at once, want it to block", status)
+	case <-time.After(time.Second): // The server would answer the poll after 5 s.
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.stops.stop() }()
-	if status := <-answered; status != http.StatusNotModified { // else the stop has cut it off
-		t.Errorf("it is answered %d", status)
+	if status := <-answered; status != http.StatusNotModified { // Any other result means that the shutdown aborted the poll.
+		t.Errorf("the poll returned %d, want 304", status)
 	}
 	if err := <-stopped; err != nil {
 		t.Error(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestStopsRunInReverseOrder(t *testing.T) {
+func TestComponentsStopInReverseOrder(t *testing.T) {
 	var s stopper
 	var order []string
 	for _, name := range []string{"first", "second"} {
@@ -18,14 +18,14 @@ func TestStopsRunInReverseOrder(t *testing.T) {
 	}
 	err := s.stop()
 	if !slices.Equal(order, []string{"second", "first"}) || err.Error() != "second\nfirst" {
-		t.Errorf("the order is %v, the error %v", order, err)
+		t.Errorf("the order is %v and the error is %v, want second before first in both", order, err)
 	}
 	if err := s.stop(); err != nil {
-		t.Errorf("a second stop: %v", err)
+		t.Errorf("stopping again returned %v, want nil", err)
 	}
 }
 
-func TestPartThatHangsHoldsUpTheOthersForABoundedTime(t *testing.T) {
+func TestHungComponentDelaysShutdownOnlyUntilTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		defer close(release)
@@ -41,14 +41,14 @@ func TestPartThatHangsHoldsUpTheOthersForABoundedTime(t *testing.T) {
 		began := time.Now()
 		err := s.stop()
 		if took := time.Since(began); took < stopTimeout || took > DefaultOptions().ShutdownTimeout+time.Second {
-			t.Errorf("it took %s", took)
+			t.Errorf("stopping took %s, want between one component's timeout and the total timeout", took)
 		}
 		if !closed {
-			t.Error("what was started before the part that hangs was not stopped")
+			t.Error("the component that was added before the hung components was not stopped")
 		}
 		for _, name := range []string{"database", "pool", "loop"} {
 			if err == nil || !strings.Contains(err.Error(), name+" did not stop within") {
-				t.Errorf("the error does not name %s: %v", name, err)
+				t.Errorf("the error does not mention %s: %v", name, err)
 			}
 		}
 	})

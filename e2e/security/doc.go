@@ -26,11 +26,12 @@
 //   - TestInvitationIsLimitedToItsNumberOfUses and TestInvalidInvitationIsRefusedWithTheReason in
 //     eds/internal/joinserver
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
-//   - TestNoSecretIsReadableOnTheWayOrInTheLog in eds
+//   - TestJoinExposesNoSecretOnTheWireOrInTheLog in eds
 //
 // A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security-model.md).
 // Once it is revoked, it is cut off at every port of every server:
-//   - TestEachMachineRoleHasOnlyItsPermissions and TestRevokedMachineIsCutOffAtEachPortOfEachServer in eds
+//   - TestEachMachineRoleHasOnlyItsPermissions in eds
+//   - TestRevokedMachineIsDisconnectedFromHTTPAndXDSOnEveryServer in eds
 //   - TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in
 //     eds/internal/joinserver
 //
@@ -48,7 +49,7 @@
 // A machine cannot impersonate another machine, and a certificate for a machine's ID from another CA is not accepted as
 // that machine:
 //   - TestMachineIsFoundByItsName and TestMachineNamesThatResembleFlagsOrPathsAreSanitized in eds/internal/joinserver
-//   - TestMachinesAreNotMixedWithCertificatesOfAnotherCA in eds
+//   - TestBuiltInCACannotBeCombinedWithExternalCertificates in eds
 //
 // A revoked machine receives no new gossip key, and cannot rejoin with an invitation that it has used or created:
 //   - TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine and
@@ -67,7 +68,7 @@
 // key or members:
 //   - TestServiceWithAKeyIsServedFromItsHoldersOnly in eds/internal/decide/admit
 //   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother in e2e/routing
-//   - TestIncumbentKeepsItsRouteWhileBothServersRestart in eds
+//   - TestContestedRouteKeepsItsOwnerWhenBothServersRestart in eds
 //   - TestRouteClaimsNeedPermission and TestIncumbentKeepsWhatItHas in eds/internal/override/route
 //
 // An Envoy can read only what the policy allows, although it may keep what it has already received, and cannot use more
