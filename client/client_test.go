@@ -38,7 +38,7 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 // closedAddr returns an address that refuses connections.
 func closedAddr(t *testing.T) string {
 	t.Helper()
-	port, err := localfleet.FreePort() // which the kernel gives to no other server
+	port, err := localfleet.FreePort() // The kernel assigns this port to no other server.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func newClient(t *testing.T, servers ...string) *Client {
 	return c
 }
 
-func TestAServerIsNamedByURLOrAddress(t *testing.T) {
+func TestNewNormalizesServerAddressesAndRejectsInvalidURLs(t *testing.T) {
 	for server, want := range map[string]string{
 		"127.0.0.1:8080": "http://127.0.0.1:8080", " eds:80 ": "http://eds:80", "https://eds/": "https://eds",
 		"http://eds/behind/": "http://eds/behind", "[::1]:80": "http://[::1]:80",
@@ -65,15 +65,15 @@ func TestAServerIsNamedByURLOrAddress(t *testing.T) {
 	} {
 		c, err := New(Options{Servers: []string{server}})
 		if (err == nil) != (want != "") || (err == nil && c.servers[0] != want) {
-			t.Errorf("%q: %v, %+v", server, err, c)
+			t.Errorf("server %q: unexpected result of New: %v, %+v", server, err, c)
 		}
 	}
 	if c, err := New(Options{}); err != nil || c.servers[0] != "http://"+DefaultServer {
-		t.Errorf("without a server: %v, %+v", err, c)
+		t.Errorf("without a server, New returns %v, %+v, want the default server", err, c)
 	}
 }
 
-func TestAServerWithoutASchemeIsAskedOverTLSWhereThatIsMeant(t *testing.T) {
+func TestSchemeDefaultsToHTTPSWithATLSConfigOrATokenForARemoteServer(t *testing.T) {
 	for _, tt := range []struct {
 		opts Options
 		want string
@@ -81,19 +81,19 @@ func TestAServerWithoutASchemeIsAskedOverTLSWhereThatIsMeant(t *testing.T) {
 		{Options{TLS: &tls.Config{}}, "https://127.0.0.1:8080"},
 		{Options{Servers: []string{"10.0.0.5"}, TLS: &tls.Config{}}, "https://10.0.0.5:8080"},
 		{Options{Servers: []string{"10.0.0.5:80"}, Token: "t"}, "https://10.0.0.5:80"},
-		{Options{Servers: []string{"localhost"}, Token: "t"}, "http://localhost:8080"}, // the request stays on this machine
+		{Options{Servers: []string{"localhost"}, Token: "t"}, "http://localhost:8080"}, // The token stays on this machine.
 		{Options{Servers: []string{"http://10.0.0.5:80"}, TLS: &tls.Config{}}, "http://10.0.0.5:80"},
 	} {
 		if c, err := New(tt.opts); err != nil || c.servers[0] != tt.want {
-			t.Errorf("%q is asked at %+v, %v, want %s", tt.opts.Servers, c, err, tt.want)
+			t.Errorf("servers %q: got the client %+v, %v, want the URL %s", tt.opts.Servers, c, err, tt.want)
 		}
 	}
 	if _, err := New(Options{Servers: []string{"http://10.0.0.5:80"}, Token: "t"}); err == nil || !strings.Contains(err.Error(), "in the clear") {
-		t.Errorf("a token to http://: %v", err)
+		t.Errorf("a token with an http:// server: got %v, want an error about sending it in the clear", err)
 	}
 }
 
-func TestWhoIsNotTheAPIIsToldApart(t *testing.T) {
+func TestErrorExplainsAWrongSchemeOrPort(t *testing.T) {
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(secure.Close)
@@ -117,7 +117,7 @@ func TestWhoIsNotTheAPIIsToldApart(t *testing.T) {
 	}
 }
 
-func TestWhoInsistsOnACertificateIsNotTheAPI(t *testing.T) {
+func TestTLSCertificateRequiredErrorSuggestsAWrongPort(t *testing.T) {
 	refused := &net.OpError{Op: "remote error", Err: errors.New("tls: certificate required")}
 	if err := unreachableError("https://eds", refused); !errors.Is(err, ErrUnreachable) || !errors.Is(err, refused) || !strings.Contains(err.Error(), wrongPortHint) {
 		t.Error(err)
@@ -125,7 +125,7 @@ func TestWhoInsistsOnACertificateIsNotTheAPI(t *testing.T) {
 }
 
 // serveRaw starts a server that sends the same text to every client and closes the connection.
-func serveRaw(t *testing.T, words string) string {
+func serveRaw(t *testing.T, response string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -138,8 +138,8 @@ func serveRaw(t *testing.T, words string) string {
 			if err != nil {
 				return
 			}
-			_, _ = c.Read(make([]byte, 1<<12)) // reads the request, so that closing does not reset the connection
-			_, _ = io.WriteString(c, words)
+			_, _ = c.Read(make([]byte, 1<<12)) // Read the request, so that closing does not reset the connection.
+			_, _ = io.WriteString(c, response)
 			_ = c.Close()
 		}
 	})
@@ -150,7 +150,7 @@ func serveRaw(t *testing.T, words string) string {
 	return "http://" + l.Addr().String()
 }
 
-func TestTheNextServerIsAskedWhenNothingCanHaveBeenDone(t *testing.T) {
+func TestClientFailsOverOnlyIfTheRequestCannotHaveChangedAnything(t *testing.T) {
 	good := func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"service":"s","host":"h"}`)) }
 	refuses := func(status int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
@@ -166,42 +166,42 @@ func TestTheNextServerIsAskedWhenNothingCanHaveBeenDone(t *testing.T) {
 		do    func(*Client) error
 		next  bool
 	}{
-		"a read of closed":                {closedAddr(t), read, true},
-		"a write to closed":               {closedAddr(t), write, true},
-		"a read of one that hangs up":     {serve(t, hangsUp), read, true},
-		"a write to one that hangs up":    {serve(t, hangsUp), write, false},
-		"a read of one that is not ready": {serve(t, refuses(503)), read, true},
-		"a write to one":                  {serve(t, refuses(503)), write, true},
-		"a read that is refused":          {serve(t, refuses(404)), read, false},
-		"a write that is refused":         {serve(t, refuses(412)), write, false},
-		"a write that failed":             {serve(t, refuses(500)), write, false},
+		"read, connection refused":  {closedAddr(t), read, true},
+		"write, connection refused": {closedAddr(t), write, true},
+		"read, connection aborted":  {serve(t, hangsUp), read, true},
+		"write, connection aborted": {serve(t, hangsUp), write, false},
+		"read, status 503":          {serve(t, refuses(503)), read, true},
+		"write, status 503":         {serve(t, refuses(503)), write, true},
+		"read, status 404":          {serve(t, refuses(404)), read, false},
+		"write, status 412":         {serve(t, refuses(412)), write, false},
+		"write, status 500":         {serve(t, refuses(500)), write, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := tt.do(newClient(t, tt.first, serve(t, good))); (err == nil) != tt.next {
-				t.Errorf("the answer is %v", err)
+				t.Errorf("the error is %v, want nil if and only if failover is safe", err)
 			}
 		})
 	}
 }
 
-func TestARequestIsBounded(t *testing.T) {
+func TestRequestTimesOutIfEveryServerHangs(t *testing.T) {
 	stuck := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	c := newClient(t, stuck, stuck)
 	c.timeout = 100 * time.Millisecond
 	begun := time.Now()
 	_, err := c.Services(t.Context())
 	if !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) > 5*time.Second {
-		t.Errorf("after %s: %v", time.Since(begun), err)
+		t.Errorf("after %s the error is %v, want ErrUnreachable and DeadlineExceeded within 5s", time.Since(begun), err)
 	}
 }
 
-func TestARefusalIsAProblem(t *testing.T) {
+func TestErrorResponseIsReturnedAsAProblemWithPrintableText(t *testing.T) {
 	for name, tt := range map[string]struct{ media, body, want string }{
-		"a problem":             {"application/problem+json", `{"status":1,"detail":"no such host"}`, "no such host"},
-		"one with a control":    {"application/problem+json; charset=utf-8", `{"detail":"a\u001b[2Jb"}`, "a·[2Jb"},
-		"one in Persian":        {"application/problem+json", `{"detail":"می\u200cخواهم"}`, "می\u200cخواهم"},
-		"a problem of another":  {"application/problem+json", `[]`, "answered 404 Not Found and did not say why"},
-		"one that says nothing": {"application/problem+json", `{}`, "answered 404 Not Found and did not say why"},
+		"plain detail":          {"application/problem+json", `{"status":1,"detail":"no such host"}`, "no such host"},
+		"control character":     {"application/problem+json; charset=utf-8", `{"detail":"a\u001b[2Jb"}`, "a·[2Jb"},
+		"Persian detail":        {"application/problem+json", `{"detail":"می\u200cخواهم"}`, "می\u200cخواهم"},
+		"body is not an object": {"application/problem+json", `[]`, "answered 404 Not Found and did not say why"},
+		"no detail":             {"application/problem+json", `{}`, "answered 404 Not Found and did not say why"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -212,20 +212,20 @@ func TestARefusalIsAProblem(t *testing.T) {
 			_, err := c.Service(t.Context(), "s")
 			p, ok := errors.AsType[*Problem](err)
 			if !ok || p.Status != 404 || !strings.HasSuffix(p.Error(), tt.want) {
-				t.Errorf("the error is %+v", err)
+				t.Errorf("the error is %+v, want a Problem with status 404 and this case's text", err)
 			}
 		})
 	}
 }
 
-func TestAnAnswerOfSomethingElseIsNoneOfTheAPI(t *testing.T) {
+func TestNonAPIResponseSuggestsAWrongPort(t *testing.T) {
 	for _, tt := range []struct {
 		status      int
 		media, body string
-		passing     bool
+		temporary   bool
 	}{
 		{404, "text/plain; charset=UTF-8", "invalid path. admin commands are:", false}, // Envoy's admin interface
-		{200, "text/plain", "f1e2d3c4-2222-4333-8444-555555555555", false},             // its listener
+		{200, "text/plain", "f1e2d3c4-2222-4333-8444-555555555555", false},             // Envoy's listener
 		{200, "", "", false},
 		{302, "text/html", "", false},
 		{412, "text/html", "", false},
@@ -240,21 +240,21 @@ func TestAnAnswerOfSomethingElseIsNoneOfTheAPI(t *testing.T) {
 		for what, err := range map[string]error{
 			"read":  func() error { _, err := c.Service(t.Context(), "s"); return err }(),
 			"write": func() error { _, err := c.Unpin(t.Context(), "s", Terms{}); return err }(),
-			"followed": func() error {
+			"stream": func() error {
 				_, err := (&streamCursor{}).readStream(t.Context(), c, c.servers[0], Listener{})
 				return err
 			}(),
 		} {
 			p, ok := errors.AsType[*Problem](err)
 			if err == nil || !strings.Contains(err.Error(), wrongPortHint) || !strings.Contains(err.Error(), http.StatusText(tt.status)) ||
-				errors.Is(err, ErrNotTheAPI) == tt.passing || ok != tt.passing || (ok && p.Status != tt.status) || isTemporary(err) != tt.passing {
-				t.Errorf("%d %s, %s: %T %v", tt.status, tt.media, what, err, err)
+				errors.Is(err, ErrNotTheAPI) == tt.temporary || ok != tt.temporary || (ok && p.Status != tt.status) || isTemporary(err) != tt.temporary {
+				t.Errorf("%d %s, %s: wrong kind or text of error: %T %v", tt.status, tt.media, what, err, err)
 			}
 		}
 	}
 }
 
-func TestRequestsSayWhatTheAPIReads(t *testing.T) {
+func TestWriteMethodsSendTheExpectedURLBodyAndHeaders(t *testing.T) {
 	var got string
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		var body json.RawMessage
@@ -297,7 +297,7 @@ func TestRequestsSayWhatTheAPIReads(t *testing.T) {
 	}
 }
 
-func TestTheAuditIsReadPageByPage(t *testing.T) {
+func TestAuditFetchesAndConcatenatesAllPages(t *testing.T) {
 	var asked []string
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		asked = append(asked, r.URL.RawQuery)
@@ -309,17 +309,17 @@ func TestTheAuditIsReadPageByPage(t *testing.T) {
 	}))
 	got, err := c.Audit(t.Context(), "24h", 1200)
 	if err != nil || len(got.Value) != 3 || got.Value[2].ID != "1" {
-		t.Fatalf("%+v, %v", got.Value, err)
+		t.Fatalf("Audit returns %+v, %v, want the entries 3, 2 and 1", got.Value, err)
 	}
 	if want := `{"audit":[{"id":"3","action":"created","more":1},{"id":"2"},{"id":"1"}]}`; string(got.JSON) != want {
-		t.Errorf("as it came it is %s", got.JSON)
+		t.Errorf("the raw JSON is %s, want the unchanged entries of both pages", got.JSON)
 	}
 	if want := []string{"limit=1000&since=24h", "before=2&limit=1000&since=24h"}; !reflect.DeepEqual(asked, want) {
-		t.Errorf("asked for %q", asked)
+		t.Errorf("the queries are %q, want the first page and then the page before entry 2", asked)
 	}
 }
 
-func TestHistoryIsAskedForByWhatItIsAbout(t *testing.T) {
+func TestHistorySendsItsFiltersAsQueryParameters(t *testing.T) {
 	var asked []string
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		asked = append(asked, r.URL.RequestURI())
@@ -327,36 +327,36 @@ func TestHistoryIsAskedForByWhatItIsAbout(t *testing.T) {
 	}))
 	got, err := c.History(t.Context(), HistoryQuery{Service: "web", Host: "[fd00::1]:80", Since: "1h", Limit: 7})
 	if err != nil || len(got.Value) != 1 || got.Value[0].Host != netip.MustParseAddrPort("[fd00::1]:80") || got.Value[0].State != "dead" {
-		t.Errorf("%+v, %v", got.Value, err)
+		t.Errorf("History returns %+v, %v, want one entry for the dead endpoint", got.Value, err)
 	}
 	if _, err := c.History(t.Context(), HistoryQuery{}); err != nil {
 		t.Error(err)
 	}
 	if want := []string{"/history?host=%5Bfd00%3A%3A1%5D%3A80&limit=7&service=web&since=1h", "/history"}; !reflect.DeepEqual(asked, want) {
-		t.Errorf("asked for %q", asked)
+		t.Errorf("the requests are %q, want one with every filter and one with none", asked)
 	}
 }
 
-func TestTagsKeepWhatHasNoMeaning(t *testing.T) {
+func TestCustomTagsSurviveAJSONRoundTrip(t *testing.T) {
 	in := `{"az":"a","region":"r","canary":true,"load_balancing_weight":5,"version":"2"}`
 	var tags Tags
 	if err := json.Unmarshal([]byte(in), &tags); err != nil {
 		t.Fatal(err)
 	}
 	if want := (Tags{AZ: "a", Region: "r", Canary: true, Weight: 5, Further: map[string]string{"version": "2"}}); !reflect.DeepEqual(tags, want) {
-		t.Errorf("read as %+v", tags)
+		t.Errorf("decoded %+v, want the standard tags in their fields and the version in Further", tags)
 	}
 	if out, err := json.Marshal(tags); err != nil || string(out) != in {
-		t.Errorf("written as %s, %v", out, err)
+		t.Errorf("encoded %s, %v, want the original JSON", out, err)
 	}
 	if err := json.Unmarshal([]byte(`{"version":2}`), &tags); err == nil {
-		t.Error("a number is read as a tag")
+		t.Error("a custom tag with a numeric value was accepted, want an error")
 	}
 	for _, tags := range []Tags{{}, {AZ: `a"\`, Region: "é\n", Further: map[string]string{"<&>": "\x00\u2028", "b": "", "a": "1"}}} {
 		out, err := json.Marshal(tags)
 		var back Tags
 		if err := errors.Join(err, json.Unmarshal(out, &back)); err != nil || !reflect.DeepEqual(back, tags) {
-			t.Errorf("%+v is written as %s and read as %+v, %v", tags, out, back, err)
+			t.Errorf("%+v is encoded as %s and decoded as %+v, %v, want the original tags", tags, out, back, err)
 		}
 	}
 }
@@ -369,16 +369,16 @@ func TestDryRunIsAnsweredWithAPreview(t *testing.T) {
 		Hosts: []HostPreview{{Host: "10.0.0.7:80", Served: BeforeAfter[bool]{true, false}, Share: BeforeAfter[float64]{0.5, 0}}}}
 	patched, err := c.PatchHost(t.Context(), "s", "10.0.0.7:80", Change{"state": Drain}, Terms{DryRun: true})
 	if err != nil || !reflect.DeepEqual(patched.Preview, want) || string(patched.JSON) != body {
-		t.Errorf("PATCH gives %+v, %v", patched.Preview, err)
+		t.Errorf("PatchHost returns %+v, %v, want the server's preview", patched.Preview, err)
 	}
 	revoked, err := c.UndoAll(t.Context(), "s", Terms{DryRun: true})
 	if err != nil || !reflect.DeepEqual(revoked.Preview, want) {
-		t.Errorf("DELETE gives %+v, %v", revoked.Preview, err)
+		t.Errorf("UndoAll returns %+v, %v, want the server's preview", revoked.Preview, err)
 	}
 }
 
 // The time that the server waits for Envoys is added to the request's timeout.
-func TestWriteThatWaitsHasTheTimeForIt(t *testing.T) {
+func TestWaitingForAcksExtendsTheRequestTimeout(t *testing.T) {
 	const body = `{"service":"s","served":0,"of":1,"acked":false,"behind":["edge-7"]}`
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }))
 	var left time.Duration
@@ -390,9 +390,9 @@ func TestWriteThatWaitsHasTheTimeForIt(t *testing.T) {
 	})
 	got, err := c.Undo(t.Context(), "s", "h", Terms{Wait: time.Minute})
 	if want := (&Waited{Behind: []string{"edge-7"}}); err != nil || !reflect.DeepEqual(got.Waited, want) {
-		t.Errorf("it gives %+v, %v", got.Waited, err)
+		t.Errorf("Undo returns %+v, %v, want edge-7 listed as behind", got.Waited, err)
 	}
 	if left <= time.Minute {
-		t.Errorf("the request has %v", left)
+		t.Errorf("the request's deadline is in %v, want more than the wait of one minute", left)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-func TestForwardedRequestsMoveOnFromAServerThatHasDied(t *testing.T) {
+func TestForwardedRequestsFailOverWhenAServerIsDown(t *testing.T) {
 	var servers []*httptest.Server
 	for i := range 2 {
 		servers = append(servers, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -24,7 +24,7 @@ func TestForwardedRequestsMoveOnFromAServerThatHasDied(t *testing.T) {
 	}
 	defer c.Close()
 	forward := c.Forward()
-	answers := func(method, body, want string) {
+	assertResponse := func(method, body, want string) {
 		t.Helper()
 		r, w := httptest.NewRequest(method, "/status", strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Origin", "http://"+r.Host)
@@ -32,8 +32,8 @@ func TestForwardedRequestsMoveOnFromAServerThatHasDied(t *testing.T) {
 			t.Errorf("%s: %d %q, want %q", method, w.Code, w.Body, want)
 		}
 	}
-	answers(http.MethodGet, "", "0 true")
+	assertResponse(http.MethodGet, "", "0 true")
 	servers[0].Close()
-	answers(http.MethodGet, "", "1 true")
-	answers(http.MethodPatch, "{}", "1 true")
+	assertResponse(http.MethodGet, "", "1 true")
+	assertResponse(http.MethodPatch, "{}", "1 true")
 }

@@ -75,7 +75,7 @@ func (m joinedMachine) write(name, text string) {
 	}
 }
 
-func TestMachineUsesTheSavedServerAndTheCurrentCertificate(t *testing.T) {
+func TestMachineOptionUsesTheSavedServerAndReloadsTheCertificate(t *testing.T) {
 	m := newJoinedMachine(t)
 	c, err := client.New(client.Options{Machine: true})
 	if err != nil {
@@ -93,7 +93,7 @@ func TestMachineUsesTheSavedServerAndTheCurrentCertificate(t *testing.T) {
 	assertCallsAs("renewed")
 }
 
-func TestMachineFailsAtOnceForAnUnusableFileUnlessItIsIgnored(t *testing.T) {
+func TestNewRejectsADamagedMachineDirectoryOnlyIfTheOptionsUseIt(t *testing.T) {
 	for want, damage := range map[string]func(joinedMachine){
 		"machine.yaml: line 1":      func(m joinedMachine) { m.write("machine.yaml", "role: operator\n") },
 		"ca.pem has no certificate": func(m joinedMachine) { m.write("ca.pem", "") },

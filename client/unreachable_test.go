@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestErrorNamesTheProxyThatMayHaveAnswered(t *testing.T) {
+func TestErrorMentionsTheHTTPProxyUnlessTheAPIResponded(t *testing.T) {
 	at := func(proxy string) func(*http.Request) (*url.URL, error) {
 		return http.ProxyURL(&url.URL{Scheme: "http", Host: strings.TrimPrefix(proxy, "http://")})
 	}
@@ -36,19 +36,20 @@ func TestErrorNamesTheProxyThatMayHaveAnswered(t *testing.T) {
 		for what, err := range map[string]error{
 			"read": func() error { _, err := c.Service(t.Context(), "s"); return err }(),
 			"ping": c.Ping(t.Context()),
-			"followed": func() error {
+			"stream": func() error {
 				_, err := (&streamCursor{}).readStream(t.Context(), c, c.servers[0], Listener{})
 				return err
 			}(),
 		} {
 			if err == nil || asked != "eds.test:8080" || strings.Contains(err.Error(), "the proxy "+proxy) != tt.named || strings.Contains(err.Error(), "add eds.test to no_proxy") != tt.named {
-				t.Errorf("%d %s, %s: %v", tt.status, tt.media, what, err)
+				t.Errorf("%d %s, %s: got %v, want a hint about the proxy only for a non-API response",
+					tt.status, tt.media, what, err)
 			}
 		}
 	}
 	c := newClient(t, "eds.test")
 	c.proxy = at(closedAddr(t))
 	if err := c.Ping(t.Context()); !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "no_proxy") {
-		t.Errorf("with a proxy that does not answer: %v", err)
+		t.Errorf("with an unreachable proxy: got %v, want ErrUnreachable with a hint about no_proxy", err)
 	}
 }
