@@ -57,7 +57,7 @@ func connectionManagerOf(t *testing.T, boot *bootstrapv3.Bootstrap) *hcmv3.HttpC
 	return hcm
 }
 
-func TestEachAPIReachesTheServersInItsWay(t *testing.T) {
+func TestEachXDSTransportGetsItsConfigSourceAndDefaultPort(t *testing.T) {
 	tests := []struct {
 		api      API
 		wantType corev3.ApiConfigSource_ApiType
@@ -75,7 +75,7 @@ func TestEachAPIReachesTheServersInItsWay(t *testing.T) {
 			boot := parsedBootstrap(t, Options{API: tt.api})
 			config := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetEdsConfig()
 			if config.GetResourceApiVersion() != corev3.ApiVersion_V3 {
-				t.Errorf("resource API version %v", config.GetResourceApiVersion())
+				t.Errorf("the resource API version is %v, want V3", config.GetResourceApiVersion())
 			}
 			source := config.GetApiConfigSource()
 			if tt.wantADS {
@@ -101,23 +101,23 @@ func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
 	boot := parsedBootstrap(t, Options{API: REST, RefreshDelay: 100 * time.Millisecond})
 	source := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetEdsConfig().GetApiConfigSource()
 	if got := source.GetRefreshDelay().AsDuration(); got != 100*time.Millisecond {
-		t.Errorf("refresh delay %s", got)
+		t.Errorf("the refresh delay is %s, want 100ms", got)
 	}
 	if xds := clusterOf(t, boot, "xds_cluster"); xds.GetTypedExtensionProtocolOptions() != nil {
-		t.Error("the servers of REST are asked in HTTP/2")
+		t.Error("the EDS cluster has HTTP/2 options, want none for REST")
 	}
 }
 
-func TestRESTPollsServersThatAreReadyWhereThereIsAChoice(t *testing.T) {
+func TestRESTHealthChecksEDSServersUnlessThereIsOnlyOneIP(t *testing.T) {
 	for servers, checked := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 10.0.0.2:80": true, "eds.internal:80": true} {
 		xds := clusterOf(t, parsedBootstrap(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
 		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || (checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz") {
-			t.Errorf("%s: health checks %v", servers, checks)
+			t.Errorf("%s: the health checks are %v, want /readyz only for several servers or a DNS name", servers, checks)
 		}
 	}
 }
 
-func TestStreamsRunOverHTTP2WithPings(t *testing.T) {
+func TestXDSStreamsUseHTTP2WithKeepalivePings(t *testing.T) {
 	xds := clusterOf(t, parsedBootstrap(t, Options{API: GRPC}), "xds_cluster")
 	options := new(httpv3.HttpProtocolOptions)
 	packed := xds.GetTypedExtensionProtocolOptions()["envoy.extensions.upstreams.http.v3.HttpProtocolOptions"]
@@ -126,23 +126,23 @@ func TestStreamsRunOverHTTP2WithPings(t *testing.T) {
 	}
 	pings := options.GetExplicitHttpConfig().GetHttp2ProtocolOptions().GetConnectionKeepalive()
 	if pings.GetInterval().AsDuration() != pingInterval || pings.GetTimeout().AsDuration() != pingTimeout {
-		t.Errorf("pings %v", pings)
+		t.Errorf("the keepalive is %v, want pingInterval and pingTimeout", pings)
 	}
 }
 
 // An Envoy may have more clusters than the 1,024 requests that it allows by default.
-func TestEachOfManyClustersIsServed(t *testing.T) {
+func TestXDSClusterCircuitBreakersAllowAtLeast100000Requests(t *testing.T) {
 	for _, api := range APIs() {
 		limits := clusterOf(t, parsedBootstrap(t, Options{API: api}), "xds_cluster").GetCircuitBreakers().GetThresholds()[0]
-		for _, most := range []uint32{limits.GetMaxRequests().GetValue(), limits.GetMaxPendingRequests().GetValue(), limits.GetMaxConnections().GetValue()} {
-			if most < 100_000 {
-				t.Errorf("%s: limits %v", api, limits)
+		for _, limit := range []uint32{limits.GetMaxRequests().GetValue(), limits.GetMaxPendingRequests().GetValue(), limits.GetMaxConnections().GetValue()} {
+			if limit < 100_000 {
+				t.Errorf("%s: the circuit breakers are %v, want at least 100,000 each", api, limits)
 			}
 		}
 	}
 }
 
-func TestRemovalByEDSIsFirm(t *testing.T) {
+func TestClustersApplyEndpointRemovalsImmediatelyAndDisablePanicMode(t *testing.T) {
 	for _, api := range APIs() {
 		boot := parsedBootstrap(t, Options{API: api, Services: []string{"a", "b"}})
 		for _, name := range []string{"service_backend", "b"} {
@@ -161,7 +161,7 @@ func TestRemovalByEDSIsFirm(t *testing.T) {
 	}
 }
 
-func TestEnvoySaysWhereItRunsAndFollowsTheWeightsOfLocalities(t *testing.T) {
+func TestZoneSetsTheNodeLocalityAndEnablesLocalityWeighting(t *testing.T) {
 	for _, o := range []Options{{API: GRPC}, {API: GRPC, Region: "eu", Zone: "a"}, {API: REST, Zone: "a"}} {
 		boot := parsedBootstrap(t, o)
 		if at := boot.GetNode().GetLocality(); at.GetRegion() != o.Region || at.GetZone() != o.Zone {
@@ -169,19 +169,19 @@ func TestEnvoySaysWhereItRunsAndFollowsTheWeightsOfLocalities(t *testing.T) {
 		}
 		weighted := clusterOf(t, boot, "service_backend").GetCommonLbConfig().GetLocalityWeightedLbConfig() != nil
 		if weighted != (o.Zone != "") {
-			t.Errorf("in zone %q it follows the weights of localities: %v", o.Zone, weighted)
+			t.Errorf("with zone %q, locality weighting is %v, want it enabled only with a zone", o.Zone, weighted)
 		}
 	}
 }
 
-func TestServersMayBeNamesOrAddresses(t *testing.T) {
+func TestXDSClusterUsesStrictDNSOnlyIfAServerHasAHostName(t *testing.T) {
 	tests := []struct {
 		name string
 		eds  []string
 		want clusterv3.Cluster_DiscoveryType
 	}{
 		{"addresses", []string{"10.0.0.1:18000", "[2001:db8::1]:18000"}, clusterv3.Cluster_STATIC},
-		{"a name among them", []string{"10.0.0.1:18000", "eds-2.internal.:18000"}, clusterv3.Cluster_STRICT_DNS},
+		{"an address and a host name", []string{"10.0.0.1:18000", "eds-2.internal.:18000"}, clusterv3.Cluster_STRICT_DNS},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -196,13 +196,13 @@ func TestServersMayBeNamesOrAddresses(t *testing.T) {
 	}
 }
 
-func TestFirstServiceIsTheDefaultAndOthersGoByHost(t *testing.T) {
+func TestFirstServiceIsTheDefaultRouteAndOthersMatchTheHostHeader(t *testing.T) {
 	boot := parsedBootstrap(t, Options{API: GRPC, Services: []string{"web", "api"}})
 	if got := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetServiceName(); got != "web" {
-		t.Errorf("service_backend asks for %q", got)
+		t.Errorf("service_backend subscribes to %q, want web", got)
 	}
 	if got := clusterOf(t, boot, "api").GetEdsClusterConfig().GetServiceName(); got != "api" {
-		t.Errorf("cluster api asks for %q", got)
+		t.Errorf("cluster api subscribes to %q, want api", got)
 	}
 	got := make(map[string]string)
 	for _, host := range connectionManagerOf(t, boot).GetRouteConfig().GetVirtualHosts() {
@@ -229,7 +229,7 @@ func TestRetriesGoToAnotherEndpointUnlessTurnedOff(t *testing.T) {
 		p := retried[i].GetRoute().GetRetryPolicy()
 		if p.GetRetryOn() != on || p.GetHostSelectionRetryMaxAttempts() == 0 ||
 			len(p.GetRetryHostPredicate()) != 1 || p.GetRetryHostPredicate()[0].GetName() != "envoy.retry_host_predicates.previous_hosts" {
-			t.Errorf("retry policy %d is %v", i, p)
+			t.Errorf("retry policy %d is %v, want the route's retry conditions and the previous_hosts predicate", i, p)
 		}
 	}
 	for _, r := range routes(Options{API: GRPC, NoRetries: true}) {
@@ -241,14 +241,14 @@ func TestRetriesGoToAnotherEndpointUnlessTurnedOff(t *testing.T) {
 
 func TestAccessLogIsWrittenOnlyWhenAskedFor(t *testing.T) {
 	if got := connectionManagerOf(t, parsedBootstrap(t, Options{API: GRPC})).GetAccessLog(); got != nil {
-		t.Errorf("access log %v by default", got)
+		t.Errorf("the default access logs are %v, want none", got)
 	}
 	if got := connectionManagerOf(t, parsedBootstrap(t, Options{API: GRPC, AccessLog: true})).GetAccessLog(); len(got) != 1 {
-		t.Errorf("access log %v when asked for", got)
+		t.Errorf("with AccessLog set, the access logs are %v, want one", got)
 	}
 }
 
-func TestEqualOptionsGiveEqualBytes(t *testing.T) {
+func TestBootstrapOutputIsDeterministic(t *testing.T) {
 	o := Options{API: DeltaADS, EDS: []string{"b:1", "a:1"}, Services: []string{"x", "z", "y"}}
 	first, err := Bootstrap(o)
 	if err != nil {
@@ -256,12 +256,12 @@ func TestEqualOptionsGiveEqualBytes(t *testing.T) {
 	}
 	for range 20 {
 		if again, err := Bootstrap(o); err != nil || !bytes.Equal(first, again) {
-			t.Fatalf("differs (%v):\n%s", err, again)
+			t.Fatalf("the same options produced a different bootstrap (%v):\n%s", err, again)
 		}
 	}
 }
 
-func TestBadOptionsAreNamed(t *testing.T) {
+func TestBootstrapRejectsInvalidOptionsWithASpecificError(t *testing.T) {
 	long := strings.Repeat("x", 201)
 	addr := netip.MustParseAddrPort
 	tests := []struct {
@@ -270,7 +270,7 @@ func TestBadOptionsAreNamed(t *testing.T) {
 		want string
 	}{
 		{"no api", Options{}, `api is "": want one of rest, grpc, delta, ads, delta-ads`},
-		{"another api", Options{API: "soap"}, `api is "soap"`},
+		{"unknown api", Options{API: "soap"}, `api is "soap"`},
 		{"server without port", Options{API: GRPC, EDS: []string{"10.0.0.1"}}, `"10.0.0.1": want host:port`},
 		{"server without host", Options{API: GRPC, EDS: []string{":18000"}}, `":18000": want host:port`},
 		{"server port 0", Options{API: GRPC, EDS: []string{"eds:0"}}, "want a port from 1 to 65535"},
@@ -285,8 +285,8 @@ func TestBadOptionsAreNamed(t *testing.T) {
 		{"service with slash", Options{API: GRPC, Services: []string{"a/b"}}, "contains a slash"},
 		{"long service", Options{API: GRPC, Services: []string{long}}, "201 bytes"},
 		{"service twice", Options{API: GRPC, Services: []string{"a", "b", "A"}}, `service "A" is listed twice`},
-		{"service that no Host can name", Options{API: GRPC, Services: []string{"a", "b,c"}}, `"b,c" cannot be a Host header`},
-		{"service that matches others", Options{API: GRPC, Services: []string{"a", "*.b"}}, `"*.b" cannot be a Host header`},
+		{"service that is not a valid Host", Options{API: GRPC, Services: []string{"a", "b,c"}}, `"b,c" cannot be a Host header`},
+		{"service with a wildcard", Options{API: GRPC, Services: []string{"a", "*.b"}}, `"*.b" cannot be a Host header`},
 		{"dynamic without ADS", Options{API: GRPC, Dynamic: true}, "needs ads or delta-ads"},
 		{"dynamic with services", Options{API: ADS, Dynamic: true, Services: []string{"a"}}, "the EDS servers send the routes"},
 		{"service with a cluster's name", Options{API: GRPC, Services: []string{"xds_cluster"}}, "cluster of EDS servers"},
@@ -295,7 +295,7 @@ func TestBadOptionsAreNamed(t *testing.T) {
 		{"node id", Options{API: GRPC, NodeID: "a\nb"}, "node id"},
 		{"node cluster", Options{API: GRPC, NodeCluster: "\xff"}, "node cluster"},
 		{"listener with zone", Options{API: GRPC, Listener: addr("[fe80::1%eth0]:80")}, "listener address"},
-		{"one address for two", Options{API: GRPC, Listener: addr("127.0.0.1:9901")}, "listener and admin are both"},
+		{"listener on the admin address", Options{API: GRPC, Listener: addr("127.0.0.1:9901")}, "listener and admin are both"},
 		{"refresh delay", Options{API: REST, RefreshDelay: time.Millisecond}, "refresh delay is 1ms: want 10ms to 1h"},
 		{"connect timeout", Options{API: REST, ConnectTimeout: -time.Second}, "connect timeout is -1s"},
 		{"initial fetch timeout", Options{API: REST, InitialFetchTimeout: 2 * time.Hour}, "initial fetch timeout is 2h"},
@@ -307,20 +307,20 @@ func TestBadOptionsAreNamed(t *testing.T) {
 				t.Errorf("error %v, want one with %q", err, tt.want)
 			}
 			if out != nil {
-				t.Errorf("wrote %q all the same", out)
+				t.Errorf("Bootstrap returned %q, want no output", out)
 			}
 		})
 	}
 }
 
-func TestParseAPIKnowsItsNames(t *testing.T) {
+func TestParseAPIAcceptsEveryAPINameInLowerCaseOnly(t *testing.T) {
 	for _, want := range APIs() {
 		if got, err := ParseAPI(string(want)); got != want || err != nil {
 			t.Errorf("ParseAPI(%q) = %q, %v", want, got, err)
 		}
 	}
 	if _, err := ParseAPI("GRPC"); err == nil {
-		t.Error("ParseAPI takes GRPC")
+		t.Error("ParseAPI accepted GRPC, want an error")
 	}
 }
 
@@ -341,20 +341,20 @@ func TestAddressesAreWrittenInTheirShortestForm(t *testing.T) {
 	}
 }
 
-func TestNodeSaysWhatALeanBootstrapUsesOfMetadata(t *testing.T) {
+func TestLeanEndpointsOptionListsTheSubsetKeysInNodeMetadata(t *testing.T) {
 	for _, tt := range []struct {
 		lean    bool
 		subsets [][]string
-		want    []any // nil: it says nothing
+		want    []any // nil if the key is absent
 	}{
 		{false, [][]string{{"version"}}, nil},
 		{true, nil, []any{}},
 		{true, [][]string{{"version"}, {"stage", "az"}}, []any{"version", "stage", "az"}},
 	} {
 		boot := parsedBootstrap(t, Options{API: DeltaADS, LeanEndpoints: tt.lean, Subsets: tt.subsets})
-		said, given := boot.GetNode().GetMetadata().AsMap()["rollcall"].(map[string]any)["endpoint_metadata"]
-		if got, _ := said.([]any); given != tt.lean || !slices.Equal(got, tt.want) {
-			t.Errorf("lean: %t, subsets %v: it says %v, want %v", tt.lean, tt.subsets, said, tt.want)
+		keys, given := boot.GetNode().GetMetadata().AsMap()["rollcall"].(map[string]any)["endpoint_metadata"]
+		if got, _ := keys.([]any); given != tt.lean || !slices.Equal(got, tt.want) {
+			t.Errorf("lean: %t, subsets %v: endpoint_metadata is %v, want %v", tt.lean, tt.subsets, keys, tt.want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// The bootstrap of an Envoy that follows two EDS servers over delta ADS.
+// This example writes the bootstrap of an Envoy that connects to two EDS servers over delta ADS.
 func ExampleBootstrap() {
 	yaml, err := envoy.Bootstrap(envoy.Options{
 		API:      envoy.DeltaADS,

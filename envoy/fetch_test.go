@@ -39,14 +39,14 @@ func TestFetchDoesNothingWhenTheCacheIsFilled(t *testing.T) {
 	cache := os.Getenv("ROLLCALL_CACHE")
 	t.Setenv("PATH", "/usr/bin:/bin")
 	if out, err := fetch(t, cache, map[string]string{"dirname": "dirname"}); err != nil || out != "" {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the script returned %v and printed %s, want success without output", err, out)
 	}
 	if b, err := os.ReadFile(cached); err != nil || len(b) > 0 {
 		t.Errorf("the cached file was touched: %d bytes, %v", len(b), err)
 	}
 }
 
-func TestFetchSaysWhatIsMissing(t *testing.T) {
+func TestFetchScriptReportsTheMissingPrerequisite(t *testing.T) {
 	tests := []struct {
 		name, cache string
 		programs    map[string]string

@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-// tlsOf returns what a chain says of TLS.
+// tlsOf returns the TLS context of a filter chain.
 func tlsOf(t *testing.T, chain *listenerv3.FilterChain) *tlsv3.CommonTlsContext {
 	t.Helper()
 	context := new(tlsv3.DownstreamTlsContext)
@@ -28,37 +28,37 @@ func tlsOf(t *testing.T, chain *listenerv3.FilterChain) *tlsv3.CommonTlsContext 
 	return context.GetCommonTlsContext()
 }
 
-func TestEachCertificateIsForItsNames(t *testing.T) {
+func TestHTTPSListenerSelectsCertificatesBySNI(t *testing.T) {
 	boot := parsedBootstrap(t, Options{API: DeltaADS, Dynamic: true, HTTPS: &HTTPS{Certificates: []Certificate{
 		{Names: []string{"shop.test", "www.shop.test"}, Chain: "shop.crt", Key: "shop.key"}, {Names: []string{"*.test"}, Followed: "wild.json"},
 	}}})
 	listener := boot.GetStaticResources().GetListeners()[0]
 	chains := listener.GetFilterChains()
 	if names := chains[0].GetFilterChainMatch().GetServerNames(); !slices.Equal(names, []string{"shop.test", "www.shop.test"}) {
-		t.Errorf("the first is for %q", names)
+		t.Errorf("the first filter chain matches %q, want shop.test and www.shop.test", names)
 	}
 	for _, chain := range []*listenerv3.FilterChain{chains[0], listener.GetDefaultFilterChain()} {
 		if got := tlsOf(t, chain).GetTlsCertificates()[0].GetPrivateKey().GetFilename(); got != "shop.key" {
-			t.Errorf("key %q", got)
+			t.Errorf("the key file is %q, want shop.key", got)
 		}
 	}
 	secret := tlsOf(t, chains[1]).GetTlsCertificateSdsSecretConfigs()[0]
 	if got := secret.GetSdsConfig().GetPathConfigSource().GetPath(); got != "wild.json" {
-		t.Errorf("followed at %q", got)
+		t.Errorf("the SDS path is %q, want wild.json", got)
 	}
 	if got := tlsOf(t, chains[1]).GetAlpnProtocols(); !slices.Equal(got, []string{"h2", "http/1.1"}) {
-		t.Errorf("protocols %q", got)
+		t.Errorf("the ALPN protocols are %q, want h2 and http/1.1", got)
 	}
 	manager := new(hcmv3.HttpConnectionManager)
 	if err := chains[0].GetFilters()[0].GetTypedConfig().UnmarshalTo(manager); err != nil || manager.GetRds().GetRouteConfigName() != "rollcall" {
-		t.Errorf("routes from %v (%v)", manager.GetRds(), err)
+		t.Errorf("the RDS configuration is %v (%v), want the route configuration rollcall", manager.GetRds(), err)
 	}
 	if boot.GetDynamicResources().GetLdsConfig() != nil || boot.GetNode().GetMetadata().GetFields()["rollcall"].GetStructValue().GetFields()["listen"] != nil {
-		t.Error("it asks the EDS servers for a listener, too")
+		t.Error("the bootstrap also requests a listener from the EDS servers, want only the static listener")
 	}
 }
 
-func TestMistakesInHTTPSAreNamed(t *testing.T) {
+func TestBootstrapRejectsInvalidHTTPSCertificateOptions(t *testing.T) {
 	for want, h := range map[string]HTTPS{
 		"lacks its chain file or its key file":  {Certificates: []Certificate{{Names: []string{"a.test"}, Chain: "c"}}},
 		`"A.test" is not a host name`:           {Certificates: []Certificate{{Names: []string{"A.test"}, Followed: "c"}}},
@@ -71,8 +71,8 @@ func TestMistakesInHTTPSAreNamed(t *testing.T) {
 	}
 }
 
-// Envoy itself reads what is written for it.
-func TestEnvoyTakesFollowedListenersAndCertificates(t *testing.T) {
+// A real Envoy reads the generated files.
+func TestEnvoyLoadsListenersAndCertificatesFromWatchedFiles(t *testing.T) {
 	dir := t.TempDir()
 	if err := certs.Init(certs.InitOptions{Dir: filepath.Join(dir, "certs")}); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestEnvoyTakesFollowedListenersAndCertificates(t *testing.T) {
 	put("listeners.json", content, err)
 	response := new(discoveryv3.DiscoveryResponse)
 	if err := protojson.Unmarshal(content, response); err != nil || len(response.GetResources()) != 2 {
-		t.Fatalf("%d resources, error %v", len(response.GetResources()), err)
+		t.Fatalf("the listeners file has %d resources (%v), want 2", len(response.GetResources()), err)
 	}
 	o.InitialFetchTimeout = 100 * time.Millisecond
 	r := start(t, o)
@@ -116,6 +116,6 @@ func TestEnvoyTakesFollowedListenersAndCertificates(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal([]byte(body), &shown); err != nil || len(shown.Certificates) == 0 || len(shown.Certificates[0].Chain) != 1 {
-		t.Errorf("it shows %s (%v)", body, err)
+		t.Errorf("Envoy's /certs returns %s (%v), want a chain of one certificate", body, err)
 	}
 }

@@ -13,18 +13,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// asProgram makes the test binary play the program that a test runs.
-const asProgram = "ROLLCALL_TEST_PROGRAM"
+// helperProcessEnv is the environment variable that makes the test binary act as a helper process.
+const helperProcessEnv = "ROLLCALL_TEST_PROGRAM"
 
 func TestMain(m *testing.M) {
-	switch os.Getenv(asProgram) {
+	switch os.Getenv(helperProcessEnv) {
 	case "":
 		leakcheck.Main(m)
-	case "deaf": // never stops by itself within a test
+	case "deaf": // This process ignores SIGTERM.
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("ignoring SIGTERM")
 		time.Sleep(time.Minute) // The process hangs until the test kills it.
-	case "runner": // runs the Envoy and the bootstrap file that it is given
+	case "runner": // This process runs the Envoy binary and the bootstrap file in its arguments.
 		opts := RunOptions{Path: os.Args[1], BootstrapFile: os.Args[2], Stderr: os.Stderr, LogLevel: "info"}
 		if err := Run(context.Background(), opts); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// realEnvoy returns the Envoy that make envoy fetches, or another that was named.
+// realEnvoy returns the path of the Envoy binary that Find selects.
 func realEnvoy(t *testing.T) string {
 	t.Helper()
 	path, err := Find("")

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestEnvoyEndsWithTheProcessThatRunsIt(t *testing.T) {
+func TestEnvoyExitsWhenItsParentProcessIsKilled(t *testing.T) {
 	boot, err := Bootstrap(Options{API: GRPC, EDS: noServer, Listener: anyPort, Admin: anyPort})
 	if err != nil {
 		t.Fatal(err)
@@ -23,8 +23,8 @@ func TestEnvoyEndsWithTheProcessThatRunsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	runner := exec.CommandContext(t.Context(), self, realEnvoy(t), file)
-	runner.Env = append(os.Environ(), asProgram+"=runner", "TMPDIR="+t.TempDir()) // it is killed, and leaves its folder
-	log, err := runner.StderrPipe()                                               // Envoy writes to it too: it ends when both have
+	runner.Env = append(os.Environ(), helperProcessEnv+"=runner", "TMPDIR="+t.TempDir()) // A killed runner leaves files behind.
+	log, err := runner.StderrPipe()                                                      // The pipe closes once Envoy exits too.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,19 +21,19 @@ import (
 
 var anyPort = netip.MustParseAddrPort("127.0.0.1:0")
 
-// running is an Envoy under Run, with both its ports picked by the kernel.
-type running struct {
-	admin  string      // its URL
+// runningEnvoy is an Envoy under Run, with both its ports picked by the kernel.
+type runningEnvoy struct {
+	admin  string      // the URL of the admin interface
 	ready  chan string // the address that Ready received
 	stop   context.CancelFunc
 	ended  chan error
-	stdout bytes.Buffer // read it after ended
+	stdout bytes.Buffer // safe to read once Run has returned
 }
 
 var adminLine = regexp.MustCompile(`admin address: (\S+)`)
 
 // start runs a real Envoy and waits until its admin port is open.
-func start(t *testing.T, o Options) *running {
+func start(t *testing.T, o Options) *runningEnvoy {
 	t.Helper()
 	o.Listener, o.Admin = anyPort, anyPort
 	boot, err := Bootstrap(o)
@@ -42,7 +42,7 @@ func start(t *testing.T, o Options) *running {
 	}
 	t.Setenv("TMPDIR", t.TempDir())
 	ctx, stop := context.WithCancel(t.Context())
-	r := &running{stop: stop, ready: make(chan string, 1), ended: make(chan error, 1)}
+	r := &runningEnvoy{stop: stop, ready: make(chan string, 1), ended: make(chan error, 1)}
 	log, w := io.Pipe()
 	opts := RunOptions{Path: realEnvoy(t), Bootstrap: boot, Stdout: &r.stdout, Stderr: w, LogLevel: "info", Ready: func(admin string) { r.ready <- admin }}
 	go func() {
@@ -65,7 +65,7 @@ func start(t *testing.T, o Options) *running {
 	case a := <-address:
 		r.admin = "http://" + a
 	case err := <-r.ended:
-		t.Fatalf("envoy ended: %v", err)
+		t.Fatalf("envoy exited before it opened its admin port: %v", err)
 	case <-time.After(30 * time.Second):
 		t.Fatal("no admin port within 30 s")
 	}
@@ -92,7 +92,7 @@ func get(t *testing.T, url, host string) (int, http.Header, string) {
 	return res.StatusCode, res.Header, string(body)
 }
 
-func (r *running) awaitReady(t *testing.T) {
+func (r *runningEnvoy) awaitReady(t *testing.T) {
 	t.Helper()
 	deadline := time.Now().Add(30 * time.Second)
 	for {
@@ -108,7 +108,7 @@ func (r *running) awaitReady(t *testing.T) {
 }
 
 // listener returns the URL of the one listener.
-func (r *running) listener(t *testing.T) string {
+func (r *runningEnvoy) listener(t *testing.T) string {
 	t.Helper()
 	_, _, body := get(t, r.admin+"/listeners?format=json", "")
 	var list struct {
@@ -122,13 +122,13 @@ func (r *running) listener(t *testing.T) string {
 		} `json:"listener_statuses"`
 	}
 	if err := json.Unmarshal([]byte(body), &list); err != nil || len(list.Statuses) != 1 {
-		t.Fatalf("listeners %s (%v)", body, err)
+		t.Fatalf("the listeners are %s (%v), want exactly one", body, err)
 	}
 	socket := list.Statuses[0].Local.Socket
 	return fmt.Sprintf("http://%s:%d/", socket.Address, socket.Port)
 }
 
-func (r *running) awaitEnd(t *testing.T) error {
+func (r *runningEnvoy) awaitEnd(t *testing.T) error {
 	t.Helper()
 	select {
 	case err := <-r.ended:
@@ -139,10 +139,10 @@ func (r *running) awaitEnd(t *testing.T) error {
 	}
 }
 
-// No process listens there.
+// noServer is an address on which no process listens.
 var noServer = []string{"127.0.0.1:1"}
 
-func TestEnvoyOpensWithoutAServerAndStopsWhenTold(t *testing.T) {
+func TestEnvoyBecomesReadyWithoutAnEDSServerAndStopsOnCancel(t *testing.T) {
 	for _, api := range APIs() {
 		t.Run(string(api), func(t *testing.T) {
 			r := start(t, Options{
@@ -152,19 +152,20 @@ func TestEnvoyOpensWithoutAServerAndStopsWhenTold(t *testing.T) {
 			select {
 			case admin := <-r.ready:
 				if "http://"+admin != r.admin {
-					t.Errorf("it is ready at %s, its admin interface is at %s", admin, r.admin)
+					t.Errorf("Ready received %s, want the address of the admin interface %s", admin, r.admin)
 				}
 			case <-time.After(30 * time.Second):
-				t.Fatal("it was not ready within 30 s")
+				t.Fatal("Ready was not called within 30 s")
 			}
 			if status, _, _ := get(t, r.admin+"/ready", ""); status != http.StatusOK {
-				t.Errorf("called ready it says %d", status)
+				t.Errorf("after Ready was called, /ready returns %d, want 200", status)
 			}
 			url := r.listener(t)
 			for _, host := range []string{"", "first", "second", "SECOND:8080"} {
 				status, header, body := get(t, url, host)
 				if status != http.StatusServiceUnavailable || body != "no healthy upstream" || header.Get("Server") != "envoy" {
-					t.Errorf("host %q: %d %q from %q", host, status, body, header.Get("Server"))
+					t.Errorf("host %q: got %d %q from %q, want 503 no healthy upstream from envoy",
+						host, status, body, header.Get("Server"))
 				}
 			}
 			for _, want := range []string{"cluster.service_backend.upstream_cx_none_healthy: 2\n", "cluster.second.upstream_cx_none_healthy: 2\n"} {
@@ -174,10 +175,10 @@ func TestEnvoyOpensWithoutAServerAndStopsWhenTold(t *testing.T) {
 			}
 			r.stop()
 			if err := r.awaitEnd(t); err != nil {
-				t.Errorf("stopped with %v", err)
+				t.Errorf("Run returned %v, want nil", err)
 			}
 			if lines := strings.Count(r.stdout.String(), "\n"); lines != 4 {
-				t.Errorf("%d lines of access log: %s", lines, r.stdout.String())
+				t.Errorf("the access log has %d lines, want 4: %s", lines, r.stdout.String())
 			}
 			if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 				t.Errorf("temporary files left: %v, %v", left, err)
@@ -186,14 +187,14 @@ func TestEnvoyOpensWithoutAServerAndStopsWhenTold(t *testing.T) {
 	}
 }
 
-func TestListenerStaysClosedUntilTheInitialFetchTimeout(t *testing.T) {
+func TestEnvoyIsNotReadyWhileWaitingForTheInitialFetch(t *testing.T) {
 	r := start(t, Options{API: GRPC, EDS: noServer, InitialFetchTimeout: time.Hour})
 	if status, _, body := get(t, r.admin+"/ready", ""); status != http.StatusServiceUnavailable {
-		t.Errorf("ready says %d %s before a server has answered", status, body)
+		t.Errorf("/ready returns %d %s before an EDS server has responded, want 503", status, body)
 	}
 	r.stop()
 	if err := r.awaitEnd(t); err != nil || len(r.ready) > 0 {
-		t.Errorf("it was called ready %d times and stopped with %v", len(r.ready), err)
+		t.Errorf("Ready was called %d times and Run returned %v, want no call and nil", len(r.ready), err)
 	}
 }
 
@@ -204,12 +205,12 @@ func TestEnvoysRunSideBySide(t *testing.T) {
 	two.awaitReady(t)
 	one.stop()
 	if err := one.awaitEnd(t); err != nil {
-		t.Errorf("the first stopped with %v", err)
+		t.Errorf("Run of the first Envoy returned %v, want nil", err)
 	}
 	two.awaitReady(t)
 }
 
-func TestRunReportsTheCodeOfAnEnvoyThatFails(t *testing.T) {
+func TestRunReturnsTheExitCodeOfAFailedEnvoy(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "bad.yaml")
 	if err := os.WriteFile(file, []byte("no_such_field: 1\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -221,30 +222,30 @@ func TestRunReportsTheCodeOfAnEnvoyThatFails(t *testing.T) {
 		t.Errorf("error %v, want exit status 1", err)
 	}
 	if !strings.Contains(log.String(), "no_such_field") {
-		t.Errorf("the log does not say why: %s", log.String())
+		t.Errorf("the log does not mention the invalid field: %s", log.String())
 	}
 	if _, err := os.Stat(file); err != nil {
 		t.Errorf("the caller's file is gone: %v", err)
 	}
 }
 
-// A deafened program stands in, since Envoy itself obeys.
-func TestRunKillsAProgramThatDoesNotStop(t *testing.T) {
-	t.Setenv(asProgram, "deaf")
+// A helper process that ignores SIGTERM replaces Envoy, because a real Envoy would exit.
+func TestRunKillsAProcessThatIgnoresSIGTERM(t *testing.T) {
+	t.Setenv(helperProcessEnv, "deaf")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	out := &firstWrite{then: cancel} // it ignores SIGTERM from here on
+	out := &firstWrite{then: cancel} // The process ignores SIGTERM by the time it writes.
 	began := time.Now()
 	err = Run(ctx, RunOptions{Path: self, Bootstrap: []byte("{}"), Stdout: out, StopTimeout: 50 * time.Millisecond})
 	if err == nil || !strings.Contains(err.Error(), "did not stop within 50ms") {
 		t.Errorf("error %v, want one that says it did not stop", err)
 	}
 	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("took %s", took)
+		t.Errorf("Run took %s, want at most 30s", took)
 	}
 }
 

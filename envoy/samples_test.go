@@ -18,7 +18,7 @@ import (
 
 func sampleFile(api API) string { return fmt.Sprintf("envoy-%s.yaml", api) }
 
-func TestSamplesAreWhatBootstrapWrites(t *testing.T) {
+func TestSamplesMatchTheGeneratedBootstraps(t *testing.T) {
 	for _, api := range APIs() {
 		out, err := Bootstrap(Options{API: api})
 		if err != nil {
@@ -28,21 +28,21 @@ func TestSamplesAreWhatBootstrapWrites(t *testing.T) {
 	}
 }
 
-func TestEnvoyTakesEachSample(t *testing.T) {
+func TestEnvoyAcceptsEachSampleBootstrap(t *testing.T) {
 	for _, api := range APIs() {
 		validate(t, sampleFile(api))
 	}
 }
 
-func TestEnvoyTakesTheSampleOfAnOwnBootstrap(t *testing.T) {
+func TestEnvoyAcceptsTheCustomBootstrapSample(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), realEnvoy(t), "--mode", "validate", "--config-path", "own.yaml", "--log-level", "error").CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// A service may have any other name, and its requests would reach the EDS servers.
-func TestSamplesGiveTheEDSServersTheReservedName(t *testing.T) {
+// Any other cluster name could also be a service's name, and that service's requests would reach the EDS servers.
+func TestSamplesUseTheReservedClusterNameForEDSServers(t *testing.T) {
 	files, err := filepath.Glob("*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
@@ -54,13 +54,13 @@ func TestSamplesGiveTheEDSServersTheReservedName(t *testing.T) {
 		}
 		for _, named := range regexp.MustCompile(`(?s)envoy_grpc:[\s{]*cluster_name: (\w+)`).FindAllSubmatch(b, -1) {
 			if string(named[1]) != fleet.XDSCluster {
-				t.Errorf("%s: the cluster of the EDS servers is %s", file, named[1])
+				t.Errorf("%s: the cluster of the EDS servers is %s, want xds_cluster", file, named[1])
 			}
 		}
 	}
 }
 
-func TestEnvoyTakesABootstrapWithEveryOption(t *testing.T) {
+func TestEnvoyAcceptsABootstrapWithNonDefaultOptions(t *testing.T) {
 	for _, api := range APIs() {
 		out, err := Bootstrap(Options{
 			API: api, EDS: []string{"localhost:18000", "127.0.0.1:18001", "[::1]:18002"},
@@ -79,15 +79,16 @@ func TestEnvoyTakesABootstrapWithEveryOption(t *testing.T) {
 	}
 }
 
-func TestEnvoyTakesADynamicBootstrap(t *testing.T) {
+func TestEnvoyAcceptsADynamicBootstrap(t *testing.T) {
 	for _, api := range []API{ADS, DeltaADS} {
 		boot := parsedBootstrap(t, Options{API: api, Dynamic: true, Listener: netip.MustParseAddrPort("127.0.0.1:10000")})
 		if n := len(boot.GetStaticResources().GetClusters()); n != 1 || len(boot.GetStaticResources().GetListeners()) > 0 {
-			t.Errorf("%s: it has %d clusters and the listeners %v: want the EDS servers alone", api, n, boot.GetStaticResources().GetListeners())
+			t.Errorf("%s: got %d clusters and the listeners %v, want only the EDS cluster",
+				api, n, boot.GetStaticResources().GetListeners())
 		}
-		asks := boot.GetNode().GetMetadata().GetFields()["rollcall"].GetStructValue().GetFields()["listen"].GetListValue().GetValues()
-		if len(asks) != 1 || asks[0].GetStringValue() != "127.0.0.1:10000" {
-			t.Errorf("%s: it asks for listeners at %v", api, asks)
+		addresses := boot.GetNode().GetMetadata().GetFields()["rollcall"].GetStructValue().GetFields()["listen"].GetListValue().GetValues()
+		if len(addresses) != 1 || addresses[0].GetStringValue() != "127.0.0.1:10000" {
+			t.Errorf("%s: the node requests listeners at %v, want 127.0.0.1:10000", api, addresses)
 		}
 		file := filepath.Join(t.TempDir(), "bootstrap.yaml")
 		out, err := Bootstrap(Options{API: api, Dynamic: true})
@@ -112,8 +113,8 @@ func validate(t *testing.T, file string) {
 	}
 }
 
-// The sample has reasons, which no bootstrap can have.
-func TestSampleForHTTPSIsWhatBootstrapWrites(t *testing.T) {
+// The sample has explanatory comments, which Bootstrap does not generate.
+func TestHTTPSSampleMatchesTheGeneratedBootstrapApartFromComments(t *testing.T) {
 	const live = "/etc/letsencrypt/live/shop.example.org/"
 	want, err := Bootstrap(Options{API: DeltaADS, Dynamic: true, AccessLog: true, Listener: netip.MustParseAddrPort("0.0.0.0:443"), HTTPS: &HTTPS{
 		Certificates:  []Certificate{{Names: []string{"shop.example.org"}, Chain: live + "fullchain.pem", Key: live + "privkey.pem"}},
@@ -124,6 +125,6 @@ func TestSampleForHTTPSIsWhatBootstrapWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := regexp.MustCompile(`(?m)^ *#.*\n`).ReplaceAll(sample, nil); !bytes.Equal(got, want) {
-		t.Errorf("without its comments https.yaml is to be\n%s", want)
+		t.Errorf("https.yaml differs from the generated bootstrap; without its comments, want\n%s", want)
 	}
 }

@@ -18,7 +18,7 @@ func tcpTo(service string, addrs ...string) (listeners []TCPListener) {
 	return listeners
 }
 
-func TestNodeListsItsTCPServicesUnlessThatWouldCostItsOtherSettings(t *testing.T) {
+func TestNodeMetadataOmitsTCPServicesThatExceedItsSizeLimit(t *testing.T) {
 	for services, wantListed := range map[int]int{2: 2, 300: 0} {
 		o := Options{API: DeltaADS, Dynamic: true}
 		for i := range services {
@@ -31,13 +31,13 @@ func TestNodeListsItsTCPServicesUnlessThatWouldCostItsOtherSettings(t *testing.T
 	}
 }
 
-func TestFeaturesNeverCostANodeItsOtherSettings(t *testing.T) {
+func TestFeatureFlagsNeverDisplaceOtherNodeMetadata(t *testing.T) {
 	o := Options{API: DeltaADS, Dynamic: true, LeanEndpoints: true}
 	for i := range 300 {
 		o.TCP = append(o.TCP, tcpTo(fmt.Sprint("database-shard-", i), fmt.Sprint("127.0.0.1:", 20000+i))...)
-		plain, asking := builder{Options: o.withDefaults()}, builder{Options: o.withDefaults()}
-		asking.FailureLog, asking.ErrorHeaders, asking.KeepForwardedProto = true, true, true
-		metadata := asking.nodeMetadata()
+		plain, withFeatures := builder{Options: o.withDefaults()}, builder{Options: o.withDefaults()}
+		withFeatures.FailureLog, withFeatures.ErrorHeaders, withFeatures.KeepForwardedProto = true, true, true
+		metadata := withFeatures.nodeMetadata()
 		if size := proto.Size(metadata); size > envoyconfig.MaxNodeSettingsBytes {
 			t.Errorf("with %d services, the metadata has %d bytes", len(o.TCP), size)
 		}
