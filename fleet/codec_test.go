@@ -17,8 +17,8 @@ import (
 // started is a start time as the codec carries it: UTC, whole milliseconds.
 var started = time.UnixMilli(1_753_000_000_123).UTC()
 
-// full is a member with every field set.
-func full() fleet.Member {
+// fullMember returns a member with every field set.
+func fullMember() fleet.Member {
 	return fleet.Member{
 		Role: fleet.RoleUpstream, Started: started, Version: fleet.FormatVersion,
 		Service: "payments",
@@ -31,31 +31,31 @@ func full() fleet.Member {
 	}
 }
 
-// plain is a member with only the required fields.
-func plain() fleet.Member {
-	m := full()
+// minimalMember returns a member with only the required fields.
+func minimalMember() fleet.Member {
+	m := fullMember()
 	m.Endpoint = fleet.Endpoint{Addr: m.Endpoint.Addr, Weight: fleet.DefaultWeight, Health: fleet.Healthy}
 	m.Probe = fleet.Probe{Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath}
 	return m
 }
 
-func TestMetadataRoundTrip(t *testing.T) {
-	tcp := full()
+func TestMemberMetadataSurvivesARoundTrip(t *testing.T) {
+	tcp := fullMember()
 	tcp.Probe = fleet.Probe{Kind: fleet.ProbeTCP}
-	routed := plain()
+	routed := minimalMember()
 	routed.Routes, routed.Protocol = []fleet.Route{{Host: "shop.example.org", Prefix: "/api"}, {Host: "shop", Prefix: "/"}}, fleet.ProtocolH2
-	v6 := plain()
+	v6 := minimalMember()
 	v6.Endpoint.Addr = netip.MustParseAddrPort("[2001:db8::1]:65535")
 	eds := fleet.Member{Role: fleet.RoleEDS, Started: started, Version: fleet.FormatVersion}
 	leaving := eds
 	leaving.Endpoint.Health = fleet.Draining
-	for name, m := range map[string]fleet.Member{"full": full(), "plain": plain(), "tcp": tcp, "routed": routed, "IPv6": v6, "eds": eds, "leaving eds": leaving} {
+	for name, m := range map[string]fleet.Member{"full": fullMember(), "plain": minimalMember(), "tcp": tcp, "routed": routed, "IPv6": v6, "eds": eds, "leaving eds": leaving} {
 		t.Run(name, func(t *testing.T) { roundTrip(t, m) })
 	}
 }
 
 func TestDefaultsAreNotEncoded(t *testing.T) {
-	b, err := fleet.Encode(plain())
+	b, err := fleet.Encode(minimalMember())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,8 +65,8 @@ func TestDefaultsAreNotEncoded(t *testing.T) {
 	}
 }
 
-func TestFieldsSetByObserversAreNotEncoded(t *testing.T) {
-	m := full()
+func TestLocallyObservedMemberFieldsAreNotEncoded(t *testing.T) {
+	m := fullMember()
 	want, err := fleet.Encode(m)
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestFieldsSetByObserversAreNotEncoded(t *testing.T) {
 	}
 }
 
-// padded is m with tags such that its metadata takes n bytes.
+// padded returns m with tags that make its metadata n bytes long.
 func padded(t *testing.T, m fleet.Member, n int) fleet.Member {
 	t.Helper()
 	m.Endpoint.Tags = nil
@@ -95,21 +95,21 @@ func padded(t *testing.T, m fleet.Member, n int) fleet.Member {
 	return m
 }
 
-func TestEncodeRefusesMoreThanMaxMeta(t *testing.T) {
-	m := padded(t, plain(), fleet.MaxMeta)
+func TestEncodeAndDecodeRejectMetadataOver512Bytes(t *testing.T) {
+	m := padded(t, minimalMember(), fleet.MaxMeta)
 	b, err := fleet.Encode(m)
 	if err != nil || len(b) != fleet.MaxMeta {
-		t.Fatalf("Encode of what fits exactly: %d bytes, %v", len(b), err)
+		t.Fatalf("Encode returns %d bytes, %v, want exactly MaxMeta bytes", len(b), err)
 	}
 	roundTrip(t, m)
 
-	_, err = fleet.Encode(padded(t, plain(), fleet.MaxMeta+1))
+	_, err = fleet.Encode(padded(t, minimalMember(), fleet.MaxMeta+1))
 	wantError(t, err, "metadata takes 513 bytes, at most 512 are allowed")
 	_, err = fleet.Decode(append(b, ' '))
 	wantError(t, err, "metadata takes 513 bytes, at most 512 are allowed")
 }
 
-func TestValidMembersSurviveTheWire(t *testing.T) {
+func TestRandomValidMembersSurviveARoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := anyMember().Draw(t, "member")
 		if _, err := fleet.Encode(m); err != nil {
@@ -150,8 +150,8 @@ func anyMember() *rapid.Generator[fleet.Member] {
 	})
 }
 
-func TestDecodeRefuses(t *testing.T) {
-	valid, err := fleet.Encode(full())
+func TestDecodeRejectsInvalidMetadata(t *testing.T) {
+	valid, err := fleet.Encode(fullMember())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestDecodeRefuses(t *testing.T) {
 		return string(b)
 	}
 	for name, tc := range map[string]struct{ meta, want string }{
-		"nothing":                   {``, "not a JSON object"},
+		"empty input":               {``, "not a JSON object"},
 		"garbage":                   {"\x00\x01\x02", "not a JSON object"},
 		"an array":                  {`[1]`, "not a JSON object"},
 		"null":                      {`null`, "format version 0"},
@@ -180,7 +180,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"a name in upper case":      {with("S", `"x"`), `field "S" differs from "s" only in case`},
 		"a name that Unicode folds": {with("\u017f", `"x"`), `differs from "s" only in case`},
 		"a wrong type":              {with("s", "[]"), "does not follow format version 1"},
-		"something after":           {string(valid) + "{}", "not a JSON object"},
+		"trailing data":             {string(valid) + "{}", "not a JSON object"},
 		"bytes not UTF-8":           {strings.Replace(string(valid), "payments", "pay\xff", 1), "not UTF-8"},
 		"no role":                   {with("r", `""`), ": want upstream, eds or agent"},
 		"no start time":             {with("t", "0"), "start time is not between"},
@@ -189,7 +189,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"an eds without start":      {`{"v":1,"r":"eds"}`, "start time is not between"},
 		"a host name":               {with("a", `"example.org:80"`), "is not ip:port"},
 		"a port out of range":       {with("a", `"10.0.0.1:65536"`), "is not ip:port"},
-		"another spelling":          {with("a", `"[1::2:3:4:5:6:7]:80"`), "is not in canonical form: want [1:0:2:3:4:5:6:7]:80"},
+		"a non-canonical address":   {with("a", `"[1::2:3:4:5:6:7]:80"`), "is not in canonical form: want [1:0:2:3:4:5:6:7]:80"},
 		"every interface":           {with("a", `"0.0.0.0:80"`), "every interface"},
 		"IPv4 in IPv6":              {with("a", `"[::ffff:10.0.0.1]:80"`), "write 10.0.0.1"},
 		"a weight out of range":     {with("w", "65536"), "weight is 65536"},
@@ -209,8 +209,8 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-func TestUnknownFieldsAreIgnoredAndKept(t *testing.T) {
-	valid, err := fleet.Encode(full())
+func TestUnknownMetadataFieldsSurviveARoundTrip(t *testing.T) {
+	valid, err := fleet.Encode(fullMember())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestUnknownFieldsAreIgnoredAndKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := full()
+	want := fullMember()
 	want.Unknown = later
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("Decode = %+v\nwant     %+v", got, want)
@@ -229,7 +229,7 @@ func TestUnknownFieldsAreIgnoredAndKept(t *testing.T) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	meta, err := fleet.Encode(full())
+	meta, err := fleet.Encode(fullMember())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -240,7 +240,7 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-func TestALaterVersionIsNamedInTheMember(t *testing.T) {
+func TestDecodeReturnsAnUnsupportedFormatVersionAlongWithTheError(t *testing.T) {
 	m, err := fleet.Decode([]byte(`{"v":7}`))
 	if err == nil || m.Version != 7 {
 		t.Errorf("Decode = version %d, %v; want version 7 and an error", m.Version, err)
@@ -248,9 +248,9 @@ func TestALaterVersionIsNamedInTheMember(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	signed := plain()
+	signed := minimalMember()
 	signed.Signature = strings.Repeat("A", 86)
-	for _, m := range []*fleet.Member{new(full()), new(plain()), new(signed)} {
+	for _, m := range []*fleet.Member{new(fullMember()), new(minimalMember()), new(signed)} {
 		b, err := fleet.Encode(*m)
 		if err != nil {
 			f.Fatal(err)
@@ -277,7 +277,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// roundTrip fails unless m, encoded and decoded, is m again.
+// roundTrip checks that encoding and decoding m returns an equal member.
 func roundTrip(t interface {
 	Helper()
 	Fatalf(string, ...any)
@@ -288,7 +288,7 @@ func roundTrip(t interface {
 		t.Fatalf("Encode(%+v): %v", m, err)
 	}
 	if len(b) > fleet.MaxMeta {
-		t.Fatalf("Encode wrote %d bytes", len(b))
+		t.Fatalf("Encode wrote %d bytes, want at most MaxMeta", len(b))
 	}
 	got, err := fleet.Decode(b)
 	if err != nil {

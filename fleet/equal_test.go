@@ -15,32 +15,32 @@ func TestMembersAreEqualUntilAnyFieldDiffers(t *testing.T) {
 	m := fleet.Member{Endpoint: fleet.Endpoint{Tags: map[string]string{"a": "b"}}}
 	same := fleet.Member{Endpoint: fleet.Endpoint{Tags: map[string]string{"a": "b"}}}
 	if !m.Equal(&same) {
-		t.Fatal("equal members are not equal")
+		t.Fatal("Equal returns false for identical members")
 	}
-	leaves(reflect.ValueOf(&same).Elem(), "Member", func(path string, v reflect.Value) {
+	visitLeafFields(reflect.ValueOf(&same).Elem(), "Member", func(path string, v reflect.Value) {
 		before := reflect.New(v.Type()).Elem()
 		before.Set(v)
-		v.Set(another(t, path, v))
+		v.Set(differentValue(t, path, v))
 		if m.Equal(&same) {
-			t.Errorf("%s does not matter", path)
+			t.Errorf("Equal ignores a difference in %s", path)
 		}
 		v.Set(before)
 	})
 }
 
-// leaves visits the fields that hold values, however deep.
-func leaves(v reflect.Value, path string, visit func(string, reflect.Value)) {
+// visitLeafFields calls visit for each field, and descends into the structs of package fleet.
+func visitLeafFields(v reflect.Value, path string, visit func(string, reflect.Value)) {
 	if v.Kind() != reflect.Struct || v.Type().PkgPath() != reflect.TypeFor[fleet.Member]().PkgPath() {
 		visit(path, v)
 		return
 	}
 	for i := range v.NumField() {
-		leaves(v.Field(i), path+"."+v.Type().Field(i).Name, visit)
+		visitLeafFields(v.Field(i), path+"."+v.Type().Field(i).Name, visit)
 	}
 }
 
-// another is a value that v does not have.
-func another(t *testing.T, path string, v reflect.Value) reflect.Value {
+// differentValue returns a value of v's type that differs from v.
+func differentValue(t *testing.T, path string, v reflect.Value) reflect.Value {
 	switch v.Interface().(type) {
 	case netip.AddrPort:
 		return reflect.ValueOf(netip.MustParseAddrPort("10.0.0.1:80"))
@@ -65,7 +65,7 @@ func another(t *testing.T, path string, v reflect.Value) reflect.Value {
 	case reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return reflect.ValueOf(7).Convert(v.Type())
 	default:
-		t.Fatalf("%s is a %s: say what else it could be", path, v.Type())
+		t.Fatalf("%s has the unsupported type %s: add a case to differentValue", path, v.Type())
 		return v
 	}
 }

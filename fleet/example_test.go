@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// A member as it describes itself in the pool's metadata, and back.
+// This example encodes a member as gossip metadata, and decodes it again.
 func ExampleEncode() {
 	meta, err := fleet.Encode(fleet.Member{
 		ID: uuid.MustParse("1f0c0000-2222-4333-8444-555555555555"), Role: fleet.RoleUpstream, Version: fleet.FormatVersion, Started: time.UnixMilli(1_700_000_000_000),

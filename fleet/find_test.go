@@ -14,13 +14,13 @@ func TestAMemberIsFoundByItsID(t *testing.T) {
 	for _, tt := range []struct {
 		id    uuid.UUID
 		at    int
-		there bool
+		found bool
 	}{
 		{uuid.UUID{1}, 0, true}, {uuid.UUID{2, 0xff}, 1, true}, {uuid.UUID{3}, 2, true},
 		{uuid.Nil, 0, false}, {uuid.UUID{2}, 1, false}, {uuid.Max, 3, false},
 	} {
-		if at, there := fleet.FindMember(members, tt.id); at != tt.at || there != tt.there {
-			t.Errorf("%s: %d, %v, want %d, %v", tt.id, at, there, tt.at, tt.there)
+		if at, found := fleet.FindMember(members, tt.id); at != tt.at || found != tt.found {
+			t.Errorf("FindMember(%s) = %d, %v, want %d, %v", tt.id, at, found, tt.at, tt.found)
 		}
 	}
 }

@@ -16,23 +16,23 @@ import (
 )
 
 // Members of different versions read each other's metadata and receipts.
-func TestMetadataAndReceiptsKeepTheirFormOnTheWire(t *testing.T) {
-	all := full()
+func TestMetadataAndReceiptsKeepTheirWireFormat(t *testing.T) {
+	all := fullMember()
 	all.Revision = 7
 	all.Probe = fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/ready", OnBehalf: true, Interval: 2 * time.Second, Timeout: time.Second}
-	tcp := plain()
+	tcp := minimalMember()
 	tcp.Probe = fleet.Probe{Kind: fleet.ProbeTCP}
-	signed := plain()
+	signed := minimalMember()
 	signed.ID = uuid.UUID{15: 1}
 	signed, err := fleet.Sign("fleet", signed, ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	routed := plain()
+	routed := minimalMember()
 	routed.Routes, routed.Protocol = []fleet.Route{{Host: "shop.example.org", Prefix: "/api"}, {Host: "x", Prefix: "/"}}, fleet.ProtocolH2
 	eds := fleet.Member{Role: fleet.RoleEDS, Started: started, Version: fleet.FormatVersion}
 	var lines strings.Builder
-	for _, m := range []fleet.Member{all, plain(), tcp, signed, routed, eds} {
+	for _, m := range []fleet.Member{all, minimalMember(), tcp, signed, routed, eds} {
 		b, err := fleet.Encode(m)
 		if err != nil {
 			t.Fatal(err)
@@ -47,7 +47,7 @@ func TestMetadataAndReceiptsKeepTheirFormOnTheWire(t *testing.T) {
 	} {
 		b := fleet.EncodeReceipt(r)
 		if got, err := fleet.DecodeReceipt(b); err != nil || !reflect.DeepEqual(got, r) {
-			t.Errorf("%+v is read as %+v, %v", r, got, err)
+			t.Errorf("%+v is decoded as %+v, %v, want the same receipt", r, got, err)
 		}
 		fmt.Fprintf(&lines, "%x\n", b)
 	}

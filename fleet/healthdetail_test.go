@@ -31,7 +31,7 @@ func receiveSigned(t *testing.T, m fleet.Member) fleet.Member {
 
 func TestHealthDetailIsSignedAndDecoded(t *testing.T) {
 	for detail, want := range map[string]string{rateLimited: rateLimited, "a\xffb": "a?b", strings.Repeat("a", 500): ""} {
-		m := plain()
+		m := minimalMember()
 		m.HealthDetail = detail
 		if got := receiveSigned(t, m).HealthDetail; got != want {
 			t.Errorf("%q arrives as %q, want %q", detail, got, want)
@@ -39,9 +39,9 @@ func TestHealthDetailIsSignedAndDecoded(t *testing.T) {
 	}
 }
 
-func TestHealthDetailNeverCostsAMemberItsRoom(t *testing.T) {
+func TestHealthDetailNeverPushesMetadataOverTheSizeLimit(t *testing.T) {
 	for size := 300; size <= fleet.MaxMeta; size++ {
-		without := padded(t, plain(), size)
+		without := padded(t, minimalMember(), size)
 		with := without
 		with.HealthDetail = rateLimited
 		if _, err := fleet.Encode(with); err != nil {
@@ -57,8 +57,8 @@ func TestHealthDetailNeverCostsAMemberItsRoom(t *testing.T) {
 	}
 }
 
-func TestHealthDetailLeavesRoomForTheEscapesInARegistration(t *testing.T) {
-	m := plain()
+func TestMetadataWithAHealthDetailStillFitsAfterJSONEscaping(t *testing.T) {
+	m := minimalMember()
 	m.HealthDetail = strings.Repeat("&", 100)
 	meta, _ := fleet.Encode(m)
 	embedded, _ := json.Marshal(json.RawMessage(meta))
@@ -67,10 +67,10 @@ func TestHealthDetailLeavesRoomForTheEscapesInARegistration(t *testing.T) {
 	}
 }
 
-func TestHealthDetailFollowsTheFieldsOfLaterReleases(t *testing.T) {
-	m := plain()
+func TestHealthDetailIsEncodedAfterUnknownFields(t *testing.T) {
+	m := minimalMember()
 	m.Unknown, m.HealthDetail = `"new":1`, "why"
 	if meta, err := fleet.Encode(m); !strings.HasSuffix(string(meta), `,"new":1,"hr":"why"}`) {
-		t.Errorf("got %s, %v", meta, err)
+		t.Errorf("the metadata is %s, %v, want the health detail last", meta, err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAnIPv6NetworkAndLoopbackAreOnePartyEach(t *testing.T) {
+func TestAddressesInOneIPv6NetworkOrOnLoopbackShareARateLimitKey(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.1":            "192.0.2.1",
 		"::ffff:192.0.2.1":     "192.0.2.1",
@@ -19,21 +19,21 @@ func TestAnIPv6NetworkAndLoopbackAreOnePartyEach(t *testing.T) {
 		"::1":                  "127.0.0.1",
 	} {
 		if got := Party(netip.MustParseAddr(addr)); got != netip.MustParseAddr(want) {
-			t.Errorf("%s is of %s, want %s", addr, got, want)
+			t.Errorf("Party(%s) = %s, want %s", addr, got, want)
 		}
 	}
 	if got := Party(netip.Addr{}); got.IsValid() {
-		t.Errorf("no address is of %s", got)
+		t.Errorf("Party of the zero address is %s, want the zero address", got)
 	}
 }
 
-func TestThePartyOfAConnection(t *testing.T) {
+func TestPartyOfMapsARemoteAddressToItsRateLimitKey(t *testing.T) {
 	for address, want := range map[string]netip.Addr{
 		"192.0.2.1:80": netip.MustParseAddr("192.0.2.1"), "[2001:db8::1]:80": netip.MustParseAddr("2001:db8::"), "127.0.0.9:1": loopback,
 		"pipe": {}, "": {},
 	} {
 		if got := PartyOf(address); got != want {
-			t.Errorf("%q is of %s, want %s", address, got, want)
+			t.Errorf("PartyOf(%q) = %s, want %s", address, got, want)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func parseHeaders(text string) (string, error) {
 	return setting.Parse(text)
 }
 
-func TestHeadersKeepTheirSpelling(t *testing.T) {
+func TestParsingResponseHeadersPreservesNamesAndValues(t *testing.T) {
 	got, err := parseHeaders("\r\n X-Odd:100%, a%20b,%HOSTNAME%  \r\n\r\nLink : <https://example.org/ä>; rel=\"X\"\nServer: \n")
 	want := map[string]string{"X-Odd": "100%, a%20b,%HOSTNAME%", "Link": `<https://example.org/ä>; rel="X"`, "Server": ""}
 	if headers := maps.Collect(fleet.HTTPSettings{Headers: got}.ResponseHeaders()); err != nil || !maps.Equal(headers, want) {
@@ -71,7 +71,7 @@ func FuzzParsedHeadersAreCanonical(f *testing.F) {
 }
 
 // An older release writes the fields that it does not know last, and verifies the signature over the result.
-func TestExtraSettingsFollowTheFieldsThatEarlierReleasesKnow(t *testing.T) {
+func TestNewerSettingsAreEncodedAfterTheFieldsThatEarlierReleasesKnow(t *testing.T) {
 	m := fleet.Member{
 		Role: fleet.RoleUpstream, Started: time.Unix(1, 0), Service: "web", Probe: fleet.Probe{Kind: fleet.ProbeTCP},
 		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 1, Health: fleet.Healthy},

@@ -14,7 +14,7 @@ import (
 )
 
 // A member that CheckRoom accepts at the start can announce every later state.
-func TestMemberWithRoomFitsInEveryLaterState(t *testing.T) {
+func TestMetadataAcceptedByCheckRoomFitsAfterAnyStateChange(t *testing.T) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -49,15 +49,15 @@ func TestMemberWithRoomFitsInEveryLaterState(t *testing.T) {
 	})
 }
 
-func TestMemberWithoutRoomIsRefusedWithTheBytesLeft(t *testing.T) {
-	m := plain()
+func TestCheckRoomReportsByHowManyBytesMetadataIsTooLarge(t *testing.T) {
+	m := minimalMember()
 	m.Revision = 1
 	for _, tc := range []struct {
 		bytes  int
 		signed bool
-		want   string // "": no error
+		want   string // empty if no error is expected
 	}{
-		{fleet.MaxMeta - 47, false, ""}, // `"n":1` is counted already, and 13 digits of the start
+		{fleet.MaxMeta - 47, false, ""}, // The size already includes `"n":1` and 13 digits of the start time.
 		{fleet.MaxMeta - 46, false, "metadata takes 466 bytes, 1 more than are left (of 512, 47 are kept for later states): shorten the service name, the locality, the health path, the tags or the routes"},
 		{fleet.MaxMeta - 47 - 93, true, ""},
 		{fleet.MaxMeta - 47 - 90, true, "metadata takes 375 bytes, 3 more than are left (of 512, 47 are kept for later states and 93 for the signature): shorten"},
@@ -74,6 +74,6 @@ func TestMemberWithoutRoomIsRefusedWithTheBytesLeft(t *testing.T) {
 	}
 	m.Revision, m.Endpoint.Weight, m.Endpoint.Health = math.MaxUint64, fleet.MaxWeight, fleet.Unhealthy
 	if err := fleet.CheckRoom(padded(t, m, fleet.MaxMeta-2), false); err != nil {
-		t.Errorf("a state that takes most room already: %v", err)
+		t.Errorf("CheckRoom of a member that is already in its largest state returns %v, want nil", err)
 	}
 }

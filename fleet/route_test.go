@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRoutesHaveOneForm(t *testing.T) {
+func TestParseRouteReturnsTheCanonicalForm(t *testing.T) {
 	for s, want := range map[string]fleet.Route{
 		"shop":                  {Host: "shop", Prefix: "/"},
 		"shop/":                 {Host: "shop", Prefix: "/"},
@@ -17,22 +17,22 @@ func TestRoutesHaveOneForm(t *testing.T) {
 	} {
 		r, err := fleet.ParseRoute(s)
 		if err != nil || r != want {
-			t.Errorf("%q is %+v, %v; want %+v", s, r, err, want)
+			t.Errorf("ParseRoute(%q) = %+v, %v; want %+v", s, r, err, want)
 		}
 		if again, err := fleet.ParseRoute(r.String()); err != nil || again != r {
-			t.Errorf("%q is read as %+v, %v", r, again, err)
+			t.Errorf("%q is parsed back as %+v, %v; want the same route", r, again, err)
 		}
 	}
 }
 
-func TestRoutesThatNoRequestMatchesAreRefused(t *testing.T) {
+func TestParseRouteRejectsInvalidHostsAndPaths(t *testing.T) {
 	for s, want := range map[string]string{
 		"":                       "not a host name",
 		"/api":                   "not a host name",
 		"shop:80":                "no port",
 		"[::1]":                  "not a host name",
 		"a.*.example.org":        "not a host name",
-		"\u212a":                 "not a host name", // the Kelvin sign, a k in lower case
+		"\u212a":                 "not a host name", // The lower case of the Kelvin sign is k.
 		"a..b":                   "not a host name",
 		"shop//":                 `path "//"`,
 		"shop//a":                `path "//a"`,
@@ -44,12 +44,12 @@ func TestRoutesThatNoRequestMatchesAreRefused(t *testing.T) {
 		strings.Repeat("a", 301): "301 bytes long, at most 300",
 	} {
 		if r, err := fleet.ParseRoute(s); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is %+v, %v; want an error with %q", s, r, err, want)
+			t.Errorf("ParseRoute(%q) = %+v, %v; want an error with %q", s, r, err, want)
 		}
 	}
 }
 
-func TestMembersAnnounceRoutesOnce(t *testing.T) {
+func TestEncodeRejectsDuplicateInvalidOrTooManyRoutes(t *testing.T) {
 	for want, routes := range map[string][]fleet.Route{
 		"occurs twice":    {{Host: "a", Prefix: "/"}, {Host: "a", Prefix: "/"}},
 		"canonical form":  {{Host: "A", Prefix: "/"}},
@@ -58,7 +58,7 @@ func TestMembersAnnounceRoutesOnce(t *testing.T) {
 		`want "a"`:        {{Host: "a"}},
 		`path "/b//"`:     {{Host: "a", Prefix: "/b//"}},
 	} {
-		m := plain()
+		m := minimalMember()
 		m.Routes = routes
 		if _, err := fleet.Encode(m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want an error with %q", routes, err, want)
@@ -66,7 +66,7 @@ func TestMembersAnnounceRoutesOnce(t *testing.T) {
 	}
 }
 
-func TestRoutesFromTheNetworkAreChecked(t *testing.T) {
+func TestDecodeRejectsInvalidRoutesAndProtocols(t *testing.T) {
 	const meta = `{"v":1,"r":"upstream","t":1753000000123,"s":"payments","a":"10.1.2.3:8080",`
 	for field, want := range map[string]string{
 		`"u":["A"]`:     "canonical form",

@@ -32,7 +32,7 @@ func TestSettingValuesAreValidatedAndMadeCanonical(t *testing.T) {
 	}
 }
 
-func TestEverySettingHasAField(t *testing.T) {
+func TestEveryHTTPSettingHasAMatchingJSONField(t *testing.T) {
 	if fields := reflect.TypeFor[fleet.HTTPSettings]().NumField(); fields != len(fleet.AllHTTPSettings()) {
 		t.Errorf("there are %d fields for %d definitions", fields, len(fleet.AllHTTPSettings()))
 	}
@@ -45,7 +45,7 @@ func TestEverySettingHasAField(t *testing.T) {
 	}
 }
 
-func TestOnlyDeclaredSettingsAreInTheMetadata(t *testing.T) {
+func TestMetadataContainsOnlyNonDefaultSettings(t *testing.T) {
 	m := fleet.Member{
 		Role: fleet.RoleUpstream, Started: time.Unix(1, 0), Service: "web", Probe: fleet.Probe{Kind: fleet.ProbeTCP},
 		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 1, Health: fleet.Healthy},

@@ -27,7 +27,7 @@ func signedMember(t *testing.T) (Member, ed25519.PrivateKey, ed25519.PublicKey) 
 	return m, key, pub
 }
 
-func TestASignatureCoversAllThatAMemberSays(t *testing.T) {
+func TestSignatureFailsToVerifyIfTheMemberFleetOrKeyDiffers(t *testing.T) {
 	m, _, pub := signedMember(t)
 	meta, err := Encode(m)
 	if err != nil {
@@ -41,39 +41,39 @@ func TestASignatureCoversAllThatAMemberSays(t *testing.T) {
 	got.Gossip, got.Liveness, got.Since = netip.MustParseAddrPort("10.0.0.7:7946"), Alive, time.Now() // set by observers
 	other, _, _ := ed25519.GenerateKey(nil)
 	if !Verify("rollcall", got, []ed25519.PublicKey{other, pub}) {
-		t.Error("a good signature is refused after a round trip")
+		t.Error("a valid signature is rejected after a round trip")
 	}
 	for name, change := range map[string]func(*Member){
-		"another id":             func(m *Member) { m.ID = uuid.New() },
-		"another address":        func(m *Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.9:5432") },
-		"another service":        func(m *Member) { m.Service = "users" },
-		"another weight":         func(m *Member) { m.Endpoint.Weight = 100 },
-		"another revision":       func(m *Member) { m.Revision++ },
-		"another health":         func(m *Member) { m.Endpoint.Health = Draining },
-		"another role":           func(m *Member) { *m = Member{ID: m.ID, Role: RoleEDS, Started: m.Started, Signature: m.Signature} },
-		"none":                   func(m *Member) { m.Signature = "" },
-		"a cut one":              func(m *Member) { m.Signature = m.Signature[:80] },
-		"a changed one":          func(m *Member) { m.Signature = strings.Repeat("A", 86) },
-		"one that is not base64": func(m *Member) { m.Signature = strings.Repeat("!", 86) },
+		"another id":            func(m *Member) { m.ID = uuid.New() },
+		"another address":       func(m *Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.9:5432") },
+		"another service":       func(m *Member) { m.Service = "users" },
+		"another weight":        func(m *Member) { m.Endpoint.Weight = 100 },
+		"another revision":      func(m *Member) { m.Revision++ },
+		"another health":        func(m *Member) { m.Endpoint.Health = Draining },
+		"another role":          func(m *Member) { *m = Member{ID: m.ID, Role: RoleEDS, Started: m.Started, Signature: m.Signature} },
+		"no signature":          func(m *Member) { m.Signature = "" },
+		"a truncated signature": func(m *Member) { m.Signature = m.Signature[:80] },
+		"a changed signature":   func(m *Member) { m.Signature = strings.Repeat("A", 86) },
+		"invalid base64":        func(m *Member) { m.Signature = strings.Repeat("!", 86) },
 	} {
 		changed := got
 		change(&changed)
 		if Verify("rollcall", changed, []ed25519.PublicKey{pub}) {
-			t.Errorf("%s: the signature still holds", name)
+			t.Errorf("%s: Verify succeeds, want it to fail", name)
 		}
 	}
 	if Verify("blue", got, []ed25519.PublicKey{pub}) {
-		t.Error("the signature holds in another fleet")
+		t.Error("Verify accepts the signature in another fleet")
 	}
 	if Verify("rollcall", got, []ed25519.PublicKey{other}) || Verify("rollcall", got, nil) {
-		t.Error("the signature holds with another key, or with none")
+		t.Error("Verify accepts the signature with another key, or without a key")
 	}
 }
 
 func TestSignatureCoversUnknownFields(t *testing.T) {
 	m, key, pub := signedMember(t)
 	later := m
-	later.Signature, later.Unknown = "", `"i":5000,"later":{"a":[1, 2]}` // as a later version of rollcall writes them
+	later.Signature, later.Unknown = "", `"i":5000,"later":{"a":[1, 2]}` // A later release could write these fields.
 	b, err := later.signedBytes("rollcall")
 	if err != nil {
 		t.Fatal(err)

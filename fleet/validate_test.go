@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestServiceNames(t *testing.T) {
+func TestCheckServiceRejectsMalformedAndReservedNames(t *testing.T) {
 	for name, want := range map[string]string{
 		"myservice":              "",
 		"a":                      "",
@@ -32,11 +32,11 @@ func TestServiceNames(t *testing.T) {
 		"\u202eecivres":          "unprintable",
 		"a\xff":                  "unprintable",
 	} {
-		t.Run(strconv.Quote(name), func(t *testing.T) { wantRefusal(t, fleet.CheckService(name), want) })
+		t.Run(strconv.Quote(name), func(t *testing.T) { wantErrorOrNil(t, fleet.CheckService(name), want) })
 	}
 }
 
-func TestEndpointAddresses(t *testing.T) {
+func TestCheckAddrAcceptsOnlyCanonicalUnicastAddressesWithAPort(t *testing.T) {
 	for addr, want := range map[string]string{
 		"127.0.0.1:1":              "",
 		"10.0.0.1:65535":           "",
@@ -51,18 +51,18 @@ func TestEndpointAddresses(t *testing.T) {
 		"10.0.0.1:0":               "port is 0",
 		"[::ffff:255.1.2.3%x]:800": "has a zone",
 	} {
-		t.Run(addr, func(t *testing.T) { wantRefusal(t, fleet.CheckAddr(netip.MustParseAddrPort(addr)), want) })
+		t.Run(addr, func(t *testing.T) { wantErrorOrNil(t, fleet.CheckAddr(netip.MustParseAddrPort(addr)), want) })
 	}
-	t.Run("none", func(t *testing.T) { wantRefusal(t, fleet.CheckAddr(netip.AddrPort{}), "not an IP address") })
+	t.Run("none", func(t *testing.T) { wantErrorOrNil(t, fleet.CheckAddr(netip.AddrPort{}), "not an IP address") })
 }
 
-func TestWeights(t *testing.T) {
+func TestCheckWeightAcceptsOnly1To65535(t *testing.T) {
 	for w, want := range map[uint32]string{1: "", 65535: "", 0: "weight is 0: want 1 to 65535", 65536: "weight is 65536"} {
-		t.Run(strconv.Itoa(int(w)), func(t *testing.T) { wantRefusal(t, fleet.CheckWeight(w), want) })
+		t.Run(strconv.Itoa(int(w)), func(t *testing.T) { wantErrorOrNil(t, fleet.CheckWeight(w), want) })
 	}
 }
 
-func TestTags(t *testing.T) {
+func TestCheckTagsRejectsReservedMalformedOrTooManyTags(t *testing.T) {
 	many := make(map[string]string)
 	for i := range fleet.MaxTags + 1 {
 		many["t"+strconv.Itoa(i)] = ""
@@ -83,11 +83,11 @@ func TestTags(t *testing.T) {
 		"a bad value":      {map[string]string{"a": "\x1b[2J"}, `tag a "\x1b[2J" has unprintable`},
 		"a value too long": {map[string]string{"a": strings.Repeat("x", 201)}, "201 bytes long"},
 	} {
-		t.Run(name, func(t *testing.T) { wantRefusal(t, fleet.CheckTags(tc.tags), tc.want) })
+		t.Run(name, func(t *testing.T) { wantErrorOrNil(t, fleet.CheckTags(tc.tags), tc.want) })
 	}
 }
 
-func TestEndpointCheckNamesEveryFault(t *testing.T) {
+func TestEndpointCheckReportsEveryInvalidField(t *testing.T) {
 	err := fleet.Endpoint{
 		Locality: fleet.Locality{Region: "\n", Zone: strings.Repeat("z", 201)}, Tags: map[string]string{"": ""},
 	}.Check()
@@ -107,12 +107,12 @@ func TestMembersAreOrderedByID(t *testing.T) {
 	ms := []*fleet.Member{{ID: uuid.UUID{2}}, {ID: uuid.UUID{0, 9}}, {ID: uuid.UUID{1}}}
 	fleet.SortMembers(ms)
 	if ms[0].ID != (uuid.UUID{0, 9}) || ms[1].ID != (uuid.UUID{1}) || ms[2].ID != (uuid.UUID{2}) {
-		t.Errorf("order is %v", ms)
+		t.Errorf("the order is %v, want ascending IDs", ms)
 	}
 }
 
-// wantRefusal wants no error for want "", else one that has it.
-func wantRefusal(t *testing.T, err error, want string) {
+// wantErrorOrNil checks that err contains want, or that err is nil if want is empty.
+func wantErrorOrNil(t *testing.T, err error, want string) {
 	t.Helper()
 	if want == "" {
 		if err != nil {

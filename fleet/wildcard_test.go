@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-const memberWithoutEnd = `{"v":1,"r":"upstream","t":1753000000123,"s":"web","a":"10.0.0.1:80",`
+const metadataPrefix = `{"v":1,"r":"upstream","t":1753000000123,"s":"web","a":"10.0.0.1:80",`
 
-func TestWildcardsAreOnlyAWholeFirstLabel(t *testing.T) {
+func TestRouteWildcardMustBeTheWholeFirstLabel(t *testing.T) {
 	for text, want := range map[string]Route{
 		"*.Example.org": {"*.example.org", "/"}, "*.example.org/api/": {"*.example.org", "/api"}, "*": {"*", "/"}, "*/api": {"*", "/api"},
 	} {
@@ -23,20 +23,20 @@ func TestWildcardsAreOnlyAWholeFirstLabel(t *testing.T) {
 	}
 }
 
-func TestWildcardsAreAnnouncedInAFieldOfTheirOwn(t *testing.T) {
+func TestWildcardRoutesAreEncodedInASeparateMetadataField(t *testing.T) {
 	// A server that does not know the field puts it after those that it knows, and must get the signed bytes.
-	const meta = memberWithoutEnd + `"u":["example.org"],"b":"h2","st":"true","uw":["*.example.org/api"]}`
+	const meta = metadataPrefix + `"u":["example.org"],"b":"h2","st":"true","uw":["*.example.org/api"]}`
 	m, err := Decode([]byte(meta))
 	if want := []Route{{"example.org", "/"}, {"*.example.org", "/api"}}; err != nil || !slices.Equal(m.Routes, want) {
 		t.Fatalf("the routes are %v, %v, want %v", m.Routes, err, want)
 	}
 	slices.Reverse(m.Routes)
 	if again, err := Encode(m); err != nil || string(again) != meta {
-		t.Errorf("encoded as %s, %v", again, err)
+		t.Errorf("encoded as %s, %v, want the original metadata", again, err)
 	}
 	m.Routes = []Route{{"*", "/api"}}
 	if _, err := Encode(m); err == nil || !strings.Contains(err.Error(), "rollcall route set") {
-		t.Errorf("for a catch-all route, the error is %v", err)
+		t.Errorf("for a catch-all route, the error is %v, want a suggestion of rollcall route set", err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestInvalidWildcardAnnouncementsAreRejected(t *testing.T) {
 		`"uw":["*.a","*.a"]`:     "twice",
 		`"uw":["*"]`:             "only an operator",
 	} {
-		if _, err := Decode([]byte(memberWithoutEnd + field + "}")); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Decode([]byte(metadataPrefix + field + "}")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: the error is %v, want %q", field, err, want)
 		}
 	}

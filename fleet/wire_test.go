@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// longestFields has each field that has a bound of its own at its longest.
+// longestFields has the longest value of each field that has its own size limit.
 var longestFields = map[string]wireMember{
 	"v": {Version: FormatVersion},
 	"r": {Role: RoleUpstream},
@@ -40,7 +40,7 @@ var longestFields = map[string]wireMember{
 	"ro": {wireSettings: wireSettings{RetryOn: "500" + strings.Repeat(",500", maxRetryStatuses-1)}},
 }
 
-func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
+func TestDocumentedFieldSizesMatchTheEncoder(t *testing.T) {
 	doc := readWireDoc(t)
 	rows := make(map[string]string)
 	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|.*\\| ([^|]*) \\| [^|]*\\|$").FindAllStringSubmatch(doc, -1) {
@@ -60,11 +60,11 @@ func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
 		delete(rows, name)
 	}
 	for name := range rows {
-		t.Errorf("docs/internals/wire-formats.md has a row for %q, which is no field", name)
+		t.Errorf("docs/internals/wire-formats.md has a row for %q, which is not a field", name)
 	}
 }
 
-// fieldSize is how long the field of this name is in w.
+// fieldSize returns the encoded size of the named field of w, in bytes.
 func fieldSize(t *testing.T, w wireMember, name string) int {
 	t.Helper()
 	object, err := json.Marshal(w)
@@ -83,7 +83,7 @@ func fieldSize(t *testing.T, w wireMember, name string) int {
 	return size
 }
 
-func TestBudgetTextSaysWhatIsLeft(t *testing.T) {
+func TestDocumentedFreeMetadataSpaceMatchesTheEncoder(t *testing.T) {
 	doc := strings.Join(strings.Fields(readWireDoc(t)), " ")
 	left := func(addr string, signed bool) int {
 		m := Member{Role: RoleUpstream, Started: time.UnixMilli(1_753_000_000_123)}
