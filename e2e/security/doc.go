@@ -88,7 +88,7 @@
 //
 // A registrar, which is an API client that may only register endpoints, cannot read anything, and can change only the
 // endpoints of its own services at its own address:
-//   - TestEachRegistrarHasItsServicesAndItsEndpoints and the rest of eds/internal/api/register_test.go
+//   - TestRegistrarRoleIsLimitedToItsOwnServicesAndRegistrations and the rest of eds/internal/api/register_test.go
 //   - TestARegistrarDoesNothingElse in eds/internal/web/middleware
 //   - TestRegistrationNeedsANameForAServiceWithAKey in eds/internal/decide/admit
 //
@@ -102,7 +102,7 @@
 // operator may remove any registration:
 //   - TestExpiredCertificateCannotMakeChanges
 //   - TestGossipKeyRotationUnderLoadIsAuditedAndLosesNoMember
-//   - TestOperatorEndsARegistrationOfAnotherMachine in eds/internal/api
+//   - TestOperatorCanDeregisterAnEndpointOfAnotherMachine in eds/internal/api
 //
 // Notifications are sent only over HTTPS or loopback, and only to the URL in the configuration file. A member's name
 // cannot trigger a Slack channel mention:

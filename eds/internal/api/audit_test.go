@@ -14,7 +14,7 @@ func netipAddr(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 func TestOverridesAreListedByService(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/b", payload)
-	r.ask(200, "PATCH", "/edsservice/a/hosts/10.0.0.1:80", `{"state":"drain","tags":{"canary":true}}`)
+	r.mustMergePatch(200, "PATCH", "/edsservice/a/hosts/10.0.0.1:80", `{"state":"drain","tags":{"canary":true}}`)
 	hosts := func(query string) []string {
 		var got struct {
 			Overrides []struct{ Service, Host, Mode string }
@@ -40,7 +40,7 @@ func TestAuditIsReadInPages(t *testing.T) {
 	r := newRig(t)
 	began := time.Now()
 	for i := range 25 {
-		r.ask(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))
+		r.mustMergePatch(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))
 	}
 	type page struct {
 		Audit []struct {
@@ -60,7 +60,7 @@ func TestAuditIsReadInPages(t *testing.T) {
 		for _, e := range p.Audit {
 			weights = append(weights, e.Override.Weight)
 			if first := e.Override.Weight == 1; (e.Before == nil) != first || (e.Action == "created") != first {
-				t.Errorf("entry %+v", e)
+				t.Errorf("got the entry %+v, want only the first entry to be a creation without a previous override", e)
 			}
 		}
 		return weights, p.Next
@@ -76,13 +76,13 @@ func TestAuditIsReadInPages(t *testing.T) {
 	}
 	slices.Reverse(all)
 	if len(all) != 25 || all[0] != 1 || !slices.IsSorted(all) {
-		t.Errorf("paged: %v", all)
+		t.Errorf("the pages contain the weights %v, want 1 to 25 in order", all)
 	}
 	if weights, _ := read("?since=1h"); len(weights) != 25 {
-		t.Errorf("of the last hour: %v", weights)
+		t.Errorf("the entries of the last hour have the weights %v, want all 25", weights)
 	}
 	if weights, next := read("?since=" + began.Add(time.Hour).UTC().Format(time.RFC3339)); len(weights) != 0 || next != "" {
-		t.Errorf("of the future: %v, %q", weights, next)
+		t.Errorf("a start in the future returns %v and the cursor %q, want neither", weights, next)
 	}
 	for _, query := range []string{"?since=x", "?limit=0", "?limit=1001", "?limit=x", "?before=x", "?after=1"} {
 		r.must(400, "GET", "/audit"+query, "")
@@ -95,7 +95,7 @@ func TestDurationsMayHaveDays(t *testing.T) {
 		"": 0, "7": 0, "d": 0, "1d-1h": 0, "-1d": 0, "0d": 0, "367d": 0, "99999d": 0, "1w": 0, "1d 1h": 25 * time.Hour,
 	} {
 		if got, err := parseDuration(text); got != want || (err != nil) != (want == 0) {
-			t.Errorf("%q is %v, %v", text, got, err)
+			t.Errorf("parseDuration(%q) unexpectedly returns %v, %v", text, got, err)
 		}
 	}
 }
@@ -120,16 +120,16 @@ func (r *rig) auditPages(query string) (pages []auditPage) {
 			return pages
 		}
 		if last := p.Audit[len(p.Audit)-1].ID; p.Next != last {
-			r.Fatalf("after %s it goes on before %s", last, p.Next)
+			r.Fatalf("the page ends with entry %s, but its cursor is %s", last, p.Next)
 		}
 		before = "&before=" + p.Next
 	}
 }
 
-func TestPageOfTheAuditIsFullAndNamesTheNextOnlyIfThereIsOne(t *testing.T) {
+func TestAuditPagesAreFullAndHaveACursorExceptTheLast(t *testing.T) {
 	r := newRig(t)
 	for i := range 2 * auditBatchSize {
-		r.ask(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))
+		r.mustMergePatch(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))
 	}
 	for _, limit := range []int{1, auditBatchSize - 1, auditBatchSize, auditBatchSize + 1, 2*auditBatchSize - 1, 2 * auditBatchSize, 2*auditBatchSize + 1, maxAuditLimit} {
 		for _, since := range []string{"", "&since=1h"} {
@@ -143,7 +143,8 @@ func TestPageOfTheAuditIsFullAndNamesTheNextOnlyIfThereIsOne(t *testing.T) {
 				}
 			}
 			if len(all) != 2*auditBatchSize || slices.Min(sizes) < 1 || slices.ContainsFunc(sizes[:len(sizes)-1], func(n int) bool { return n != limit }) {
-				t.Errorf("pages of %d%s hold %v, %d in all", limit, since, sizes, len(all))
+				t.Errorf("limit=%d%s: got page sizes %v and %d distinct entries, want full pages and every entry",
+					limit, since, sizes, len(all))
 			}
 		}
 	}

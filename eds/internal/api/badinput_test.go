@@ -80,7 +80,7 @@ func (r *rig) wantProblem(t *testing.T, got reply, status int, words string) {
 		t.Errorf("status %d, want %d: %s", got.status, status, got.body)
 	}
 	if ct := got.header.Get("Content-Type"); ct != "application/problem+json" || !strings.HasSuffix(got.body, "}\n") {
-		t.Errorf("content type %q, body %q", ct, got.body)
+		t.Errorf("got content type %q and body %q, want a problem document that ends in a newline", ct, got.body)
 	}
 	if !strings.Contains(p.Detail, words) {
 		t.Errorf("detail %q lacks %q", p.Detail, words)
@@ -136,11 +136,11 @@ func TestOtherContentTypesAreRefused(t *testing.T) {
 		}
 	}
 	if got := send("POST", "Application/JSON; charset=utf-8"); got.status != 201 {
-		t.Errorf("status %d with a charset", got.status)
+		t.Errorf("a content type with a charset gets status %d, want 201", got.status)
 	}
 }
 
-func TestWrongMethodAnswersWithTheAllowedOnes(t *testing.T) {
+func TestWrongMethodGets405WithAnAllowHeader(t *testing.T) {
 	r := newRig(t)
 	for path, allow := range map[string]string{
 		"/overrides":                "GET, HEAD, DELETE",
@@ -162,7 +162,7 @@ func TestWrongMethodAnswersWithTheAllowedOnes(t *testing.T) {
 		"/v1/registration/x":        "GET, HEAD",
 		"/v2/discovery:endpoints":   "POST",
 		"/v3/discovery:endpoints":   "POST",
-		"/v3/discovery%3Aendpoints": "", // UseEncodedPath: an escaped slash makes another path
+		"/v3/discovery%3Aendpoints": "", // The router matches the encoded path, so this is a different path.
 	} {
 		got := r.do("OPTIONS", path, payload)
 		if allow == "" {

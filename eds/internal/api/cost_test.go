@@ -14,9 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// crowded is the API of a server with so many endpoints of 100 services and 1,000 Envoys, each of
-// which asks for ten.
-func crowded(t testing.TB, endpoints int) (http.Handler, string) {
+// newLargeFleetAPI returns an API with the given number of endpoints in 100 services, and 1,000 Envoys that subscribe
+// to ten services each. It also returns the /why path of one endpoint.
+func newLargeFleetAPI(t testing.TB, endpoints int) (http.Handler, string) {
 	r := newRig(t)
 	members := make([]*fleet.Member, endpoints)
 	for i := range members {
@@ -35,19 +35,19 @@ func crowded(t testing.TB, endpoints int) (http.Handler, string) {
 	return New(r.opts), "/why/" + members[0].Service + "/" + members[0].Endpoint.Addr.String()
 }
 
-func ask(t testing.TB, h http.Handler, path string) {
+func mustGet(t testing.TB, h http.Handler, path string) {
 	w := httptest.NewRecorder()
 	if h.ServeHTTP(w, httptest.NewRequest("GET", path, nil)); w.Code != http.StatusOK {
-		t.Fatalf("%s is answered %d %s", path, w.Code, w.Body)
+		t.Fatalf("GET %s returns %d %s, want 200", path, w.Code, w.Body)
 	}
 }
 
 func BenchmarkStatusAndWhy(b *testing.B) {
-	h, why := crowded(b, 10_000)
+	h, why := newLargeFleetAPI(b, 10_000)
 	for _, path := range []string{"/status", why} {
 		b.Run(path[1:4], func(b *testing.B) {
 			for b.Loop() {
-				ask(b, h, path)
+				mustGet(b, h, path)
 			}
 		})
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/declared"
 )
 
-// FuzzDeclaredState reads any document: one that is taken is answered in a form that means the same.
+// FuzzDeclaredState checks that every accepted document is written back in an equivalent form.
 func FuzzDeclaredState(f *testing.F) {
-	for _, seed := range []string{everything, `{}`, `null`, `{"services":{"a":null}}`, `{"services":{"a":{"split":{"tag":"v","shares":{"2":0.001},"rest":99.999}}}}`, `{"routes":{"A.test":{"service":"a"}}}`} {
+	for _, seed := range []string{fullDeclaredState, `{}`, `null`, `{"services":{"a":null}}`, `{"services":{"a":{"split":{"tag":"v","shares":{"2":0.001},"rest":99.999}}}}`, `{"routes":{"A.test":{"service":"a"}}}`} {
 		f.Add([]byte(seed))
 	}
 	now := time.Now()
@@ -30,13 +30,13 @@ func FuzzDeclaredState(f *testing.F) {
 		}
 		again, _, err := readState(b, now, math.MaxInt)
 		if err != nil {
-			t.Fatalf("%s is answered as %s, which is refused: %v", document, b, err)
+			t.Fatalf("%s is written back as %s, which is rejected: %v", document, b, err)
 		}
 		for i := range wanted {
 			wanted[i].Owner, wanted[i].Actor = "ci", "ci"
 		}
 		if p := declared.New(declared.Input{Owner: "ci", Wanted: again, Active: wanted}); len(p.Steps) > 0 {
-			t.Errorf("%s is answered as %s, which differs: %+v", document, b, p.Steps)
+			t.Errorf("%s is written back as %s, which differs: %+v", document, b, p.Steps)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
+func TestDeclaredStateWithUnknownServicesOrEndpointsGetsWarnings(t *testing.T) {
 	var many strings.Builder
 	many.WriteString(`{"services":{`)
 	for i := range 20 {
@@ -25,16 +25,16 @@ func TestUnknownNamesInADeclaredStateAreWarnedOf(t *testing.T) {
 	} {
 		r := newRigWithoutClients(t)
 		r.registry.members[0].Endpoint.Locality.Zone = "us-central1-a"
-		// A state that was applied has no steps any more, and its names are as unknown as before.
+		// The second plan has no steps, but must still warn about the unknown names.
 		for _, when := range []string{"at first", "again"} {
-			got := planOf(t, r.as("ci", 200, "PUT", "/declared/ci?dry_run=true", body)).Warnings
+			got := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci?dry_run=true", body)).Warnings
 			if len(want) > 1 && len(got) == maxListedMessages+1 {
 				got = []string{got[0], got[maxListedMessages]}
 			}
 			if !slices.Equal(got, want) {
-				t.Errorf("%s %s warns of\n%s", when, body, strings.Join(got, "\n"))
+				t.Errorf("%s, %s gets unexpected warnings:\n%s", when, body, strings.Join(got, "\n"))
 			}
-			r.as("ci", 200, "PUT", "/declared/ci?keep=0", body)
+			r.mustAs("ci", 200, "PUT", "/declared/ci?keep=0", body)
 		}
 	}
 }

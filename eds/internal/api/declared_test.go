@@ -21,8 +21,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// everything has an override of each kind, with all that can be set.
-var everything = strings.Replace(`{
+// fullDeclaredState has an override of each kind, with every field set.
+var fullDeclaredState = strings.Replace(`{
 	"services": {
 		"myservice": {
 			"protocol": "h2", "lb_policy": "random", "near": "off", "warmup": "1m0s", "reason": "settings", "until": "TOMORROW",
@@ -39,8 +39,8 @@ var everything = strings.Replace(`{
 	"hosts": [{"selector": {"zone": "eu-1a", "tag.version": "1"}, "state": "drain"}]
 }`, "TOMORROW", time.Now().Add(24*time.Hour).UTC().Format(time.RFC3339), 1)
 
-// as is must in the name of an actor.
-func (r *rig) as(actor string, status int, method, path, body string, headers ...string) reply {
+// mustAs calls must with the given actor in the request's header.
+func (r *rig) mustAs(actor string, status int, method, path, body string, headers ...string) reply {
 	r.Helper()
 	return r.must(status, method, path, body, append([]string{fleet.ActorHeader, actor}, headers...)...)
 }
@@ -55,27 +55,28 @@ func planOf(t testing.TB, got reply) client.Plan {
 	return v.Plan
 }
 
-func TestDeclaredStateIsAnsweredAsItWasGiven(t *testing.T) {
+func TestGetReturnsTheDeclaredStateThatWasPut(t *testing.T) {
 	r := newRig(t)
-	if p := planOf(t, r.as("ci", 200, "PUT", "/declared/ci", everything)); len(p.Steps) != 9 {
-		t.Fatalf("it makes %+v", p)
+	if p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci", fullDeclaredState)); len(p.Steps) != 9 {
+		t.Fatalf("the plan is %+v, want 9 steps", p)
 	}
-	want := compact(t, everything)
+	want := normalizeJSON(t, fullDeclaredState)
 	for _, path := range []string{"/declared", "/declared/ci"} {
-		if got := compact(t, r.must(200, "GET", path, "").body); got != want {
+		if got := normalizeJSON(t, r.must(200, "GET", path, "").body); got != want {
 			t.Errorf("%s has\n%s\nwant\n%s", path, got, want)
 		}
 	}
 	if got := r.must(200, "GET", "/declared/ops", ""); got.body != "{}\n" || got.header.Get("ETag") != `"auto"` {
-		t.Errorf("another owner has %s %s", got.header.Get("ETag"), got.body)
+		t.Errorf("another owner has the ETag %s and the state %s, want auto and an empty state",
+			got.header.Get("ETag"), got.body)
 	}
-	if p := planOf(t, r.as("ci", 200, "PUT", "/declared/ci", everything)); len(p.Steps) != 0 || p.Same != 9 || p.Owned != 9 {
-		t.Errorf("the second time it makes %+v", p)
+	if p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci", fullDeclaredState)); len(p.Steps) != 0 || p.Same != 9 || p.Owned != 9 {
+		t.Errorf("the second plan is %+v, want no steps and 9 unchanged overrides", p)
 	}
 }
 
-// compact sorts the names in a document.
-func compact(t *testing.T, document string) string {
+// normalizeJSON sorts the keys of a document and removes its white space.
+func normalizeJSON(t *testing.T, document string) string {
 	t.Helper()
 	var v any
 	if err := json.Unmarshal([]byte(document), &v); err != nil {
@@ -85,7 +86,7 @@ func compact(t *testing.T, document string) string {
 	return string(b)
 }
 
-func TestMistakesInADeclaredStateAreNamedWithTheirPlace(t *testing.T) {
+func TestDeclaredStateErrorsAreReportedWithJSONPointers(t *testing.T) {
 	r := newRig(t)
 	for body, want := range map[string]string{
 		`{"service":{}}`:                                                          `/service "service" is unknown: did you mean services?`,
@@ -122,7 +123,7 @@ func TestMistakesInADeclaredStateAreNamedWithTheirPlace(t *testing.T) {
 		`{"hosts":[{"state":"drain"}]}`:                                           `/hosts/0 nothing is selected`,
 		`{"hosts":[{"selector":{"zone":"a"},"state":"force"}]}`:                   `/hosts/0/state state is "force": want drain`,
 	} {
-		got := r.as("ci", 400, "PUT", "/declared/ci", body)
+		got := r.mustAs("ci", 400, "PUT", "/declared/ci", body)
 		var p struct {
 			Errors []struct{ Pointer, Detail string }
 		}
@@ -130,18 +131,18 @@ func TestMistakesInADeclaredStateAreNamedWithTheirPlace(t *testing.T) {
 			t.Errorf("%s: %s, want %s", body, got.body, want)
 		}
 	}
-	got := r.as("ci", 400, "PUT", "/declared/ci", `{"services":{"a":{"nera":"zone"},"b":{"near":"here"}},"x":1}`)
+	got := r.mustAs("ci", 400, "PUT", "/declared/ci", `{"services":{"a":{"nera":"zone"},"b":{"near":"here"}},"x":1}`)
 	if strings.Count(got.body, "pointer") != 3 {
-		t.Errorf("of three mistakes it names %s", got.body)
+		t.Errorf("the response is %s, want three errors", got.body)
 	}
-	got = r.as("ci", 400, "PUT", "/declared/ci", `{"hosts":[`+strings.Repeat("{},", 100_000)+`{}]}`)
+	got = r.mustAs("ci", 400, "PUT", "/declared/ci", `{"hosts":[`+strings.Repeat("{},", 100_000)+`{}]}`)
 	if n := strings.Count(got.body, "pointer"); n != maxMistakes+1 || !strings.Contains(got.body, "reading ended after 1000 mistakes") {
-		t.Errorf("of many mistakes it names %d, want %d, and that reading ended", n, maxMistakes)
+		t.Errorf("the response lists %d errors, want %d and a note that reading stopped", n, maxMistakes)
 	}
 }
 
-// A body may have a hundred thousand overrides or mistakes. All were read, and compared, before it was refused.
-func TestDeclaredStateIsReadUntilItIsRefused(t *testing.T) {
+// A body can contain 100,000 overrides or errors, and parsing them all only to reject it would be expensive.
+func TestDeclaredStateParsingStopsAtTheOverrideOrErrorLimit(t *testing.T) {
 	const count = 20_000
 	for name, element := range map[string]string{"overrides": `"%d.test":"web"`, "mistakes": `"%d/":0`} {
 		long := make([]string, count)
@@ -151,57 +152,57 @@ func TestDeclaredStateIsReadUntilItIsRefused(t *testing.T) {
 		body := []byte(`{"routes":{` + strings.Join(long, ",") + `}}`)
 		allocs := testing.AllocsPerRun(1, func() {
 			if _, _, err := readState(body, time.Now(), 50); err == nil || errors.Is(err, override.ErrFull) != (name == "overrides") {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("too many %s: got %v, want an error, and ErrFull only for overrides", name, err)
 			}
 		})
-		if allocs > 6*count { // it takes 3 to find each, and 20 to read it
-			t.Errorf("%.0f allocations for %d %s", allocs, count, name)
+		if allocs > 6*count { // Finding an element takes 3 allocations, and parsing it takes 20.
+			t.Errorf("%.0f allocations for %d %s, want at most 6 each", allocs, count, name)
 		}
 	}
 }
 
-func TestOnlyTheOwnerDeclaresAndOthersKeepWhatTheyChanged(t *testing.T) {
+func TestDeclaredStateRequiresItsOwnerAndOverwritesManualChangesOnlyWithForce(t *testing.T) {
 	r := newRig(t)
 	const drained = `{"services":{"myservice":{"hosts":{"10.0.0.7:8081":{"state":"drain"},"10.0.0.8:8081":{"state":"drain"}}}}}`
 	id := url.PathEscape("spiffe://pool/ci")
-	r.as("ci", 403, "PUT", "/declared/"+id, drained)
-	r.as("spiffe://pool/ci", 200, "PUT", "/declared/"+id, drained)
-	r.as("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)
-	r.as("ann", 204, "DELETE", "/edsservice/myservice/hosts/10.0.0.8:8081", "")
-	got := r.as("spiffe://pool/ci", 409, "PUT", "/declared/"+id, drained)
+	r.mustAs("ci", 403, "PUT", "/declared/"+id, drained)
+	r.mustAs("spiffe://pool/ci", 200, "PUT", "/declared/"+id, drained)
+	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)
+	r.mustAs("ann", 204, "DELETE", "/edsservice/myservice/hosts/10.0.0.8:8081", "")
+	got := r.mustAs("spiffe://pool/ci", 409, "PUT", "/declared/"+id, drained)
 	for _, want := range []string{"10.0.0.7:8081 of service \\\"myservice\\\" was changed by ann", "10.0.0.8:8081 of service \\\"myservice\\\" was revoked by ann", "force=true"} {
 		if !strings.Contains(got.body, want) {
 			t.Errorf("the refusal is %s, want %s", got.body, want)
 		}
 	}
-	if p := planOf(t, r.as("spiffe://pool/ci", 200, "PUT", "/declared/"+id+"?dry_run=true", drained)); len(p.Conflicts) != 2 || len(p.Steps) != 0 {
-		t.Errorf("the dry run has %+v", p)
+	if p := planOf(t, r.mustAs("spiffe://pool/ci", 200, "PUT", "/declared/"+id+"?dry_run=true", drained)); len(p.Conflicts) != 2 || len(p.Steps) != 0 {
+		t.Errorf("the plan of the dry run is %+v, want 2 conflicts and no steps", p)
 	}
-	if p := planOf(t, r.as("spiffe://pool/ci", 200, "PUT", "/declared/"+id, `{}`)); len(p.Steps) != 0 {
-		t.Errorf("an empty file changes %+v", p)
+	if p := planOf(t, r.mustAs("spiffe://pool/ci", 200, "PUT", "/declared/"+id, `{}`)); len(p.Steps) != 0 {
+		t.Errorf("the plan for an empty file is %+v, want no steps", p)
 	}
-	if p := planOf(t, r.as("spiffe://pool/ci", 200, "PUT", "/declared/"+id+"?force=true", drained)); len(p.Steps) != 2 {
-		t.Errorf("with force it has %+v", p)
+	if p := planOf(t, r.mustAs("spiffe://pool/ci", 200, "PUT", "/declared/"+id+"?force=true", drained)); len(p.Steps) != 2 {
+		t.Errorf("the plan with force is %+v, want 2 steps", p)
 	}
 	if o := r.store.Newest(override.Key{Service: "myservice", Endpoint: "10.0.0.7:8081"}); o.State != override.Drain || !o.IsDeclared() {
-		t.Errorf("it comes to %+v", o)
+		t.Errorf("the override is %+v, want the declared drain", o)
 	}
 }
 
-// Viewers may ask for a difference, so nothing that they send may change anything.
+// Viewers may request a diff, so no diff request may change anything.
 func TestDiffRequestIsReadOnly(t *testing.T) {
 	r := newRig(t)
-	r.as("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"off"}}}`)
+	r.mustAs("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"off"}}}`)
 	_, revision := r.store.Active()
-	for body, want := range map[string]int{everything: 9, `{"services":{"myservice":{"near":"off"}}}`: 0, `{}`: 1} {
-		if p := planOf(t, r.as("vera", 200, "POST", "/diff/ci", body)); p.Owner != "ci" || len(p.Steps) != want {
+	for body, want := range map[string]int{fullDeclaredState: 9, `{"services":{"myservice":{"near":"off"}}}`: 0, `{}`: 1} {
+		if p := planOf(t, r.mustAs("vera", 200, "POST", "/diff/ci", body)); p.Owner != "ci" || len(p.Steps) != want {
 			t.Errorf("%s: the difference is %+v, want %d steps", body, p, want)
 		}
 	}
 	for _, query := range []string{"dry_run=false", "force=true", "import=true", "keep=0", "wait=acked"} {
-		r.as("vera", 400, "POST", "/diff/ci?"+query, everything)
+		r.mustAs("vera", 400, "POST", "/diff/ci?"+query, fullDeclaredState)
 	}
-	r.as("vera", 400, "POST", "/diff/%C2%802", everything)
+	r.mustAs("vera", 400, "POST", "/diff/%C2%802", fullDeclaredState)
 	if _, now := r.store.Active(); now != revision {
 		t.Errorf("the overrides went from revision %d to %d", revision, now)
 	}
@@ -217,28 +218,28 @@ func TestDiffRequestIsReadOnly(t *testing.T) {
 	}
 }
 
-// slowly has something done before each write.
-type slowly struct {
+// hookedStore calls a function before each write.
+type hookedStore struct {
 	Overrides
 	before func()
 }
 
-func (s slowly) EditAll(edits []override.Edit, check func([]override.Override) error) ([]override.Override, uint64, error) {
+func (s hookedStore) EditAll(edits []override.Edit, check func([]override.Override) error) ([]override.Override, uint64, error) {
 	s.before()
 	return s.Overrides.EditAll(edits, check)
 }
 
-// An operator's write waits for those that the store is about to look at.
-func TestDifferencesAreMadeOneAtATime(t *testing.T) {
+// An operator's write queues behind the diffs that are waiting for the store, so only one diff may wait there.
+func TestDiffRequestsRunOneAtATime(t *testing.T) {
 	r := newRig(t)
 	synctest.Test(t, func(t *testing.T) {
-		making, finish := make(chan struct{}, 5), make(chan struct{})
+		started, finish := make(chan struct{}, 5), make(chan struct{})
 		opts := r.opts
-		opts.Overrides = slowly{r.store, func() { making <- struct{}{}; <-finish }}
+		opts.Overrides = hookedStore{r.store, func() { started <- struct{}{}; <-finish }}
 		handler := New(opts)
-		var asking sync.WaitGroup
-		for range cap(making) {
-			asking.Go(func() {
+		var requests sync.WaitGroup
+		for range cap(started) {
+			requests.Go(func() {
 				w, req := httptest.NewRecorder(), httptest.NewRequest("POST", "/diff/ci", strings.NewReader(`{}`))
 				req.Header.Set("Content-Type", "application/json")
 				if handler.ServeHTTP(w, req); w.Code != http.StatusOK {
@@ -247,69 +248,69 @@ func TestDifferencesAreMadeOneAtATime(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if n := len(making); n != 1 {
-			t.Errorf("%d are made at once", n)
+		if n := len(started); n != 1 {
+			t.Errorf("%d diffs run concurrently, want 1", n)
 		}
 		close(finish)
-		asking.Wait()
+		requests.Wait()
 	})
 }
 
-func TestDeclaringIsConditional(t *testing.T) {
+func TestPutOfDeclaredStateChecksIfMatchAndQueryParameters(t *testing.T) {
 	r := newRig(t)
 	const near = `{"services":{"myservice":{"near":"zone"}}}`
-	first := r.as("ci", 200, "PUT", "/declared/ci", near, "If-Match", `"auto"`).header.Get("ETag")
+	first := r.mustAs("ci", 200, "PUT", "/declared/ci", near, "If-Match", `"auto"`).header.Get("ETag")
 	if got := r.must(200, "GET", "/declared/ci", "").header.Get("ETag"); got != first || first == `"auto"` {
-		t.Errorf("the ETags are %s and %s", first, got)
+		t.Errorf("PUT returns the ETag %s and GET returns %s, want the same new ETag", first, got)
 	}
-	r.as("ci", 412, "PUT", "/declared/ci", `{}`, "If-Match", `"auto"`)
-	if got := r.as("ci", 200, "PUT", "/declared/ci?dry_run=true", `{}`).header.Get("ETag"); got != first {
+	r.mustAs("ci", 412, "PUT", "/declared/ci", `{}`, "If-Match", `"auto"`)
+	if got := r.mustAs("ci", 200, "PUT", "/declared/ci?dry_run=true", `{}`).header.Get("ETag"); got != first {
 		t.Errorf("a dry run has the ETag %s, want %s", got, first)
 	}
-	r.as("ci", 200, "PUT", "/declared/ci", `{}`, "If-Match", first)
-	r.as("ci", 409, "PUT", "/declared/ci?keep=1", `{"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"state":"drain"}}}}}`)
-	r.as("ci", 400, "PUT", "/declared/ci?force=true&import=true", near)
-	r.as("ci", 400, "PUT", "/declared/ci?force=maybe", near)
+	r.mustAs("ci", 200, "PUT", "/declared/ci", `{}`, "If-Match", first)
+	r.mustAs("ci", 409, "PUT", "/declared/ci?keep=1", `{"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"state":"drain"}}}}}`)
+	r.mustAs("ci", 400, "PUT", "/declared/ci?force=true&import=true", near)
+	r.mustAs("ci", 400, "PUT", "/declared/ci?force=maybe", near)
 }
 
-func TestDeclaringWaitsForEachServiceAndRoute(t *testing.T) {
+func TestPutOfDeclaredStateWaitsForAcksOfEachServiceAndRoute(t *testing.T) {
 	r := newRig(t)
 	for _, when := range []string{"at first", "again"} {
-		r.asked = nil
-		got := r.as("ci", 200, "PUT", "/declared/ci?wait=acked", `{"services":{"myservice":{"near":"zone","hosts":{"127.0.0.1:8081":{"state":"drain"}}}},"routes":{"a.test":"myservice","b.test":"myservice"}}`)
+		r.ackQueries = nil
+		got := r.mustAs("ci", 200, "PUT", "/declared/ci?wait=acked", `{"services":{"myservice":{"near":"zone","hosts":{"127.0.0.1:8081":{"state":"drain"}}}},"routes":{"a.test":"myservice","b.test":"myservice"}}`)
 		if !strings.Contains(got.body, `"acked":true,"acked_by":2`) {
-			t.Errorf("%s the answer is %s", when, got.body)
+			t.Errorf("%s, the response is %s, want acknowledgements from 2 clients", when, got.body)
 		}
 		asked := make(map[string]bool)
-		for _, q := range r.asked {
+		for _, q := range r.ackQueries {
 			asked[fmt.Sprintf("%s%s %t %v %d", q.Service, q.Route, q.Cluster, q.NotServed, len(q.Overrides))] = true
 		}
 		for _, want := range []string{"myservice true [127.0.0.1:8081] 2", "a.test false [] 1", "b.test false [] 1"} {
-			if !asked[want] || len(r.asked) != 3 {
-				t.Errorf("%s it asks for %v, want %s", when, asked, want)
+			if !asked[want] || len(r.ackQueries) != 3 {
+				t.Errorf("%s, the write waits for %v, want three queries including %s", when, asked, want)
 			}
 		}
 	}
 }
 
-// What is over by the time of the request is as if it were not in the file.
-func TestDeclaredOverridesEnd(t *testing.T) {
+// An override that has expired by the time of the request is treated as absent from the file.
+func TestExpiredOverrideInADeclaredStateIsSkipped(t *testing.T) {
 	r := newRig(t)
-	p := planOf(t, r.as("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"zone","until":"2020-01-02T15:04:05Z"}}}`))
+	p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"zone","until":"2020-01-02T15:04:05Z"}}}`))
 	if len(p.Steps) != 0 || p.Expired != 1 {
-		t.Errorf("it has %+v", p)
+		t.Errorf("the plan is %+v, want no steps and 1 expired override", p)
 	}
 }
 
-func TestImportTakesWhatIsAsDeclaredAndNamesTheRest(t *testing.T) {
+func TestDeclaredStateImportAdoptsMatchingOverridesAndWarnsAboutTheRest(t *testing.T) {
 	r := newRig(t)
-	r.as("ann", 200, "PATCH", "/edsservice/myservice", `{"near":"zone"}`)
-	r.as("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)
-	p := planOf(t, r.as("ci", 200, "PUT", "/declared/ci?import=true", `{"services":{"myservice":{"near":"zone","hosts":{"10.0.0.7:8081":{"state":"drain"}}}}}`))
+	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice", `{"near":"zone"}`)
+	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)
+	p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci?import=true", `{"services":{"myservice":{"near":"zone","hosts":{"10.0.0.7:8081":{"state":"drain"}}}}}`))
 	if len(p.Steps) != 1 || len(p.Warnings) != 2 || !strings.HasPrefix(p.Warnings[0], `the host 10.0.0.7:8081 of service "myservice" differs from the file`) {
-		t.Errorf("it has %+v", p)
+		t.Errorf("the plan is %+v, want 1 step and 2 warnings, the first about the differing host", p)
 	}
 	if got := r.must(200, "GET", "/declared/ci", "").body; got != `{"services":{"myservice":{"near":"zone"}}}`+"\n" {
-		t.Errorf("its owner has %s", got)
+		t.Errorf("the owner's state is %s, want only the matching setting", got)
 	}
 }

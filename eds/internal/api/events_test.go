@@ -73,13 +73,13 @@ func (r *rig) expect(lines <-chan string, prefix string) string {
 	}
 }
 
-func TestEventsOutliveTheLimitsOfARequestAndEndWithTheServer(t *testing.T) {
+func TestEventStreamOutlivesHTTPTimeoutsAndClosesOnShutdown(t *testing.T) {
 	// The rig starts some of its goroutines asynchronously, so the check begins before it and ends after its cleanup.
 	existing := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, existing) })
 	r := newRig(t)
 	server := httptest.NewUnstartedServer(New(r.opts))
-	const limit = time.Second // enough for what the readers ask, on a busy machine too
+	const limit = time.Second // This is enough to send a request, even on a busy machine.
 	server.Config.ReadTimeout, server.Config.WriteTimeout = limit, limit
 	server.Config.RegisterOnShutdown(r.hub.Close)
 	server.Start()
@@ -99,18 +99,18 @@ func TestEventsOutliveTheLimitsOfARequestAndEndWithTheServer(t *testing.T) {
 	r.hub.Update(r.registry.Snapshot())
 	id := r.expect(lines, "id: ")
 	if kind := r.expect(lines, "event: "); kind != "member" {
-		t.Errorf("the first event is %q", kind)
+		t.Errorf("the first event is %q, want member", kind)
 	}
 	if data := r.expect(lines, "data: "); !strings.HasPrefix(data, `{"change":"added"`) {
-		t.Errorf("data %s", data)
+		t.Errorf("the event's data is %s, want an added member", data)
 	}
 	again, _ := r.listen(t.Context(), server.URL, id)
 	if next := r.expect(again, "id: "); next == id {
-		t.Errorf("event %s comes twice", id)
+		t.Errorf("event %s was sent again after the stream resumed", id)
 	}
 	foreign, _ := r.listen(t.Context(), server.URL, "ffff-1")
 	if kind := r.expect(foreign, "event: "); kind != "reset" {
-		t.Errorf("a reader from another server gets %q first", kind)
+		t.Errorf("with another server's event ID, the first event is %q, want reset", kind)
 	}
 
 	began := time.Now()
@@ -118,25 +118,25 @@ func TestEventsOutliveTheLimitsOfARequestAndEndWithTheServer(t *testing.T) {
 		t.Errorf("shutdown took %v: %v", time.Since(began), err)
 	}
 	for _, stream := range []<-chan string{lines, again, foreign} {
-		for range stream { // the stream ends
+		for range stream { // The loop exits when the stream closes.
 		}
 	}
 	stop()
 	<-done
 }
 
-func TestOverrideIsAnEvent(t *testing.T) {
+func TestCreatingAnOverrideEmitsAnEvent(t *testing.T) {
 	r := newRig(t)
 	r.runHub()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	lines, _ := r.listen(ctx, r.url, "")
 	r.expect(lines, ": rollcall")
-	r.ask(200, "PATCH", hostByID, `{"state":"drain","reason":"disk"}`)
+	r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","reason":"disk"}`)
 	r.hub.Update(r.registry.Snapshot())
 	r.expect(lines, "event: override")
 	if data := r.expect(lines, "data: "); !strings.Contains(data, `"state":"drain"`) || !strings.Contains(data, `"reason":"disk"`) {
-		t.Errorf("data %s", data)
+		t.Errorf("the event's data is %s, want the drain and its reason", data)
 	}
 	r.expect(lines, "event: endpoint")
 }
@@ -148,28 +148,28 @@ func TestTooManyReadersOfEventsAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r.form()(answers{503, "GET", "/events", ""})
+	r.openAPIChecker()(apiCall{503, "GET", "/events", ""})
 	r.hub.Close()
-	r.form()(answers{503, "GET", "/events", ""})
-	r.form()(answers{400, "GET", "/events?since=1", ""})
+	r.openAPIChecker()(apiCall{503, "GET", "/events", ""})
+	r.openAPIChecker()(apiCall{400, "GET", "/events?since=1", ""})
 }
 
-// stalled is a connection with deadlines on which every write succeeds.
-type stalled struct{ *httptest.ResponseRecorder }
+// deadlineRecorder is a ResponseRecorder that accepts deadlines and ignores them.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
 
-func (stalled) SetReadDeadline(time.Time) error  { return nil }
-func (stalled) SetWriteDeadline(time.Time) error { return nil }
+func (deadlineRecorder) SetReadDeadline(time.Time) error  { return nil }
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
 
-func TestQuietStreamIsKeptAlive(t *testing.T) {
+func TestIdleEventStreamSendsHeartbeats(t *testing.T) {
 	r := newRig(t)
 	synctest.Test(t, func(t *testing.T) {
 		r.opts.Events = events.New(events.Options{}).Subscribe
 		ctx, stop := context.WithTimeout(t.Context(), 2*heartbeatInterval+time.Second)
 		defer stop()
-		w := stalled{httptest.NewRecorder()}
+		w := deadlineRecorder{httptest.NewRecorder()}
 		New(r.opts).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/events", http.NoBody))
 		if n := strings.Count(w.Body.String(), "\n:\n\n"); n != 1 && n != 2 {
-			t.Errorf("%d comments: %q", n, w.Body)
+			t.Errorf("the stream has %d heartbeat comments, want 1 or 2: %q", n, w.Body)
 		}
 	})
 }
@@ -190,7 +190,7 @@ func (r *rig) poll(version string) string {
 	return answer.Version
 }
 
-func TestProgressOfAChangeIsAnEvent(t *testing.T) {
+func TestProgressEventsReportWhichClientsHaveAckedAChange(t *testing.T) {
 	r := newRig(t)
 	r.runHub()
 	first := r.poll("")
@@ -205,7 +205,7 @@ func TestProgressOfAChangeIsAnEvent(t *testing.T) {
 	for _, want := range []string{`{"service":"myservice","have":0,"of":1,"behind":["edge-1"]}`, done} {
 		r.expect(lines, "event: progress")
 		got := r.expect(lines, "data: ")
-		if got == done && want != done { // of the change before, if the reader came before the hub had looked at that
+		if got == done && want != done { // This event is for the previous change, which the hub may report late.
 			r.expect(lines, "event: progress")
 			got = r.expect(lines, "data: ")
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// FuzzRequests sends requests with any path and body to every handler: each answer has the
-// form of the API, a refusal says why, and the server does not fail.
+// FuzzRequests sends requests with any path and body to every handler. It checks that no request causes an internal
+// error, and that each rejection has a JSON body.
 func FuzzRequests(f *testing.F) {
 	host := "/edsservice/myservice/hosts/" + memberID.String()
 	for _, seed := range []struct{ method, path, contentType, body string }{
@@ -45,7 +45,7 @@ func FuzzRequests(f *testing.F) {
 	f.Fuzz(func(t *testing.T, method, path, contentType, body string) {
 		head := fmt.Sprintf("%s %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n", method, path, contentType, len(body))
 		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(head + body)))
-		if err != nil || strings.HasPrefix(r.URL.Path, "/events") { // the stream of events never ends
+		if err != nil || strings.HasPrefix(r.URL.Path, "/events") { // The event stream never ends.
 			return
 		}
 		r.RemoteAddr = "127.0.0.1:4000"
@@ -68,7 +68,7 @@ func FuzzServicePath(f *testing.F) {
 	f.Fuzz(func(t *testing.T, escaped string) {
 		r := mux.SetURLVars(httptest.NewRequest("GET", "/", nil), map[string]string{"service": escaped})
 		if name, err := serviceName(r); err == nil && (fleet.CheckService(name) != nil || strings.Contains(name, "/")) {
-			t.Errorf("took %q as %q", escaped, name)
+			t.Errorf("%q was accepted as the invalid service name %q", escaped, name)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func FuzzHostPath(f *testing.F) {
 		}
 		if addr, err := netip.ParseAddrPort(n.key.Endpoint); err == nil {
 			if fleet.CheckAddr(addr) != nil || netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()).String() != n.key.Endpoint {
-				t.Errorf("took %q as the address %q", escaped, n.key.Endpoint)
+				t.Errorf("%q was accepted as the invalid or non-canonical address %q", escaped, n.key.Endpoint)
 			}
 			return
 		}
@@ -102,7 +102,7 @@ func FuzzHostPath(f *testing.F) {
 			return
 		}
 		if id, err := uuid.Parse(n.key.Endpoint); err != nil || id.String() != n.key.Endpoint {
-			t.Errorf("took %q as %q", escaped, n.key.Endpoint)
+			t.Errorf("%q was accepted as %q, want a canonical UUID", escaped, n.key.Endpoint)
 		}
 	})
 }

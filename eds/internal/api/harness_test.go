@@ -52,20 +52,20 @@ var (
 	memberID = uuid.MustParse("11111111-2222-4333-8444-555555555555")
 )
 
-// merged is a registry without a goroutine: it decides when a test asks for a Snapshot.
-type merged struct {
+// fakeRegistry is a registry without a goroutine. It computes each Snapshot on demand.
+type fakeRegistry struct {
 	store   *override.Store
 	members []*fleet.Member
 	settled bool
 	guarded string             // a service whose guard is active
 	stale   *registry.Snapshot // when set, the Snapshot that every reader gets
-	hangs   bool               // it answers no Preview
+	hangs   bool               // whether Preview blocks until its context is done
 	waited  func()             // called by Wait; may be nil
 
 	registered *regstore.Store
 }
 
-func (m *merged) Snapshot() *registry.Snapshot {
+func (m *fakeRegistry) Snapshot() *registry.Snapshot {
 	if m.stale != nil {
 		return m.stale
 	}
@@ -78,7 +78,7 @@ func (m *merged) Snapshot() *registry.Snapshot {
 	return snap
 }
 
-func (m *merged) Wait(ctx context.Context, revision uint64) error {
+func (m *fakeRegistry) Wait(ctx context.Context, revision uint64) error {
 	if m.waited != nil {
 		m.waited()
 	}
@@ -89,16 +89,16 @@ func (m *merged) Wait(ctx context.Context, revision uint64) error {
 	return ctx.Err()
 }
 
-func (m *merged) Preview(ctx context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error) {
+func (m *fakeRegistry) Preview(ctx context.Context, active []override.Override) (before, after *registry.Snapshot, err error) {
 	if m.hangs {
 		<-ctx.Done()
 		return nil, nil, ctx.Err()
 	}
-	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: start, Settled: m.settled, Members: m.members, Overrides: inForce})
+	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: start, Settled: m.settled, Members: m.members, Overrides: active})
 	return m.Snapshot(), after, nil
 }
 
-func (m *merged) ReleaseGuard(_ context.Context, service string) (bool, error) {
+func (m *fakeRegistry) ReleaseGuard(_ context.Context, service string) (bool, error) {
 	return service == m.guarded, nil
 }
 
@@ -106,17 +106,17 @@ func (m *merged) ReleaseGuard(_ context.Context, service string) (bool, error) {
 // of "myservice", and one whose metadata was refused.
 type rig struct {
 	testing.TB
-	opts      Options
-	registry  *merged
-	store     *override.Store
-	disk      database.Transactor // of the registrations
-	hub       *events.Hub         // not running
-	discovery *xds.Server         // as the registry was at the start
-	clients   *ledger.Ledger
-	asking    sync.Mutex // guards asked
-	asked     []await.Question
-	behind    []string // who is behind at the end of each wait; nil: no client
-	url       string
+	opts       Options
+	registry   *fakeRegistry
+	store      *override.Store
+	disk       database.Transactor // the database of the registrations
+	hub        *events.Hub         // not running
+	discovery  *xds.Server         // serves the initial Snapshot until a test updates it
+	clients    *ledger.Ledger
+	mu         sync.Mutex // guards asked
+	ackQueries []await.Question
+	behind     []string // the clients that have not acknowledged when a wait ends
+	url        string
 }
 
 func newRig(t testing.TB) *rig {
@@ -130,14 +130,14 @@ func newRig(t testing.TB) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reg := &merged{store: store, registered: registrations, settled: true, members: []*fleet.Member{upstream(), quarantined()}}
+	reg := &fakeRegistry{store: store, registered: registrations, settled: true, members: []*fleet.Member{upstream(), quarantined()}}
 	connected, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	clients := func() []ledger.Client { return append(connected.Clients(), nackingClient()) }
 	discovery := xds.New(xds.Options{Ledger: connected, Loads: reports, Logger: logger})
 	discovery.Update(reg.Snapshot())
 	hub := events.New(events.Options{Overrides: store.Active, Clients: connected.Connected, Rollouts: connected})
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
-	programs := lifecycle.New(lifecycle.Options{
+	tracker := lifecycle.New(lifecycle.Options{
 		Store: registrations, ServiceAcks: discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(2, 1),
 		Audit: store.RecordEvent, Logger: logger,
 	})
@@ -145,20 +145,20 @@ func newRig(t testing.TB) *rig {
 	var saving sync.WaitGroup
 	t.Cleanup(func() { cancel(); saving.Wait() })
 	saving.Go(func() { registrations.Run(ctx) })
-	go programs.Run(ctx)
+	go tracker.Run(ctx)
 	go func() {
 		for {
 			select {
 			case <-registrations.Changed():
-				programs.Update(reg.Snapshot())
+				tracker.Update(reg.Snapshot())
 			case <-ctx.Done():
 				return
 			}
 		}
 	}()
 	r.opts = Options{
-		Registrations: registrations, Lifecycle: programs, AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, GossipIP: netip.MustParseAddr("127.0.0.1"),
-		RegistrationService: &registration.Service{Store: registrations, Tracker: programs, Probe: func(_ context.Context, m fleet.Member) error {
+		Registrations: registrations, Lifecycle: tracker, AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, GossipIP: netip.MustParseAddr("127.0.0.1"),
+		RegistrationService: &registration.Service{Store: registrations, Tracker: tracker, Probe: func(_ context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr.Port() == 9 {
 				return errors.New("it refuses connections")
 			}
@@ -167,9 +167,9 @@ func newRig(t testing.TB) *rig {
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
 		NewAcksReader: discovery.NewAcksReader, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) barrier.Result {
-			r.asking.Lock()
-			defer r.asking.Unlock()
-			r.asked = append(r.asked, q)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.ackQueries = append(r.ackQueries, q)
 			if r.behind != nil {
 				return barrier.Result{Acked: 2, Behind: r.behind}
 			}
@@ -185,8 +185,8 @@ func newRig(t testing.TB) *rig {
 		CertReports: new(certreports.Table),
 		Sites:       sampleSites,
 		StatusInput: func(now time.Time) status.Input {
-			inForce, _ := store.Active()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers()}
+			active, _ := store.Active()
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers()}
 		},
 		Address: "127.0.0.1:8080", Peers: fakePeers{}, Probe: fakeProbe,
 		Metrics: promhttp.HandlerFor(prometheus.NewRegistry(), promhttp.HandlerOpts{}), Logger: logger,

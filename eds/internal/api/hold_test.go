@@ -24,71 +24,71 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
-// joining is another EDS server that joins while a program holds its request.
-type joining struct {
+// joiningPeers simulates another EDS server that joins while a registration request is held open.
+type joiningPeers struct {
 	fakePeers
 	joined atomic.Bool
 }
 
-func (j *joining) APIs() []string {
+func (j *joiningPeers) APIs() []string {
 	if j.joined.Load() {
 		return j.fakePeers.APIs()
 	}
 	return nil
 }
 
-func TestProgramThatHoldsItsRequestHearsOfOtherServers(t *testing.T) {
-	r, others := newRig(t), new(joining)
+func TestLongPollingRegistrationIsToldAboutNewEDSServers(t *testing.T) {
+	r, others := newRig(t), new(joiningPeers)
 	r.opts.Peers = others
-	r.registers(registering, `{}`)
+	r.mustRegister(registerPath, `{}`)
 	synctest.Test(t, func(t *testing.T) {
 		r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: r.registry.registered, ServiceAcks: r.discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1)})
 		r.opts.RegistrationService.Tracker = r.opts.Lifecycle
 		ctx, stop := context.WithTimeout(t.Context(), 4*heartbeatInterval+time.Second)
 		defer stop()
 		time.AfterFunc(2*heartbeatInterval+time.Second, func() { others.joined.Store(true) })
-		w := stalled{httptest.NewRecorder()}
-		req := httptest.NewRequestWithContext(ctx, http.MethodPut, registering+"?hold=true", http.NoBody)
+		w := deadlineRecorder{httptest.NewRecorder()}
+		req := httptest.NewRequestWithContext(ctx, http.MethodPut, registerPath+"?hold=true", http.NoBody)
 		req.RemoteAddr = "127.0.0.1:5000"
 		New(r.opts).ServeHTTP(w, req)
-		lines := strings.Fields(w.Body.String()) // but the blank ones
+		lines := strings.Fields(w.Body.String()) // This skips the blank heartbeat lines.
 		if len(lines) != 2 || strings.Contains(lines[0], "10.0.0.2:8080") || !strings.Contains(lines[1], "10.0.0.2:8080") {
-			t.Errorf("it hears %q", lines)
+			t.Errorf("the response has the lines %q, want two, with the new server only in the second", lines)
 		}
 	})
 }
 
-func TestProgramThatHoldsItsRequestIsToComeAgainSoonAfterItsEnd(t *testing.T) {
+func TestLongPollingRegistrationIsToldToRenewInOneSecondOnShutdown(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.opts.Lifecycle.Close() // as a server does that stops
+	r.opts.Lifecycle.Close() // An EDS server does this when it shuts down.
 	held := r.must(http.StatusOK, http.MethodPut, "/register/shop/127.0.0.1:9000?hold=true", "")
 	var answer client.Registration
 	if err := json.Unmarshal([]byte(held.body), &answer); err != nil {
 		t.Fatalf("%s: %v", held.body, err)
 	}
 	if answer.Again != 1 || answer.Expires < 10 {
-		t.Errorf("it is answered %s", held.body)
+		t.Errorf("the response is %s, want a renewal in 1s and a TTL of at least 10s", held.body)
 	}
 	if here := strings.TrimPrefix(r.url, "http://"); strings.Join(answer.Servers, " ") != here+" 10.0.0.2:8080" {
-		t.Errorf("the servers are %q, want the one that was asked, %s, and the other one", answer.Servers, here)
+		t.Errorf("the servers are %q, want this server (%s) and then its peer", answer.Servers, here)
 	}
 }
 
-func TestProgramRenewsWhereTooManyRequestsAreHeld(t *testing.T) {
+func TestRegistrationFallsBackToRenewalsAtTheLongPollLimit(t *testing.T) {
 	r := newRig(t)
-	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{}) // the only one that this address may have
+	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{}) // This takes the address's only slot.
 	if !ok {
-		t.Fatal("there is no place")
+		t.Fatal("there is no free slot")
 	}
 	defer release()
-	if v := r.registers(registering+"?hold=true", `{}`); !v.Served || v.Again < 10 {
-		t.Errorf("it is answered %+v", v)
+	if v := r.mustRegister(registerPath+"?hold=true", `{}`); !v.Served || v.Again < 10 {
+		t.Errorf("the response is %+v, want a served endpoint and a renewal interval of at least 10s", v)
 	}
 }
 
 // A machine that has lost its power closes no connection.
-func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
+func TestLongPollingRegistrationExpiresWhileItsMachineIsUnreachable(t *testing.T) {
 	r, db := newRig(t), databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: r.opts.Logger})
@@ -109,33 +109,33 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer stop()
-		req := httptest.NewRequestWithContext(ctx, http.MethodPut, registering+"?hold=true", strings.NewReader(`{"health":"none"}`))
+		req := httptest.NewRequestWithContext(ctx, http.MethodPut, registerPath+"?hold=true", strings.NewReader(`{"health":"none"}`))
 		req.RemoteAddr = "127.0.0.1:5000"
 		running.Go(func() { store.Run(ctx) })
-		running.Go(func() { New(r.opts).ServeHTTP(stalled{httptest.NewRecorder()}, req) })
+		running.Go(func() { New(r.opts).ServeHTTP(deadlineRecorder{httptest.NewRecorder()}, req) })
 		for _, tt := range []struct {
 			at   time.Time
 			want fleet.Liveness
 		}{{cut, fleet.Alive}, {cut.Add(75 * time.Second), fleet.Dead}, {back.Add(2 * heartbeatInterval), fleet.Alive}} {
 			if time.Sleep(time.Until(tt.at)); store.Members()[0].Liveness != tt.want {
-				t.Errorf("%s after its machine fell silent it is not %s", tt.at.Sub(cut), tt.want)
+				t.Errorf("%s after the machine became unreachable, the member is not %s", tt.at.Sub(cut), tt.want)
 			}
 		}
 	})
 }
 
 // The end of a request that could not be held open does not show that its instance has exited.
-func TestInstanceKeepsItsAddressWhereTooManyRequestsAreHeld(t *testing.T) {
+func TestOldInstanceCannotDeregisterItsReplacementAtTheLongPollLimit(t *testing.T) {
 	r := newRig(t)
 	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{})
 	if !ok {
 		t.Fatal("there is no free slot")
 	}
 	defer release()
-	r.registers(registering+"?hold=true", `{"instance":"old"}`)
-	r.registers(registering+"?hold=true", `{"instance":"new"}`)
-	r.must(http.StatusNoContent, http.MethodDelete, registering, `{"instance":"old"}`)
+	r.mustRegister(registerPath+"?hold=true", `{"instance":"old"}`)
+	r.mustRegister(registerPath+"?hold=true", `{"instance":"new"}`)
+	r.must(http.StatusNoContent, http.MethodDelete, registerPath, `{"instance":"old"}`)
 	if health := r.registry.registered.Members()[0].Endpoint.Health; health != fleet.Healthy {
-		t.Errorf("after the old instance has deregistered, the endpoint is %s", health)
+		t.Errorf("after the old instance has deregistered, the endpoint is %s, want healthy", health)
 	}
 }

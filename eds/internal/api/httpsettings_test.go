@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-func TestInternalExpiresOnlyOnRequest(t *testing.T) {
+func TestInternalSettingCannotInheritTheExpiryOfAnotherSetting(t *testing.T) {
 	const permanent, temporary = `{"internal":true}`, `{"lb_policy":"random","expires_in":"1h"}`
 	for _, tt := range []struct {
 		first, second string

@@ -43,11 +43,11 @@ func (r *fakeKeyring) Remove(_ context.Context, fingerprint string, _ []string) 
 	return "", client.Keys{}, KeyRejectedError("it is in use")
 }
 
-func TestKeysAreListedAndKeptWhileInUse(t *testing.T) {
+func TestKeysAreListedAndCannotBeRemovedWhileInUse(t *testing.T) {
 	r := newRig(t)
 	keys := r.opts.Keys.(*fakeKeyring)
-	check := r.form()
-	for _, step := range []answers{
+	check := r.openAPIChecker()
+	for _, step := range []apiCall{
 		{200, "GET", "/keys", ""},
 		{410, "POST", "/keys", ""},
 		{409, "PUT", "/keys/0123", ""},
@@ -60,18 +60,18 @@ func TestKeysAreListedAndKeptWhileInUse(t *testing.T) {
 	}
 	r.must(200, "PUT", "/keys/fe?without=a,b", "")
 	if !slices.Equal(keys.without, []string{"a", "b"}) {
-		t.Errorf("it may be without %v", keys.without)
+		t.Errorf("the keyring was told to skip the members %v, want a and b", keys.without)
 	}
 	r.must(400, "PUT", "/keys/fe?others=a", "")
-	check(answers{200, "GET", "/audit", ""})
+	check(apiCall{200, "GET", "/audit", ""})
 	entries, _ := r.store.Audit(time.Time{}, 10, "")
 	if len(entries) != 1 || entries[0].Key != "fedcba9876543210" || entries[0].Action != override.KeyUsed || entries[0].Override.Reason != "" {
-		t.Errorf("the audit has %+v", entries)
+		t.Errorf("the audit log has %+v, want one entry for the new primary key", entries)
 	}
 	if body := r.must(200, "GET", "/audit", "").body; strings.Count(body, `"key":"fedcba9876543210"`) != 1 {
-		t.Errorf("the audit is %s", body)
+		t.Errorf("GET /audit returns %s, want the key's fingerprint once", body)
 	}
 	if body := r.must(200, "GET", "/keys", "").body; !strings.Contains(body, `"members":2,"primary":1`) {
-		t.Errorf("keys: %s", body)
+		t.Errorf("GET /keys returns %s, want a key that 2 members have and 1 uses as its primary key", body)
 	}
 }

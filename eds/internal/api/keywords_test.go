@@ -8,7 +8,7 @@ import (
 
 func TestKeywordsInRequestsAreStoredInLowerCase(t *testing.T) {
 	r := newRig(t)
-	r.registers(registering+"?hold=FALSE", `{"health":"TCP","protocol":"H2"}`)
+	r.mustRegister(registerPath+"?hold=FALSE", `{"health":"TCP","protocol":"H2"}`)
 	r.must(http.StatusOK, http.MethodPatch, "/edsservice/shop?wait=ACKED&ahead=tRue",
 		`{"near":"ZONE","lb_policy":"Ring_Hash","protocol":"HTTP1","aperture":"Off"}`)
 	r.must(http.StatusOK, http.MethodPatch, "/edsservice/shop/hosts/127.0.0.1:9000?dry_run=fAlse",

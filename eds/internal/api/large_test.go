@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestPageOfTheAuditIsBoundedInBytes(t *testing.T) {
+func TestAuditPageSizeIsLimitedInBytes(t *testing.T) {
 	r := newRig(t)
 	list := override.Override{Key: override.Key{Service: "myservice"}, Mode: override.Pin}
-	tags := make(map[string]string) // many bytes in few endpoints
+	tags := make(map[string]string) // Long tags make the list large with few endpoints.
 	for i := range 10 {
 		tags[fmt.Sprint("notes-", i)] = strings.Repeat("x", 200)
 	}
@@ -27,7 +27,7 @@ func TestPageOfTheAuditIsBoundedInBytes(t *testing.T) {
 			Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(1+port)), Weight: 1, Health: fleet.Healthy, Tags: tags,
 		}})
 	}
-	const lists = 6 // each list is in the audit twice: as the new override and as the one before it
+	const lists = 6 // Each list is in the audit log twice: as the new override, and as the previous override.
 	for range lists {
 		if _, _, err := r.store.Edit(override.Edit{Key: list.Key, Change: func(override.Override, bool) (override.Override, error) { return list, nil }}); err != nil {
 			t.Fatal(err)
@@ -35,15 +35,15 @@ func TestPageOfTheAuditIsBoundedInBytes(t *testing.T) {
 	}
 	pages := r.auditPages("?limit=1000")
 	if len(pages) != 2 || len(pages[0].Audit)+len(pages[1].Audit) != lists {
-		t.Fatalf("%d lists come in %d pages", lists, len(pages))
+		t.Fatalf("%d lists are returned in %d pages, want all of them in 2 pages", lists, len(pages))
 	}
 	first := pages[0]
 	if one := first.bytes / len(first.Audit); first.bytes < maxAuditPageBytes || first.bytes > maxAuditPageBytes+2*one {
-		t.Errorf("a page has %d bytes, with entries of %d", first.bytes, one)
+		t.Errorf("the first page has %d bytes in entries of %d, want it to end just past the size limit", first.bytes, one)
 	}
 }
 
-func TestPagesTogetherHaveAllServices(t *testing.T) {
+func TestPaginationReturnsEveryServiceOnce(t *testing.T) {
 	r := newRig(t)
 	r.registry.members = tenThousandMembers()
 	for _, name := range []string{"refused & odd?", "service-0500+"} {
@@ -55,7 +55,7 @@ func TestPagesTogetherHaveAllServices(t *testing.T) {
 	r.registry.stale = r.registry.Snapshot()
 	all, next := r.services("/edsservice")
 	if len(all) != 1002 || next != "" {
-		t.Fatalf("%d services without a limit, and then %q", len(all), next)
+		t.Fatalf("without a limit, got %d services and the next link %q, want 1002 and no link", len(all), next)
 	}
 	var names []string
 	pages := 0
@@ -67,32 +67,32 @@ func TestPagesTogetherHaveAllServices(t *testing.T) {
 			hosts += len(s.Hosts)
 		}
 		if hosts > 1004 {
-			t.Errorf("a page has %d hosts", hosts)
+			t.Errorf("a page has %d hosts, want at most 1004", hosts)
 		}
 		names = append(names, slices.Sorted(maps.Keys(page))...)
 	}
 	if !slices.Equal(names, slices.Sorted(maps.Keys(all))) || pages != 10 {
-		t.Errorf("%d pages have %d services", pages, len(names))
+		t.Errorf("%d pages have %d services, want 10 pages with every service in order", pages, len(names))
 	}
 	for _, path := range []string{"/edsservice?limit=0", "/edsservice?limit=x", "/edsservice?limit=10001", "/edsservice?page=1"} {
 		r.must(400, "GET", path, "")
 	}
 }
 
-// The limit is 50 ms with 10,000 endpoints. A machine that is busy with others needs several tries.
-func TestStatusAndWhyAreQuickInALargeFleet(t *testing.T) {
-	h, why := crowded(t, 20_000)
+// The target is 50 ms per 10,000 endpoints. A busy machine may need several attempts.
+func TestStatusAndWhyRequestsTakeAtMost100msWith20000Endpoints(t *testing.T) {
+	h, why := newLargeFleetAPI(t, 20_000)
 	const limit = 100 * time.Millisecond
 	end := time.Now().Add(3 * time.Minute)
 	for _, path := range []string{"/status", why} {
 		took := time.Hour
 		for took > limit && time.Now().Before(end) {
 			began := time.Now()
-			ask(t, h, path)
+			mustGet(t, h, path)
 			took = time.Since(began)
 		}
 		if took > limit {
-			t.Errorf("%s takes %v", path, took)
+			t.Errorf("GET %s takes %v, want at most 100ms", path, took)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 const memberAddr = "127.0.0.1:8081"
 
-func TestRequestsThatClientsReportAreShown(t *testing.T) {
+func TestResponsesIncludeTheLoadThatClientsReport(t *testing.T) {
 	r := newRig(t)
 	zone := fleet.Locality{Region: "eu", Zone: "a"}
 	host := netip.MustParseAddrPort(memberAddr)
@@ -20,7 +20,7 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 		{Target: loadstats.Target{Addr: host}, Count: loadstats.Count{Done: 10, Failed: 1, Active: 3}},
 		{Target: loadstats.Target{Locality: zone}, Count: loadstats.Count{Done: 5}},
 	}}}, time.Now())
-	check := r.form()
+	check := r.openAPIChecker()
 	const failing = `"failing":"10% of attempts fail"`
 	const figures = `"requests_per_second":10,"failed_per_second":1,"in_flight":3`
 	for path, want := range map[string]string{
@@ -28,14 +28,14 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 		"/edsservice":                  `"load":{` + figures,
 		"/why/myservice/" + memberAddr: `"loads":[{"node":"envoy-1","region":"eu","az":"a",` + figures,
 	} {
-		check(answers{200, "GET", path, ""})
+		check(apiCall{200, "GET", path, ""})
 		if got := r.must(200, "GET", path, "").body; !strings.Contains(got, want) || !strings.Contains(got, failing) {
 			t.Errorf("%s lacks %s or %s: %s", path, want, failing, got)
 		}
 	}
 }
 
-func TestNamesOfClientsThatReportAreFitToBeShown(t *testing.T) {
+func TestUnprintableCharactersInLoadReportNamesAreSanitized(t *testing.T) {
 	r := newRig(t)
 	r.opts.Loads.Join("a\u202eb", fleet.Locality{Region: "\x1b[2J", Zone: "\u202ea"}, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
 		{Target: loadstats.Target{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Done: 1}},

@@ -24,15 +24,15 @@ var schemas = map[events.Kind]string{
 	events.KindClient: "ClientEvent", events.KindGuard: "GuardEvent", events.KindProgress: "ProgressEvent",
 }
 
-func TestDocumentHasEveryFieldOfAnEvent(t *testing.T) {
-	doc, _ := parsed()
+func TestOpenAPIDescribesEveryEventField(t *testing.T) {
+	doc, _ := parsedOpenAPI()
 	for kind, event := range map[events.Kind]any{
 		events.KindMember: events.Member{}, events.KindEndpoint: events.Endpoint{}, events.KindOverride: events.Override{},
 		events.KindClient: events.Client{}, events.KindGuard: events.Guard{}, events.KindProgress: events.Progress{},
 	} {
 		var fields, required []string
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(event)) {
-			if field.Anonymous { // its fields follow
+			if field.Anonymous { // VisibleFields lists the embedded struct's fields separately.
 				continue
 			}
 			name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
@@ -44,29 +44,29 @@ func TestDocumentHasEveryFieldOfAnEvent(t *testing.T) {
 		schema := doc.Components.Schemas[schemas[kind]].Value
 		slices.Sort(fields)
 		if documented := slices.Sorted(maps.Keys(schema.Properties)); !slices.Equal(documented, fields) {
-			t.Errorf("an event %s has %q, the document %q", kind, fields, documented)
+			t.Errorf("the %s event has the fields %q, but OpenAPI lists %q", kind, fields, documented)
 		}
 		if !slices.Equal(schema.Required, required) {
-			t.Errorf("an event %s always has %q, in the document %q", kind, required, schema.Required)
+			t.Errorf("the %s event always has the fields %q, but OpenAPI requires %q", kind, required, schema.Required)
 		}
 		if !strings.Contains(doc.Paths.Find("/events").Get.Description, schemas[kind]) {
-			t.Errorf("GET /events does not name %s", schemas[kind])
+			t.Errorf("the description of GET /events does not mention %s", schemas[kind])
 		}
 	}
 }
 
-// laggard is a client that is behind with the only change.
-type laggard struct{}
+// pendingRollouts reports one change, which the only client has not acknowledged.
+type pendingRollouts struct{}
 
-func (laggard) ChangedSince(uint64) ([]string, uint64) { return []string{"myservice"}, 1 }
-func (laggard) Rollout(service string) ledger.Rollout {
+func (pendingRollouts) ChangedSince(uint64) ([]string, uint64) { return []string{"myservice"}, 1 }
+func (pendingRollouts) Rollout(service string) ledger.Rollout {
 	return ledger.Rollout{Service: service, Push: 1, Total: 1, Behind: []string{"envoy-1"}}
 }
 
-func TestEventsHaveTheFormInTheDocument(t *testing.T) {
+func TestEventsConformToOpenAPI(t *testing.T) {
 	r := newRig(t)
-	doc, _ := parsed()
-	r.ask(200, "PATCH", hostByID, `{"state":"drain","load_balancing_weight":5,"expires_in":"1h","reason":"disk"}`)
+	doc, _ := parsedOpenAPI()
+	r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","load_balancing_weight":5,"expires_in":"1h","reason":"disk"}`)
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	held := *r.registry.Snapshot()
 	held.Knowledge, held.Services = registry.Conditions{Settled: true, Isolated: true}.Knowledge(), slices.Clone(held.Services)
@@ -76,7 +76,7 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 		hub := events.New(events.Options{
 			Overrides: func() ([]override.Override, uint64) { return r.store.Active() },
 			Clients:   func(uint64) ([]ledger.Client, uint64) { return []ledger.Client{nackingClient()}, 1 },
-			Rollouts:  laggard{},
+			Rollouts:  pendingRollouts{},
 		})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -92,7 +92,7 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 		defer reader.Close()
 		for _, snap := range []*registry.Snapshot{r.registry.Snapshot(), &held, {}} {
 			hub.Update(snap)
-			time.Sleep(2 * time.Second) // the hub reads its clients once a second
+			time.Sleep(2 * time.Second) // The hub reads its clients once a second.
 			taken, err := reader.Take()
 			if err != nil {
 				t.Fatal(err)
@@ -103,13 +103,13 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 					t.Fatal(err)
 				}
 				if err := doc.Components.Schemas[schemas[e.Kind]].Value.VisitJSON(data); err != nil {
-					t.Errorf("an event %s has %s: %v", e.Kind, e.Data, err)
+					t.Errorf("the %s event %s does not match its schema: %v", e.Kind, e.Data, err)
 				}
 				seen[e.Kind]++
 			}
 		}
 	})
 	if len(seen) != len(schemas) {
-		t.Errorf("seen are %v", seen)
+		t.Errorf("the events by kind are %v, want every kind", seen)
 	}
 }

@@ -21,28 +21,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// parsed is the document, and a router of its paths; tests only read them.
-var parsed = sync.OnceValues(func() (doc *openapi3.T, router routers.Router) {
+// parsedOpenAPI returns the OpenAPI document and a router for its paths. Tests must not modify them.
+var parsedOpenAPI = sync.OnceValues(func() (doc *openapi3.T, router routers.Router) {
 	doc, err := openapi3.NewLoader().LoadFromData(openAPI)
 	if err != nil {
 		panic(err)
 	}
-	doc.Servers = nil // the router wants absolute ones
+	doc.Servers = nil // The router requires absolute server URLs.
 	if router, err = gorillamux.NewRouter(doc); err != nil {
 		panic(err)
 	}
 	return doc, router
 })
 
-func TestDocumentIsValidOpenAPI(t *testing.T) {
-	doc, _ := parsed()
+func TestOpenAPIDocumentIsValid(t *testing.T) {
+	doc, _ := parsedOpenAPI()
 	if err := doc.Validate(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestDocumentDescribesTheHeaderThatListsTheServers(t *testing.T) {
-	doc, _ := parsed()
+func TestOpenAPIDescribesTheHeaderThatListsTheEDSServers(t *testing.T) {
+	doc, _ := parsedOpenAPI()
 	status := doc.Paths.Find("/status").Get
 	if status.Parameters.GetByInAndName(openapi3.ParameterInHeader, fleet.ServersHeader) == nil {
 		t.Errorf("GET /status lacks the request header %s", fleet.ServersHeader)
@@ -53,7 +53,7 @@ func TestDocumentDescribesTheHeaderThatListsTheServers(t *testing.T) {
 }
 
 // The pages of the console are not in the document, nor is HEAD, which every GET supports.
-func TestDocumentAndTheRouterHaveTheSameRoutes(t *testing.T) {
+func TestOpenAPIAndTheRouterHaveTheSameRoutes(t *testing.T) {
 	var routed, documented []string
 	pattern := regexp.MustCompile(`\{(\w+):[^}]*\}`)
 	err := newRouter(newRig(t).opts).Walk(func(route *mux.Route, _ *mux.Router, _ []*mux.Route) error {
@@ -75,7 +75,7 @@ func TestDocumentAndTheRouterHaveTheSameRoutes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, _ := parsed()
+	doc, _ := parsedOpenAPI()
 	for path, item := range doc.Paths.Map() {
 		for method := range item.Operations() {
 			documented = append(documented, method+" "+path)
@@ -88,18 +88,18 @@ func TestDocumentAndTheRouterHaveTheSameRoutes(t *testing.T) {
 	}
 }
 
-// answers sends a request and expects a status.
-type answers struct {
+// apiCall is a request and the status that it should get.
+type apiCall struct {
 	status             int
 	method, path, body string
 }
 
-func TestAnswersHaveTheFormInTheDocument(t *testing.T) {
+func TestResponsesConformToOpenAPI(t *testing.T) {
 	r := newRig(t)
-	check := r.form()
+	check := r.openAPIChecker()
 	const poll = `{"node":{"id":"n"},"resource_names":["myservice"]}`
 	tooLong := strings.Repeat(" ", maxBody+1)
-	for _, step := range []answers{
+	for _, step := range []apiCall{
 		{200, "GET", "/edsservice", ""},
 		{200, "GET", "/edsservice/myservice", ""},
 		{200, "GET", "/prometheus/sd", ""},
@@ -262,17 +262,17 @@ func TestAnswersHaveTheFormInTheDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := fmt.Sprintf(`{"version_info":%q,%s`, polled.Version, poll[1:])
-	check(answers{304, "POST", "/v3/discovery:endpoints", again})
-	check(answers{304, "POST", "/v2/discovery:endpoints", again})
+	check(apiCall{304, "POST", "/v3/discovery:endpoints", again})
+	check(apiCall{304, "POST", "/v2/discovery:endpoints", again})
 }
 
-func TestAnswersHaveTheFormInTheDocumentBeforeGossipHasSettled(t *testing.T) {
+func TestResponsesConformToOpenAPIBeforeGossipHasSettled(t *testing.T) {
 	r := newRig(t)
 	r.registry.settled = false
 	r.discovery.Update(r.registry.Snapshot())
-	check := r.form()
+	check := r.openAPIChecker()
 	const poll = `{"node":{"id":"n"},"resource_names":["myservice"]}`
-	for _, step := range []answers{
+	for _, step := range []apiCall{
 		{503, "GET", "/readyz", ""},
 		{503, "GET", "/edsservice/unknown", ""},
 		{503, "GET", "/overview?service=unknown", ""},
@@ -286,11 +286,11 @@ func TestAnswersHaveTheFormInTheDocumentBeforeGossipHasSettled(t *testing.T) {
 	}
 }
 
-// form returns a check of an answer's status, body and headers against the document, and
-// of the request's where it succeeds.
-func (r *rig) form() func(answers) {
-	_, router := parsed()
-	return func(step answers) {
+// openAPIChecker returns a function that sends a request, checks the status of the response, and calls
+// assertConforms.
+func (r *rig) openAPIChecker() func(apiCall) {
+	_, router := parsedOpenAPI()
+	return func(step apiCall) {
 		r.Helper()
 		got := r.must(step.status, step.method, step.path, step.body)
 		req, err := http.NewRequestWithContext(r.Context(), step.method, step.path, strings.NewReader(step.body))
@@ -298,12 +298,12 @@ func (r *rig) form() func(answers) {
 			r.Fatal(err)
 		}
 		req.Header.Set("Content-Type", "application/json")
-		conforms(r.TB, router, req, got)
+		assertConforms(r.TB, router, req, got)
 	}
 }
 
-// conforms checks an answer against the document, and the request where it succeeds.
-func conforms(t testing.TB, router routers.Router, req *http.Request, got reply) {
+// assertConforms validates a response against the OpenAPI document. It also validates the request if that succeeded.
+func assertConforms(t testing.TB, router routers.Router, req *http.Request, got reply) {
 	t.Helper()
 	route, params, err := router.FindRoute(req)
 	if err != nil {
@@ -315,12 +315,12 @@ func conforms(t testing.TB, router routers.Router, req *http.Request, got reply)
 	}
 	if got.status < 300 {
 		if err := openapi3filter.ValidateRequest(t.Context(), asked); err != nil {
-			t.Errorf("%s %s is answered %d, and the document forbids it: %v", req.Method, req.URL, got.status, err)
+			t.Errorf("%s %s returns %d, but OpenAPI forbids the request: %v", req.Method, req.URL, got.status, err)
 		}
 	}
 	for name := range req.URL.Query() {
 		if got.status < 300 && route.Operation.Parameters.GetByInAndName("query", name) == nil {
-			t.Errorf("%s %s is answered %d, and the document has no parameter %s", req.Method, req.URL, got.status, name)
+			t.Errorf("%s %s returns %d, but OpenAPI has no parameter %s", req.Method, req.URL, got.status, name)
 		}
 	}
 	input := &openapi3filter.ResponseValidationInput{
@@ -328,13 +328,13 @@ func conforms(t testing.TB, router routers.Router, req *http.Request, got reply)
 		Options: &openapi3filter.Options{IncludeResponseStatus: true},
 	}
 	if err := openapi3filter.ValidateResponse(t.Context(), input.SetBodyBytes([]byte(got.body))); err != nil {
-		t.Errorf("%s %s answers %d %s: %v", req.Method, req.URL, got.status, got.body, err)
+		t.Errorf("%s %s returns %d %s, which does not conform to OpenAPI: %v", req.Method, req.URL, got.status, got.body, err)
 	}
 }
 
 // The console sends the document's example.
-func TestExampleIsAccepted(t *testing.T) {
-	doc, _ := parsed()
+func TestOpenAPIExampleHostListIsAccepted(t *testing.T) {
+	doc, _ := parsedOpenAPI()
 	example, err := json.Marshal(doc.Components.RequestBodies["HostList"].Value.Content["application/json"].Example)
 	if err != nil {
 		t.Fatal(err)
@@ -345,7 +345,7 @@ func TestExampleIsAccepted(t *testing.T) {
 }
 
 // Client generators drop a schema that refers to a property of another schema.
-func TestEveryReferenceIsToAWholeComponent(t *testing.T) {
+func TestOpenAPIReferencesPointOnlyToWholeComponents(t *testing.T) {
 	if deep := regexp.MustCompile(`#/components/\w+/\w+/.*`).FindAll(openAPI, -1); len(deep) > 0 {
 		t.Errorf("move these into components of their own: %s", deep)
 	}

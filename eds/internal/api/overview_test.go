@@ -31,10 +31,10 @@ func (r *rig) overview(query string) (v client.Overview) {
 	return v
 }
 
-func TestOverviewHasWhatCallersGotInEachPoint(t *testing.T) {
+func TestOverviewIncludesTimeSeriesOfRequestsErrorsAndLatency(t *testing.T) {
 	r := newRig(t)
 	if got := r.overview("").Services[0].Callers; got != nil {
-		t.Errorf("before the first report, the series is %+v", got)
+		t.Errorf("before the first report, the series is %+v, want none", got)
 	}
 	r.opts.TimeSeries.TakeCallers = func(time.Time) map[string]client.Callers {
 		return map[string]client.Callers{
@@ -53,11 +53,11 @@ func TestOverviewHasWhatCallersGotInEachPoint(t *testing.T) {
 	}
 }
 
-func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
+func TestOverviewIncludesRequestCountsZonesAndOverrides(t *testing.T) {
 	r := newRig(t)
 	first := r.overview("").Services[0]
 	if first.Name != "myservice" || first.Failed != nil || first.Done != nil || first.Bar != strings.Repeat("-", 60) {
-		t.Errorf("before the first request: %+v", first)
+		t.Errorf("before the first request, the overview is %+v, want myservice without any history", first)
 	}
 	edge := r.opts.Loads.Join("edge-1", fleet.Locality{}, netip.MustParseAddr("10.0.0.1"), func(time.Duration) {}, time.Now())
 	edge.Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
@@ -69,13 +69,13 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 	got := r.overview("").Services[0]
 	zones := []client.ZoneOverview{{Region: "r1", Zone: "z1", Served: 1, Of: 1}}
 	if got.Served != 1 || got.Of != 1 || !slices.Equal(got.Zones, zones) || got.Each != 16 || got.Failed == nil || *got.Failed != 0.438 || got.Set != nil {
-		t.Errorf("it is %+v", got)
+		t.Errorf("the overview is %+v, want 1 served endpoint in z1, 16 requests/s and a failure ratio of 0.438", got)
 	}
 	if len(got.Done) != 60 || got.Done[59] != 160 || len(got.Failures) != 60 || got.Failures[59] != 70 || got.Bar != strings.Repeat("-", 59)+"u" {
-		t.Errorf("its past is %+v", got)
+		t.Errorf("the overview is %+v, want 60 points that end with 160 requests and 70 failures", got)
 	}
 	if one := r.overview("?service=myservice").Services; len(one) != 1 || len(one[0].Done) != 360 || one[0].Done[359] != 160 {
-		t.Errorf("alone it is %+v", one)
+		t.Errorf("the overview of one service is %+v, want 360 points that end with 160 requests", one)
 	}
 
 	r.must(200, "PATCH", hostByID, `{"state":"drain"}`)
@@ -83,13 +83,13 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 	r.must(200, "PATCH", "/edsservice/myservice", `{"protocol":"h2","near":"zone"}`)
 	r.must(200, "PUT", "/routes/a.test", `{"service":"myservice"}`)
 	if got := r.overview("").Services[0]; !slices.Equal(got.Set, []string{"route a.test", "drain 127.0.0.1:8081", "2 more"}) || got.Served != 0 || got.Of != 1 {
-		t.Errorf("with four overrides it is %+v", got)
+		t.Errorf("with four overrides, the overview is %+v, want two listed, two counted and 0 of 1 served", got)
 	}
 	r.must(204, "DELETE", "/routes/a.test", "")
 	r.must(204, "DELETE", hostByID, "")
 	r.must(200, "PATCH", "/hosts?zone=z1", `{"state":"drain"}`)
 	if got := r.overview("").Services[0].Set; !slices.Equal(got, []string{"h2, near zone", "split version", "drain zone=z1"}) {
-		t.Errorf("of a zone that is drained it has %q", got)
+		t.Errorf("the overrides are %q, want the settings, the split and the drain of the zone", got)
 	}
 }
 
@@ -109,10 +109,10 @@ func BenchmarkOverview(b *testing.B) {
 	r.registry.stale = snap
 	r.opts.TimeSeries = timeseries.New(timeseries.Options{TakeRequests: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return nil }, SaveOutages: func(map[string]client.Outage) {}})
 	r.opts.TimeSeries.Observe(snap, time.Now())
-	chance := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
-		for i, s := range snap.Services { // up to 100 requests a second, with the noise that they have
-			requests[s.Name] = loadstats.Requests{Done: uint64(max(0, float64(i%1000)+chance.NormFloat64()*math.Sqrt(float64(i%1000)))), Failed: chance.Uint64N(100) / 97}
+		for i, s := range snap.Services { // Each service gets up to 100 requests a second, with random noise.
+			requests[s.Name] = loadstats.Requests{Done: uint64(max(0, float64(i%1000)+random.NormFloat64()*math.Sqrt(float64(i%1000)))), Failed: random.Uint64N(100) / 97}
 		}
 		r.opts.TimeSeries.AddPoint(b.Context())
 	}

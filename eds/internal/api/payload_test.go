@@ -46,7 +46,7 @@ func FuzzDecodeHosts(f *testing.F) {
 	})
 }
 
-func TestBodyIsTheSameHoweverItWasSaved(t *testing.T) {
+func TestRequestBodyIsDecodedTheSameHoweverAnEditorSavedIt(t *testing.T) {
 	read := func(body string) (hosts []override.Endpoint, err error) {
 		r := httptest.NewRequest("PUT", "/", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
@@ -63,9 +63,9 @@ func TestBodyIsTheSameHoweverItWasSaved(t *testing.T) {
 	}
 	for name, body := range textfiletest.Variants(clean) {
 		got, err := read(body)
-		if name == "non-breaking spaces" { // which JSON has in texts alone
+		if name == "non-breaking spaces" { // JSON allows them only inside strings.
 			if err == nil || !strings.Contains(err.Error(), "the body is not JSON") {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got %v, want an error that the body is not JSON", name, err)
 			}
 			continue
 		}
@@ -74,22 +74,22 @@ func TestBodyIsTheSameHoweverItWasSaved(t *testing.T) {
 		}
 	}
 	if _, err := read(strings.ReplaceAll(clean, "ü", "\xfc")); err == nil || !strings.Contains(err.Error(), "the body is not JSON: line 3: byte 0xfc is not UTF-8") {
-		t.Errorf("Windows-1252: %v", err)
+		t.Errorf("Windows-1252: got %v, want an error with the line and the invalid byte", err)
 	}
 }
 
 // An entry takes 3 bytes in a body and many times that in memory.
-func TestNoListTakesManyTimesItsBytes(t *testing.T) {
+func TestDecodingAHugeHostListAllocatesAtMostTenTimesItsSize(t *testing.T) {
 	body := []byte(`{"hosts":[` + strings.Repeat(`{},`, 300_000) + `{}]}`)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := decodeHosts(body)
 	runtime.ReadMemStats(&after)
 	if err == nil {
-		t.Error("a list of empty hosts is taken")
+		t.Error("a list of empty hosts was accepted")
 	}
 	if got := after.TotalAlloc - before.TotalAlloc; got > 10*uint64(len(body)) {
-		t.Errorf("%d bytes are read for %d", got, len(body))
+		t.Errorf("decoding allocated %d bytes for a body of %d, want at most ten times as many", got, len(body))
 	}
 	for body, want := range map[string]string{
 		`{"hosts":"a"}`:             "hosts is not a list",

@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// withThree has three endpoints of "myservice", of weights 10, 20 and 10.
-func withThree(t testing.TB) *rig {
+// newRigWithThreeEndpoints returns a rig in which "myservice" has endpoints with the weights 10, 20 and 10.
+func newRigWithThreeEndpoints(t testing.TB) *rig {
 	r := newRig(t)
 	for i, weight := range []uint32{20, 10} {
 		m := upstream()
@@ -28,12 +28,12 @@ func withThree(t testing.TB) *rig {
 	return r
 }
 
-func TestDryRunOfEachWriteSaysWhatChangesAndChangesNothing(t *testing.T) {
-	r := withThree(t)
+func TestDryRunPreviewsEachWriteWithoutApplyingIt(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8083", `{"state":"exclude"}`)
 	before, revision := r.store.Active()
 	id := before[0].Key.ID()
-	check := r.form()
+	check := r.openAPIChecker()
 	for _, tt := range []struct{ method, path, body, want string }{
 		{"PATCH", "/edsservice/myservice/hosts/127.0.0.1:8082?", `{"state":"drain"}`,
 			`"served":{"before":2,"after":1},"of":3,"clients":0,"hosts":[{"host":"127.0.0.1:8082","served":{"before":true,"after":false},"share":{"before":0.6666666666666666,"after":0}}]`},
@@ -53,7 +53,7 @@ func TestDryRunOfEachWriteSaysWhatChangesAndChangesNothing(t *testing.T) {
 		if got := r.must(200, tt.method, path, tt.body); !strings.Contains(got.body, tt.want) || !strings.HasPrefix(got.body, `{"dry_run":true,`) {
 			t.Errorf("%s %s answers\n%s\nwant\n%s", tt.method, path, got.body, tt.want)
 		}
-		check(answers{200, tt.method, path, tt.body})
+		check(apiCall{200, tt.method, path, tt.body})
 	}
 	for path, status := range map[string]int{
 		"/edsservice/myservice/hosts/127.0.0.1:8083?also=127.0.0.1:8082": 400, "/edsservice/myservice/hosts/127.0.0.1:8083?dry_run=true&also=nonsense": 400,
@@ -63,22 +63,22 @@ func TestDryRunOfEachWriteSaysWhatChangesAndChangesNothing(t *testing.T) {
 		r.must(status, "DELETE", path, "")
 	}
 	if now, at := r.store.Active(); at != revision || len(now) != len(before) {
-		t.Errorf("revision %d is in force, want %d: %+v", at, revision, now)
+		t.Errorf("the store is at revision %d, want %d: %+v", at, revision, now)
 	}
 	if entries, err := r.store.Audit(start, 100, ""); err != nil || len(entries) != 1 {
-		t.Errorf("the audit has %d entries, %v", len(entries), err)
+		t.Errorf("the audit log has %d entries (%v), want 1", len(entries), err)
 	}
 }
 
 func TestPreviewOfAWarmupListsTheEndpointsThatWarmUp(t *testing.T) {
 	now := start.Add(time.Hour)
-	served := func(weight uint32, news int, settings ...override.Override) *registry.Service {
+	served := func(weight uint32, numNew int, settings ...override.Override) *registry.Service {
 		in := registry.Input{Now: now, Settled: true, Overrides: settings}
 		for i := range 4 {
 			m := upstream()
 			m.ID[0], m.Endpoint.Weight = byte(i), weight
 			m.Endpoint.Addr = netip.AddrPortFrom(m.Endpoint.Addr.Addr(), uint16(8081+i))
-			if i < news {
+			if i < numNew {
 				m.Started, m.Since = now, now
 			}
 			in.Members = append(in.Members, m)
@@ -87,54 +87,54 @@ func TestPreviewOfAWarmupListsTheEndpointsThatWarmUp(t *testing.T) {
 		return &snap.Services[0]
 	}
 	warmup := override.Override{Key: override.Key{Service: "myservice", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Warmup: time.Minute}}
-	for news, want := range []string{"[]", "[127.0.0.1:8081 25→3]", "[127.0.0.1:8081 25→5 127.0.0.1:8082 25→5]", "[]"} { // where most are new, none warms up
+	for numNew, want := range []string{"[]", "[127.0.0.1:8081 25→3]", "[127.0.0.1:8081 25→5 127.0.0.1:8082 25→5]", "[]"} { // If most endpoints are new, none warms up.
 		for _, weight := range []uint32{1, 100} {
 			var got []string
-			for _, h := range changedHosts(served(weight, news), served(weight, news, warmup)) {
+			for _, h := range changedHosts(served(weight, numNew), served(weight, numNew, warmup)) {
 				got = append(got, fmt.Sprintf("%s %.0f→%.0f", h.Host, 100*h.Share.Before, 100*h.Share.After))
 			}
 			if fmt.Sprint(got) != want {
-				t.Errorf("%d new endpoints of weight %d: %s, want %s", news, weight, got, want)
+				t.Errorf("%d new endpoints of weight %d: %s, want %s", numNew, weight, got, want)
 			}
 		}
 	}
 }
 
-func TestWriteSaysWhatIsLeftOfTheService(t *testing.T) {
-	r := withThree(t)
+func TestWriteResponseCountsTheEndpointsStillServed(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
 	for i, port := range []int{8081, 8082, 8083} {
 		got := r.must(200, "PATCH", fmt.Sprintf("/edsservice/myservice/hosts/127.0.0.1:%d", port), `{"state":"drain"}`)
 		var left struct{ Served, Of int }
 		if err := json.Unmarshal([]byte(got.body), &left); err != nil || left.Served != 2-i || left.Of != 3 {
-			t.Errorf("%d of %d are left, want %d of 3 (%v)", left.Served, left.Of, 2-i, err)
+			t.Errorf("%d of %d endpoints are served, want %d of 3 (%v)", left.Served, left.Of, 2-i, err)
 		}
 	}
 	if got := r.must(200, "PUT", "/edsservice/myservice", payload); !strings.Contains(got.body, `"served":1,"of":4`) {
-		t.Errorf("PUT answers %s", got.body)
+		t.Errorf("PUT returns %s, want 1 of 4 endpoints served", got.body)
 	}
 }
 
-func TestKeepRefusesTooFewEndpoints(t *testing.T) {
-	r := withThree(t)
+func TestKeepParameterRejectsAWriteThatLeavesTooFewEndpoints(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
 	drain := func(port int, keep string) string {
 		return r.do("PATCH", fmt.Sprintf("/edsservice/myservice/hosts/127.0.0.1:%d?keep=%s", port, keep), `{"state":"drain"}`).body
 	}
-	r.form()(answers{409, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?keep=3", `{"state":"drain"}`})
+	r.openAPIChecker()(apiCall{409, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?keep=3", `{"state":"drain"}`})
 	if got := drain(8081, "2"); !strings.Contains(got, `"served":2`) {
-		t.Errorf("the first is refused: %s", got)
+		t.Errorf("the first drain returns %s, want 2 endpoints served", got)
 	}
 	if got := drain(8082, "2"); !strings.Contains(got, `1 endpoints of service \"myservice\" would be served`) {
-		t.Errorf("the second is answered %s", got)
+		t.Errorf("the second drain returns %s, want a rejection because only 1 endpoint would be served", got)
 	}
 	if list, _ := r.store.Active(); len(list) != 1 {
-		t.Errorf("in force is %+v", list)
+		t.Errorf("the active overrides are %+v, want only the first drain", list)
 	}
 	r.must(409, "PUT", "/edsservice/myservice?keep=1", `{"hosts":[]}`)
 }
 
-// Two operators who each drain one of the last two cannot take both.
-func TestKeepHoldsAgainstConcurrentWrites(t *testing.T) {
-	r := withThree(t)
+// If two operators each drain one of the last two endpoints, only one drain may succeed.
+func TestKeepParameterIsEnforcedAcrossConcurrentDrains(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
 	var writing sync.WaitGroup
 	for _, port := range []int{8081, 8082, 8083} {
 		writing.Go(func() {
@@ -143,12 +143,12 @@ func TestKeepHoldsAgainstConcurrentWrites(t *testing.T) {
 	}
 	writing.Wait()
 	if list, _ := r.store.Active(); len(list) != 2 {
-		t.Errorf("%d are drained, want 2", len(list))
+		t.Errorf("%d endpoints are drained, want 2", len(list))
 	}
 }
 
 func TestAllOverridesOfAServiceAreRevokedAtOnce(t *testing.T) {
-	r := withThree(t)
+	r := newRigWithThreeEndpoints(t)
 	r.must(200, "PATCH", hostByID, `{"state":"drain"}`)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8082", `{"load_balancing_weight":3}`)
 	r.must(201, "POST", "/edsservice/myservice", payload)
@@ -156,12 +156,13 @@ func TestAllOverridesOfAServiceAreRevokedAtOnce(t *testing.T) {
 	_, before := r.store.Active()
 	r.must(204, "DELETE", "/overrides?service=myservice&reason=done", "")
 	if list, revision := r.store.Active(); len(list) != 1 || list[0].Key != (override.Key{Service: "other"}) || revision != before+3 {
-		t.Errorf("at revision %d, %d before, in force is %+v", revision, before, list)
+		t.Errorf("revision %d (previously %d) has %+v, want 3 revocations and only the other service's list",
+			revision, before, list)
 	}
-	r.form()(answers{404, "DELETE", "/overrides?service=myservice", ""})
+	r.openAPIChecker()(apiCall{404, "DELETE", "/overrides?service=myservice", ""})
 }
 
-func TestListIsAnsweredWithWarnings(t *testing.T) {
+func TestManualListGetsWarningsAboutDuplicateUnknownAndUnreachableAddresses(t *testing.T) {
 	r := newRig(t)
 	list := func(ports ...int) string {
 		var hosts []string
@@ -179,12 +180,12 @@ func TestListIsAnsweredWithWarnings(t *testing.T) {
 		return strings.Join(got.Warnings, "\n")
 	}
 	if got := warned("POST", `{"hosts":[{"ip_address":"127.0.0.1","port":8081,"probe":true}]}`); got != "" {
-		t.Errorf("a probed list is answered with %s", got)
+		t.Errorf("a list with health checks gets the warnings %s, want none", got)
 	}
 	r.do("DELETE", "/edsservice/myservice", "")
 	got := warned("POST", list(8081, 8090))
 	if !strings.HasPrefix(got, "127.0.0.1:8081 is also registered") || !strings.Contains(got, "--probe") || strings.Contains(got, "8090") {
-		t.Errorf("a list with a registered address is answered with %s", got)
+		t.Errorf("the warnings are %s, want a suggestion of --probe for the registered address only", got)
 	}
 	if !strings.Contains(got, "rollcall unpin") {
 		t.Errorf("the warning does not say to remove the list first: %s", got)
@@ -197,7 +198,7 @@ func TestListIsAnsweredWithWarnings(t *testing.T) {
 		many = append(many, 9000+i)
 	}
 	if got := warned("PUT", list(many...)); strings.Count(got, "\n") != maxCheckedAddresses || !strings.HasSuffix(got, "4 more addresses are not endpoints that registered themselves for service \"myservice\"") {
-		t.Errorf("the warnings are\n%s", got)
+		t.Errorf("the warnings are\n%s\nwant the last 4 addresses summarized in one line", got)
 	}
-	r.form()(answers{200, "PUT", "/edsservice/myservice", list(9)})
+	r.openAPIChecker()(apiCall{200, "PUT", "/edsservice/myservice", list(9)})
 }

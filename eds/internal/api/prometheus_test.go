@@ -17,8 +17,8 @@ func TestPrometheusGetsEachEndpointWithItsLabels(t *testing.T) {
 	s.Departed, s.Endpoints = s.Endpoints[1:], s.Endpoints[:1]
 	r.registry.stale = registrytest.Settled(s)
 	got := r.must(http.StatusOK, "GET", "/prometheus/sd", "")
-	if kind := got.header.Get("Content-Type"); kind != "application/json" { // or Prometheus refuses it
-		t.Errorf("the content type is %q", kind)
+	if kind := got.header.Get("Content-Type"); kind != "application/json" { // Prometheus rejects any other type.
+		t.Errorf("the content type is %q, want application/json", kind)
 	}
 	for _, want := range []string{
 		`"targets":["10.0.0.1:80"]`, `"targets":["[fd00::1]:80"]`, `"__meta_rollcall_service":"web"`, `"__meta_rollcall_served":"false","__meta_rollcall_service":"web","__meta_rollcall_source":"gossip","__meta_rollcall_state":"dead"`,
@@ -37,15 +37,15 @@ func TestPrometheusKeepsItsTargetsWhileGossipHasNotSettled(t *testing.T) {
 	r.must(http.StatusServiceUnavailable, "GET", "/prometheus/sd", "")
 	r.registry.stale = registrytest.Settled()
 	if got := r.must(http.StatusOK, "GET", "/prometheus/sd", ""); strings.TrimSpace(got.body) != "[]" {
-		t.Errorf("an empty fleet is %q", got.body)
+		t.Errorf("the targets of an empty fleet are %q, want []", got.body)
 	}
 }
 
 // An endpoint that is in a manual list, too, would be scraped twice, with different labels.
 func TestPrometheusGetsEachAddressOnce(t *testing.T) {
-	r := withThree(t)
+	r := newRigWithThreeEndpoints(t)
 	r.must(http.StatusCreated, "POST", "/edsservice/myservice", `{"hosts":[{"ip_address":"127.0.0.1","port":8081}]}`)
 	if got := r.must(http.StatusOK, "GET", "/prometheus/sd", "").body; strings.Count(got, `"127.0.0.1:8081"`) != 1 || !strings.Contains(got, `"manual"`) {
-		t.Errorf("it is %s", got)
+		t.Errorf("the targets are %s, want 127.0.0.1:8081 once, from the manual list", got)
 	}
 }

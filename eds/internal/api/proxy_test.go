@@ -51,16 +51,16 @@ func (r *rig) proxied() (origin string, statuses *sync.Map) {
 	return "http://ops.example:" + port, statuses
 }
 
-// browserWithin limits the whole test, on a machine that is busy with others.
-const browserWithin = 5 * time.Minute
+// browserTimeout limits the whole test, and allows for a busy machine.
+const browserTimeout = 5 * time.Minute
 
-// The console works, and so does the API's page: its "Try it out" and "Execute" with the example values.
-func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
+// The test uses the console, and then "Try it out" and "Execute" in Swagger UI with the example values.
+func TestConsoleAndSwaggerUIWorkBehindAProxyWithAPathPrefix(t *testing.T) {
 	prereq.Browser(t)
 	r := newRig(t)
 	r.runHub()
 	origin, statuses := r.proxied()
-	ctx, cancel := context.WithTimeout(t.Context(), browserWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
 	defer cancel()
 	page, stop, err := browser.Open(ctx, browser.ResolveOnly("ops.example"))
 	if err != nil {
@@ -82,16 +82,16 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 	status, err := browser.Eval[int](page,
 		`fetch('edsservice/myservice/hosts/`+memberID.String()+`', {method: 'PATCH', headers: {'Content-Type': 'application/merge-patch+json'}, body: '{"state":"drain"}'}).then(r => r.status)`)
 	if err != nil || status != 200 {
-		t.Errorf("a change by the page: status %d, %v", status, err)
+		t.Errorf("a PATCH from the page gets status %d, %v, want 200", status, err)
 	}
 	r.hub.Update(r.registry.Snapshot())
-	shows("0 of 1 in service") // by an event
+	shows("0 of 1 in service") // An event updates the page.
 
 	must(page.Do(chromedp.Reload()))
 	shows("127.0.0.1:8081")
 	for _, path := range []string{"/console/app.js", "/console/style.css", "/console/lib/api.js"} {
 		if status, _ := statuses.Load(path); status != http.StatusNotModified {
-			t.Errorf("%s is answered %v when the page is loaded again", path, status)
+			t.Errorf("%s gets status %v when the page is reloaded, want 304", path, status)
 		}
 	}
 
@@ -112,11 +112,11 @@ func TestPagesWorkBelowAPrefixOfAProxy(t *testing.T) {
 		list = slices.DeleteFunc(slices.Clone(list), func(o override.Override) bool { return o.Mode != step.mode })
 		if len(list) != 1 || list[0].Service != "myservice" ||
 			len(list[0].Endpoints) != 1 || list[0].Endpoints[0].Addr.String() != "127.0.0.1:18080" || list[0].Endpoints[0].Weight != 50 {
-			t.Fatalf("after %s the store has %+v", step.operation, list)
+			t.Fatalf("after %s the store has %+v, want the example's list", step.operation, list)
 		}
 	}
-	for _, complaint := range page.TakeProblems(origin + "/fleet/") { // includes requests to other origins, and violations of the content security policy
-		if !strings.HasPrefix(complaint, "The Cross-Origin-Opener-Policy header has been ignored") { // as it is over plain HTTP
+	for _, complaint := range page.TakeProblems(origin + "/fleet/") { // These include cross-origin requests and CSP violations.
+		if !strings.HasPrefix(complaint, "The Cross-Origin-Opener-Policy header has been ignored") { // This is normal over plain HTTP.
 			t.Errorf("the page complained: %s", complaint)
 		}
 	}

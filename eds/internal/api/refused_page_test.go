@@ -17,8 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// The console shows the sentence of a refusal to the person in front of it.
-func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
+// The console shows the detail of a rejection to its user.
+func TestRejectedConsoleRequestsGetAReadableExplanation(t *testing.T) {
 	token, line, err := auth.NewToken(auth.Identity{Name: "vera", Role: auth.Viewer})
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +36,7 @@ func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
 	r.runHub()
 	r.opts.Events = r.hub.Subscribe
 	files := &reload.Watcher{Logger: r.opts.Logger}
-	who, err := auth.New(auth.Options{TokenFile: file, Files: files})
+	authenticator, err := auth.New(auth.Options{TokenFile: file, Files: files})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
-	ask := func(url, path string) *http.Response {
+	get := func(url, path string) *http.Response {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+path, http.NoBody)
 		if err != nil {
 			t.Fatal(err)
@@ -60,7 +60,7 @@ func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
 		t.Cleanup(func() { _ = resp.Body.Close() })
 		return resp
 	}
-	refused := func(resp *http.Response, status int, sentence string) {
+	assertRejected := func(resp *http.Response, status int, sentence string) {
 		t.Helper()
 		var problem struct{ Detail string }
 		err := json.NewDecoder(resp.Body).Decode(&problem)
@@ -69,28 +69,28 @@ func TestRefusalsWhileThePageLoadsHaveASentence(t *testing.T) {
 		}
 	}
 
-	locked := serve(middleware.Options{Auth: who})
-	stream := ask(locked, "/events")
+	secured := serve(middleware.Options{Auth: authenticator})
+	stream := get(secured, "/events")
 	if stream.StatusCode != http.StatusOK {
 		t.Fatalf("GET /events: %s", stream.Status)
 	}
-	refused(ask(locked, "/events"), 503, "too many readers of events")
+	assertRejected(get(secured, "/events"), 503, "too many readers of events")
 
 	if err := os.WriteFile(file, []byte(other), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := io.Copy(io.Discard, stream.Body); err != nil { // its token was revoked
-		t.Errorf("the stream does not end, but breaks: %v", err)
+	if _, err := io.Copy(io.Discard, stream.Body); err != nil { // The stream closes because its token was revoked.
+		t.Errorf("the stream failed with %v, want a clean close", err)
 	}
-	refused(ask(locked, "/events"), 401, "token")
+	assertRejected(get(secured, "/events"), 401, "token")
 
 	busy := serve(middleware.Options{Rate: 1})
-	resp := ask(busy, "/status")
-	for range 50 { // at most one a second is allowed
+	resp := get(busy, "/status")
+	for range 50 { // The limit is one request a second.
 		if resp.StatusCode != http.StatusOK {
 			break
 		}
-		resp = ask(busy, "/edsservice")
+		resp = get(busy, "/edsservice")
 	}
-	refused(resp, 429, "too many requests from this address")
+	assertRejected(resp, 429, "too many requests from this address")
 }

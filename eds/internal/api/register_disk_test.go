@@ -23,7 +23,7 @@ func TestRegistrationThatCannotBeSavedIsAcceptedWithAWarning(t *testing.T) {
 		w := httptest.NewRecorder()
 		New(opts).ServeHTTP(w, req)
 		if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `"warning":"this EDS server cannot write to its disk`) {
-			t.Errorf("the response to %s is %d %s", method, w.Code, w.Body)
+			t.Errorf("the response to %s is %d %s, want 200 with a warning about the disk", method, w.Code, w.Body)
 		}
 	}
 }

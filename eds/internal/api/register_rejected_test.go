@@ -14,11 +14,11 @@ func TestRejectedRegistrationIsListedUntilItsSenderSucceeds(t *testing.T) {
 	incidents := registration.NewIncidents(slog.New(slog.DiscardHandler))
 	r.opts.RegistrationService.Incidents = incidents
 	for _, tt := range []struct{ path, body, want string }{
-		{registering, `{"wieght":2}`, "wieght"},
-		{registering, `{"weight":0}`, "weight is 0"},
-		{registering + "?hold=maybe", "", "hold is"},
+		{registerPath, `{"wieght":2}`, "wieght"},
+		{registerPath, `{"weight":0}`, "weight is 0"},
+		{registerPath + "?hold=maybe", "", "hold is"},
 		{"/register/shop", "", "port is missing"},
-		{registering, `{"health":"http://ann:secret@shop/health?key=secret"}`, "want a path"},
+		{registerPath, `{"health":"http://ann:secret@shop/health?key=secret"}`, "want a path"},
 	} {
 		r.do(http.MethodPut, tt.path, tt.body)
 		got, _ := incidents.List()
@@ -26,14 +26,14 @@ func TestRejectedRegistrationIsListedUntilItsSenderSucceeds(t *testing.T) {
 			!strings.Contains(got[0].Reason, tt.want) || strings.Contains(got[0].Reason, "secret") {
 			t.Errorf("after PUT %s %s, the rejections are %+v", tt.path, tt.body, got)
 		}
-		r.registers(registering, `{"instance":"a"}`)
+		r.mustRegister(registerPath, `{"instance":"a"}`)
 		if got, _ := incidents.List(); len(got) != 0 {
 			t.Errorf("after a success, the rejections are %+v", got)
 		}
 	}
 
-	r.do(http.MethodDelete, registering, `{"instance":"a"}`)
-	late := r.do(http.MethodPut, registering, `{"instance":"a"}`)
+	r.do(http.MethodDelete, registerPath, `{"instance":"a"}`)
+	late := r.do(http.MethodPut, registerPath, `{"instance":"a"}`)
 	if got, _ := incidents.List(); late.status != http.StatusConflict || len(got) != 0 {
 		t.Errorf("a renewal that follows its deregistration gets %d, and the rejections are %+v", late.status, got)
 	}

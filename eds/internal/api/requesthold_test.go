@@ -20,7 +20,7 @@ func heldService(name string) registry.Service {
 	return registry.Service{Name: name, RequestHold: registry.RequestHold{Until: start.Add(time.Minute), Length: time.Minute}}
 }
 
-func TestSettingsShowThePolicyThatEnvoysGetWithHold(t *testing.T) {
+func TestSettingsReportTheAdaptiveLBPolicyIfEnvoysCanHoldRequests(t *testing.T) {
 	plain := registry.Service{Name: "web"}
 	withHold := plain
 	withHold.Hold = "30s"
@@ -54,14 +54,14 @@ func TestSettingsShowThePolicyThatEnvoysGetWithHold(t *testing.T) {
 	}
 }
 
-func TestHoldGetsAWarningIfItReplacesTheServersPolicy(t *testing.T) {
+func TestHoldSettingGetsAWarningIfItReplacesTheDefaultLBPolicy(t *testing.T) {
 	r := newRigWithoutClients(t)
 	r.restartWith(func(o *Options) { o.DefaultPolicy = override.PolicyFullScan })
 	r.assertWarning("PATCH", "/edsservice/myservice", `{"hold":"30s"}`, "uses the policy adaptive instead of full_scan")
 	r.assertWarning("PATCH", "/edsservice/myservice", `{"lb_policy":"random"}`, "")
 }
 
-func TestListOfHeldServicesReadsTheClientsOnce(t *testing.T) {
+func TestListingServicesWithHeldRequestsReadsTheClientsOnlyOnce(t *testing.T) {
 	services := make([]registry.Service, 10)
 	for i := range services {
 		services[i] = heldService(fmt.Sprint("web", i))
@@ -84,6 +84,6 @@ func TestListOfHeldServicesReadsTheClientsOnce(t *testing.T) {
 		t.Errorf("%d of %d services are held, and the clients were read %d times", held, len(services), reads.Load())
 	}
 	if n := groupings.Load(); n != 1 {
-		t.Errorf("the clients were grouped %d times", n)
+		t.Errorf("the clients were grouped %d times, want once", n)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// routed is what the API says of routes.
-type routed struct {
+// routesReply is the response to GET /routes.
+type routesReply struct {
 	Routes []struct {
 		Host, Prefix, Service, Source string
 		Services                      map[string]int
@@ -23,9 +23,9 @@ type routed struct {
 	Conflicts []struct{}
 }
 
-func (r *rig) routes() routed {
+func (r *rig) routes() routesReply {
 	r.Helper()
-	var all routed
+	var all routesReply
 	if err := json.Unmarshal([]byte(r.must(200, "GET", "/routes", "").body), &all); err != nil {
 		r.Fatal(err)
 	}
@@ -35,34 +35,34 @@ func (r *rig) routes() routed {
 func TestOperatorsRouteIsSetReplacedAndRevoked(t *testing.T) {
 	r := newRig(t)
 	if all := r.routes().Routes; len(all) != 1 || all[0].Host != "myservice" || all[0].Source != "name" || all[0].Service != "myservice" {
-		t.Fatalf("at first there is %+v", all)
+		t.Fatalf("the initial routes are %+v, want only the route for the service's name", all)
 	}
 	const path = "/routes/Shop.example.org?prefix=/api/"
-	got := r.ask(200, "PUT", path+"&expires_in=1h&reason=new", `{"service":"myservice"}`, "Content-Type", "application/json", "X-Rollcall-Actor", "ann", "If-Match", `"auto"`)
+	got := r.mustMergePatch(200, "PUT", path+"&expires_in=1h&reason=new", `{"service":"myservice"}`, "Content-Type", "application/json", "X-Rollcall-Actor", "ann", "If-Match", `"auto"`)
 	all := r.routes().Routes
 	if len(all) != 2 || all[1].Host != "shop.example.org" || all[1].Prefix != "/api" || all[1].Service != "myservice" || all[1].Source != "operator" {
-		t.Fatalf("then there is %+v", all)
+		t.Fatalf("after PUT the routes are %+v, want the operator's route shop.example.org/api second", all)
 	}
 	if o := all[1].Override; o == nil || o.Actor != "ann" || o.Reason != "new" || time.Until(o.Until) < 50*time.Minute {
-		t.Errorf("its override is %+v", o)
+		t.Errorf("the route's override is %+v, want the actor, reason and expiry of the PUT", o)
 	}
-	r.ask(412, "PUT", path, `{"service":"myservice"}`, "Content-Type", "application/json", "If-Match", `"auto"`)
-	r.ask(200, "PUT", path+"&ahead=true", `{"services":{"myservice":95,"next":5}}`, "Content-Type", "application/json", "If-Match", got.header.Get("ETag"))
+	r.mustMergePatch(412, "PUT", path, `{"service":"myservice"}`, "Content-Type", "application/json", "If-Match", `"auto"`)
+	r.mustMergePatch(200, "PUT", path+"&ahead=true", `{"services":{"myservice":95,"next":5}}`, "Content-Type", "application/json", "If-Match", got.header.Get("ETag"))
 	if all := r.routes().Routes; all[1].Service != "" || all[1].Services["myservice"] != 95 || all[1].Services["next"] != 5 || !all[1].Override.Until.IsZero() {
-		t.Errorf("after another PUT there is %+v", all[1])
+		t.Errorf("after another PUT the route is %+v, want weights of 95 and 5 and no expiry", all[1])
 	}
 	r.must(204, "DELETE", path+"&reason=done", "")
 	r.must(404, "DELETE", path, "")
 	if all := r.routes().Routes; len(all) != 1 {
-		t.Errorf("in the end there is %+v", all)
+		t.Errorf("after DELETE the routes are %+v, want only one", all)
 	}
 	entries, err := r.store.Audit(time.Time{}, 10, "")
 	if err != nil || len(entries) != 3 || entries[0].Action != override.Revoked || entries[0].Override.Route != "shop.example.org/api" || entries[0].Override.Reason != "done" {
-		t.Errorf("the audit has %+v, %v", entries, err)
+		t.Errorf("the audit log has %+v, %v, want 3 entries, the newest the route's revocation", entries, err)
 	}
 }
 
-func TestRouteOfAServiceCannotBeRevoked(t *testing.T) {
+func TestDeletingARouteThatNoOperatorSetReturns404WithTheReason(t *testing.T) {
 	r := newRig(t)
 	m := upstream()
 	m.Routes = []fleet.Route{{Host: "shop", Prefix: "/api"}}
@@ -110,11 +110,11 @@ func TestBadRouteIsRefusedAndChangesNothing(t *testing.T) {
 		}
 	}
 	if list, _ := r.store.Active(); len(list) > 0 || len(r.routes().Routes) != 1 {
-		t.Errorf("in force is %+v", list)
+		t.Errorf("the active overrides are %+v, want no override and no new route", list)
 	}
 }
 
-func TestDryRunOfARouteSaysWhoWouldAnswer(t *testing.T) {
+func TestDryRunOfARouteListsItsServicesBeforeAndAfter(t *testing.T) {
 	r := newRigWithoutClients(t)
 	r.must(200, "PUT", "/routes/shop", `{"service":"myservice"}`)
 	const after = `{"dry_run":true,"route":"shop","services":{"before":{"myservice":1},"after":`
@@ -134,17 +134,17 @@ func TestSettingsOfAServiceAreSetAndRevoked(t *testing.T) {
 	r := newRig(t)
 	const path = "/edsservice/myservice"
 	if got := r.must(200, "PATCH", path+"?dry_run=true", `{"protocol":"h2"}`).body; !strings.Contains(got, `"protocol":{"before":"http1","after":"h2"},"hosts":[]`) {
-		t.Errorf("the dry run says %s", got)
+		t.Errorf("the dry run returns %s, want a change from http1 to h2", got)
 	}
 	got := r.must(200, "PATCH", path, `{"protocol":"h2","lb_policy":"ring_hash","reason":"gRPC","expires_in":"1h"}`)
 	if !strings.Contains(got.body, `"protocol":"h2","lb_policy":"ring_hash","settings":{`) || got.header.Get("ETag") == `"auto"` {
-		t.Errorf("it is %s", got.body)
+		t.Errorf("the service is %s, want h2, ring_hash and a new ETag", got.body)
 	}
 	if got := r.must(200, "PATCH", path, `{"protocol":"http1","lb_policy":null}`).body; strings.Contains(got, "ring_hash") || !strings.Contains(got, `"reason":"gRPC"`) || strings.Contains(got, `"h2"`) {
-		t.Errorf("then it is %s", got)
+		t.Errorf("after the second patch the service is %s, want the same reason without h2 or ring_hash", got)
 	}
 	if got := r.must(200, "PATCH", path, `{"protocol":null}`); strings.Contains(got.body, "settings") || got.header.Get("ETag") != `"auto"` {
-		t.Errorf("in the end it is %s", got.body)
+		t.Errorf("after the last setting was removed, the service is %s, want no settings", got.body)
 	}
 	for body, want := range map[string]string{
 		`{"protocol":"h3"}`:       "want http1, h2 or https",
@@ -162,6 +162,6 @@ func TestSettingsOfAServiceAreSetAndRevoked(t *testing.T) {
 	r.must(404, "PATCH", "/edsservice/unknown", `{"protocol":"h2"}`)
 	r.must(200, "PATCH", "/edsservice/unknown?ahead=true", `{"protocol":"h2"}`)
 	if list, _ := r.store.Active(); len(list) != 1 {
-		t.Errorf("in force is %+v", list)
+		t.Errorf("the active overrides are %+v, want only the settings that were made with ahead=true", list)
 	}
 }

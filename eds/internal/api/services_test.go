@@ -15,8 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// listed returns the mode of a service object, and "address source served" for each host.
-func listed(t testing.TB, body string) (string, []string) {
+// decodeService returns the mode of a service object, and "address source served" for each host.
+func decodeService(t testing.TB, body string) (string, []string) {
 	t.Helper()
 	var s struct {
 		Mode  string
@@ -43,13 +43,13 @@ func listed(t testing.TB, body string) (string, []string) {
 
 func (r *rig) wantService(body, mode string, hosts ...string) {
 	r.Helper()
-	gotMode, gotHosts := listed(r.TB, body)
+	gotMode, gotHosts := decodeService(r.TB, body)
 	if gotMode != mode || !slices.Equal(gotHosts, hosts) {
 		r.Fatalf("got %s %q, want %s %q", gotMode, gotHosts, mode, hosts)
 	}
 }
 
-func TestGossipAndOperatorTakeTurns(t *testing.T) {
+func TestPostMergesPutReplacesAndDeleteRestoresGossipedEndpoints(t *testing.T) {
 	r := newRig(t)
 	const path = "/edsservice/myservice"
 	const gossiped, manual = "127.0.0.1:8081 gossip", "127.0.0.1:18080 manual served"
@@ -82,7 +82,7 @@ func TestServiceObjectHasEveryField(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if got := strings.TrimSpace(r.must(200, "GET", "/edsservice", "").body); got != `{"myservice":`+want+`}` {
-		t.Errorf("list has %s", got)
+		t.Errorf("the list of services is %s, want the same object under myservice", got)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestPostCreatesAnUnknownService(t *testing.T) {
 	r.must(404, "GET", "/edsservice/new", "")
 }
 
-func TestPutAndDeleteOfAnUnknownService(t *testing.T) {
+func TestGetPutAndDeleteOfAnUnknownServiceReturn404(t *testing.T) {
 	r := newRig(t)
 	r.must(404, "PUT", "/edsservice/unknown", payload)
 	r.must(404, "DELETE", "/edsservice/unknown", "")
@@ -110,7 +110,7 @@ func TestPutAndDeleteOfAnUnknownService(t *testing.T) {
 	r.must(404, "GET", "/edsservice/unknown", "")
 }
 
-func TestServiceIsKnownWhileAMemberIsRemembered(t *testing.T) {
+func TestServiceStaysListedUntilItsLastDepartedMemberIsForgotten(t *testing.T) {
 	r := newRig(t)
 	for liveness, want := range map[fleet.Liveness]string{
 		fleet.Left: `"served":0,"of":0,"clients":0,"last":{"host":"127.0.0.1:8081","id":"11111111-2222-4333-8444-555555555555","state":"left","since":"2026-01-02T03:04:05Z","cause":"it has left","cause_code":"state"}`,
@@ -132,7 +132,7 @@ func TestServiceIsKnownWhileAMemberIsRemembered(t *testing.T) {
 	r.must(404, "PUT", "/edsservice/myservice", payload)
 }
 
-func TestServiceWhoseMembersAreRefusedSaysWhy(t *testing.T) {
+func TestServiceWithOnlyQuarantinedMembersReportsTheReason(t *testing.T) {
 	r := newRig(t)
 	m := upstream()
 	m.Service, m.Quarantine = "payments", "its service belongs to others"
@@ -142,11 +142,11 @@ func TestServiceWhoseMembersAreRefusedSaysWhy(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if got := strings.TrimSpace(r.must(200, "GET", "/edsservice", "").body); got != `{"payments":`+want+`}` {
-		t.Errorf("the list has %s", got)
+		t.Errorf("the list of services is %s, want the same object under payments", got)
 	}
 }
 
-func TestServiceThatIsOnlyAskedForIsUnknown(t *testing.T) {
+func TestServiceWithSubscribersButNoMembersReturns404(t *testing.T) {
 	r := newRig(t)
 	poll, err := http.NewRequestWithContext(t.Context(), "POST", r.url+"/v3/discovery:endpoints", strings.NewReader(`{"node":{"id":"edge"},"resource_names":["myservise"]}`))
 	if err != nil {
@@ -154,7 +154,7 @@ func TestServiceThatIsOnlyAskedForIsUnknown(t *testing.T) {
 	}
 	poll.Header.Set("Content-Type", "application/json")
 	if got := r.send(poll); got.status != 200 {
-		t.Fatalf("the poll is answered %d %s", got.status, got.body)
+		t.Fatalf("the poll returns %d %s, want 200", got.status, got.body)
 	}
 	for _, method := range []string{"GET", "PUT"} {
 		if got := r.must(404, method, "/edsservice/myservise", payload).body; !strings.Contains(got, "1 xDS client asks for it") {
@@ -162,11 +162,11 @@ func TestServiceThatIsOnlyAskedForIsUnknown(t *testing.T) {
 		}
 	}
 	if got := r.must(200, "GET", "/edsservice", "").body; strings.Contains(got, "myservise") {
-		t.Errorf("it is listed: %s", got)
+		t.Errorf("the unknown service is listed: %s", got)
 	}
 }
 
-func TestPinIsShownWithEveryHostThatItAffects(t *testing.T) {
+func TestPinnedListIsReportedAsTheCauseForIncludedAndExcludedEndpoints(t *testing.T) {
 	r := newRig(t)
 	got := r.must(200, "PUT", "/edsservice/myservice?reason=migration", payload).body
 	for _, part := range []string{
@@ -179,7 +179,7 @@ func TestPinIsShownWithEveryHostThatItAffects(t *testing.T) {
 	}
 }
 
-func TestNothingIsCalledUnknownBeforeGossipHasSettled(t *testing.T) {
+func TestUnknownServiceReturns503UntilGossipHasSettled(t *testing.T) {
 	r := newRig(t)
 	r.registry.settled = false
 	for _, method := range []string{"GET", "PUT"} {
@@ -195,7 +195,7 @@ func TestNothingIsCalledUnknownBeforeGossipHasSettled(t *testing.T) {
 	r.must(200, "GET", "/readyz", "")
 }
 
-func TestTagsAreOptionalAndFurtherOnesAreKept(t *testing.T) {
+func TestTagsAreOptionalAndCustomTagsAreStored(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/a", `{"hosts":[{"ip_address":"10.0.0.1","port":80}]}`)
 	got := r.must(200, "GET", "/edsservice/a", "").body
@@ -213,27 +213,27 @@ func TestTagsAreOptionalAndFurtherOnesAreKept(t *testing.T) {
 	}
 }
 
-func TestProbeIsKeptAndShown(t *testing.T) {
+func TestProbeFlagOfAManualEndpointIsStoredAndReturned(t *testing.T) {
 	r := newRig(t)
 	const hosts = `{"hosts":[{"ip_address":"10.0.0.1","port":80,"probe":true},{"ip_address":"10.0.0.2","port":80,"probe":false}]}`
 	got := r.must(201, "POST", "/edsservice/a", hosts).body
 	if n := strings.Count(got, `"probe":true`); n != 1 || strings.Contains(got, `"probe":false`) {
-		t.Errorf("%s, want one host that is probed, and nothing said of the other", got)
+		t.Errorf("the response is %s, want probe=true for one host and no probe field for the other", got)
 	}
 	if list, _ := r.store.Active(); len(list) != 1 || !list[0].Endpoints[0].Probe || list[0].Endpoints[1].Probe {
-		t.Errorf("the store has %+v", list)
+		t.Errorf("the store has %+v, want only the first endpoint probed", list)
 	}
 }
 
-func TestServiceNamesMayHoldWhatURLsEscape(t *testing.T) {
+func TestServiceNamesMayContainCharactersThatNeedURLEscaping(t *testing.T) {
 	r := newRig(t)
 	got := r.must(201, "POST", "/edsservice/my%3Fservice%25", payload)
 	if location := got.header.Get("Location"); location != "/edsservice/my%3Fservice%25" {
-		t.Errorf("Location is %q", location)
+		t.Errorf("Location is %q, want the escaped path", location)
 	}
 	list, _ := r.store.Active()
 	if len(list) != 1 || list[0].Service != "my?service%" {
-		t.Errorf("the store has %+v", list)
+		t.Errorf("the store has %+v, want one list with the unescaped service name", list)
 	}
 	r.must(200, "GET", "/edsservice/my%3Fservice%25", "")
 }
@@ -261,19 +261,19 @@ func TestWriteSucceedsWhileTheRegistryLags(t *testing.T) {
 			}
 			for method, want := range map[string]override.Mode{"POST": override.Merge, "PUT": override.Pin} {
 				w := call(method, payload)
-				mode, hosts := listed(t, w.Body.String())
+				mode, hosts := decodeService(t, w.Body.String())
 				if w.Code/100 != 2 || mode != string(want) || !slices.Contains(hosts, "127.0.0.1:18080 manual served") {
-					t.Errorf("%s: %d %s", method, w.Code, w.Body)
+					t.Errorf("%s returns %d %s, want success and the new list", method, w.Code, w.Body)
 				}
 				if w := call("DELETE", ""); w.Code != http.StatusNoContent {
-					t.Errorf("DELETE: %d", w.Code)
+					t.Errorf("DELETE returns %d, want 204", w.Code)
 				}
 			}
 		})
 	}
 }
 
-func TestFailingStoreIsA500WithoutInternals(t *testing.T) {
+func TestStoreFailureReturns500WithoutInternalDetails(t *testing.T) {
 	r := newRig(t)
 	r.opts.Overrides = brokenStore{r.store}
 	for _, method := range []string{"POST", "PUT", "DELETE"} {
@@ -282,7 +282,7 @@ func TestFailingStoreIsA500WithoutInternals(t *testing.T) {
 		w := httptest.NewRecorder()
 		New(r.opts).ServeHTTP(w, req)
 		if w.Code != http.StatusInternalServerError || strings.Contains(w.Body.String(), "disk") {
-			t.Errorf("%s: %d %s", method, w.Code, w.Body)
+			t.Errorf("%s returns %d %s, want 500 without the store's error", method, w.Code, w.Body)
 		}
 	}
 }
@@ -301,7 +301,7 @@ func TestEndpointHasACauseCode(t *testing.T) {
 	r.must(200, "PATCH", hostByID, `{"state":"drain"}`)
 	for _, path := range []string{"/edsservice/myservice", "/why/myservice/127.0.0.1:8081"} {
 		if body := r.must(200, "GET", path, "").body; !strings.Contains(body, `"cause_code":"drained"`) {
-			t.Errorf("GET %s returns %s", path, body)
+			t.Errorf("GET %s returns %s, want the cause code drained", path, body)
 		}
 	}
 }

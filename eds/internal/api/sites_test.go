@@ -22,9 +22,9 @@ func sampleSites(now time.Time) []client.Site {
 
 func TestSitesAreListedWithTheirAddresses(t *testing.T) {
 	r := newRig(t)
-	check := r.form()
-	check(answers{http.StatusOK, http.MethodGet, "/sites", ""})
-	check(answers{http.StatusBadRequest, http.MethodGet, "/sites?host=shop", ""})
+	check := r.openAPIChecker()
+	check(apiCall{http.StatusOK, http.MethodGet, "/sites", ""})
+	check(apiCall{http.StatusBadRequest, http.MethodGet, "/sites?host=shop", ""})
 	want := `{"address":"192.0.2.1","machine":"web-1","state":"down"`
 	if body := r.must(http.StatusOK, http.MethodGet, "/sites", "").body; !strings.Contains(body, want) {
 		t.Errorf("the sites are %s, want %s in them", body, want)

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-func TestStatusSaysWhoAsksWhom(t *testing.T) {
+func TestStatusReportsTheRequesterTheServerAndItsProblems(t *testing.T) {
 	r := newRig(t)
 	handler := New(r.opts)
 	for want, ctx := range map[string]context.Context{
@@ -33,11 +33,11 @@ func TestStatusSaysWhoAsksWhom(t *testing.T) {
 	}
 	if got := r.must(200, "GET", "/status", "").body; !strings.Contains(got, `{"kind":"silent","text":"EDS server 10.0.0.3:7946 does not respond: it is down, cut off from the network, or running an older version"`) ||
 		!strings.Contains(got, `{"kind":"refusing","text":"Envoy envoy-1 rejected an update and is still using its previous configuration: weight is 0"`) {
-		t.Errorf("%s lacks a problem", got)
+		t.Errorf("the status is %s, want the unreachable EDS server and the NACK as problems", got)
 	}
 }
 
-func TestWhy(t *testing.T) {
+func TestWhyResponseExplainsDrainedDepartedAndQuarantinedEndpoints(t *testing.T) {
 	r := newRig(t)
 	departed := upstream()
 	departed.ID, departed.Endpoint.Addr, departed.Liveness = uuid.UUID{7}, netip.MustParseAddrPort("127.0.0.1:8082"), fleet.Left
@@ -59,7 +59,7 @@ func TestWhy(t *testing.T) {
 	}
 	byID, byAddr := r.must(200, "GET", "/why/myservice/"+memberID.String(), "").body, r.must(200, "GET", "/why/myservice/127.0.0.1:8081", "").body
 	if byID != byAddr {
-		t.Errorf("by id %s, by address %s", byID, byAddr)
+		t.Errorf("the response by UUID is %s and by address %s, want them equal", byID, byAddr)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestClientsAreListedOncePerEnvoy(t *testing.T) {
 		var nodes []string
 		for _, c := range got.Clients {
 			if nodes = append(nodes, c.Node); c.Node == "edge-1" && c.Streams != 3 {
-				t.Errorf("edge-1 has %d streams", c.Streams)
+				t.Errorf("edge-1 has %d streams, want 3", c.Streams)
 			}
 		}
 		if strings.Join(nodes, " ") != want {
@@ -96,7 +96,7 @@ func TestClientsAreListedOncePerEnvoy(t *testing.T) {
 	}
 }
 
-func TestAnotherServerIsAskedWithTheWholePath(t *testing.T) {
+func TestRequestProxiedToAnotherEDSServerKeepsItsPathAndQuery(t *testing.T) {
 	r := newRig(t)
 	for _, tt := range [][3]string{
 		{"GET", "/edsservice/a%20b/hosts/10.0.0.1:80?x=1&y=%2F", "GET /edsservice/a%20b/hosts/10.0.0.1:80?x=1&y=%2F"},
@@ -109,8 +109,8 @@ func TestAnotherServerIsAskedWithTheWholePath(t *testing.T) {
 	}
 }
 
-// Of a program of rollcall run only the wrapper is asked, which answers while the program hangs.
-func TestWhyDoesNotCallAnAnswerGoodThatIsNotTheEndpoints(t *testing.T) {
+// With rollcall run, only the wrapper is checked, and it responds even while the application hangs.
+func TestWhyResponseSaysHealthIsSelfReportedWithoutAHealthCheck(t *testing.T) {
 	r := newRig(t)
 	for _, m := range r.registry.members {
 		m.Probe.Kind = fleet.ProbeNone

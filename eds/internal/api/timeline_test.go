@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestTimelineHasOutagesAndTheChangesOfOperators(t *testing.T) {
+func TestTimelineListsOutagesAndOperatorChanges(t *testing.T) {
 	r := newRig(t)
 	timeline := func(query string) (v client.Timeline) {
 		t.Helper()
@@ -38,23 +38,23 @@ func TestTimelineHasOutagesAndTheChangesOfOperators(t *testing.T) {
 
 	got := timeline("?service=myservice&since=100d")
 	if age := time.Since(got.Since); age < 24*time.Hour || age > 25*time.Hour {
-		t.Errorf("it begins %s ago", age)
+		t.Errorf("the timeline begins %s ago, want 24h", age)
 	}
 	if len(got.Outages) != 1 || got.Outages[0].Service != "myservice" || !got.Outages[0].End.IsZero() || got.Outages[0].Cause != "10.0.0.1:80: its ports refuse connections" {
-		t.Errorf("the outages are %+v", got.Outages)
+		t.Errorf("the outages are %+v, want one ongoing outage of myservice with its cause", got.Outages)
 	}
-	var said []string
+	var texts []string
 	for _, m := range got.Marks {
-		said = append(said, m.Text)
+		texts = append(texts, m.Text)
 	}
-	if want := []string{"drain zone=z1", "route a.test", "split version revoked", "split version", "drain 127.0.0.1:8081 revoked", "drain 127.0.0.1:8081"}; !slices.Equal(said, want) {
-		t.Errorf("the marks are %q, want %q", said, want)
+	if want := []string{"drain zone=z1", "route a.test", "split version revoked", "split version", "drain 127.0.0.1:8081 revoked", "drain 127.0.0.1:8081"}; !slices.Equal(texts, want) {
+		t.Errorf("the marks are %q, want %q", texts, want)
 	}
 	if first := got.Marks[len(got.Marks)-1]; first.Actor != "ann" || first.Reason != "disk errors" || first.Service != "myservice" {
-		t.Errorf("the first is %+v", first)
+		t.Errorf("the oldest mark is %+v, want ann's drain in myservice with its reason", first)
 	}
 	if other := timeline("?service=other"); len(other.Outages) != 0 || len(other.Marks) != 1 {
-		t.Errorf("of another service there are %+v", other)
+		t.Errorf("the timeline of another service is %+v, want no outages and 1 mark", other)
 	}
 
 	r.must(204, "DELETE", "/routes/a.test", "")

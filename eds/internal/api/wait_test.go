@@ -14,16 +14,16 @@ import (
 )
 
 func TestWriteWaitsForAcknowledgements(t *testing.T) {
-	r := withThree(t)
-	check := r.form()
+	r := newRigWithThreeEndpoints(t)
+	check := r.openAPIChecker()
 	const drain, host, wait = `{"state":"drain"}`, "/edsservice/myservice/hosts/127.0.0.1:8082", "wait=acked"
 	for _, tt := range []struct {
 		status             int
 		method, path, body string
-		in, out            string // what is asked for, by port
+		in, out            string // the ports that the write waits to have served and not served
 	}{
 		{200, "PATCH", host + "?", drain, "", "8082"},
-		{200, "PATCH", host + "?timeout=30s&", drain, "", "8082"}, // again: nothing changes, but a client may still be behind
+		{200, "PATCH", host + "?timeout=30s&", drain, "", "8082"}, // A repeat changes nothing, but a client may still be behind.
 		{200, "PATCH", host + "?", `{"state":null,"load_balancing_weight":5}`, "8082", ""},
 		{200, "DELETE", host + "?", "", "8082", ""},
 		{200, "PATCH", hostByID + "?", `{"state":"exclude"}`, "", "8081"},
@@ -34,24 +34,25 @@ func TestWriteWaitsForAcknowledgements(t *testing.T) {
 		{200, "DELETE", "/overrides?service=myservice&", "", "8081", ""},
 	} {
 		for _, behind := range [][]string{nil, {"edge-7"}} {
-			if behind != nil && tt.method != "PATCH" && tt.method != "PUT" { // these cannot be repeated
+			if behind != nil && tt.method != "PATCH" && tt.method != "PUT" { // POST and DELETE cannot be repeated.
 				continue
 			}
-			r.asked, r.behind = nil, behind
-			step := answers{tt.status, tt.method, tt.path + wait, tt.body}
+			r.ackQueries, r.behind = nil, behind
+			step := apiCall{tt.status, tt.method, tt.path + wait, tt.body}
 			got := r.must(step.status, step.method, step.path, step.body)
-			var said struct {
+			var response struct {
 				Acked  *bool
 				Behind []string
 				Served int
 			}
-			if err := json.Unmarshal([]byte(got.body), &said); err != nil || said.Acked == nil || *said.Acked != (behind == nil) || !slices.Equal(said.Behind, behind) {
-				t.Errorf("%s %s answers %s", step.method, step.path, got.body)
+			if err := json.Unmarshal([]byte(got.body), &response); err != nil || response.Acked == nil || *response.Acked != (behind == nil) || !slices.Equal(response.Behind, behind) {
+				t.Errorf("%s %s returns %s, want the result of the wait", step.method, step.path, got.body)
 			}
-			if len(r.asked) != 1 || (portsOf(r.asked[0].Served) != tt.in && behind == nil) || (portsOf(r.asked[0].NotServed) != tt.out && behind == nil) || len(r.asked[0].Overrides) == 0 {
-				t.Fatalf("%s %s %s waits for %+v, want in %q, out %q", step.method, step.path, tt.body, r.asked, tt.in, tt.out)
+			if len(r.ackQueries) != 1 || (portsOf(r.ackQueries[0].Served) != tt.in && behind == nil) || (portsOf(r.ackQueries[0].NotServed) != tt.out && behind == nil) || len(r.ackQueries[0].Overrides) == 0 {
+				t.Fatalf("%s %s %s waits for %+v, want in %q, out %q",
+					step.method, step.path, tt.body, r.ackQueries, tt.in, tt.out)
 			}
-			for id, stamp := range r.asked[0].Overrides {
+			for id, stamp := range r.ackQueries[0].Overrides {
 				if now, _ := r.store.StampOf(id); now != stamp || stamp.IsZero() {
 					t.Errorf("%s %s waits for stamp %s of %s, want %s", step.method, step.path, stamp, id, now)
 				}
@@ -59,15 +60,15 @@ func TestWriteWaitsForAcknowledgements(t *testing.T) {
 		}
 	}
 	r.behind = []string{"edge-7", "EDS server x: no answer"}
-	check(answers{200, "PATCH", host + "?" + wait, drain})
-	check(answers{200, "DELETE", host + "?" + wait, ""})
-	check(answers{200, "PUT", "/edsservice/myservice?" + wait, payload})
+	check(apiCall{200, "PATCH", host + "?" + wait, drain})
+	check(apiCall{200, "DELETE", host + "?" + wait, ""})
+	check(apiCall{200, "PUT", "/edsservice/myservice?" + wait, payload})
 }
 
 func TestWriteOfARouteWaitsForAcknowledgements(t *testing.T) {
 	r := newRig(t)
-	check, id := r.form(), override.Key{Route: "shop/api"}.ID()
-	for i, step := range []answers{
+	check, id := r.openAPIChecker(), override.Key{Route: "shop/api"}.ID()
+	for i, step := range []apiCall{
 		{200, "PUT", "/routes/Shop?prefix=/api&wait=acked", `{"service":"myservice"}`},
 		{200, "DELETE", "/routes/shop?prefix=/api&wait=acked", ""},
 		{200, "PUT", "/routes/shop?prefix=/api&wait=acked", `{"service":"myservice"}`},
@@ -77,27 +78,27 @@ func TestWriteOfARouteWaitsForAcknowledgements(t *testing.T) {
 			r.behind = []string{"edge-7"}
 		}
 		check(step)
-		q := r.asked[i]
+		q := r.ackQueries[i]
 		if now, _ := r.store.StampOf(id); q.Route != "shop/api" || q.Service != "" || q.Overrides[id] != now || now.IsZero() {
-			t.Errorf("%s %s waits for %+v", step.method, step.path, q)
+			t.Errorf("%s %s waits for %+v, want the current override of the route shop/api", step.method, step.path, q)
 		}
 	}
 	if got := r.must(200, "PUT", "/routes/shop?wait=acked", `{"service":"myservice"}`).body; !strings.Contains(got, `"clients":{"have":2,"of":3},"acked":false,"acked_by":2,"behind":["edge-7"]`) {
-		t.Errorf("it answers %s", got)
+		t.Errorf("the response is %s, want 2 of 3 acknowledgements and edge-7 behind", got)
 	}
 }
 
 // Endpoints stay as they are, but Envoys receive another cluster.
-func TestWriteOfSettingsWaitsForTheCluster(t *testing.T) {
+func TestWriteOfSettingsWaitsForAcksOfTheClusterResource(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", "/edsservice/myservice?wait=acked", `{"protocol":"h2"}`)
-	if q := r.asked[0]; !q.Cluster || q.Service != "myservice" || len(q.Served)+len(q.NotServed) > 0 {
-		t.Errorf("asked about %+v", q)
+	if q := r.ackQueries[0]; !q.Cluster || q.Service != "myservice" || len(q.Served)+len(q.NotServed) > 0 {
+		t.Errorf("the write waits for %+v, want the cluster of myservice and no endpoints", q)
 	}
 }
 
-func TestWriteOfSettingsThatChangeTheAssignmentWaitsForTheEndpoints(t *testing.T) {
-	r := withThree(t)
+func TestWriteOfSettingsThatAffectEndpointsAlsoWaitsForEDSAcks(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
 	r.must(201, "POST", "/edsservice/myservice", `{"hosts":[{"ip_address":"127.0.0.1","port":8090}]}`)
 	const all = "8081 8082 8083 8090" // The smallest aperture is three.
 	for _, tt := range []struct{ patch, ports string }{
@@ -109,9 +110,9 @@ func TestWriteOfSettingsThatChangeTheAssignmentWaitsForTheEndpoints(t *testing.T
 		{`{"near":null}`, all},
 		{`{"warmup":null}`, all},
 	} {
-		r.asked = nil
+		r.ackQueries = nil
 		r.must(200, "PATCH", "/edsservice/myservice?wait=acked", tt.patch)
-		if q := r.asked[0]; !q.Cluster || portsOf(q.Served) != tt.ports || len(q.NotServed) > 0 {
+		if q := r.ackQueries[0]; !q.Cluster || portsOf(q.Served) != tt.ports || len(q.NotServed) > 0 {
 			t.Errorf("%s waits for %+v, want the cluster and the ports %q", tt.patch, q, tt.ports)
 		}
 	}
@@ -125,20 +126,21 @@ func portsOf(addrs []netip.AddrPort) string {
 	return strings.Join(ports, " ")
 }
 
-// Only the process that the path names is asked about: another one may be served at its
+// The wait covers only the process in the path, because another process may be served at the same
 // address.
-func TestWaitIsAboutTheProcessInThePath(t *testing.T) {
+func TestWaitForAcksTargetsOneProcessOnlyIfThePathHasAUUID(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", hostByID+"?wait=acked", `{"state":"drain"}`)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?wait=acked", `{"state":"drain"}`)
-	if r.asked[0].Process != memberID || r.asked[1].Process != uuid.Nil {
-		t.Errorf("asked about %s and %s", r.asked[0].Process, r.asked[1].Process)
+	if r.ackQueries[0].Process != memberID || r.ackQueries[1].Process != uuid.Nil {
+		t.Errorf("the writes wait for the processes %s and %s, want the member's UUID and the nil UUID",
+			r.ackQueries[0].Process, r.ackQueries[1].Process)
 	}
 }
 
-// A drain that another operator undoes at once must not be reported as acknowledged: a script
-// stops the process then.
-func TestWaitEndsWhenTheOverrideIsReplaced(t *testing.T) {
+// A drain that another operator undoes at once must not be reported as acknowledged, because a script
+// would then stop the process.
+func TestWaitForAcksFailsIfTheOverrideIsReplaced(t *testing.T) {
 	r := newRig(t)
 	k := override.Key{Service: "myservice", Endpoint: "127.0.0.1:8081"}
 	r.registry.waited = func() {
@@ -151,12 +153,12 @@ func TestWaitEndsWhenTheOverrideIsReplaced(t *testing.T) {
 		}
 	}
 	got := r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?wait=acked", `{"state":"drain"}`)
-	if !strings.Contains(got.body, `"acked":false`) || !strings.Contains(got.body, "another override has replaced this one") || len(r.asked) != 0 {
-		t.Errorf("it answers %s", got.body)
+	if !strings.Contains(got.body, `"acked":false`) || !strings.Contains(got.body, "another override has replaced this one") || len(r.ackQueries) != 0 {
+		t.Errorf("the response is %s, want acked=false because the override was replaced", got.body)
 	}
 }
 
-func TestWaitIsChecked(t *testing.T) {
+func TestInvalidWaitParametersAreRejected(t *testing.T) {
 	r := newRig(t)
 	for query, want := range map[string]string{
 		"wait=yes":                     `wait is \"yes\": want acked`,
@@ -169,10 +171,10 @@ func TestWaitIsChecked(t *testing.T) {
 		"wait=acked&timeout=5s&dry=no": "unknown parameter",
 	} {
 		if got := r.must(400, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?"+query, `{"state":"drain"}`); !strings.Contains(got.body, want) {
-			t.Errorf("%s: %s", query, got.body)
+			t.Errorf("%s: the response %s lacks the expected explanation", query, got.body)
 		}
 	}
 	if list, _ := r.store.Active(); len(list) != 0 {
-		t.Errorf("something was written: %+v", list)
+		t.Errorf("the active overrides are %+v, want none", list)
 	}
 }

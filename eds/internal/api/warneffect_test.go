@@ -42,7 +42,7 @@ func newRigWithoutClients(t *testing.T) *rig {
 // exactly one warning that contains want, or none if want is empty.
 func (r *rig) assertWarning(method, path, body, want string, headers ...string) {
 	r.Helper()
-	_, router := parsed()
+	_, router := parsedOpenAPI()
 	separator := "?"
 	if strings.Contains(path, "?") {
 		separator = "&"
@@ -52,7 +52,7 @@ func (r *rig) assertWarning(method, path, body, want string, headers ...string) 
 		got := r.must(http.StatusOK, method, target, body, headers...)
 		req := httptest.NewRequest(method, target, strings.NewReader(body))
 		req.Header.Set("Content-Type", "application/json")
-		conforms(r.TB, router, req, got)
+		assertConforms(r.TB, router, req, got)
 		var response struct {
 			DryRun   bool `json:"dry_run"`
 			Acked    bool
@@ -88,7 +88,7 @@ func TestOverrideForAnUnknownNameGetsAWarningOnceGossipHasSettled(t *testing.T) 
 	}
 }
 
-func TestOnlyTheWriteOfAnOverrideGetsItsWarning(t *testing.T) {
+func TestReadingOrRevokingAnOverrideReturnsNoWarning(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", wrongHost, drainPatch)
 	if got := r.must(200, "GET", wrongHost, ""); strings.Contains(got.body, "warnings") {
@@ -120,9 +120,9 @@ func TestIfMatchStarRefusesAnUnknownAddressAndSaysWhy(t *testing.T) {
 func TestRampWithoutAbortOnGetsAWarning(t *testing.T) {
 	const want = "the ramp of myservice is never rolled back automatically, because it has no abort_on"
 	r := newRig(t)
-	r.assertWarning("PUT", splitOfMine, `{"tag":"version","shares":{"v2":100}}`, "")
-	r.assertWarning("PUT", splitOfMine, "{"+rampFields+`,"abort_on":["errors"]}`, "")
-	r.assertWarning("PUT", splitOfMine, "{"+rampFields+"}", want)
+	r.assertWarning("PUT", serviceSplitPath, `{"tag":"version","shares":{"v2":100}}`, "")
+	r.assertWarning("PUT", serviceSplitPath, "{"+rampFields+`,"abort_on":["errors"]}`, "")
+	r.assertWarning("PUT", serviceSplitPath, "{"+rampFields+"}", want)
 
 	r = newRig(t)
 	file := `{"services":{"myservice":{"split":{` + rampFields + "}}}}"
@@ -156,7 +156,7 @@ func TestRampGetsAWarningIfNoClientOfAnyServerReportsLoad(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRig(t)
 			r.restartWith(func(o *Options) { o.Peers = tt.peers })
-			r.assertWarning("PUT", splitOfMine, "{"+rampFields+`,"abort_on":["`+tt.abortOn+`"]}`, tt.want)
+			r.assertWarning("PUT", serviceSplitPath, "{"+rampFields+`,"abort_on":["`+tt.abortOn+`"]}`, tt.want)
 		})
 	}
 }
@@ -219,7 +219,7 @@ func TestDrainProceedsWhileAWarningWaitsForOtherServers(t *testing.T) {
 	}
 }
 
-func TestSettingsAreJudgedAsAWhole(t *testing.T) {
+func TestWarningsConsiderAllSettingsOfAServiceNotOnlyThePatch(t *testing.T) {
 	const service, unused = "/edsservice/myservice", "setting compress has no effect on myservice yet: it has no route"
 	r := newRigWithoutClients(t)
 	r.assertWarning("PATCH", service, `{"compress":true}`, unused)
