@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
-// memStream is a stream to a member: its gossip port answers as an endpoint does.
+// memStream is an in-memory health stream to a member, whose gossip port responds like an HTTP endpoint.
 type memStream struct{ net.Conn }
 
 func (s *testbed) stream(ctx context.Context, t Target) (Stream, error) {
@@ -39,76 +39,78 @@ func (s *memStream) Read() (bool, error) {
 	return strings.Contains(string(b[:n]), " 200 "), err
 }
 
-func behind(t *Target) { t.Kind = fleet.ProbeNone }
+func useWrapper(t *Target) { t.Kind = fleet.ProbeNone }
 
-// A program behind rollcall's wrapper is asked for at the wrapper. The script's words
-// are those of TestRules; =untouched says that the program saw no connection, =alone that
-// it is known to have lost its wrapper.
-func TestRulesOfStreams(t *testing.T) {
+// The health of an application behind rollcall's wrapper is requested from the wrapper. The scripts work like those in
+// rules_test.go, with three more assertions:
+//   - =untouched: the application has received no connection.
+//   - =alone: the application is good, and its wrapper is known to be gone.
+//   - =watched: the application is good, and its wrapper has verified that.
+func TestWrappedApplicationGetsTheExpectedVerdictAfterEachFault(t *testing.T) {
 	for _, tt := range []struct{ name, script string }{
 		{"a wrapper that answers", "10m =steady =untouched"},
-		{"a wrapper that reports a sick program", "10s health/503 2s =failing =untouched health/200 1s =good"},
+		{"a wrapper that reports an unhealthy application", "10s health/503 2s =failing =untouched health/200 1s =good"},
 		{"both die at once", "10s die 5ms =dead 1m =dead"},
-		{"both die, and the program accepts for a moment more", "10s leave 1ms quit 10ms =dead 1m =dead"},
+		{"both die, and the application accepts for a moment longer", "10s leave 1ms quit 10ms =dead 1m =dead"},
 		{"the wrapper dies", "10s leave 15ms =good =alone 10m =steady =alone"},
-		{"the wrapper dies, and the program's workers a moment later", "10s leave 15ms =alone 100ms =alone quit 20ms =dead 1m =dead"},
-		{"the wrapper dies, and the program's workers some seconds later", "10s leave 5s =alone quit 300ms =dead 1m =dead"},
-		{"the wrapper dies, and the program later", "10s leave 1m =alone quit 1100ms =dead 1m =dead"},
-		{"another program takes the port of one that died alone", "10s leave 1m =alone quit 1100ms =dead start leave 10m =dead"},
-		{"another program takes the port of one that died", "10s die 5ms =dead start leave 10m =dead"},
-		{"the wrapper dies after it reported a sick program", "10s health/503 5s =failing leave 10m =refused"},
+		{"the wrapper dies, and the workers a moment later", "10s leave 15ms =alone 100ms =alone quit 20ms =dead 1m =dead"},
+		{"the wrapper dies, and the workers some seconds later", "10s leave 5s =alone quit 300ms =dead 1m =dead"},
+		{"the wrapper dies, and the application later", "10s leave 1m =alone quit 1100ms =dead 1m =dead"},
+		{"the port is reused after the wrapper and then the application died", "10s leave 1m =alone quit 1100ms =dead start leave 10m =dead"},
+		{"the port is reused after both died at once", "10s die 5ms =dead start leave 10m =dead"},
+		{"the wrapper dies after it reported an unhealthy application", "10s health/503 5s =failing leave 10m =refused"},
 		{"the wrapper can be reached again", "10s leave 10s =alone return 10s =good =watched 1m =steady"},
 		{"the wrapper is stopped", "10s halt 2500ms =silent 10m =silent thaw 1s =good =watched"},
-		{"both are stopped, which the kernel's port does not show", "10s freeze 2500ms =silent 1m =silent"},
+		{"both are stopped while the kernel still accepts connections", "10s freeze 2500ms =silent 1m =silent"},
 		{"a firewall rejects connections to the wrapper", "10s rejectgossip 20ms =good =alone 10m =steady allow 10s =watched"},
-		{"a firewall drops those to the wrapper", "10s dropgossip 5s =good =alone 10m =steady allow 10s =watched"},
-		{"the host goes", "10s dark 1499ms =good 1001ms =silent 1m =silent light 1s =good =watched"},
-		{"the wrapper dies while the program has no room for a connection", "10s syn/800ms leave 600ms =good syn/0s 1100ms =good =alone 1m =steady"},
-		{"the wrapper dies, and the program's port is silent", "10s syn/1h leave 5s =silent 1m =silent"},
+		{"a firewall drops connections to the wrapper", "10s dropgossip 5s =good =alone 10m =steady allow 10s =watched"},
+		{"the machine becomes unreachable", "10s dark 1499ms =good 1001ms =silent 1m =silent light 1s =good =watched"},
+		{"the wrapper dies while the application's accept queue is full", "10s syn/800ms leave 600ms =good syn/0s 1100ms =good =alone 1m =steady"},
+		{"the wrapper dies, and the application's port times out", "10s syn/1h leave 5s =silent 1m =silent"},
 		{"the wrapper's stream breaks", "10s idle/300ms 10m =steady"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newTestbed(t, 1, 0)
 				defer s.stop()
-				behind(&s.targets[0])
+				useWrapper(&s.targets[0])
 				s.watch(s.targets...)
 				s.want(0, Good)
 				since := s.evidence(0).Since
-				for word := range strings.FieldsSeq(tt.script) {
+				for action := range strings.FieldsSeq(tt.script) {
 					e := s.evidence(0)
-					if d, err := time.ParseDuration(word); err == nil {
+					if d, err := time.ParseDuration(action); err == nil {
 						s.pass(d)
 						continue
 					}
-					switch want, isVerdict := strings.CutPrefix(word, "="); {
-					case word == "=steady":
+					switch want, isVerdict := strings.CutPrefix(action, "="); {
+					case action == "=steady":
 						if e.Verdict != Good || !e.Since.Equal(since) {
-							t.Errorf("%q since %v after the start", e.Verdict, e.Since.Sub(since))
+							t.Errorf("the verdict became %q %v after the start, want good throughout", e.Verdict, e.Since.Sub(since))
 						}
-					case word == "=untouched":
+					case action == "=untouched":
 						if n := len(s.port(0).get().dials); n != 0 {
-							t.Errorf("the program saw %d connections", n)
+							t.Errorf("the application received %d connections, want 0", n)
 						}
-					case word == "=alone" || word == "=watched":
-						if e.Verdict != Good || e.WrapperGone != (word == "=alone") || e.Verified == e.WrapperGone {
-							t.Errorf("%s: %+v", word, e)
+					case action == "=alone" || action == "=watched":
+						if e.Verdict != Good || e.WrapperGone != (action == "=alone") || e.Verified == e.WrapperGone {
+							t.Errorf("%s does not hold for the evidence %+v", action, e)
 						}
 					case isVerdict:
 						s.want(0, Verdict(want))
 					default:
-						s.do(0, word)
+						s.do(0, action)
 					}
 				}
 				if n := s.port(0).open(); n > 0 {
-					t.Errorf("%d connections to the program are open", n)
+					t.Errorf("%d connections to the application are open, want 0", n)
 				}
 			})
 		})
 	}
 }
 
-// stuckStream is one whose member reads nothing: what is written to it waits.
+// stuckStream is a stream whose member never reads, so writes block until they time out.
 type stuckStream struct{ *memStream }
 
 func (s stuckStream) Ask() error {
@@ -116,12 +118,12 @@ func (s stuckStream) Ask() error {
 	return context.DeadlineExceeded
 }
 
-// Members that read nothing of their streams do not delay others.
+// A member that stops reading its stream blocks writes, which must not block the prober's loop.
 func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
 	const stuck = 30
 	inVirtualTime(t, 1+stuck, func(t *testing.T, s *testbed) {
 		for i := range stuck {
-			behind(&s.targets[1+i])
+			useWrapper(&s.targets[1+i])
 		}
 		stream := s.p.opts.Stream
 		s.p.opts.Stream = func(ctx context.Context, t Target) (Stream, error) {
@@ -140,25 +142,25 @@ func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
 	})
 }
 
-func TestMemberWithoutStreamsIsTrustedForItsHealth(t *testing.T) {
+func TestMemberWithoutStreamSupportIsNotProbed(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		behind(&s.targets[0])
+		useWrapper(&s.targets[0])
 		s.targets[0].Path = "old"
 		s.watch(s.targets...)
 		s.pass(10 * time.Minute)
 		if e := s.evidence(0); e.Verdict != Unknown || !e.NoStream || e.Probed {
-			t.Errorf("%+v", e)
+			t.Errorf("the evidence is %+v, want NoStream without a probe or a verdict", e)
 		}
 		if n := len(s.port(0).get().dials) + len(s.gossip(0).get().dials); n != 0 {
-			t.Errorf("%d connections", n)
+			t.Errorf("got %d connections, want 0", n)
 		}
 	})
 }
 
-// Nobody says any more whether it takes streams.
+// A dead member can no longer report whether it supports streams.
 func TestMemberThatDiedBeforeItWasAskedForAStreamIsDead(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		behind(&s.targets[0])
+		useWrapper(&s.targets[0])
 		s.targets[0].Path = "old"
 		s.do(0, "die")
 		s.watch(s.targets...)
@@ -167,16 +169,16 @@ func TestMemberThatDiedBeforeItWasAskedForAStreamIsDead(t *testing.T) {
 	})
 }
 
-// It has its operator's interval and time-out, however many EDS servers there are.
-func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
+// The application is checked with the configured interval and timeout, however many EDS servers there are.
+func TestEDSServersTakeTurnsToCheckAThirdPartyApplication(t *testing.T) {
 	const servers, interval = 3, 2 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		first := newTestbed(t, 1, 0)
-		stages := []*testbed{first}
+		testbeds := []*testbed{first}
 		for range servers - 1 {
-			stages = append(stages, newTestbed(t, 0, 0))
+			testbeds = append(testbeds, newTestbed(t, 0, 0))
 		}
-		for i, s := range stages {
+		for i, s := range testbeds {
 			defer s.stop()
 			if s != first {
 				s.p.opts.Dial = first.net.dial
@@ -184,7 +186,7 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 			target := first.targets[0]
 			target.ThirdParty, target.Gossip, target.Interval, target.Timeout = true, noPort, interval, 5*time.Second
 			target.Turn = healthcheck.Turn{Index: i, Count: servers}
-			s.p.Watch(listOf([]Target{target}))
+			s.p.Watch(sortedTargets([]Target{target}))
 		}
 		synctest.Wait()
 		first.pass(10 * interval)
@@ -194,29 +196,29 @@ func TestEDSServersTakeTurnsToCheckAForeignProgram(t *testing.T) {
 		dials := first.port(0).get().dials[before:]
 		for i := 1; i < len(dials); i++ {
 			if d := dials[i].Sub(dials[i-1]); d != interval {
-				t.Errorf("%v between two checks, %v after the start", d, dials[i].Sub(began))
+				t.Errorf("two checks were %v apart, %v after the start, want one interval", d, dials[i].Sub(began))
 			}
 		}
 		if len(dials) != 30 {
 			t.Errorf("%d checks in %v, want 30", len(dials), 30*interval)
 		}
-		for _, s := range stages {
+		for _, s := range testbeds {
 			if e := s.p.Evidence(first.targets[0].Key); e.Verdict != Good || e.TimedOut {
-				t.Errorf("it is %+v", e)
+				t.Errorf("the evidence is %+v, want good without a timeout", e)
 			}
 		}
 		first.do(0, "quit")
 		first.pass(servers * interval)
-		for _, s := range stages {
+		for _, s := range testbeds {
 			if e := s.p.Evidence(first.targets[0].Key); e.Verdict != Dead {
-				t.Errorf("it is %+v after it died", e)
+				t.Errorf("the evidence is %+v after the application exited, want dead", e)
 			}
 		}
 	})
 }
 
-// Abandoned requests keep a program that serves one at a time busy.
-func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
+// Abandoned requests keep a single-threaded application busy, so it needs time to catch up.
+func TestThirdPartyApplicationIsCheckedLessOftenWhileItTimesOut(t *testing.T) {
 	const servers, timeout = 3, 5 * time.Second
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		target := s.targets[0]
@@ -237,40 +239,40 @@ func TestForeignProgramThatIsSilentHasTimeToCatchUp(t *testing.T) {
 	})
 }
 
-// Two have registered one endpoint: what one of them sees is news for the other.
-func TestConnectionThatBreaksHasOthersAtTheAddressChecked(t *testing.T) {
+// When an address is registered twice, a broken connection to one target is relevant to the other too.
+func TestBrokenConnectionTriggersChecksOfOtherTargetsAtTheSameAddress(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		other := s.targets[0]
-		other.ID, other.Kind, other.ThirdParty, other.Gossip = another, fleet.ProbeTCP, true, noPort
+		other.ID, other.Kind, other.ThirdParty, other.Gossip = otherID, fleet.ProbeTCP, true, noPort
 		s.watch(s.targets[0], other)
 		s.pass(10 * time.Second)
 		verdict := func() Verdict { return s.p.Evidence(other.Key).Verdict }
 		if verdict() != Good {
-			t.Fatalf("it is %q", verdict())
+			t.Fatalf("the verdict is %q, want good", verdict())
 		}
 		s.do(0, "die")
 		s.pass(time.Millisecond)
 		if verdict() != Dead {
-			t.Errorf("it is %q a millisecond after the other's connection broke", verdict())
+			t.Errorf("the verdict is %q 1 ms after the other target's connection broke, want dead", verdict())
 		}
 	})
 }
 
-// Two have registered a program that closes each connection in place of an answer: what each
-// sees is no reason for the other to ask again at once.
-func TestProgramThatHangsUpIsNotAskedWithoutEnd(t *testing.T) {
+// The application is registered twice, and closes each connection without responding. The two targets must not keep
+// triggering checks of each other.
+func TestApplicationThatHangsUpCausesNoCheckLoopWhenRegisteredTwice(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		first := s.targets[0]
 		first.ThirdParty, first.Gossip = true, noPort
 		other := first
-		other.ID = another
+		other.ID = otherID
 		s.watch(first, other)
 		s.pass(10 * time.Second)
 		s.do(0, "hangup")
 		before := len(s.port(0).get().dials)
 		s.pass(10 * time.Second)
 		if n := len(s.port(0).get().dials) - before; n > 60 {
-			t.Errorf("%d connections in 10 s", n)
+			t.Errorf("got %d connections in 10 s, want at most 60", n)
 		}
 	})
 }

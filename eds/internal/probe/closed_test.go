@@ -12,10 +12,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Both refuse connections while the process answers over UDP. The port's own host ends its connections in
-// order, and a firewall that rejects cuts them off with a reset.
-func TestClosedPortIsToldFromAFirewall(t *testing.T) {
-	for _, status := range []int{http.StatusOK, http.StatusNoContent} { // these are read in different ways
+// In both cases, connections are refused while the process answers over UDP. The difference is that a host closes
+// established connections cleanly, whereas a firewall resets them.
+func TestClosedPortIsDistinguishedFromARejectingFirewall(t *testing.T) {
+	for _, status := range []int{http.StatusOK, http.StatusNoContent} { // The two responses are framed differently.
 		for _, firewall := range []bool{false, true} {
 			t.Run(fmt.Sprintf("status %d, firewall %t", status, firewall), func(t *testing.T) {
 				t.Parallel()
@@ -28,7 +28,7 @@ func TestClosedPortIsToldFromAFirewall(t *testing.T) {
 				var conns []*net.TCPConn
 				server := &http.Server{
 					Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-						w.Header().Set(fleet.IDHeader, me.String())
+						w.Header().Set(fleet.IDHeader, ownID.String())
 						w.WriteHeader(status)
 					}),
 					ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -59,17 +59,17 @@ func TestClosedPortIsToldFromAFirewall(t *testing.T) {
 	}
 }
 
-// betweenTwoProbes watches a target whose process answers challenges, and returns when no probe is out and none
-// is due for a while: a host resets a connection with a request that it has not read, as a firewall does. The second
-// probe follows the first after a random time, and the third after a whole pause.
+// betweenTwoProbes watches a target whose process answers challenges, and returns when no probe is pending or due soon.
+// That matters because a host resets a connection that has an unread request, as a firewall would. It waits for two
+// probes, because the second follows the first after a random time, and only the third after a full delay.
 func betweenTwoProbes(t *testing.T, target Target) *Prober {
 	t.Helper()
 	probed := make(chan struct{}, 2)
-	p := running(t, Options{
+	p := startProber(t, Options{
 		Challenge: func(context.Context, Target) bool { return true },
 		OnProbe: func(outcome string, _ time.Duration) {
 			if outcome != outcomeGood {
-				return // it is repeated at once
+				return // A failed probe is retried immediately.
 			}
 			select {
 			case probed <- struct{}{}:
@@ -81,7 +81,7 @@ func betweenTwoProbes(t *testing.T, target Target) *Prober {
 		select {
 		case <-probed:
 		case <-time.After(10 * time.Second):
-			t.Fatal("it is not probed")
+			t.Fatal("no probe succeeded within 10 s")
 		}
 	}
 	await(t, p, target.Key, Good, soon)

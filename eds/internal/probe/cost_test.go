@@ -16,16 +16,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The cost of 10,000 endpoints may be this much at most.
+// These are the limits on the cost of probing 10,000 endpoints.
 const (
 	costEndpoints = 10_000
 	costMemory    = 200 // MB
 	costCores     = 0.5
 )
 
-// BenchmarkCost probes 10,000 endpoints that other processes serve and measures
-// its own process: memory, processor time, how even the probes are in time. It
-// takes about 20 s and as many open files as there are endpoints.
+// BenchmarkCost probes 10,000 endpoints that other processes serve. It measures its own memory and CPU time, and how
+// evenly the probes are spread. It takes about 20 s, and needs one file descriptor for each endpoint.
 func BenchmarkCost(b *testing.B) {
 	const processes, settle, measured = 5, 5 * time.Second, 10 * time.Second
 	var targets []Target
@@ -36,40 +35,40 @@ func BenchmarkCost(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			targets = append(targets, Target{Key: Key{ID: me, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"})
+			targets = append(targets, Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"})
 		}
 	}
 	runtime.GC()
-	before := resident(b)
+	before := residentMB(b)
 	p := onRealSockets(b, false)
 	var counts slots
 	p.opts.OnProbe = counts.add
-	p.Watch(listOf(targets))
+	p.Watch(sortedTargets(targets))
 	began := time.Now()
 	// The sleep paces a bounded poll.
 	for unknown := costEndpoints; unknown > 0; time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
 			b.Fatalf("%d endpoints without an answer after a minute", unknown)
 		}
-		unknown = costEndpoints - good(p)
+		unknown = costEndpoints - countGood(p)
 	}
 	b.Logf("all answered after %v", time.Since(began).Round(100*time.Millisecond))
 	time.Sleep(settle) // Start-up activity must die down before the measurement begins.
-	cpu, from := processorTime(b), time.Now()
+	cpu, from := cpuTime(b), time.Now()
 	counts.reset()
 	time.Sleep(measured) // CPU time is measured over this period.
-	cores := float64(processorTime(b)-cpu) / float64(time.Since(from))
-	memory := resident(b)
+	cores := float64(cpuTime(b)-cpu) / float64(time.Since(from))
+	memory := residentMB(b)
 	least, most, all := counts.spread()
-	if n := good(p); n != costEndpoints {
-		b.Errorf("%d endpoints are good", n)
+	if n := countGood(p); n != costEndpoints {
+		b.Errorf("%d endpoints are good, want all", n)
 	}
 
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(memory, "MB")
 	b.ReportMetric(memory-before, "MB-grown")
-	b.ReportMetric(measure("/memory/classes/heap/objects:bytes"), "MB-objects")
-	b.ReportMetric(measure("/memory/classes/heap/stacks:bytes"), "MB-stacks")
+	b.ReportMetric(runtimeMetricMB("/memory/classes/heap/objects:bytes"), "MB-objects")
+	b.ReportMetric(runtimeMetricMB("/memory/classes/heap/stacks:bytes"), "MB-stacks")
 	b.ReportMetric(cores, "cores")
 	b.ReportMetric(all/measured.Seconds(), "probes/s")
 	b.ReportMetric(least, "least/50ms")
@@ -82,7 +81,7 @@ func BenchmarkCost(b *testing.B) {
 	}
 }
 
-// BenchmarkEvidence is what each change costs who asks for the evidence after it.
+// BenchmarkEvidence measures the cost of syncing the evidence after one endpoint has changed.
 func BenchmarkEvidence(b *testing.B) {
 	p := New(Options{})
 	for i := range costEndpoints {
@@ -96,7 +95,7 @@ func BenchmarkEvidence(b *testing.B) {
 	}
 }
 
-func good(p *Prober) int {
+func countGood(p *Prober) int {
 	n := 0
 	for _, e := range p.allEvidence() {
 		if e.Verdict == Good {
@@ -106,7 +105,7 @@ func good(p *Prober) int {
 	return n
 }
 
-// slots counts the answers in each 50 ms.
+// slots counts the completed probes in each 50 ms window.
 type slots struct {
 	from atomic.Int64
 	n    [1000]atomic.Int64
@@ -137,8 +136,8 @@ func (s *slots) add(string, time.Duration) {
 	}
 }
 
-// resident is the memory that the kernel counts for this process, in MB.
-func resident(t testing.TB) float64 {
+// residentMB returns the resident set size of this process.
+func residentMB(t testing.TB) float64 {
 	t.Helper()
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
@@ -151,13 +150,13 @@ func resident(t testing.TB) float64 {
 	return float64(pages*os.Getpagesize()) / 1e6
 }
 
-func measure(name string) float64 {
+func runtimeMetricMB(name string) float64 {
 	s := []metrics.Sample{{Name: name}}
 	metrics.Read(s)
 	return float64(s[0].Value.Uint64()) / 1e6
 }
 
-func processorTime(t testing.TB) time.Duration {
+func cpuTime(t testing.TB) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

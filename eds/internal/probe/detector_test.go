@@ -9,10 +9,18 @@ import (
 	"github.com/google/uuid"
 )
 
-// Each script is a list of events with the verdict wanted after the last of them.
-// good, bad: an answer; other: another process's; anon, anonbad: without a uuid; late[/share]: a time-out;
-// ping, noAnswer, else, alone: what gossip says; both, contra, open, none, deaf, overdue: the witnesses to a refusal; hup[/asked], conn: a connection's end, and the next one.
-func TestJudge(t *testing.T) {
+// Each script is a list of events, followed by the verdict that is expected after the last event:
+//   - good, bad: a health check passes or fails. anon and anonbad are the same without an ID in the response.
+//   - other: another process responds.
+//   - late[/share]: a probe times out while that share of the other endpoints is slow.
+//   - ping, noAnswer, else, alone: the gossip ping is answered, is not answered, shows a network fault, or has no
+//     witness.
+//   - both, open, deaf, none: a connection is refused, and the gossip port refuses too, accepts, times out or is
+//     absent.
+//   - contra, overdue: a connection is refused, and the answer to the challenge arrives or is overdue.
+//   - hup[/asked]: the host closes the connection cleanly, optionally while a request is pending.
+//   - conn: a new connection is accepted.
+func TestDetectorReachesTheExpectedVerdictForEachEventSequence(t *testing.T) {
 	for _, tt := range []struct {
 		script string
 		want   Verdict
@@ -27,7 +35,7 @@ func TestJudge(t *testing.T) {
 		{"good other", Replaced},
 		{"good anon", Replaced},
 		{"good both anon", Replaced},
-		{"both anon", Good}, // no uuid was ever seen
+		{"both anon", Good}, // No response has ever carried an ID.
 		{"anon anon", Good},
 		{"other anon", Good},
 		{"anon good anon", Replaced},
@@ -36,20 +44,20 @@ func TestJudge(t *testing.T) {
 		{"good anonbad anonbad", Failing},
 		{"good both anonbad", Dead},
 		{"good late late", Good},
-		{"good late late late", Good}, // gossip has not spoken yet
-		{"good late late ping", Good}, // one time-out before its word is needed
+		{"good late late late", Good}, // There is no ping result yet.
+		{"good late late ping", Good}, // The ping result arrives one timeout before it is needed.
 		{"good late late ping late", Hanging},
 		{"good late late noAnswer late", Silent},
 		{"good late late late alone", Silent},
-		{"good late late ping good late late late", Good}, // its word is of another silence
+		{"good late late ping good late late late", Good}, // The ping result belongs to the earlier timeouts.
 		{"good late late ping late/1", Good},
-		{"good late late noAnswer late/1 late", Good}, // its word is too old
+		{"good late late noAnswer late/1 late", Good}, // The ping result is outdated.
 		{"good late late noAnswer late/1 late noAnswer", Silent},
 		{"good late late late ping", Good}, // The network may have healed after the last probe.
 		{"good late late late noAnswer late late late ping", Silent},
 		{"good late late late ping late", Hanging},
 		{"good late late late noAnswer", Silent},
-		{"good late late late good noAnswer", Good}, // an answer was quicker than the witnesses
+		{"good late late late good noAnswer", Good}, // A response arrived before the ping result.
 		{"good late late good late", Good},
 		{"late late late noAnswer good", Good},
 		{"late late late noAnswer late late late ping late", Hanging},
@@ -62,14 +70,14 @@ func TestJudge(t *testing.T) {
 		{"good contra", Contradicted},
 		{"contra", Contradicted},
 		{"good contra both", Dead},
-		{"both contra", Contradicted}, // its answer came late
+		{"both contra", Contradicted}, // The answer to the challenge arrived late.
 		{"good contra good", Good},
 		{"good contra open", Refused},
-		{"good contra deaf", Dead}, // its process has answered until then
+		{"good contra deaf", Dead}, // The process answered challenges until now.
 		{"good contra late noAnswer", Contradicted},
 		{"good contra late noAnswer late noAnswer", Silent},
 		{"good contra late noAnswer late else late noAnswer", Contradicted},
-		{"good contra late ping", Contradicted}, // what was asked first may have been dropped by what is gone by now
+		{"good contra late ping", Contradicted}, // A firewall that has since been removed may have dropped the probe.
 		{"good contra late ping late ping", Hanging},
 		{"good contra late noAnswer late ping", Contradicted},
 		{"good contra late noAnswer late ping late ping", Hanging},
@@ -85,22 +93,22 @@ func TestJudge(t *testing.T) {
 		{"other late late late else", Replaced},
 		{"bad bad late late late else", Failing},
 		{"good late late late ping late late late late else", Hanging},
-		{"good hup contra", Refused}, // its host has closed its port, whoever refuses for the others
+		{"good hup contra", Refused}, // The clean close shows that the port was really closed.
 		{"good hup contra contra late late late else", Refused},
 		{"good hup contra conn good contra", Contradicted},
 		{"good hup overdue", Refused},
 		{"good hup both", Dead},
 		{"good hup contra both", Dead},
-		{"good hup both contra", Refused}, // its answer came late
+		{"good hup both contra", Refused}, // The answer to the challenge arrived late.
 		{"good hup contra conn good hup contra", Refused},
 		{"good hup conn contra", Contradicted},
-		{"good hup conn hup contra", Contradicted}, // it ends connections as it likes
+		{"good hup conn hup contra", Contradicted}, // The endpoint routinely closes idle connections.
 		{"good hup/asked contra", Contradicted},
-		{"good bad bad contra", Failing}, // it is not served on the strength of less than its own word
+		{"good bad bad contra", Failing}, // An answered challenge does not outweigh failed health checks.
 		{"other contra", Replaced},
 		{"both good", Good},
 		{"both bad", Dead},
-		{"both late late late noAnswer", Dead}, // silence does not unsay a proof
+		{"both late late late noAnswer", Dead}, // Timeouts do not undo a proof of death.
 		{"both open", Dead},
 		{"open both", Dead},
 		{"open late late late noAnswer", Silent},
@@ -109,64 +117,64 @@ func TestJudge(t *testing.T) {
 		{"other both", Dead},
 		{"other good", Good},
 		{"both bad bad", Failing},
-		{"good bad late bad", Good}, // not two bad answers in a row
+		{"good bad late bad", Good}, // The two failures are not consecutive.
 	} {
-		j := &detector{expectedID: me}
+		d := &detector{expectedID: ownID}
 		for event := range strings.FieldsSeq(tt.script) {
 			name, arg, _ := strings.Cut(event, "/")
 			share, _ := strconv.ParseFloat(arg, 64)
 			switch name {
 			case "good":
-				j.onResponse(true, me)
+				d.onResponse(true, ownID)
 			case "bad":
-				j.onResponse(false, me)
+				d.onResponse(false, ownID)
 			case "other":
-				j.onResponse(true, another)
+				d.onResponse(true, otherID)
 			case "anon":
-				j.onResponse(true, uuid.Nil)
+				d.onResponse(true, uuid.Nil)
 			case "anonbad":
-				j.onResponse(false, uuid.Nil)
+				d.onResponse(false, uuid.Nil)
 			case "late":
-				j.onTimeout(share)
+				d.onTimeout(share)
 			case "ping":
-				j.onPingResult(resultAnswered)
+				d.onPingResult(resultAnswered)
 			case "noAnswer":
-				j.onPingResult(resultNoAnswer)
+				d.onPingResult(resultNoAnswer)
 			case "else":
-				j.onPingResult(resultNetworkFault)
+				d.onPingResult(resultNetworkFault)
 			case "alone":
-				j.onPingResult(resultNoWitness)
+				d.onPingResult(resultNoWitness)
 			case "both":
-				j.onRefused(refusalEvidence{tcp: resultRefused, udp: resultRefused, challenge: resultNoAnswer})
+				d.onRefused(refusalEvidence{tcp: resultRefused, udp: resultRefused, challenge: resultNoAnswer})
 			case "contra":
-				j.onRefused(refusalEvidence{tcp: resultRefused, challenge: resultAnswered})
+				d.onRefused(refusalEvidence{tcp: resultRefused, challenge: resultAnswered})
 			case "hup":
-				j.onPeerClosed(arg == "asked")
+				d.onPeerClosed(arg == "asked")
 			case "conn":
-				j.onAccepted()
+				d.onAccepted()
 			case "overdue":
-				j.onRefused(refusalEvidence{overdue: true})
+				d.onRefused(refusalEvidence{overdue: true})
 			case "none":
-				j.onRefused(refusalEvidence{tcp: resultNoWitness})
+				d.onRefused(refusalEvidence{tcp: resultNoWitness})
 			case "open":
-				j.onRefused(refusalEvidence{tcp: resultAnswered})
+				d.onRefused(refusalEvidence{tcp: resultAnswered})
 			case "deaf":
-				j.onRefused(refusalEvidence{tcp: resultNoAnswer, challenge: resultNoAnswer})
+				d.onRefused(refusalEvidence{tcp: resultNoAnswer, challenge: resultNoAnswer})
 			default:
-				t.Fatalf("no event %q", name)
+				t.Fatalf("unknown event %q", name)
 			}
 		}
-		if j.verdict != tt.want {
-			t.Errorf("%q: %q, want %q", tt.script, j.verdict, tt.want)
+		if d.verdict != tt.want {
+			t.Errorf("after %q, the verdict is %q, want %q", tt.script, d.verdict, tt.want)
 		}
 	}
 }
 
-// What is known after the serving port refused, and the verdict on it.
-func TestWitnessesToARefusal(t *testing.T) {
+// Each case gives the witnesses' results after the serving port has refused a connection.
+func TestVerdictAfterARefusedConnectionDependsOnTheWitnesses(t *testing.T) {
 	for _, tt := range []struct {
-		known         refusalEvidence
-		want, patient Verdict // for an endpoint that was found contradicted before
+		known          refusalEvidence
+		want, cautious Verdict // The cautious verdict applies when a firewall is suspected.
 	}{
 		{refusalEvidence{}, Unknown, Unknown},
 		{refusalEvidence{overdue: true}, Unknown, Unknown},
@@ -188,46 +196,46 @@ func TestWitnessesToARefusal(t *testing.T) {
 		{refusalEvidence{tcp: resultRefused, challenge: resultAnswered}, Contradicted, Contradicted},
 		{refusalEvidence{tcp: resultRefused, udp: resultRefused, challenge: resultAnswered, overdue: true}, Contradicted, Contradicted},
 	} {
-		if got, patient := tt.known.verdict(false), tt.known.verdict(true); got != tt.want || patient != tt.patient {
-			t.Errorf("%+v: %q, with patience %q, want %q and %q", tt.known, got, patient, tt.want, tt.patient)
+		if got, cautious := tt.known.verdict(false), tt.known.verdict(true); got != tt.want || cautious != tt.cautious {
+			t.Errorf("%+v: the verdict is %q, or %q if cautious, want %q and %q", tt.known, got, cautious, tt.want, tt.cautious)
 		}
 	}
 }
 
-func TestSharedSilenceTakesLonger(t *testing.T) {
+func TestVerdictNeedsMoreTimeoutsWhenOtherEndpointsAreSlow(t *testing.T) {
 	before := 0
 	for _, share := range []float64{0, 0.1, 0.35, 0.5, 1} {
-		var j detector
+		var d detector
 		n := 0
-		for ; j.verdict != Silent; n++ {
-			if j.onTimeout(share) {
-				j.onPingResult(resultNoAnswer)
+		for ; d.verdict != Silent; n++ {
+			if d.onTimeout(share) {
+				d.onPingResult(resultNoAnswer)
 			}
 		}
 		if n < before || (share == 0 && n != timeoutThreshold) || (share == 1 && n != timeoutThreshold+maxExtraTimeouts) {
-			t.Errorf("with a share of %v it takes %d time-outs", share, n)
+			t.Errorf("with a slow share of %v, the verdict took %d timeouts, want a rise from the threshold to the maximum", share, n)
 		}
 		before = n
 	}
 }
 
-func TestGossipIsAskedOnceForASilence(t *testing.T) {
-	var j detector
+func TestDetectorRequestsOnePingForEveryThreeTimeouts(t *testing.T) {
+	var d detector
 	var asked []int
 	for i := range 9 {
-		if j.onTimeout(0) {
+		if d.onTimeout(0) {
 			asked = append(asked, i)
-			j.onPingResult(resultAnswered)
+			d.onPingResult(resultAnswered)
 		}
 	}
 	if want := []int{1, 4, 7}; !slices.Equal(asked, want) {
-		t.Errorf("asked at time-outs %v, want %v", asked, want)
+		t.Errorf("pings were requested at timeouts %v, want %v", asked, want)
 	}
 }
 
-func TestAnswerWithoutAnIDIsBelieved(t *testing.T) {
-	j := &detector{expectedID: me}
-	if j.onResponse(true, uuid.Nil); j.verdict != Good {
-		t.Errorf("%q", j.verdict)
+func TestFirstResponseIsAcceptedWithoutAnID(t *testing.T) {
+	d := &detector{expectedID: ownID}
+	if d.onResponse(true, uuid.Nil); d.verdict != Good {
+		t.Errorf("the verdict is %q, want good", d.verdict)
 	}
 }

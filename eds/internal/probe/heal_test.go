@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// A firewall stops dropping connections at any moment between two probes. What was asked
-// before that, and asked of gossip after it, must not look like a hang.
+// A firewall can stop dropping packets at any moment. A probe that was dropped before that moment, combined with a ping
+// that succeeds after it, must not look like a hang.
 func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 	for phase := time.Duration(0); phase < DefaultInterval; phase += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 			for range 300 {
 				s.pass(10 * time.Millisecond)
 				if v := s.evidence(0).Verdict; v != Contradicted && v != Good {
-					t.Fatalf("healed %v later, it is %q", phase, v)
+					t.Fatalf("at phase %v, the verdict is %q, want contradicted or good", phase, v)
 				}
 			}
 			s.want(0, Good)
@@ -37,7 +37,7 @@ func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 
 // A server that is cut off soon loses the other EDS servers, which changes its turn for every third-party application.
 // If that erased their timeouts, one other endpoint would seem to be the only one that does not answer.
-func TestTimeoutsOutlastAChangeOfTurns(t *testing.T) {
+func TestTimeoutsAreKeptWhenTheNumberOfEDSServersChanges(t *testing.T) {
 	inVirtualTime(t, 5, func(t *testing.T, s *testbed) {
 		applications := s.targets[1:]
 		for i := range applications {
@@ -93,18 +93,18 @@ func TestRegisteredEndpointsStayInServiceWhenAPartitionEnds(t *testing.T) {
 			s.watch(s.targets...)
 			s.pass(5 * time.Second)
 			for i := range 4 {
-				s.port(i).set(func(h *host) { h.dark = true })
+				s.port(i).set(func(h *host) { h.partitioned = true })
 				s.pass(300 * time.Millisecond) // Their probes then time out at different moments.
 			}
 			s.pass(length)
 			for i := range 4 {
-				s.port(i).set(func(h *host) { h.dark = false })
+				s.port(i).set(func(h *host) { h.partitioned = false })
 			}
 			for range 100 {
 				s.pass(20 * time.Millisecond)
 				for i := range 4 {
 					if v := s.evidence(i).Verdict; v != Contradicted && v != Good {
-						t.Fatalf("after a partition of %v, endpoint %d is %q", length, i, v)
+						t.Fatalf("after a partition of %v, endpoint %d is %q, want contradicted or good", length, i, v)
 					}
 				}
 			}

@@ -16,8 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// retransmitted returns how long a TCP packet takes when each copy of it is lost
-// with the given probability, and is sent again after rto, then twice that.
+// retransmitted returns a function that draws the delay of a TCP packet. Each transmission is lost with the given
+// probability, and is repeated with exponential backoff that starts at rto.
 func retransmitted(loss float64, rto time.Duration) func() time.Duration {
 	return func() time.Duration {
 		d := 500 * time.Microsecond
@@ -31,16 +31,16 @@ func retransmitted(loss float64, rto time.Duration) func() time.Duration {
 
 func (h *host) lossy(loss float64) {
 	h.set(func(h *host) {
-		h.leg = func() time.Duration { return retransmitted(loss, 200*time.Millisecond)() }
-		h.syn = func() time.Duration { return retransmitted(loss, time.Second)() }
+		h.dataDelay = func() time.Duration { return retransmitted(loss, 200*time.Millisecond)() }
+		h.synDelay = func() time.Duration { return retransmitted(loss, time.Second)() }
 	})
 }
 
-// lossyPing is three pings at once.
+// lossyPing simulates three concurrent pings on a network that loses packets.
 func lossyPing(loss float64) func(context.Context, Target) bool {
 	return func(ctx context.Context, _ Target) bool {
 		for range 3 {
-			if rand.Float64() < (1-loss)*(1-loss) { // there and back
+			if rand.Float64() < (1-loss)*(1-loss) { // Both the ping and its reply must arrive.
 				return true
 			}
 		}
@@ -52,8 +52,8 @@ func lossyPing(loss float64) func(context.Context, Target) bool {
 	}
 }
 
-// countFalseVerdicts counts the verdicts of silence on n live endpoints in a network that loses
-// that share of all packets.
+// countFalseVerdicts counts the Silent and Hanging verdicts for n live endpoints on a network that loses the given
+// share of packets.
 func countFalseVerdicts(t *testing.T, n int, loss float64, d time.Duration) int {
 	count := 0
 	synctest.Test(t, func(t *testing.T) {
@@ -64,7 +64,7 @@ func countFalseVerdicts(t *testing.T, n int, loss float64, d time.Duration) int 
 			s.port(i).lossy(loss)
 			s.gossip(i).lossy(loss)
 		}
-		s.p.Watch(listOf(s.targets))
+		s.p.Watch(sortedTargets(s.targets))
 		end := time.After(d)
 		since := make(map[Key]time.Time)
 		for {
@@ -84,7 +84,7 @@ func countFalseVerdicts(t *testing.T, n int, loss float64, d time.Duration) int 
 	return count
 }
 
-func TestLossyNetworkIsNotDeath(t *testing.T) {
+func TestSustainedPacketLossRemovesNoLiveEndpoint(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, tt := range []struct {
 		hosts int
@@ -98,32 +98,32 @@ func TestLossyNetworkIsNotDeath(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%d hosts, %v lost, %v", tt.hosts, tt.loss, tt.span), func(t *testing.T) {
 			if n := countFalseVerdicts(t, tt.hosts, tt.loss, tt.span); n > 0 {
-				t.Errorf("%d times a live host was judged silent or hanging", n)
+				t.Errorf("live endpoints were declared silent or hanging %d times, want 0", n)
 			}
 		})
 	}
 }
 
-// Packets begin to get lost after a calm, in a fleet of any size: hardly ever is a live endpoint
-// taken out for it, where one in a hundred fleets lost one that took time-outs alone for a death.
-func TestFirstLossesAreNoDeath(t *testing.T) {
+// When packet loss begins, there are no earlier timeouts to make the prober cautious. A detector that relied only on
+// timeouts would remove a live endpoint in about 1% of these fleets.
+func TestSuddenPacketLossAlmostNeverRemovesALiveEndpoint(t *testing.T) {
 	prereq.LongSimulation(t)
 	const fleets, most = 100, 1
 	lost := 0
 	for _, n := range []int{2, 3, 10} {
 		for _, loss := range []float64{0.2, 0.3} {
 			for range fleets {
-				lost += lostAsPacketsAre(t, n, loss)
+				lost += removalsAtStartOfLoss(t, n, loss)
 			}
 		}
 	}
 	if lost > most {
-		t.Errorf("%d of %d fleets lost a live endpoint", lost, 6*fleets)
+		t.Errorf("%d of %d fleets lost a live endpoint, want at most 1", lost, 6*fleets)
 	}
 }
 
-// lostAsPacketsAre returns 1 if one of n live endpoints is taken out within 5 s of the first losses.
-func lostAsPacketsAre(t *testing.T, n int, loss float64) (lost int) {
+// removalsAtStartOfLoss returns 1 if any of n live endpoints is removed in the first 5 s of packet loss, or else 0.
+func removalsAtStartOfLoss(t *testing.T, n int, loss float64) (lost int) {
 	var begun atomic.Bool
 	runOnQuietFleet(t, n, func(s *testbed) {
 		begun.Store(true)
@@ -145,9 +145,9 @@ func lostAsPacketsAre(t *testing.T, n int, loss float64) (lost int) {
 	return lost
 }
 
-// Processes stop for a moment, for garbage or processor time, alone or many at once; links
-// do, for a rack or for all. None of that is a death.
-func TestShortSilenceIsNoDeath(t *testing.T) {
+// Processes pause briefly for garbage collection or for lack of CPU time, and links fail briefly for a rack or for the
+// whole fleet. Neither means that an endpoint is dead.
+func TestEndpointsAreHealthyAfterAShortPauseOrOutage(t *testing.T) {
 	prereq.LongSimulation(t)
 	for range 100 {
 		n := 2 + rand.N(20)
@@ -172,7 +172,7 @@ func TestShortSilenceIsNoDeath(t *testing.T) {
 				s.pass(500*time.Millisecond + rand.N(2*time.Second))
 				for i := range s.targets {
 					if s.want(i, Good); t.Failed() {
-						t.Fatalf("%d of %d: %s for %v", silent, n, how[0], d)
+						t.Fatalf("the fault affected %d of %d endpoints: %s for %v", silent, n, how[0], d)
 					}
 				}
 			}
@@ -180,11 +180,11 @@ func TestShortSilenceIsNoDeath(t *testing.T) {
 	}
 }
 
-// Who has had a time-out makes the others patient, so that these have none yet when all are silent.
-// That is no reason to give up the first one.
-func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
+// One endpoint's timeout lengthens the timeouts of the others. When all become unreachable, that endpoint therefore
+// times out first, which must not make it look like the only failure.
+func TestTotalOutageDoesNotSingleOutAnEndpointThatTimedOutEarlier(t *testing.T) {
 	prereq.LongSimulation(t)
-	for _, change := range []func(*testbed){func(*testbed) {}, wrapped, makeThirdParty, inTurns} {
+	for _, change := range []func(*testbed){func(*testbed) {}, wrapAll, makeThirdParty, checkInTurns} {
 		for range 100 {
 			runOnQuietFleet(t, 2, func(s *testbed) {
 				s.do(0, "freeze")
@@ -201,24 +201,24 @@ func TestSilenceOfAllIsNoDeathOfTheOneThatWasLateBefore(t *testing.T) {
 	}
 }
 
-// makeThirdParty has programs that know nothing of rollcall.
+// makeThirdParty turns every target into an application that does not use rollcall's library.
 func makeThirdParty(s *testbed) {
 	for i := range s.targets {
 		s.targets[i].ThirdParty, s.targets[i].Gossip = true, netip.AddrPort{}
 	}
 }
 
-// inTurns has programs that three other processes check, too.
-func inTurns(s *testbed) {
+// checkInTurns turns every target into a third-party application that four EDS servers take turns to check.
+func checkInTurns(s *testbed) {
 	makeThirdParty(s)
 	for i := range s.targets {
 		s.targets[i].Turn.Count = 4
 	}
 }
 
-// An endpoint that goes silent alone, while its host is there, is judged as fast as the interval and
-// the time-out allow, in spite of all that protects it when others are late too.
-func TestLonelySilenceIsJudgedSoon(t *testing.T) {
+// If only one endpoint stops responding and its machine is reachable, the verdict comes as fast as the interval and the
+// timeout allow. The protection against shared timeouts must not delay it.
+func TestSingleUnresponsiveEndpointIsDetectedWithinThreeSeconds(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, how := range []string{"freeze", "hang"} {
 		var took []time.Duration
@@ -233,7 +233,7 @@ func TestLonelySilenceIsJudgedSoon(t *testing.T) {
 				s.pass(2600 * time.Millisecond)
 				e := s.evidence(3)
 				if e.Verdict == Good {
-					t.Fatalf("%s: not judged by now", how)
+					t.Fatalf("%s: the verdict is still good after 2.6 s, want a failure", how)
 				}
 				took = append(took, e.Since.Sub(since))
 			})
@@ -242,12 +242,12 @@ func TestLonelySilenceIsJudgedSoon(t *testing.T) {
 		median, worst := took[len(took)/2], took[len(took)-1]
 		t.Logf("%s: median %v, worst %v", how, median, worst)
 		if median > 1900*time.Millisecond {
-			t.Errorf("%s: judged in median %v, worst %v", how, median, worst)
+			t.Errorf("%s: detection took %v (median) and %v (worst), want a median of at most 1.9 s", how, median, worst)
 		}
 	}
 }
 
-func TestCommonSilenceDelaysVerdicts(t *testing.T) {
+func TestTimeoutVerdictIsDelayedWhileOtherEndpointsAreSlow(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 10, 0)
@@ -255,7 +255,7 @@ func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		for i := 1; i < 10; i++ {
-			s.do(i, "slow/1400ms") // late, but there
+			s.do(i, "slow/1400ms") // These endpoints respond, but slowly.
 		}
 		s.pass(2 * time.Second)
 		s.do(0, "freeze")
@@ -271,7 +271,7 @@ func TestCommonSilenceDelaysVerdicts(t *testing.T) {
 		s.pass(timeoutMemory + 2*time.Second)
 		s.do(0, "freeze")
 		s.pass(2501 * time.Millisecond)
-		s.want(0, Silent) // no endpoint is late any more
+		s.want(0, Silent) // No other endpoint is slow any more.
 	})
 }
 
@@ -294,8 +294,8 @@ func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
 	})
 }
 
-// Silence that all endpoints share takes long to be believed, and is not remembered.
-func TestSilenceOfMostIsJudgedLate(t *testing.T) {
+// Timeouts that most endpoints share delay the verdicts, but not the recovery.
+func TestVerdictsAreDelayedWhenMostEndpointsAreUnreachable(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 10, 0)
@@ -309,7 +309,7 @@ func TestSilenceOfMostIsJudgedLate(t *testing.T) {
 		for i := range s.targets {
 			s.want(i, Good)
 			if late := s.evidence(i).TimedOut; late != (i < 6) {
-				t.Errorf("late: %v for host %d", late, i)
+				t.Errorf("TimedOut is %v for endpoint %d, want true only for the first six", late, i)
 			}
 		}
 		s.pass(26 * time.Second)
@@ -332,7 +332,7 @@ func seldomChecked(s *testbed) {
 	}
 }
 
-func TestEndpointsThatAreSeldomCheckedDoNotVouchForTheNetwork(t *testing.T) {
+func TestRarelyCheckedEndpointsAreNoEvidenceThatTheNetworkWorks(t *testing.T) {
 	runOnQuietFleet(t, 2*smallFleetSize, func(s *testbed) {
 		for i := range s.targets {
 			s.do(i, "dark")

@@ -62,7 +62,7 @@ func TestLostMachineIsRemovedWithinOneAndAHalfSeconds(t *testing.T) {
 		"a timeout on another machine": func(s *testbed) { s.pauseEarlier(len(s.targets) - 1) },
 	}
 	for _, sizes := range [][]int{{1, 1}, {2, 2}, {5, 4}, {3, 3, 3}, {20, 1}, {1, 20}, {40, 10, 10}} {
-		for kind, change := range map[string]func(*testbed){"library": func(*testbed) {}, "wrapper": wrapped} {
+		for kind, change := range map[string]func(*testbed){"library": func(*testbed) {}, "wrapper": wrapAll} {
 			for history, before := range histories {
 				t.Run(fmt.Sprint(sizes, " ", kind, " ", history), func(t *testing.T) {
 					for range 3 {
@@ -125,9 +125,9 @@ func TestAllEndpointsOfALostMachineTimeOutBeforeTheFirstVerdict(t *testing.T) {
 	}, onMachines(5, 20), func(s *testbed) { s.targets[4].ThirdParty, s.targets[4].Interval = true, time.Minute })
 }
 
-// The kernel of a busy machine still accepts connections, so its endpoints' timeouts excuse each other.
+// The kernel of a busy machine still accepts connections, so its endpoints' shared timeouts delay the verdicts.
 func TestBusyMachineKeepsItsEndpoints(t *testing.T) {
-	for _, change := range []func(*testbed){func(*testbed) {}, wrapped, makeThirdParty} {
+	for _, change := range []func(*testbed){func(*testbed) {}, wrapAll, makeThirdParty} {
 		runOnQuietFleet(t, 0, func(s *testbed) {
 			s.doFirst(5, "freeze")
 			s.pass(5 * time.Second)
@@ -136,7 +136,7 @@ func TestBusyMachineKeepsItsEndpoints(t *testing.T) {
 	}
 }
 
-func TestUnreachableEndpointDoesNotTakeItsNeighboursAlong(t *testing.T) {
+func TestUnreachableEndpointDoesNotRemoveOthersOnItsMachine(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		since := s.evidence(1).Since
 		s.do(0, "dark")
@@ -156,7 +156,7 @@ func TestMachineThatOtherMembersReachKeepsItsEndpoints(t *testing.T) {
 			s.pass(100 * time.Millisecond)
 			for i := range 3 {
 				if s.evidence(i).Verdict == Silent {
-					t.Fatalf("endpoint %d is silent", i)
+					t.Fatalf("endpoint %d is silent, want it to stay in service", i)
 				}
 			}
 		}
@@ -165,7 +165,7 @@ func TestMachineThatOtherMembersReachKeepsItsEndpoints(t *testing.T) {
 }
 
 // A process that has exited answers nobody, which says nothing about its machine.
-func TestExitAtTheStartOfAPartitionDoesNotTakeTheNeighbourAlong(t *testing.T) {
+func TestExitAtTheStartOfAPartitionDoesNotRemoveOtherEndpointsOnTheMachine(t *testing.T) {
 	for name, change := range map[string]func(*testbed){
 		"member": func(*testbed) {},
 		"registered": func(s *testbed) {
@@ -202,7 +202,7 @@ func TestShortOutageOfSeveralMachinesRemovesNoEndpoint(t *testing.T) {
 			s.pass(5 * time.Second)
 			for i := range s.targets {
 				if e := s.evidence(i); e.Verdict != Good || e.Since.After(start) {
-					t.Fatalf("after an outage of %v, endpoint %d has %+v", outage, i, e)
+					t.Fatalf("after an outage of %v, endpoint %d has %+v, want good throughout", outage, i, e)
 				}
 			}
 		}, onMachines(3, 3, 3))
@@ -220,7 +220,7 @@ func TestLossyMachineKeepsItsEndpoints(t *testing.T) {
 		s.pass(10 * time.Minute)
 		for i := range s.targets {
 			if e := s.evidence(i); e.Verdict != Good || e.Since.After(start) {
-				t.Errorf("endpoint %d has %+v", i, e)
+				t.Errorf("endpoint %d has %+v, want good throughout", i, e)
 			}
 		}
 	}, onMachines(10, 2), func(s *testbed) { s.p.opts.Ping = lossyPing(0.2) })

@@ -15,46 +15,45 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// network is a network in memory, for virtual time. Its zero value has no endpoints:
-// every dial is refused.
+// network is an in-memory network for tests in virtual time. Its zero value has no endpoints, and refuses every dial.
 type network struct {
 	mu    sync.Mutex
 	hosts map[string]*host
 }
 
-// host is a port of it. Set its fields through set.
+// host simulates one port on the network. Change its fields through set.
 type host struct {
 	net *network
 
-	refusing bool          // no process listens
-	rejected bool          // a firewall refuses for it, over TCP, and resets connections
-	icmp     bool          // a firewall refuses with ICMP, which connections that stand ignore
-	walled   bool          // and over UDP
-	dropped  bool          // a firewall drops what goes to it over TCP
-	secret   bool          // no ICMP message says that its UDP port is unreachable
-	dark     bool          // packets to it and from it vanish, and only dials try again
-	frozen   bool          // the kernel accepts, the process does not answer until it thaws
-	dialErr  error         // what every dial finds
-	status   int           // of its answers; 0 is 200
-	id       string        // fleet.IDHeader of its answers
-	raw      string        // answers in place of what status and id make
-	close    bool          // each answer is the last on its connection
-	hangUp   bool          // closes each connection when asked, without an answer
-	accepts  int           // closes that many connections just after it accepted them
-	idle     time.Duration // after which it closes a connection; 0 for never
-	crossing time.Duration // its close crosses the request if that comes so long after the last; 0 for never
-	slow     time.Duration // an answer takes
-	greeting string
+	refusing    bool          // No process is listening.
+	rejected    bool          // A firewall refuses new TCP connections and resets established ones.
+	icmp        bool          // A firewall rejects packets with ICMP, which established connections ignore.
+	udpRejected bool          // A firewall rejects UDP.
+	dropped     bool          // A firewall drops incoming TCP packets.
+	noICMP      bool          // The kernel sends no ICMP message for a closed UDP port.
+	partitioned bool          // Packets are lost in both directions, and only dials retransmit.
+	frozen      bool          // The kernel accepts connections, but the process does not respond.
+	dialErr     error         // The error that every dial returns.
+	status      int           // The status of responses. Zero means 200.
+	id          string        // The value of fleet.IDHeader in responses.
+	raw         string        // A literal response, which takes precedence over status and id.
+	close       bool          // The connection is closed after each response.
+	hangUp      bool          // The connection is closed after each request, without a response.
+	accepts     int           // The number of connections to close right after accepting them.
+	idle        time.Duration // The idle timeout. Zero means none.
+	crossing    time.Duration // A request after this much idle time races with a close. Zero means never.
+	slow        time.Duration // The delay before each response.
+	greeting    string
 
-	// How long a packet takes on its way: of data, and of the handshake.
-	leg, syn func() time.Duration
+	// The one-way latency of data packets and of handshake packets.
+	dataDelay, synDelay func() time.Duration
 
-	conns   map[*memConn]bool
-	all     []*memConn // also those that it has closed
-	waiting []*memConn // asked while it was frozen
-	dials   []time.Time
-	asked   int // without heartbeats
-	beats   int
+	conns      map[*memConn]bool
+	all        []*memConn // Every accepted connection, including closed ones.
+	waiting    []*memConn // Connections that received a request while the process was frozen.
+	dials      []time.Time
+	requests   int // The number of requests, excluding heartbeats.
+	heartbeats int
 }
 
 func (n *network) host(addr string) *host {
@@ -63,7 +62,7 @@ func (n *network) host(addr string) *host {
 	h := n.hosts[addr]
 	if h == nil {
 		none := func() time.Duration { return 0 }
-		h = &host{net: n, refusing: true, leg: none, syn: none, conns: make(map[*memConn]bool)}
+		h = &host{net: n, refusing: true, dataDelay: none, synDelay: none, conns: make(map[*memConn]bool)}
 		if n.hosts == nil {
 			n.hosts = make(map[string]*host)
 		}
@@ -72,7 +71,7 @@ func (n *network) host(addr string) *host {
 	return h
 }
 
-// set changes an endpoint, and lets the change have its effect on what is open.
+// set changes the host, and applies the change to its open connections.
 func (h *host) set(change func(*host)) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -80,7 +79,7 @@ func (h *host) set(change func(*host)) {
 	if h.refusing || h.rejected {
 		h.hangUpAll()
 	}
-	if !h.frozen && !h.dark {
+	if !h.frozen && !h.partitioned {
 		for _, c := range h.waiting {
 			go h.answer(c)
 		}
@@ -90,7 +89,7 @@ func (h *host) set(change func(*host)) {
 
 // hangUpAll closes the endpoint's ends of all connections.
 func (h *host) hangUpAll() {
-	if h.dark {
+	if h.partitioned {
 		return
 	}
 	for c := range h.conns {
@@ -107,7 +106,7 @@ func (h *host) get() host {
 	return *h
 }
 
-// open is how many connections the client has not closed.
+// open returns the number of connections that the client has not closed.
 func (h *host) open() int {
 	n := 0
 	for _, c := range h.get().all {
@@ -127,11 +126,11 @@ func (n *network) dial(ctx context.Context, network, addr string) (net.Conn, err
 	}
 	n.mu.Lock()
 	h.dials = append(h.dials, time.Now())
-	way := h.syn() + h.syn()
+	delay := h.synDelay() + h.synDelay()
 	n.mu.Unlock()
-	for retry := time.Second; ; way, retry = retry, 2*retry {
+	for retry := time.Second; ; delay, retry = retry, 2*retry {
 		select {
-		case <-time.After(way):
+		case <-time.After(delay):
 		case <-ctx.Done():
 			return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
 		}
@@ -141,14 +140,14 @@ func (n *network) dial(ctx context.Context, network, addr string) (net.Conn, err
 	}
 }
 
-// accept returns nothing if nothing comes back.
+// accept returns neither a connection nor an error if the SYN is lost.
 func (h *host) accept() (net.Conn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	switch {
 	case h.icmp:
 		return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
-	case h.dark || h.dropped:
+	case h.partitioned || h.dropped:
 		return nil, nil
 	case h.dialErr != nil:
 		return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", h.dialErr)}
@@ -170,56 +169,56 @@ func (h *host) accept() (net.Conn, error) {
 	return c, nil
 }
 
-// closeIdle closes c after the idle time if it was not asked by then.
+// closeIdle closes c after the idle timeout, unless a request arrives first.
 func (h *host) closeIdle(c *memConn) {
-	c.asks++
+	c.activity++
 	c.last = time.Now()
-	asks := c.asks
+	activity := c.activity
 	if h.idle > 0 {
 		time.AfterFunc(h.idle, func() {
 			h.net.mu.Lock()
 			defer h.net.mu.Unlock()
-			if h.conns[c] && c.asks == asks {
-				h.hangUp1(c)
+			if h.conns[c] && c.activity == activity {
+				h.hangUpConn(c)
 			}
 		})
 	}
 }
 
-func (h *host) hangUp1(c *memConn) {
+func (h *host) hangUpConn(c *memConn) {
 	close(c.eof)
 	delete(h.conns, c)
 }
 
-// receive brings a request to the endpoint.
-func (h *host) receive(c *memConn, way time.Duration) {
-	time.Sleep(way)
+// receive delivers a request to the endpoint after the given delay.
+func (h *host) receive(c *memConn, delay time.Duration) {
+	time.Sleep(delay)
 	h.net.mu.Lock()
 	if !h.conns[c] {
 		h.net.mu.Unlock()
 		return
 	}
-	if c.beat {
-		h.beats++
+	if c.isHeartbeat {
+		h.heartbeats++
 	} else {
-		h.asked++
+		h.requests++
 	}
 	if h.dropped || h.icmp {
 		h.net.mu.Unlock()
-		return // it does not arrive
+		return // The firewall discards the request.
 	}
 	if h.crossing > 0 && time.Since(c.last) >= h.crossing {
-		h.hangUp1(c)
+		h.hangUpConn(c)
 		h.net.mu.Unlock()
 		return
 	}
-	c.asks++
+	c.activity++
 	if h.frozen {
 		h.waiting = append(h.waiting, c)
 	}
-	unheard := h.frozen || h.dark
+	unresponsive := h.frozen || h.partitioned
 	h.net.mu.Unlock()
-	if unheard {
+	if unresponsive {
 		return
 	}
 	h.answer(c)
@@ -227,33 +226,33 @@ func (h *host) receive(c *memConn, way time.Duration) {
 
 func (h *host) answer(c *memConn) {
 	h.net.mu.Lock()
-	way := h.slow + h.leg()
+	delay := h.slow + h.dataDelay()
 	h.net.mu.Unlock()
-	time.Sleep(way)
+	time.Sleep(delay)
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	switch {
-	case h.dark || !h.conns[c]:
+	case h.partitioned || !h.conns[c]:
 	case h.frozen:
 		h.waiting = append(h.waiting, c)
 	case h.hangUp:
-		h.hangUp1(c)
+		h.hangUpConn(c)
 	default:
-		c.data <- h.response(c.beat)
+		c.data <- h.response(c.isHeartbeat)
 		if h.close {
-			h.hangUp1(c)
+			h.hangUpConn(c)
 		} else {
 			h.closeIdle(c)
 		}
 	}
 }
 
-// response is that of net/http, which answers heartbeats by itself.
-func (h *host) response(beat bool) string {
+// response imitates net/http, which answers heartbeats without calling the handler.
+func (h *host) response(isHeartbeat bool) string {
 	switch {
 	case h.raw != "":
 		return h.raw
-	case beat:
+	case isHeartbeat:
 		return "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
 	}
 	head := fmt.Sprintf("HTTP/1.1 %d X\r\nContent-Length: 2\r\n", cmp.Or(h.status, 200))
@@ -268,17 +267,17 @@ func (h *host) response(beat bool) string {
 
 // memConn is the client's end of a connection.
 type memConn struct {
-	net.Conn // the methods that are not called
-	host     *host
-	data     chan string
-	eof      chan struct{} // closed by the endpoint
-	reset    bool          // by a firewall, which was before eof
-	beat     bool          // the last request is a heartbeat; owned by the endpoint, as are asks and last
-	asks     int           // and answers
-	last     time.Time     // when it accepted or answered
+	net.Conn    // Nil. It supplies the methods that are never called.
+	host        *host
+	data        chan string
+	eof         chan struct{} // Closed when the endpoint closes the connection.
+	reset       bool          // A firewall reset the connection. Set before eof is closed.
+	isHeartbeat bool          // The last request was a heartbeat. The endpoint owns this field and the next two.
+	activity    int           // Incremented by each request and response, to cancel the idle timeout.
+	last        time.Time     // When the endpoint accepted the connection or last responded.
 
 	once   sync.Once
-	closed chan struct{} // by the client
+	closed chan struct{} // Closed when the client closes the connection.
 
 	rest     string
 	deadline time.Time
@@ -302,10 +301,10 @@ func (c *memConn) Write(b []byte) (int, error) {
 	}
 	h := c.host
 	h.net.mu.Lock()
-	way := h.leg()
-	c.beat = strings.HasPrefix(string(b), "OPTIONS * ")
+	delay := h.dataDelay()
+	c.isHeartbeat = strings.HasPrefix(string(b), "OPTIONS * ")
 	h.net.mu.Unlock()
-	go h.receive(c, way)
+	go h.receive(c, delay)
 	return len(b), nil
 }
 
@@ -335,7 +334,7 @@ func (c *memConn) more() error {
 	case <-c.eof:
 	}
 	select {
-	case c.rest = <-c.data: // what was sent before the end
+	case c.rest = <-c.data: // Data that was sent before the close is still delivered.
 		return nil
 	default:
 	}
@@ -347,7 +346,7 @@ func (c *memConn) more() error {
 
 // memSocket is a connected UDP socket.
 type memSocket struct {
-	net.Conn // the methods that are not called
+	net.Conn // Nil. It supplies the methods that are never called.
 	host     *host
 	sent     int
 	deadline time.Time
@@ -358,7 +357,7 @@ func (s *memSocket) SetReadDeadline(t time.Time) error { s.deadline = t; return 
 func (s *memSocket) Write(b []byte) (int, error)       { s.sent++; return len(b), nil }
 
 func (s *memSocket) Read([]byte) (int, error) {
-	if h := s.host.get(); s.sent > 0 && (h.refusing || h.walled) && !h.dark && !h.secret {
+	if h := s.host.get(); s.sent > 0 && (h.refusing || h.udpRejected) && !h.partitioned && !h.noICMP {
 		return 0, syscall.ECONNREFUSED
 	}
 	time.Sleep(time.Until(s.deadline))

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
-func TestFailureOfAFirstHealthCheckIsShortAndHasNoSecret(t *testing.T) {
+func TestHealthCheckErrorOmitsTheQueryStringAndTheResponseText(t *testing.T) {
 	const asked = "GET http://10.0.0.7:80/healthz "
 	for answer, want := range map[string]string{
 		"HTTP/1.1 503 a word of the program\r\n\r\n":                                    "answers 503 Service Unavailable",
@@ -20,7 +20,7 @@ func TestFailureOfAFirstHealthCheckIsShortAndHasNoSecret(t *testing.T) {
 			io.Writer
 		}{strings.NewReader(answer), io.Discard}
 		if err := checkHTTPHealth(conn, "10.0.0.7:80", "/healthz?key=secret"); err == nil || err.Error() != asked+want {
-			t.Errorf("after %.30q: %.100v, want %q", answer, err, asked+want)
+			t.Errorf("for the response %.30q, the error is %.100v, want %q", answer, err, asked+want)
 		}
 	}
 }

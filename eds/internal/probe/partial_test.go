@@ -8,13 +8,13 @@ import (
 	"github.com/google/uuid"
 )
 
-// The status line decides about a page that takes longer than the time-out, or never ends.
-func TestPageThatDoesNotEndInTimeIsGoneByItsStatus(t *testing.T) {
-	for _, foreign := range []bool{false, true} {
+// The body of a health check response may take longer than the timeout, or never end.
+func TestStatusLineDecidesTheVerdictIfTheBodyNeverEnds(t *testing.T) {
+	for _, thirdParty := range []bool{false, true} {
 		for status, want := range map[int]Verdict{200: Good, 503: Failing} {
-			t.Run(fmt.Sprintf("foreign %t, %d", foreign, status), func(t *testing.T) {
+			t.Run(fmt.Sprintf("third party %t, %d", thirdParty, status), func(t *testing.T) {
 				inVirtualTime(t, 2, func(t *testing.T, s *testbed) {
-					if s.targets[0].ThirdParty = foreign; foreign {
+					if s.targets[0].ThirdParty = thirdParty; thirdParty {
 						s.targets[0].Gossip, s.targets[0].ID = noPort, uuid.Nil
 					}
 					s.watch(s.targets...)
@@ -24,10 +24,10 @@ func TestPageThatDoesNotEndInTimeIsGoneByItsStatus(t *testing.T) {
 					since, before := s.evidence(0).Since, len(s.port(0).get().dials)
 					s.pass(time.Minute)
 					if e := s.evidence(0); e.Verdict != want || !e.Since.Equal(since) {
-						t.Errorf("%q since %v ago, want %q all the time", e.Verdict, time.Since(e.Since), want)
+						t.Errorf("the verdict became %q %v ago, want %q throughout", e.Verdict, time.Since(e.Since), want)
 					}
 					if n := len(s.port(0).get().dials) - before; n > 125 {
-						t.Errorf("%d connections in a minute", n)
+						t.Errorf("got %d connections in a minute, want at most 125", n)
 					}
 				})
 			})

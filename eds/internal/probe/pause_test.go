@@ -11,60 +11,60 @@ import (
 	"time"
 )
 
-func TestPulseNoticesAPause(t *testing.T) {
+func TestPauseDetectorReportsALateTickAsAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPauseDetector()
 		time.Sleep(pauseThreshold / 2)
 		if asked := time.Now(); p.tick() || p.pausedSince(asked) {
-			t.Error("half a second is no pause")
+			t.Error("a delay of half the threshold was reported as a pause")
 		}
 		before := time.Now()
 		time.Sleep(pauseThreshold)
 		if !p.pausedSince(time.Now()) {
-			t.Error("asleep before the late beat")
+			t.Error("no pause was reported while the tick was overdue")
 		}
 		if !p.tick() || !p.pausedSince(before) {
-			t.Error("a late beat went unnoticed")
+			t.Error("a late tick was not reported as a pause")
 		}
 		if at := p.resumedAt(); !at.Equal(time.Now()) {
-			t.Errorf("woke at %v", at)
+			t.Errorf("resumedAt returned %v, want the current time", at)
 		}
 		time.Sleep(pauseTickInterval)
 		if p.tick() || p.pausedSince(time.Now()) {
-			t.Error("it is awake again")
+			t.Error("a pause is still reported after a punctual tick")
 		}
 		if !p.pausedSince(before) {
-			t.Error("what was asked before the pause proves nothing later either")
+			t.Error("pausedSince returned false for a time before the pause, want true")
 		}
 	})
 }
 
-// The clock that counts what has passed stands still while the machine sleeps.
-func TestPulseNoticesThatTheMachineSlept(t *testing.T) {
+// The monotonic clock stops while the machine is suspended, so only the wall clock shows the pause.
+func TestPauseDetectorReportsASuspendedMachine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPauseDetector()
 		time.Sleep(pauseTickInterval)
 		p.tick()
-		p.lastLead.Add(-int64(pauseThreshold)) // the wall clock shows a second more
+		p.lastLead.Add(-int64(pauseThreshold)) // The wall clock jumps ahead by a second.
 		if !p.pausedSince(time.Now()) || !p.tick() {
-			t.Error("it went unnoticed")
+			t.Error("a forward jump of the wall clock was not reported as a pause")
 		}
 		time.Sleep(pauseTickInterval)
-		p.lastLead.Add(int64(pauseThreshold)) // it is set back
+		p.lastLead.Add(int64(pauseThreshold)) // The wall clock is set back.
 		if p.tick() {
-			t.Error("a clock that is set back is no pause")
+			t.Error("setting the clock back was reported as a pause")
 		}
 	})
 }
 
-func TestProberThatIsStartedLateDidNotSleep(t *testing.T) {
+func TestDelayBetweenNewAndRunIsNotAPause(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		p := New(Options{Dial: s.net.dial})
 		time.Sleep(time.Minute)
 		go p.Run(t.Context())
 		s.pass(time.Second)
 		if !p.ResumedAt().IsZero() || drain(p.Changed()) {
-			t.Errorf("woke at %v", p.ResumedAt())
+			t.Errorf("ResumedAt returned %v, want the zero time and no signal on Changed", p.ResumedAt())
 		}
 	})
 }
@@ -91,33 +91,33 @@ func TestPauseRightAfterTheProberStartsIsNoticed(t *testing.T) {
 		time.Sleep(pauseTickInterval)
 		synctest.Wait()
 		if p.ResumedAt().IsZero() || !p.PausedSince(started) || !drain(p.Changed()) {
-			t.Errorf("the pause was not reported: Woke() = %v", p.ResumedAt())
+			t.Errorf("the pause was not reported: ResumedAt() = %v", p.ResumedAt())
 		}
 	})
 }
 
-// sleep makes it look as if the process had been paused until now.
-func (s *testbed) sleep() {
+// simulatePause makes it look as if this process had been paused until now.
+func (s *testbed) simulatePause() {
 	s.p.pauses.lastTick.Add(-int64(pauseThreshold))
 }
 
-func TestNoVerdictAfterAPause(t *testing.T) {
+func TestTimeoutsAreIgnoredIfTheProberWasPaused(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		s.do(0, "freeze")
 		s.do(1, "hang")
-		for range 60 { // a pause in each probe
-			s.sleep()
+		for range 60 { // Every probe overlaps a pause.
+			s.simulatePause()
 			s.pass(400 * time.Millisecond)
 		}
 		if woke := s.p.ResumedAt(); time.Since(woke) > 500*time.Millisecond || !drain(s.p.Changed()) {
-			t.Errorf("woke %v ago", time.Since(woke))
+			t.Errorf("the prober resumed %v ago, want at most 500 ms and a signal on Changed", time.Since(woke))
 		}
 		for i := range s.targets {
 			s.want(i, Good)
 			if s.evidence(i).TimedOut {
-				t.Errorf("host %d is late", i)
+				t.Errorf("endpoint %d has TimedOut set, want its timeouts ignored", i)
 			}
 		}
 		s.pass(20 * time.Second)
@@ -127,11 +127,11 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 	})
 }
 
-func TestProofHoldsAlsoAfterSleep(t *testing.T) {
+func TestKilledProcessIsDeadImmediatelyEvenIfTheProberWasPaused(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
-		s.sleep()
+		s.simulatePause()
 		s.do(0, "die")
 		synctest.Wait()
 		s.want(0, Dead)
@@ -139,23 +139,23 @@ func TestProofHoldsAlsoAfterSleep(t *testing.T) {
 }
 
 // A witness's missing answer must not count if the prober was paused while the answer could have arrived.
-func TestAnswerMissedDuringAPauseIsNoSilence(t *testing.T) {
+func TestUnansweredPingIsIgnoredIfTheProberWasPaused(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now())
 		w.detector.verdict, w.detector.timeouts, w.detector.timeoutsNeeded = Good, timeoutThreshold, timeoutThreshold
 		w.inquiry = &inquiry{cancel: func() {}, kind: eventPingResult, since: time.Now()}
 		s.pass(2 * pauseThreshold)
-		s.sleep()
+		s.simulatePause()
 		w.handle(event{kind: eventPingResult, inquiry: w.inquiry, result: resultNoAnswer})
 		if w.detector.verdict != Good || w.inquiry != nil {
-			t.Errorf("%q", w.detector.verdict)
+			t.Errorf("the verdict is %q, want good with no pending inquiry", w.detector.verdict)
 		}
 	})
 }
 
-func TestTimerThatIsLateCountsForNothing(t *testing.T) {
+func TestTimerThatFiresLateIsNotCountedAsATimeout(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		s.port(0).set(func(h *host) { h.dark = true })
+		s.port(0).set(func(h *host) { h.partitioned = true })
 		go s.p.pauses.run(t.Context(), func() {})
 		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now().Add(time.Hour))
 		w.probe(time.Now())
@@ -164,12 +164,12 @@ func TestTimerThatIsLateCountsForNothing(t *testing.T) {
 			w.onTimer(time.Now())
 		}
 		if w.detector.timeouts > 0 || w.probed {
-			t.Errorf("%d time-outs", w.detector.timeouts)
+			t.Errorf("got %d timeouts, want 0 and no completed probe", w.detector.timeouts)
 		}
 		s.pass(DefaultTimeout + maxTimerDelay)
 		w.onTimer(time.Now())
 		if w.detector.timeouts != 1 {
-			t.Errorf("%d time-outs, want 1", w.detector.timeouts)
+			t.Errorf("got %d timeouts, want 1", w.detector.timeouts)
 		}
 	})
 }
@@ -187,7 +187,7 @@ func (c pausedWriter) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestRequestThatMissedItsWriteDeadlineIsNoFailedCheck(t *testing.T) {
+func TestMissedWriteDeadlineIsNotCountedAsAFailedCheck(t *testing.T) {
 	for name, isThirdParty := range map[string]bool{"keep-alive": false, "one connection per check": true} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, 1, func(t *testing.T, s *testbed) {

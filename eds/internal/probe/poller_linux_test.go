@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// connectionsTo is how many descriptors this process has of connections to a port.
+// connectionsTo returns how many of this process's file descriptors are connected to port.
 func connectionsTo(t *testing.T, port netip.AddrPort) (n int) {
 	t.Helper()
 	open, err := os.ReadDir("/proc/self/fd")
@@ -31,31 +31,31 @@ func connectionsTo(t *testing.T, port netip.AddrPort) (n int) {
 	return n
 }
 
-// Probes have their share of the descriptors. To need one more for an answer would exceed it, and
-// where none is left a good answer would seem to be none.
-func TestConnectionHasOneDescriptorWhateverIsAnswered(t *testing.T) {
+// Probes have a budget of file descriptors. A second descriptor for reading a response would exceed it, and a good
+// response would be missed if none were left.
+func TestProbeConnectionUsesOneFileDescriptor(t *testing.T) {
 	ln, addr := listen(t)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusNoContent) // net/http reads it
+		w.WriteHeader(http.StatusNoContent) // This response has no Content-Length.
 	})}
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()
 	defer func() { server.Close(); <-served }()
-	t.Run("while it stands", func(t *testing.T) {
+	t.Run("while the connection is open", func(t *testing.T) {
 		target := Target{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}
 		await(t, onRealSockets(t, false, target), target.Key, Good, 5*time.Second)
 		if n := connectionsTo(t, addr); n != 1 {
-			t.Errorf("it has %d", n)
+			t.Errorf("the connection uses %d descriptors, want 1", n)
 		}
 	})
 	if n := connectionsTo(t, addr); n != 0 {
-		t.Errorf("%d are left open", n)
+		t.Errorf("%d descriptors are left open, want 0", n)
 	}
 }
 
-// Without it no answer would be heard: then each connection has a goroutine.
-func TestSocketsNeedGosPoller(t *testing.T) {
-	file, err := os.Open("doc.go") // a file has no place in it
+// Such a poller would never see a response. The error makes the prober use one goroutine per connection instead.
+func TestPollerRejectsADescriptorThatTheGoRuntimeCannotPoll(t *testing.T) {
+	file, err := os.Open("doc.go") // A regular file cannot be polled.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,6 +65,6 @@ func TestSocketsNeedGosPoller(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := newPollerFromFD(fd); err == nil {
-		t.Error("they are used")
+		t.Error("newPollerFromFD accepted a regular file, want an error")
 	}
 }

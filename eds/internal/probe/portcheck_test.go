@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestTimeoutsDoNotEraseWhatAPortDidBefore(t *testing.T) {
+func TestTimeoutsDoNotClearADeadVerdictOrTheRespondedFlag(t *testing.T) {
 	for script, want := range map[string]Evidence{
 		"dark":       {Verdict: Silent},
 		"die dark":   {Verdict: Dead},
@@ -16,8 +16,8 @@ func TestTimeoutsDoNotEraseWhatAPortDidBefore(t *testing.T) {
 	} {
 		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 			s.targets[0] = Target{Key: Key{Addr: s.targets[0].Addr}, Kind: fleet.ProbeTCP, ThirdParty: true}
-			for word := range strings.FieldsSeq(script) {
-				s.do(0, word)
+			for action := range strings.FieldsSeq(script) {
+				s.do(0, action)
 				s.watch(s.targets...)
 				s.pass(time.Minute)
 			}

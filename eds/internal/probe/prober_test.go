@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// inVirtualTime plays with n endpoints that serve.
+// inVirtualTime runs play in a synctest bubble, with n healthy endpoints that are not watched yet.
 func inVirtualTime(t *testing.T, n int, play func(t *testing.T, s *testbed)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, n, 0)
@@ -18,13 +18,13 @@ func inVirtualTime(t *testing.T, n int, play func(t *testing.T, s *testbed)) {
 	})
 }
 
-func TestFewEndpointsAreProbedAtOnce(t *testing.T) {
+func TestUpToAHundredNewEndpointsAreProbedImmediately(t *testing.T) {
 	inVirtualTime(t, 100, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for i := range s.targets {
 			s.want(i, Good)
 			if e := s.evidence(i); !e.Probed || !e.Verified || e.TimedOut || !e.Since.Equal(time.Now()) {
-				t.Errorf("host %d: %+v", i, e)
+				t.Errorf("endpoint %d has the evidence %+v, want a verified response just now", i, e)
 			}
 		}
 	})
@@ -46,7 +46,7 @@ func TestManyEndpointsAreConnectedGradually(t *testing.T) {
 			last = max(last, first().Sub(began))
 		}
 		if limit := tt.within + 50*time.Millisecond; last > limit || last < tt.within/2 {
-			t.Errorf("%d endpoints: the last after %v, want %v", tt.n, last, tt.within)
+			t.Errorf("with %d endpoints, the last is first probed after %v, want about %v", tt.n, last, tt.within)
 		}
 	}
 }
@@ -54,42 +54,42 @@ func TestManyEndpointsAreConnectedGradually(t *testing.T) {
 func TestEachEndpointIsCheckedOnceAnInterval(t *testing.T) {
 	inVirtualTime(t, 10, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
-		const checks = 300 // of each
+		const checks = 300 // This is the number for each endpoint.
 		s.pass(checks * DefaultInterval)
 		for i := range s.targets {
-			if h := s.port(i).get(); h.asked+h.beats != 2*checks+1 || h.asked < checks || h.asked > checks+1 || len(h.dials) != 1 {
-				t.Errorf("host %d was checked %d times and had %d heartbeats over %d connections", i, h.asked, h.beats, len(h.dials))
+			if h := s.port(i).get(); h.requests+h.heartbeats != 2*checks+1 || h.requests < checks || h.requests > checks+1 || len(h.dials) != 1 {
+				t.Errorf("endpoint %d got %d checks and %d heartbeats over %d connections, want about 300 each over 1", i, h.requests, h.heartbeats, len(h.dials))
 			}
 		}
 	})
 }
 
-// Neither may a server that misbehaves cost more than a few connections a second.
-func TestConnectionsAreBounded(t *testing.T) {
-	for _, words := range [][]string{
+// An endpoint that misbehaves must not cost more than a few connections per second.
+func TestConnectionsToAMisbehavingEndpointAreLimited(t *testing.T) {
+	for _, actions := range [][]string{
 		{"idle/1ns"}, {"close"}, {"hangup"}, {"accepts/1000000"}, {"raw/junk"}, {"raw/HTTP/1.1_100_X"}, {"freeze"}, {"dark"}, {"quit"}, {"nofiles"},
 	} {
 		for _, kind := range []fleet.ProbeKind{fleet.ProbeHTTP, fleet.ProbeTCP} {
 			inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 				s.targets[0].Kind = kind
-				for _, word := range words {
-					s.do(0, word)
+				for _, action := range actions {
+					s.do(0, action)
 				}
 				s.watch(s.targets...)
 				s.pass(time.Minute)
 				if n := len(s.port(0).get().dials); n > 5*61 {
-					t.Errorf("%s, %v: %d dials in a minute", kind, words, n)
+					t.Errorf("%s, %v: %d dials in a minute, want at most 5 per second", kind, actions, n)
 				}
 				if n := s.port(0).open(); n > maxConns {
-					t.Errorf("%s, %v: %d connections", kind, words, n)
+					t.Errorf("%s, %v: %d connections are open, want at most maxConns", kind, actions, n)
 				}
 			})
 		}
 	}
 }
 
-// A dial may succeed just after it was given up.
-func TestUnwantedConnectionIsClosed(t *testing.T) {
+// A dial may succeed just after it was abandoned.
+func TestConnectionFromAnAbandonedDialIsClosed(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		l := newLoop(t.Context(), s.p)
 		conn, err := s.net.dial(t.Context(), "tcp", s.targets[0].Addr.String())
@@ -98,12 +98,12 @@ func TestUnwantedConnectionIsClosed(t *testing.T) {
 		}
 		l.dispatch(event{kind: eventConnected, watcher: newWatcher(l, &s.targets[0], time.Now()), source: &probeConn{}, conn: conn})
 		if n := s.port(0).open(); n > 0 {
-			t.Errorf("%d connections are open", n)
+			t.Errorf("%d connections are open, want 0", n)
 		}
 	})
 }
 
-func TestAllDieAtOnce(t *testing.T) {
+func TestAllEndpointsAreDeadImmediatelyWhenKilledTogether(t *testing.T) {
 	inVirtualTime(t, 50, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
@@ -127,58 +127,58 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 		s.watch(s.targets[0], s.targets[2])
 		s.want(2, Good)
 		if e, ok := s.p.allEvidence()[s.targets[1].Key]; ok {
-			t.Errorf("of a removed target: %+v", e)
+			t.Errorf("a removed target has the evidence %+v, want none", e)
 		}
 		if e := s.evidence(0); !e.Since.Equal(since) {
-			t.Errorf("a target that stays was judged again: %+v", e)
+			t.Errorf("a remaining target has the evidence %+v, want its earlier verdict", e)
 		}
 		if n := len(s.port(0).get().dials); n != 1 {
-			t.Errorf("%d dials to a target that stays", n)
+			t.Errorf("a remaining target was dialed %d times, want 1", n)
 		}
 		if !drain(s.p.Changed()) {
-			t.Error("no word of the change")
+			t.Error("Changed was not signalled after the targets changed")
 		}
 
-		asked := s.port(1).get().asked
+		requests := s.port(1).get().requests
 		s.do(1, "die")
 		s.pass(time.Minute)
-		if n := s.port(1).get().asked; n != asked {
-			t.Errorf("a removed target was asked %d more times", n-asked)
+		if n := s.port(1).get().requests; n != requests {
+			t.Errorf("a removed target was checked %d more times, want 0", n-requests)
 		}
 		if len(s.p.allEvidence()) != 2 {
-			t.Errorf("evidence: %v", s.p.allEvidence())
+			t.Errorf("the evidence is %v, want 2 entries", s.p.allEvidence())
 		}
 
-		s.watch(s.targets[1]) // again, and another process by now
+		s.watch(s.targets[1]) // The process died while it was not watched.
 		s.want(1, Dead)
 		drain(s.p.Changed())
 		s.watch()
 		if !drain(s.p.Changed()) {
-			t.Error("no word of evidence that was forgotten")
+			t.Error("Changed was not signalled after evidence was deleted")
 		}
 		if len(s.p.allEvidence()) != 0 {
-			t.Errorf("no endpoint is watched: %v", s.p.allEvidence())
+			t.Errorf("without targets, the evidence is %v, want none", s.p.allEvidence())
 		}
 	})
 }
 
-func TestCrowdIsThoseThatAreWatched(t *testing.T) {
+func TestTimeoutCountsIncludeOnlyWatchedEndpointsThatAreNotDown(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		l := newLoop(t.Context(), s.p)
 		want := func(all, late int) {
 			t.Helper()
 			if want := (timeoutCounts{total: all, timedOut: late, slow: late}); l.timeouts != want || len(l.schedule) != len(l.watched) {
-				t.Errorf("%+v, want %+v; %d due of %d", l.timeouts, want, len(l.schedule), len(l.watched))
+				t.Errorf("the counts are %+v, want %+v; %d of %d watchers are scheduled, want all", l.timeouts, want, len(l.schedule), len(l.watched))
 			}
 		}
-		l.setTargets(listOf(s.targets))
+		l.setTargets(sortedTargets(s.targets))
 		want(3, 0)
 		for _, w := range slices.Clone(l.schedule) {
 			w.lastTimeoutAt = time.Now()
 			l.reschedule(w)
 		}
 		want(3, 3)
-		l.setTargets(listOf(s.targets[1:]))
+		l.setTargets(sortedTargets(s.targets[1:]))
 		want(2, 2)
 		w := l.watcherOf(s.targets[1].Key)
 		w.detector.down = true
@@ -197,8 +197,8 @@ func TestCrowdIsThoseThatAreWatched(t *testing.T) {
 	})
 }
 
-// A verdict outlives a change in how its endpoint is probed, until there is news.
-func TestWatchChangesATarget(t *testing.T) {
+// A verdict survives a change in how its endpoint is probed, until a probe has a different result.
+func TestVerdictIsKeptWhenTheHealthCheckPathChanges(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Minute)
@@ -221,11 +221,11 @@ func TestWatchChangesATarget(t *testing.T) {
 func TestLastOfSeveralWatchesWins(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		for i := range 3 {
-			s.p.Watch(listOf(s.targets[i : i+1]))
+			s.p.Watch(sortedTargets(s.targets[i : i+1]))
 		}
 		synctest.Wait()
 		if e := s.p.allEvidence(); len(e) != 1 || e[s.targets[2].Key].Verdict != Good {
-			t.Errorf("%v", e)
+			t.Errorf("the evidence is %v, want only the last target, with the verdict good", e)
 		}
 	})
 }
@@ -234,59 +234,59 @@ func TestVerifiedReflectsTheLastAnswer(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
-			word string
-			want bool
+			action string
+			want   bool
 		}{{"id/me", true}, {"id/", false}, {"id/me", true}, {"id/another", false}, {"id/me", true}, {"die", false}} {
-			s.do(0, step.word)
+			s.do(0, step.action)
 			s.pass(time.Second)
 			if got := s.evidence(0).Verified; got != step.want {
-				t.Errorf("after %s: verified %v", step.word, got)
+				t.Errorf("after %s, Verified is %v, want the opposite", step.action, got)
 			}
 		}
 	})
 }
 
-func TestOnlyAFailingEndpointIsUrgent(t *testing.T) {
+func TestUrgentIsSignalledOnFailureButNotOnRecovery(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Second)
 		for _, step := range []struct {
-			word   string
+			action string
 			urgent bool
 		}{{"id/another", true}, {"id/me", false}, {"die", true}} {
 			drain(s.p.Urgent())
-			s.do(0, step.word)
+			s.do(0, step.action)
 			s.pass(2 * time.Second)
 			if got := drain(s.p.Urgent()); got != step.urgent {
-				t.Errorf("after %s: urgent %v", step.word, got)
+				t.Errorf("after %s, the Urgent signal is %v, want the opposite", step.action, got)
 			}
 		}
 	})
 }
 
-func TestLateMeansNoAnswerYet(t *testing.T) {
+func TestTimedOutIsSetOnlyWhileTheWholeProcessIsUnresponsive(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
-			word   string
+			action string
 			passes time.Duration
 			want   bool
 		}{
 			{"freeze", time.Second + DefaultTimeout, true}, {"thaw", 0, false}, {"freeze", time.Minute, true}, {"thaw", 0, false},
 			{"hang", time.Minute, false}, {"freeze", time.Minute, true}, {"die", 0, false},
 		} {
-			s.do(0, step.word)
-			for range 10 { // it does not flicker
+			s.do(0, step.action)
+			for range 10 { // Time passes in ten equal steps.
 				s.pass(step.passes / 10)
 			}
 			if got := s.evidence(0).TimedOut; got != step.want {
-				t.Errorf("after %s: late %v", step.word, got)
+				t.Errorf("after %s, TimedOut is %v, want the opposite", step.action, got)
 			}
 		}
 	})
 }
 
-// drain reports whether there was something in c.
+// drain consumes a pending signal from c, and reports whether there was one.
 func drain(c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -296,7 +296,7 @@ func drain(c <-chan struct{}) bool {
 	}
 }
 
-func TestFirstRoundIsLongerForMore(t *testing.T) {
+func TestFirstRoundTakesLongerWithMoreEndpoints(t *testing.T) {
 	for _, tt := range []struct {
 		endpoints int
 		interval  time.Duration
@@ -310,7 +310,7 @@ func TestFirstRoundIsLongerForMore(t *testing.T) {
 		{10_000, 3 * time.Second, 6 * time.Second},
 	} {
 		if got := FirstRound(tt.endpoints, tt.interval); got != tt.want {
-			t.Errorf("%d endpoints each %v: %v, want %v", tt.endpoints, tt.interval, got, tt.want)
+			t.Errorf("FirstRound(%d, %v) = %v, want %v", tt.endpoints, tt.interval, got, tt.want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
-// roleEnv makes the test binary one of the processes that the tests play with.
+// roleEnv makes the test binary run as a child process with the given role.
 const roleEnv = "PROBE_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -35,17 +35,17 @@ func TestMain(m *testing.M) {
 	var err error
 	switch role {
 	case "":
-		// With several processors the race detector of Go 1.26 crashes now and then
-		// where a bubble has many timers; with one it finds the same races.
+		// With several CPUs, the race detector of Go 1.26 sometimes crashes in a synctest bubble that has many timers. With
+		// one CPU, it finds the same races.
 		runtime.GOMAXPROCS(1)
-		_ = flag.Set("test.parallel", "16") // such tests wait for sockets, not for a processor
+		_ = flag.Set("test.parallel", "16") // The parallel tests wait for sockets, and need little CPU time.
 		leakcheck.Main(m)
 	case "member":
-		err = beMember(uuid.MustParse(arg))
+		err = runMember(uuid.MustParse(arg))
 	case "servers":
-		err = beServers(arg)
+		err = runServers(arg)
 	case "prober":
-		err = beProber(arg)
+		err = runProber(arg)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -59,13 +59,13 @@ type process struct {
 	out *bufio.Scanner
 }
 
-// start starts a child that ends with the test.
+// start starts a child process, which is killed when the test finishes.
 func start(t testing.TB, role, arg string) *process {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), roleEnv+"="+role+" "+arg)
 	cmd.Stderr = os.Stderr
-	stdin, err := cmd.StdinPipe() // a child ends when its standard input does
+	stdin, err := cmd.StdinPipe() // The child exits when its standard input is closed.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,10 +112,10 @@ func (p *process) suspend(t testing.TB) {
 	}
 }
 
-// untilStdinEnds returns when the parent does, or lets go.
+// untilStdinEnds blocks until the parent exits or closes the pipe.
 func untilStdinEnds() { io.Copy(io.Discard, os.Stdin) }
 
-// startMember starts a child that serves and gossips, as far as a probe can see.
+// startMember starts a child with a serving port and a gossip port, which looks like a member to the prober.
 func startMember(t testing.TB, id uuid.UUID) (*process, Target) {
 	t.Helper()
 	p := start(t, "member", id.String())
@@ -130,10 +130,9 @@ func startMember(t testing.TB, id uuid.UUID) (*process, Target) {
 	return p, Target{Key: Key{ID: id, Addr: port}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossip}
 }
 
-// beMember is a member as hard to judge as it can be: when it is killed, the
-// kernel closes first the connections that it accepted, then its port, then its
-// gossip port, for it closes files in the order of their numbers.
-func beMember(id uuid.UUID) error {
+// runMember imitates a member whose death is as hard to detect as possible. The kernel closes descriptors in numerical
+// order, so a kill closes the accepted connections first, then the serving port, and the gossip port last.
+func runMember(id uuid.UUID) error {
 	var low []*os.File
 	for range 16 {
 		f, err := os.Open(os.DevNull)
@@ -153,15 +152,15 @@ func beMember(id uuid.UUID) error {
 	for _, f := range low {
 		f.Close()
 	}
-	go hold(gossip)
-	go http.Serve(serving, answer(id))
+	go acceptAndDiscard(gossip)
+	go http.Serve(serving, healthHandler(id))
 	fmt.Printf("%s\n%s\n", serving.Addr(), gossip.Addr())
 	untilStdinEnds()
 	return nil
 }
 
-// hold accepts and says nothing.
-func hold(ln net.Listener) {
+// acceptAndDiscard accepts connections and never responds.
+func acceptAndDiscard(ln net.Listener) {
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
@@ -174,15 +173,15 @@ func hold(ln net.Listener) {
 	}
 }
 
-func answer(id uuid.UUID) http.Handler {
+func healthHandler(id uuid.UUID) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(fleet.IDHeader, id.String())
 		io.WriteString(w, "ok")
 	})
 }
 
-// beServers serves at many ports, as cheaply as it can.
-func beServers(arg string) error {
+// runServers serves health checks on many ports, as cheaply as it can.
+func runServers(arg string) error {
 	n, err := strconv.Atoi(arg)
 	if err != nil {
 		return err
@@ -203,10 +202,10 @@ func beServers(arg string) error {
 	return nil
 }
 
-// serveCheaply takes each packet for a request.
+// serveCheaply treats each read as one request, without parsing it.
 func serveCheaply(ln net.Listener) {
 	response := []byte("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Type: text/plain; charset=utf-8\r\n" +
-		"Date: Thu, 01 Jan 2026 00:00:00 GMT\r\n" + fleet.IDHeader + ": " + me.String() + "\r\n\r\nok")
+		"Date: Thu, 01 Jan 2026 00:00:00 GMT\r\n" + fleet.IDHeader + ": " + ownID.String() + "\r\n\r\nok")
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
@@ -229,15 +228,15 @@ func serveCheaply(ln net.Listener) {
 
 // beProber probes the address it is given and prints each verdict. It prints "woke" once, for the first pause
 // after the first verdict. Earlier pauses are ignored, because a busy machine can starve a starting process.
-func beProber(arg string) error {
+func runProber(arg string) error {
 	addr, err := netip.ParseAddrPort(arg)
 	if err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	p := New(Options{Dial: descriptors.New(descriptors.Options{Logger: slog.New(slog.DiscardHandler)}).Dial}) // as an EDS server's
-	p.Watch(listOf([]Target{{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}}))
+	p := New(Options{Dial: descriptors.New(descriptors.Options{Logger: slog.New(slog.DiscardHandler)}).Dial}) // An EDS server dials this way.
+	p.Watch(sortedTargets([]Target{{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}}))
 	go func() {
 		untilStdinEnds()
 		stop()

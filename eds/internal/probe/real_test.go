@@ -19,21 +19,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// soon is before the next probe would have found it, on most days.
+// soon limits the wait for a verdict that should not need the next scheduled probe.
 const soon = 500 * time.Millisecond
 
 // waitLimit limits the wait for an event that takes a few seconds at most on an idle machine.
 const waitLimit = time.Minute
 
-// onRealSockets runs a Prober that watches targets, until the test ends. Their
-// gossip says what pings says.
+// onRealSockets runs a Prober that watches targets until the test ends. Every gossip ping has the result pings.
 func onRealSockets(t testing.TB, pings bool, targets ...Target) *Prober {
 	t.Helper()
-	return running(t, Options{Ping: func(context.Context, Target) bool { return pings }}, targets...)
+	return startProber(t, Options{Ping: func(context.Context, Target) bool { return pings }}, targets...)
 }
 
-// running is a Prober that dials as an EDS server's does, until the test ends.
-func running(t testing.TB, opts Options, targets ...Target) *Prober {
+// startProber runs a Prober with the same dialer as an EDS server, until the test ends.
+func startProber(t testing.TB, opts Options, targets ...Target) *Prober {
 	t.Helper()
 	opts.Dial = descriptors.New(descriptors.Options{Logger: slog.New(slog.DiscardHandler)}).Dial
 	p := New(opts)
@@ -47,7 +46,7 @@ func running(t testing.TB, opts Options, targets ...Target) *Prober {
 		cancel()
 		<-done
 	})
-	p.Watch(listOf(targets))
+	p.Watch(sortedTargets(targets))
 	return p
 }
 
@@ -61,7 +60,7 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 	defer tick.Stop()
 	for left := limit; p.Evidence(key).Verdict != want; {
 		if left <= 0 {
-			t.Fatalf("%q after %v, want %q", p.Evidence(key).Verdict, limit, want)
+			t.Fatalf("the verdict is %q after %v, want %q", p.Evidence(key).Verdict, limit, want)
 		}
 		select {
 		case <-p.Changed():
@@ -72,7 +71,7 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 	return time.Since(began)
 }
 
-// listen opens a port that refuses once it is closed: the kernel gives it to no other test.
+// listen opens a port that the kernel assigns to no other test, so it reliably refuses connections once it is closed.
 func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	t.Helper()
 	port, err := localfleet.FreePort()
@@ -90,7 +89,7 @@ func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 func TestKilledProcessIsDeadAtOnce(t *testing.T) {
 	var took []time.Duration
 	for range 20 {
-		member, target := startMember(t, me)
+		member, target := startMember(t, ownID)
 		p := onRealSockets(t, false, target)
 		await(t, p, target.Key, Good, waitLimit)
 		member.signal(t, syscall.SIGKILL)
@@ -100,25 +99,25 @@ func TestKilledProcessIsDeadAtOnce(t *testing.T) {
 	median, worst := took[len(took)/2], took[len(took)-1]
 	t.Logf("median %v, worst %v", median, worst)
 	if median > 100*time.Millisecond {
-		t.Errorf("a kill was seen after %v in median, %v at worst", median, worst)
+		t.Errorf("detecting a kill took %v (median) and %v (worst), want a median of at most 100 ms", median, worst)
 	}
 }
 
-func TestStoppedProcessIsSilentUntilItContinues(t *testing.T) {
+func TestStoppedProcessIsUnhealthyUntilSIGCONT(t *testing.T) {
 	for _, tt := range []struct {
 		pings bool
 		want  Verdict
 	}{{false, Silent}, {true, Hanging}} {
 		t.Run(string(tt.want), func(t *testing.T) {
 			t.Parallel()
-			member, target := startMember(t, me)
+			member, target := startMember(t, ownID)
 			p := onRealSockets(t, tt.pings, target)
 			await(t, p, target.Key, Good, waitLimit)
 			member.signal(t, syscall.SIGSTOP)
 			out := await(t, p, target.Key, tt.want, waitLimit)
 			time.Sleep(DefaultInterval) // The verdict must not change for a whole probe interval.
 			if v := p.Evidence(target.Key).Verdict; v != tt.want {
-				t.Errorf("%q, want %q", v, tt.want)
+				t.Errorf("the verdict is %q, want %q", v, tt.want)
 			}
 			member.signal(t, syscall.SIGCONT)
 			back := await(t, p, target.Key, Good, soon)
@@ -127,13 +126,13 @@ func TestStoppedProcessIsSilentUntilItContinues(t *testing.T) {
 	}
 }
 
-func TestPortThatOnlyTheKernelServes(t *testing.T) {
+func TestListeningPortIsUnhealthyUntilTheApplicationServesIt(t *testing.T) {
 	t.Parallel()
 	ln, addr := listen(t)
-	target := Target{Key: Key{ID: me, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"}
+	target := Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"}
 	p := onRealSockets(t, false, target)
 	await(t, p, target.Key, Silent, waitLimit)
-	server := &http.Server{Handler: answer(me)}
+	server := &http.Server{Handler: healthHandler(ownID)}
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()
 	t.Logf("back after %v", await(t, p, target.Key, Good, soon))
@@ -142,14 +141,14 @@ func TestPortThatOnlyTheKernelServes(t *testing.T) {
 	await(t, p, target.Key, Dead, soon)
 }
 
-func TestRefusalWithTheGossipPortOpen(t *testing.T) {
+func TestClosedServingPortIsNotDeadUntilTheGossipPortCloses(t *testing.T) {
 	t.Parallel()
 	gossip, gossipAddr := listen(t)
 	ln, addr := listen(t)
-	server := &http.Server{Handler: answer(me)}
+	server := &http.Server{Handler: healthHandler(ownID)}
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()
-	target := Target{Key: Key{ID: me, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossipAddr}
+	target := Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossipAddr}
 	p := onRealSockets(t, true, target)
 	await(t, p, target.Key, Good, waitLimit)
 	server.Close()
@@ -186,19 +185,19 @@ func awaitRequestAfter(t *testing.T, arrivals <-chan time.Time, earliest time.Ti
 	}
 }
 
-// A real server that closes idle connections, and each after an answer.
-func TestRealServerThatClosesConnections(t *testing.T) {
+// A real HTTP server closes either idle connections, or every connection after one response.
+func TestHTTPServerThatClosesConnectionsStaysHealthy(t *testing.T) {
 	for name, configure := range map[string]func(*http.Server){
-		"idle ones": func(s *http.Server) {
+		"idle connections": func(s *http.Server) {
 			s.IdleTimeout = 50 * time.Millisecond
 			s.ReadHeaderTimeout = 50 * time.Millisecond
 		},
-		"all": func(s *http.Server) { s.SetKeepAlivesEnabled(false) },
+		"all connections": func(s *http.Server) { s.SetKeepAlivesEnabled(false) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			ln, addr := listen(t)
-			handler, probed := reportRequests(answer(uuid.Nil))
+			handler, probed := reportRequests(healthHandler(uuid.Nil))
 			server := &http.Server{Handler: handler}
 			configure(server)
 			served := make(chan error)
@@ -209,7 +208,7 @@ func TestRealServerThatClosesConnections(t *testing.T) {
 			since := p.Evidence(target.Key).Since
 			awaitRequestAfter(t, probed, time.Now().Add(2*DefaultInterval))
 			if e := p.Evidence(target.Key); e.Verdict != Good || !e.Since.Equal(since) {
-				t.Errorf("%+v", e)
+				t.Errorf("the evidence is %+v, want good throughout", e)
 			}
 			server.Close()
 			<-served
@@ -217,20 +216,20 @@ func TestRealServerThatClosesConnections(t *testing.T) {
 	}
 }
 
-// A prober that is stopped for longer than it takes to judge finds on waking that
-// its connection was closed meanwhile, and gives no verdict.
-func TestStoppedProberGivesNoVerdict(t *testing.T) {
-	for i := range 3 { // each at another moment between two probes
+// The prober is stopped for long enough that the endpoint closes the idle connection. When it resumes, it must not
+// blame the endpoint.
+func TestVerdictIsUnchangedAfterTheProberIsStoppedAndResumed(t *testing.T) {
+	for i := range 3 { // Each run pauses at a different point between two probes.
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()
 			ln, addr := listen(t)
-			handler, probed := reportRequests(answer(uuid.Nil))
+			handler, probed := reportRequests(healthHandler(uuid.Nil))
 			server := &http.Server{Handler: handler, IdleTimeout: time.Second}
 			served := make(chan error)
 			go func() { served <- server.Serve(ln) }()
 			prober := start(t, "prober", addr.String())
 			if got := prober.line(t); got != string(Good) {
-				t.Fatalf("%q", got)
+				t.Fatalf("the first verdict is %q, want good", got)
 			}
 			time.Sleep(time.Duration(i) * DefaultInterval / 3) // This sets where in the interval the pause begins.
 			prober.suspend(t)
@@ -255,7 +254,7 @@ func TestStoppedProberGivesNoVerdict(t *testing.T) {
 	}
 }
 
-// Empty packets to a UDP port: the kernel says that nothing listens, members ignore them.
+// The check sends empty UDP packets. Members ignore them, and the kernel reports an error if nothing is listening.
 func TestUDPPortIsUnreachableOnlyWhereNothingListens(t *testing.T) {
 	t.Parallel()
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.0.1:0")))
@@ -265,39 +264,39 @@ func TestUDPPortIsUnreachableOnlyWhereNothingListens(t *testing.T) {
 	defer conn.Close()
 	port := conn.LocalAddr().(*net.UDPAddr).AddrPort()
 	w := &watcher{loop: newLoop(t.Context(), New(Options{}))}
-	if said := w.checkUDPPort(t.Context(), port); said != resultNoAnswer {
-		t.Errorf("an open port says %v", said)
+	if result := w.checkUDPPort(t.Context(), port); result != resultNoAnswer {
+		t.Errorf("the result for an open port is %v, want resultNoAnswer", result)
 	}
 	if n, _, err := conn.ReadFromUDPAddrPort(make([]byte, 1)); n != 0 || err != nil {
-		t.Errorf("it received %d bytes (%v), want an empty packet", n, err)
+		t.Errorf("the port received %d bytes (%v), want an empty packet", n, err)
 	}
 	conn.Close()
-	if said := w.checkUDPPort(t.Context(), port); said != resultRefused {
-		t.Errorf("a closed port says %v", said)
+	if result := w.checkUDPPort(t.Context(), port); result != resultRefused {
+		t.Errorf("the result for a closed port is %v, want resultRefused", result)
 	}
 }
 
-// Some programs have their health page at a port of its own.
-func TestAnotherPortIsAskedForTheHealthOfAProgram(t *testing.T) {
+// Some applications serve their health check endpoint on a separate port.
+func TestHealthCheckIsSentToTheConfiguredPort(t *testing.T) {
 	serving, addr := listen(t)
-	defer serving.Close() // which accepts, and answers nothing
-	pages, page := listen(t)
+	defer serving.Close() // This port accepts connections but never responds.
+	healthListener, healthAddr := listen(t)
 	status := make(chan int, 1)
 	status <- http.StatusOK
 	go func() {
-		_ = http.Serve(pages, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.Serve(healthListener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			code := <-status
 			status <- code
-			if r.Host != page.String() {
+			if r.Host != healthAddr.String() {
 				code = http.StatusBadRequest
 			}
 			w.WriteHeader(code)
 		}))
 	}()
-	program := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: page.Port(), ThirdParty: true, Registered: true, Interval: 100 * time.Millisecond}
-	p := onRealSockets(t, false, program)
-	await(t, p, program.Key, Good, waitLimit)
+	application := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: healthAddr.Port(), ThirdParty: true, Registered: true, Interval: 100 * time.Millisecond}
+	p := onRealSockets(t, false, application)
+	await(t, p, application.Key, Good, waitLimit)
 	<-status
 	status <- http.StatusServiceUnavailable
-	await(t, p, program.Key, Failing, waitLimit)
+	await(t, p, application.Key, Failing, waitLimit)
 }

@@ -16,8 +16,8 @@ func TestRegisteredEndpointThatTimesOutIsComparedWithOtherServers(t *testing.T) 
 		peerReaches bool
 		want        Verdict
 	}{
-		"only this server is cut off":       {func(h *host) { h.dark = true }, true, Contradicted},
-		"no server reaches it":              {func(h *host) { h.dark = true }, false, Silent},
+		"only this server is cut off":       {func(h *host) { h.partitioned = true }, true, Contradicted},
+		"no server reaches it":              {func(h *host) { h.partitioned = true }, false, Silent},
 		"its kernel accepts while it hangs": {func(h *host) { h.frozen = true }, true, Silent},
 	} {
 		t.Run(name, func(t *testing.T) {

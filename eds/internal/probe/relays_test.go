@@ -10,8 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Relays answer, and are at other addresses than the server, the member and each other.
-func TestRelaysHaveOtherAddresses(t *testing.T) {
+// A relay is a member that challenges another member on behalf of this server. It must be healthy, and must not share
+// an IP address with this server, the challenged member or another relay.
+func TestChallengeRelaysAreHealthyMembersAtDistinctAddresses(t *testing.T) {
 	evidence := make(map[Key]Evidence)
 	var members []*fleet.Member
 	add := func(host byte, role fleet.Role, change func(*fleet.Member), e Evidence) {
@@ -25,9 +26,9 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 		evidence[KeyOf(m)] = e
 	}
 	good := Evidence{Verdict: Good, Probed: true}
-	add(1, fleet.RoleEDS, nil, Evidence{}) // the server itself
-	add(2, fleet.RoleUpstream, nil, good)  // same address as the member
-	add(1, fleet.RoleUpstream, nil, good)  // same address as the server
+	add(1, fleet.RoleEDS, nil, Evidence{}) // This is the server itself.
+	add(2, fleet.RoleUpstream, nil, good)  // This upstream shares the challenged member's address.
+	add(1, fleet.RoleUpstream, nil, good)  // This upstream shares the server's address.
 	add(3, fleet.RoleUpstream, nil, Evidence{Verdict: Good, Probed: true, TimedOut: true})
 	add(4, fleet.RoleUpstream, nil, Evidence{Verdict: Contradicted, Probed: true})
 	add(5, fleet.RoleUpstream, func(m *fleet.Member) { m.Liveness = fleet.Dead }, good)
@@ -36,7 +37,7 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 	currentEvidence := func(k Key) Evidence { return evidence[k] }
 	about := netip.AddrFrom4([4]byte{10, 0, 0, 2})
 	if got := r.choose(about, currentEvidence); len(got) != 0 {
-		t.Errorf("%v can be asked", got)
+		t.Errorf("the relays are %v, want none", got)
 	}
 	add(7, fleet.RoleEDS, nil, Evidence{})
 	for range 3 {
@@ -44,7 +45,7 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 	}
 	r.refreshedAt = time.Time{}
 	if got := r.choose(about, currentEvidence); len(got) != 2 || got[0].Role != fleet.RoleEDS {
-		t.Errorf("%v, want the other EDS server and one upstream at another address", got)
+		t.Errorf("the relays are %v, want the other EDS server and one upstream at another address", got)
 	}
 	for host := range byte(10) {
 		add(20+host, fleet.RoleUpstream, nil, good)
@@ -63,10 +64,10 @@ func TestRelaysHaveOtherAddresses(t *testing.T) {
 			}
 		}
 		if len(addrs) != maxRelays || servers != maxEDSRelays {
-			t.Errorf("%v, of which %d are EDS servers", got, servers)
+			t.Errorf("the relays are %v with %d EDS servers, want maxRelays addresses and maxEDSRelays servers", got, servers)
 		}
 	}
 	if len(seen) < 8 {
-		t.Errorf("always the same %d are asked", len(seen))
+		t.Errorf("only %d different relays were chosen, want at least 8", len(seen))
 	}
 }

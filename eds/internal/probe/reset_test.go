@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// The kernel of a dying process may accept a connection and reset it before the one
-// who dials has looked.
+// The kernel of a dying process may accept a connection and reset it before the dial returns.
 func TestConnectionResetWhileDialingIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 1, 0)

@@ -20,34 +20,33 @@ import (
 
 // testbed is a Prober in virtual time with the endpoints that it watches.
 type testbed struct {
-	t       *testing.T
-	net     network
-	p       *Prober
-	targets []Target
-	pinged  int
-	answer  time.Duration  // an answer to a challenge takes
-	probes  map[string]int // by outcome
-	others  bool           // there are others that reach the endpoints that are dark here
-	stop    func()
+	t              *testing.T
+	net            network
+	p              *Prober
+	targets        []Target
+	pingCount      int
+	challengeDelay time.Duration  // How long a process takes to answer a challenge.
+	probes         map[string]int // The number of probes by outcome.
+	othersReach    bool           // Other members can reach the endpoints that this server cannot.
+	stop           func()
 
 	gossipAddrs []netip.AddrPort // By endpoint. A test may remove the address from its target.
 }
 
 const (
-	portOf   = 8080
-	gossipOf = 7946
+	servingPort = 8080
+	gossipPort  = 7946
 )
 
 func target(i int) Target {
 	addr := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
 	return Target{
-		Key:  Key{ID: me, Addr: netip.AddrPortFrom(addr, portOf)},
-		Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: netip.AddrPortFrom(addr, gossipOf),
+		Key:  Key{ID: ownID, Addr: netip.AddrPortFrom(addr, servingPort)},
+		Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: netip.AddrPortFrom(addr, gossipPort),
 	}
 }
 
-// newTestbed makes n endpoints that serve and gossip. None is watched yet. An interval
-// of 0 is the default.
+// newTestbed starts n endpoints that serve and gossip. None is watched yet. An interval of 0 selects the default.
 func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 	s := &testbed{t: t, probes: make(map[string]int)}
 	count := func(outcome string, _ time.Duration) {
@@ -55,7 +54,7 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 		defer s.net.mu.Unlock()
 		s.probes[outcome]++
 	}
-	s.p = New(Options{OnProbe: count, Interval: interval, Dial: s.net.dial, Stream: s.stream, Ping: s.ping, Challenge: s.challenge, ChallengeIndirectly: s.elsewhere})
+	s.p = New(Options{OnProbe: count, Interval: interval, Dial: s.net.dial, Stream: s.stream, Ping: s.ping, Challenge: s.challenge, ChallengeIndirectly: s.challengeIndirectly})
 	for i := range n {
 		s.add(target(i))
 	}
@@ -65,7 +64,7 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 	s.stop = func() {
 		cancel()
 		wg.Wait()
-		time.Sleep(time.Hour) // until no packet is on its way
+		time.Sleep(time.Hour) // This lets all packets in flight arrive.
 		for addr, h := range s.net.hosts {
 			if n := h.open(); n > 0 {
 				t.Errorf("%d connections to %s were left open", n, addr)
@@ -79,19 +78,19 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 func (s *testbed) add(t Target) {
 	i := len(s.targets)
 	s.targets, s.gossipAddrs = append(s.targets, t), append(s.gossipAddrs, t.Gossip)
-	s.port(i).set(func(h *host) { h.refusing, h.id = false, me.String() })
+	s.port(i).set(func(h *host) { h.refusing, h.id = false, ownID.String() })
 	s.gossip(i).set(func(h *host) { h.refusing = false })
 }
 
 func (s *testbed) port(i int) *host   { return s.net.host(s.targets[i].Addr.String()) }
 func (s *testbed) gossip(i int) *host { return s.net.host(s.gossipAddrs[i].String()) }
 
-// ping asks a gossip port that refuses, is dark or frozen in vain.
+// ping succeeds unless the gossip port is closed, partitioned or frozen.
 func (s *testbed) ping(ctx context.Context, t Target) bool {
 	s.net.mu.Lock()
-	s.pinged++
+	s.pingCount++
 	s.net.mu.Unlock()
-	if h := s.net.host(t.Gossip.String()).get(); !h.refusing && !h.dark && !h.frozen {
+	if h := s.net.host(t.Gossip.String()).get(); !h.refusing && !h.partitioned && !h.frozen {
 		return true
 	}
 	select {
@@ -101,13 +100,12 @@ func (s *testbed) ping(ctx context.Context, t Target) bool {
 	return false
 }
 
-// challenge reaches a process wherever its gossip port is not dark, whatever a firewall
-// refuses.
+// challenge succeeds if the process is running and answers over UDP in time, even if a firewall blocks TCP.
 func (s *testbed) challenge(ctx context.Context, t Target) bool {
 	s.net.mu.Lock()
-	wait := s.answer
+	wait := s.challengeDelay
 	s.net.mu.Unlock()
-	if h := s.net.host(t.Gossip.String()).get(); h.refusing || h.walled || h.dark || h.frozen {
+	if h := s.net.host(t.Gossip.String()).get(); h.refusing || h.udpRejected || h.partitioned || h.frozen {
 		wait = time.Hour
 	}
 	select {
@@ -117,13 +115,13 @@ func (s *testbed) challenge(ctx context.Context, t Target) bool {
 	return wait <= 250*time.Millisecond
 }
 
-// elsewhere finds a process that runs, unless it is dark for others, too.
-func (s *testbed) elsewhere(ctx context.Context, t Target, _ EvidenceFunc) bool {
+// challengeIndirectly succeeds if the process is running and other members can reach it.
+func (s *testbed) challengeIndirectly(ctx context.Context, t Target, _ EvidenceFunc) bool {
 	h := s.net.host(t.Gossip.String()).get()
 	s.net.mu.Lock()
-	others := s.others
+	othersReach := s.othersReach
 	s.net.mu.Unlock()
-	if others && !h.refusing && !h.frozen {
+	if othersReach && !h.refusing && !h.frozen {
 		return true
 	}
 	select {
@@ -133,8 +131,8 @@ func (s *testbed) elsewhere(ctx context.Context, t Target, _ EvidenceFunc) bool 
 	return false
 }
 
-// listOf returns copies of targets, as Watch wants them.
-func listOf(targets []Target) (list []*Target) {
+// sortedTargets returns copies of targets in the order that Watch requires.
+func sortedTargets(targets []Target) (list []*Target) {
 	for _, t := range targets {
 		list = append(list, &t)
 	}
@@ -142,9 +140,9 @@ func listOf(targets []Target) (list []*Target) {
 	return list
 }
 
-// watch watches the targets and lets the first probes have an outcome.
+// watch watches the targets, and waits for the probes that complete without delay.
 func (s *testbed) watch(targets ...Target) {
-	s.p.Watch(listOf(targets))
+	s.p.Watch(sortedTargets(targets))
 	synctest.Wait()
 }
 
@@ -159,80 +157,80 @@ func (s *testbed) pass(d time.Duration) {
 func (s *testbed) want(i int, want Verdict) {
 	s.t.Helper()
 	if got := s.evidence(i).Verdict; got != want {
-		s.t.Errorf("host %d is %q, want %q", i, got, want)
+		s.t.Errorf("endpoint %d is %q, want %q", i, got, want)
 	}
 }
 
-// do plays one word of a script on endpoint i. A word may have an argument: word/arg.
-func (s *testbed) do(i int, word string) {
-	word, arg, _ := strings.Cut(word, "/")
+// do applies one action of a script to endpoint i. An action may have an argument, as in "status/503".
+func (s *testbed) do(i int, action string) {
+	action, arg, _ := strings.Cut(action, "/")
 	port, gossip := s.port(i), s.gossip(i)
 	d, _ := time.ParseDuration(arg)
 	n, _ := strconv.Atoi(arg)
 	both := func(change func(*host)) { port.set(change); gossip.set(change) }
-	switch word {
-	case "die": // as by kill -9
+	switch action {
+	case "die": // The process is killed, as by SIGKILL.
 		both(func(h *host) { h.refusing = true })
 	case "start":
 		both(func(h *host) { h.refusing = false })
-	case "others":
+	case "others": // Other members can reach the endpoints. "others/no" reverses that.
 		s.net.mu.Lock()
-		s.others = arg == ""
+		s.othersReach = arg == ""
 		s.net.mu.Unlock()
-	case "dropped": // over TCP, by a firewall
+	case "dropped": // A firewall drops TCP packets to both ports.
 		both(func(h *host) { h.dropped = true })
-	case "nosockets": // are left to knock at its gossip port
+	case "nosockets": // The prober has no socket left for dialing the gossip port.
 		gossip.set(func(h *host) { h.dialErr, h.dropped = syscall.EMFILE, false })
 	case "sockets":
 		gossip.set(func(h *host) { h.dialErr = nil })
-	case "heal": // the firewall drops nothing any more
+	case "heal": // The firewall stops dropping packets.
 		both(func(h *host) { h.dropped = false })
-	case "rejected": // by a firewall, over TCP
+	case "rejected": // A firewall rejects TCP on both ports.
 		both(func(h *host) { h.rejected = true })
-	case "walled": // off by it, over UDP as well
-		both(func(h *host) { h.rejected, h.walled = true, true })
-	case "passed": // by it again
+	case "walled": // A firewall rejects both TCP and UDP.
+		both(func(h *host) { h.rejected, h.udpRejected = true, true })
+	case "passed": // The firewall stops rejecting TCP.
 		both(func(h *host) { h.rejected = false })
-	case "rejectport": // the same, and not its gossip port
+	case "rejectport": // A firewall rejects TCP only on the serving port.
 		port.set(func(h *host) { h.rejected = true })
-	case "rejectnew": // connections alone: those that stand bring what its host sends
+	case "rejectnew": // A firewall rejects with ICMP. Established connections still deliver what the host sends.
 		both(func(h *host) { h.icmp = true })
-	case "rejectgossip": // by a firewall, over TCP, and not the endpoint's own port
+	case "rejectgossip": // A firewall rejects TCP only on the gossip port.
 		gossip.set(func(h *host) { h.rejected = true })
 	case "dropgossip":
 		gossip.set(func(h *host) { h.dropped = true })
 	case "allow":
 		gossip.set(func(h *host) { h.rejected, h.dropped = false, false })
-	case "secret": // the kernel of its machine does not say what is unreachable
-		gossip.set(func(h *host) { h.secret = true })
-	case "answer":
+	case "secret": // The kernel sends no ICMP message for a closed UDP port.
+		gossip.set(func(h *host) { h.noICMP = true })
+	case "answer": // Answers to challenges take this long.
 		s.net.mu.Lock()
-		s.answer = d
+		s.challengeDelay = d
 		s.net.mu.Unlock()
 	case "syn":
-		port.set(func(h *host) { h.syn = func() time.Duration { return d } })
-	case "quit":
+		port.set(func(h *host) { h.synDelay = func() time.Duration { return d } })
+	case "quit": // Only the serving port closes.
 		port.set(func(h *host) { h.refusing = true })
 	case "unquit":
 		port.set(func(h *host) { h.refusing = false })
-	case "accepts": // again, after it died
+	case "accepts": // Each port accepts and closes n more connections, even if the process has died.
 		both(func(h *host) { h.accepts = n })
-	case "freeze": // as by SIGSTOP
+	case "freeze": // The process is stopped, as by SIGSTOP.
 		both(func(h *host) { h.frozen = true })
 	case "hang":
 		port.set(func(h *host) { h.frozen = true })
 	case "thaw":
 		both(func(h *host) { h.frozen = false })
-	case "dark": // its network is gone
-		both(func(h *host) { h.dark = true })
-	case "deaf": // its gossip's is
-		gossip.set(func(h *host) { h.dark = true })
-	case "light":
-		both(func(h *host) { h.dark = false })
+	case "dark": // The endpoint becomes unreachable.
+		both(func(h *host) { h.partitioned = true })
+	case "deaf": // Only the gossip port becomes unreachable.
+		gossip.set(func(h *host) { h.partitioned = true })
+	case "light": // The endpoint becomes reachable again.
+		both(func(h *host) { h.partitioned = false })
 	case "status":
 		port.set(func(h *host) { h.status = n })
 	case "id":
-		port.set(func(h *host) { h.id = strings.ReplaceAll(arg, "me", me.String()) })
+		port.set(func(h *host) { h.id = strings.ReplaceAll(arg, "me", ownID.String()) })
 	case "raw":
 		port.set(func(h *host) { h.raw = unescape(arg) })
 	case "greet":
@@ -249,33 +247,33 @@ func (s *testbed) do(i int, word string) {
 		port.set(func(h *host) { h.slow = d })
 	case "nofiles":
 		port.set(func(h *host) { h.dialErr = syscall.EMFILE; h.hangUpAll() })
-	case "check":
+	case "check": // The stream to the member breaks.
 		s.p.Check(s.targets[i].Key, false)
-	case "ended": // its member's process, which its host says
+	case "ended": // The member's host closes the stream cleanly, as it does when the process exits.
 		s.p.Check(s.targets[i].Key, true)
-	case "leave": // its member's process dies
+	case "leave": // The member's process dies, but the application keeps running.
 		gossip.set(func(h *host) { h.refusing = true })
 	case "return":
 		gossip.set(func(h *host) { h.refusing = false })
-	case "halt": // its member's process is stopped
+	case "halt": // The member's process is stopped.
 		gossip.set(func(h *host) { h.frozen = true })
-	case "health": // that its member reports
+	case "health": // The member reports this health status.
 		gossip.set(func(h *host) { h.status = n })
 	case "noroute":
 		port.set(func(h *host) { h.dialErr = syscall.EHOSTUNREACH; h.hangUpAll() })
 	default:
-		s.t.Fatalf("no word %q", word)
+		s.t.Fatalf("unknown action %q", action)
 	}
 }
 
 func unescape(s string) string {
-	return strings.NewReplacer("Id:_me", "Id: "+me.String(), "_", " ", `\r\n`, "\r\n").Replace(s)
+	return strings.NewReplacer("Id:_me", "Id: "+ownID.String(), "_", " ", `\r\n`, "\r\n").Replace(s)
 }
 
-// The processes of these tests.
+// The IDs of the watched process, and of a different process at the same address.
 var (
-	me      = uuid.UUID{1}
-	another = uuid.UUID{2}
+	ownID   = uuid.UUID{1}
+	otherID = uuid.UUID{2}
 )
 
 // allEvidence returns the evidence about every watched endpoint.

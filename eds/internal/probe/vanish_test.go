@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// runOnQuietFleet plays with n endpoints that have answered for a while.
+// runOnQuietFleet runs play in virtual time, with n endpoints that have been healthy for at least 10 s.
 func runOnQuietFleet(t *testing.T, n int, play func(s *testbed), change ...func(s *testbed)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -23,28 +23,28 @@ func runOnQuietFleet(t *testing.T, n int, play func(s *testbed), change ...func(
 	})
 }
 
-func wrapped(s *testbed) {
+func wrapAll(s *testbed) {
 	for i := range s.targets {
-		behind(&s.targets[i])
+		useWrapper(&s.targets[i])
 	}
 }
 
-// An unconfirmed verdict is enough where another endpoint can take over. Time-outs confirm it as soon
-// as they would have led to one.
-func TestEarlyVerdictIsConfirmed(t *testing.T) {
+// An unconfirmed verdict is enough if another endpoint can take over. It is confirmed once there are enough timeouts
+// for a regular verdict.
+func TestEarlyVerdictOnAnUnreachableMachineIsConfirmedByTimeouts(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		s.pass(1100 * time.Millisecond)
 		was := s.evidence(5)
 		s.pass(1500 * time.Millisecond)
 		if e := s.evidence(5); !was.Unconfirmed || e.Verdict != Silent || e.Unconfirmed || !e.Since.Equal(was.Since) {
-			t.Errorf("after 2.5 s: %+v, before %+v", e, was)
+			t.Errorf("the evidence is %+v and was %+v, want the same silent verdict, confirmed only now", e, was)
 		}
 	})
 }
 
-// A host that this server alone does not reach has not vanished.
-func TestHostThatOthersReachHasNotVanished(t *testing.T) {
+// If only this server cannot reach a machine, the fault is in the network.
+func TestMachineThatOtherMembersReachGetsNoEarlyVerdict(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(0, "others")
 		s.do(5, "dark")
@@ -53,27 +53,27 @@ func TestHostThatOthersReachHasNotVanished(t *testing.T) {
 	})
 }
 
-// In another region their word takes longer, as all answers from there do.
-func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
-	const way = 80 * time.Millisecond
+// An indirect challenge takes longer in another region, so the prober must wait longer for its result.
+func TestDistantMachineThatOtherMembersReachStaysInService(t *testing.T) {
+	const latency = 80 * time.Millisecond
 	runOnQuietFleet(t, 10, func(s *testbed) {
-		s.pass(timeoutMemory) // the first answers took as long as if packets had been lost
+		s.pass(timeoutMemory) // The first responses were slow enough to look like packet loss.
 		s.do(5, "dark")
 		for range 30 {
 			s.pass(100 * time.Millisecond)
 			if s.evidence(5).Verdict == Silent {
-				t.Fatalf("%+v", s.evidence(5))
+				t.Fatalf("the evidence is %+v, want any verdict but silent", s.evidence(5))
 			}
 		}
 	}, func(s *testbed) {
-		far := func() time.Duration { return way }
+		far := func() time.Duration { return latency }
 		for i := range s.targets {
-			s.port(i).set(func(h *host) { h.leg, h.syn = far, far })
-			s.gossip(i).set(func(h *host) { h.leg, h.syn = far, far })
+			s.port(i).set(func(h *host) { h.dataDelay, h.synDelay = far, far })
+			s.gossip(i).set(func(h *host) { h.dataDelay, h.synDelay = far, far })
 		}
 		s.p.opts.ChallengeIndirectly = func(ctx context.Context, _ Target, _ EvidenceFunc) bool {
 			select {
-			case <-time.After(4 * way): // to a member, to the host, and back
+			case <-time.After(4 * latency): // The challenge travels through a relay to the machine, and back.
 				return true
 			case <-ctx.Done():
 				return false
@@ -82,8 +82,8 @@ func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 	})
 }
 
-// What a slow process has missed it hears as soon as it is awake: until then nothing is concluded.
-func TestNothingVanishesWhileThisProcessIsSlow(t *testing.T) {
+// A prober that is short of CPU time may have unread responses, so it must catch up before it concludes anything.
+func TestUnreachableMachineGetsNoEarlyVerdictWhileTheProberIsOverloaded(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		for range 12 {

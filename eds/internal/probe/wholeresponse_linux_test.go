@@ -46,7 +46,7 @@ func parseAll(b []byte) (all []parsedResponse) {
 func TestOnlyWholeResponsesAreHandledByThePoller(t *testing.T) {
 	for text, want := range sentAnswers {
 		if _, _, ok := parseWholeResponse([]byte(text)); ok != want {
-			t.Errorf("%q: %t", text, ok)
+			t.Errorf("parseWholeResponse(%q) returned ok = %t, want the opposite", text, ok)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func FuzzAnswersAreReadAsHTTPDoes(f *testing.F) {
 			return // The fallback goroutine reads it.
 		}
 		if got, want := []parsedResponse{{good, id}}, parseAll(b); !slices.Equal(got, want) {
-			t.Errorf("%q: %v, want %v", b, got, want)
+			t.Errorf("the poller parsed %q as %v, want %v", b, got, want)
 		}
 	})
 }
