@@ -16,7 +16,7 @@ var (
 	key  = override.Key{Service: "web", Endpoint: "10.0.0.7:8081"}
 )
 
-// drain is an override of key by actor, declared by owner.
+// drain returns a drain of key that owner has declared and actor has last written.
 func drain(owner, actor string) override.Override {
 	return override.Override{Key: key, State: override.Drain, Owner: owner, Actor: actor, Since: made, Stamp: replica.Stamp{Wall: 1}}
 }
@@ -26,7 +26,7 @@ func with(o override.Override, change func(o *override.Override)) override.Overr
 	return o
 }
 
-func TestPlan(t *testing.T) {
+func TestPlanChoosesTheActionByOwnerActorAndMode(t *testing.T) {
 	wanted := drain("", "")
 	force := func(o *override.Override) { o.State = override.Force }
 	revoke := func(o *override.Override) { o.Revoked, o.State = true, "" }
@@ -34,50 +34,50 @@ func TestPlan(t *testing.T) {
 		o.Key.Endpoint, o.State = override.SplitKey, ""
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}}, Ramp: &split.Ramp{Steps: []split.Step{{Share: 100}}}}
 	}
-	type want struct{ apply, force, imports string } // "same", "", an action, or "conflict"
+	type want struct{ apply, force, imports string } // Each is "same", "", an action or "conflict".
 	for name, tt := range map[string]struct {
-		is     *override.Override // nil: none is known
-		wanted *override.Override // nil: it is not in the file
-		want   want
+		current *override.Override // Nil if the store has no such override.
+		wanted  *override.Override // Nil if the override is not in the file.
+		want    want
 	}{
-		"nothing exists":                           {nil, &wanted, want{"create", "create", ""}},
-		"as declared":                              {new(drain("ci", "ci")), &wanted, want{"same", "same", "same"}},
-		"declared otherwise":                       {new(with(drain("ci", "ci"), force)), &wanted, want{"change", "change", ""}},
-		"declared for another reason":              {new(with(drain("ci", "ci"), func(o *override.Override) { o.Reason = "disk" })), &wanted, want{"change", "change", ""}},
-		"declared with an end":                     {new(with(drain("ci", "ci"), func(o *override.Override) { o.Until = made.Add(time.Hour) })), &wanted, want{"change", "change", ""}},
-		"no longer in the file":                    {new(drain("ci", "ci")), nil, want{"revoke", "revoke", ""}},
-		"made by hand by the owner":                {new(drain("", "ci")), &wanted, want{"take", "take", "take"}},
-		"made by hand, and not in the file":        {new(drain("", "ci")), nil, want{}},
-		"changed by hand by the owner":             {new(with(drain("ci", "ci"), force)), &wanted, want{"change", "change", ""}},
-		"another actor's, and alike":               {new(drain("", "ann")), &wanted, want{"same", "take", "take"}},
-		"another actor's, and different":           {new(with(drain("", "ann"), force)), &wanted, want{"conflict", "change", ""}},
-		"another actor's, and not in the file":     {new(drain("", "ann")), nil, want{}},
-		"changed by another actor":                 {new(with(drain("ci", "ann"), force)), &wanted, want{"conflict", "change", ""}},
-		"changed by another, and not in the file":  {new(drain("ci", "ann")), nil, want{}},
-		"revoked by another actor":                 {new(with(drain("ci", "ann"), revoke)), &wanted, want{"conflict", "create", ""}},
-		"another actor's, and revoked":             {new(with(drain("", "ann"), revoke)), &wanted, want{"create", "create", ""}},
-		"revoked by the owner":                     {new(with(drain("ci", "ci"), revoke)), &wanted, want{"create", "create", ""}},
-		"another owner's, and revoked by that one": {new(with(drain("ops", "ops"), revoke)), &wanted, want{"create", "create", ""}},
-		"a ramp of another actor begins only once": {new(with(drain("", "ann"), ramp)), new(with(wanted, ramp)), want{"same", "same", "same"}},
+		"nothing exists":                          {nil, &wanted, want{"create", "create", ""}},
+		"as declared":                             {new(drain("ci", "ci")), &wanted, want{"same", "same", "same"}},
+		"declared with another state":             {new(with(drain("ci", "ci"), force)), &wanted, want{"change", "change", ""}},
+		"declared for another reason":             {new(with(drain("ci", "ci"), func(o *override.Override) { o.Reason = "disk" })), &wanted, want{"change", "change", ""}},
+		"declared with an expiry time":            {new(with(drain("ci", "ci"), func(o *override.Override) { o.Until = made.Add(time.Hour) })), &wanted, want{"change", "change", ""}},
+		"no longer in the file":                   {new(drain("ci", "ci")), nil, want{"revoke", "revoke", ""}},
+		"made by hand by the owner":               {new(drain("", "ci")), &wanted, want{"take", "take", "take"}},
+		"made by hand, and not in the file":       {new(drain("", "ci")), nil, want{}},
+		"changed by hand by the owner":            {new(with(drain("ci", "ci"), force)), &wanted, want{"change", "change", ""}},
+		"another actor's, and identical":          {new(drain("", "ann")), &wanted, want{"same", "take", "take"}},
+		"another actor's, and different":          {new(with(drain("", "ann"), force)), &wanted, want{"conflict", "change", ""}},
+		"another actor's, and not in the file":    {new(drain("", "ann")), nil, want{}},
+		"changed by another actor":                {new(with(drain("ci", "ann"), force)), &wanted, want{"conflict", "change", ""}},
+		"changed by another, and not in the file": {new(drain("ci", "ann")), nil, want{}},
+		"revoked by another actor":                {new(with(drain("ci", "ann"), revoke)), &wanted, want{"conflict", "create", ""}},
+		"another actor's, and revoked":            {new(with(drain("", "ann"), revoke)), &wanted, want{"create", "create", ""}},
+		"revoked by the owner":                    {new(with(drain("ci", "ci"), revoke)), &wanted, want{"create", "create", ""}},
+		"revoked by a different owner":            {new(with(drain("ops", "ops"), revoke)), &wanted, want{"create", "create", ""}},
+		"another actor's ramp is not restarted":   {new(with(drain("", "ann"), ramp)), new(with(wanted, ramp)), want{"same", "same", "same"}},
 	} {
 		for mode, want := range []string{Apply: tt.want.apply, Force: tt.want.force, Import: tt.want.imports} {
 			in := Input{Owner: "ci", Mode: Mode(mode), Newest: func(override.Key) (o override.Override) { return o }}
 			if tt.wanted != nil {
 				in.Wanted = []override.Override{*tt.wanted}
 			}
-			if tt.is != nil && tt.is.Revoked {
-				in.Newest = func(override.Key) override.Override { return *tt.is }
-			} else if tt.is != nil {
-				in.Active = []override.Override{*tt.is}
+			if tt.current != nil && tt.current.Revoked {
+				in.Newest = func(override.Key) override.Override { return *tt.current }
+			} else if tt.current != nil {
+				in.Active = []override.Override{*tt.current}
 			}
 			if got := outcome(New(in)); got != want {
-				t.Errorf("%s, mode %d: %q, want %q", name, mode, got, want)
+				t.Errorf("%s, mode %d: the outcome is %q, want %q", name, mode, got, want)
 			}
 		}
 	}
 }
 
-// outcome says what a plan about one override does.
+// outcome summarizes a plan for a single override in one word.
 func outcome(p Plan) string {
 	switch {
 	case len(p.Steps) == 1:
@@ -92,17 +92,17 @@ func outcome(p Plan) string {
 	return ""
 }
 
-func TestTagIsThatOfTheWholeState(t *testing.T) {
+func TestETagChangesWhenAnyOverrideChanges(t *testing.T) {
 	a, b := drain("ci", "ci"), with(drain("ci", "ci"), func(o *override.Override) { o.Endpoint, o.ID = "10.0.0.8:8081", "b" })
 	tags := make(map[string]bool)
 	for _, state := range [][]override.Override{nil, {a}, {b}, {a, b}, {with(a, func(o *override.Override) { o.Stamp.Wall++ })}} {
 		tags[ETag(state)] = true
 	}
 	if len(tags) != 5 || !tags[""] {
-		t.Errorf("the tags are %v", tags)
+		t.Errorf("the ETags are %v, want 5 different ones, including the empty string", tags)
 	}
 	if first, again := ETag([]override.Override{a}), ETag([]override.Override{a}); first != again {
-		t.Error("the same state has two tags")
+		t.Error("the same state has two different ETags")
 	}
 }
 
@@ -113,10 +113,10 @@ func TestApplyKeepsTheSettingsOfALaterRelease(t *testing.T) {
 	current.Owner, current.Actor, current.Extra = "ci", "ci", map[string]string{"max_body": "1MB"}
 	in := Input{Owner: "ci", Wanted: []override.Override{wanted}, Active: []override.Override{current}}
 	if plan := New(in); plan.Unchanged != 1 {
-		t.Errorf("the plan for an unchanged file is %+v", plan)
+		t.Errorf("the plan for an unchanged file is %+v, want 1 unchanged override", plan)
 	}
 	in.Wanted[0].Compress = "true"
 	if got, err := New(in).Edits("ci")[0].Change(current, true); err != nil || got.Extra["max_body"] == "" || !got.Compresses() {
-		t.Errorf("the changed override is %+v, %v", got, err)
+		t.Errorf("the changed override is %+v (%v), want both max_body and compress", got, err)
 	}
 }

@@ -13,14 +13,14 @@ import (
 )
 
 // Owners apply files, and operators change overrides by hand, in any order.
-func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
+func TestApplyIsIdempotentAndPreservesOverridesOfOtherActors(t *testing.T) {
 	dir, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++
 		store := newStore(t, filepath.Join(dir, strconv.Itoa(n)))
 		apply := func(owner string, mode Mode, wanted []override.Override) Plan {
-			inForce, _ := store.Active()
-			p := New(Input{Owner: owner, Mode: mode, Wanted: wanted, Active: inForce, Newest: store.Newest})
+			active, _ := store.Active()
+			p := New(Input{Owner: owner, Mode: mode, Wanted: wanted, Active: active, Newest: store.Newest})
 			if len(p.Conflicts) > 0 {
 				return p
 			}
@@ -39,24 +39,24 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 				for _, o := range before {
 					named := slices.ContainsFunc(wanted, func(w override.Override) bool { return w.Key == o.Key })
 					if o.Actor != owner && (mode == Apply || !named) && store.Newest(o.Key).Stamp != o.Stamp {
-						t.Fatalf("%s changed what %s had: %s", owner, o.Actor, o.Name())
+						t.Fatalf("%s changed an override that belongs to %s: %s", owner, o.Actor, o.Name())
 					}
 				}
 				if len(p.Conflicts) > 0 {
 					if !slices.EqualFunc(before, after, func(a, b override.Override) bool { return a.Stamp == b.Stamp }) {
-						t.Fatal("it changed something in spite of a conflict")
+						t.Fatal("the active overrides changed despite a conflict")
 					}
 					return
 				}
 				if again := apply(owner, mode, wanted); len(again.Steps)+len(again.Conflicts) > 0 {
-					t.Fatalf("the second time it has %+v", again)
+					t.Fatalf("the second plan is %+v, want no steps or conflicts", again)
 				}
 				if mode == Import {
 					return
 				}
 				for _, o := range OwnedBy(owner, after) {
 					if !slices.ContainsFunc(wanted, func(w override.Override) bool { return w.Key == o.Key && w.State == o.State }) {
-						t.Fatalf("%s of %s is in force, and not in the file", o.State, o.Name())
+						t.Fatalf("%s of %s is active, but is not in the file", o.State, o.Name())
 					}
 				}
 			},
