@@ -11,16 +11,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// shared is a holder as EDS servers share it: the highest stamp wins for each route.
-type shared struct {
+// stampedHolder is a route's holder as EDS servers replicate it. For each route, the highest stamp wins.
+type stampedHolder struct {
 	Holder
 	stamp int
 }
 
-// server is an EDS server as far as routes are concerned.
+// server models the routing state of an EDS server.
 type server struct {
-	services map[string]Service // as gossip has told it
-	holders  map[fleet.Route]shared
+	services map[string]Service // The services that this server knows from gossip.
+	holders  map[fleet.Route]stampedHolder
 	table    *Table
 }
 
@@ -37,17 +37,17 @@ func (s *server) input(settled bool) Input {
 	return in
 }
 
-// decide makes a table, and shares what is new in it.
+// decide resolves the route table, and records its new holders for replication.
 func (s *server) decide(clock *int) {
 	in := s.input(true)
 	s.table = Resolve(in)
 	for _, h := range s.table.UnrecordedHolders(in.Holders) {
 		*clock++
-		s.holders[h.Route] = shared{h, *clock}
+		s.holders[h.Route] = stampedHolder{h, *clock}
 	}
 }
 
-func (s *server) hear(from *server) {
+func (s *server) mergeFrom(from *server) {
 	for r, h := range from.holders {
 		if h.stamp > s.holders[r].stamp {
 			s.holders[r] = h
@@ -55,15 +55,15 @@ func (s *server) hear(from *server) {
 	}
 }
 
-// Whatever happened in which order, all servers say the same once they know the same.
-func TestServersAgreeWhoHasARoute(t *testing.T) {
+// After any sequence of events, servers that have the same information must resolve the same table.
+func TestServersConvergeOnTheSameRouteTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		world, clock := map[string]Service{}, 0
 		servers := make([]*server, 3)
 		for i := range servers {
-			servers[i] = &server{services: map[string]Service{}, holders: map[fleet.Route]shared{}}
+			servers[i] = &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}
 		}
-		any := rapid.Custom(func(t *rapid.T) *server { return rapid.SampledFrom(servers).Draw(t, "server") })
+		anyServer := rapid.Custom(func(t *rapid.T) *server { return rapid.SampledFrom(servers).Draw(t, "server") })
 		name := rapid.SampledFrom([]string{"a", "b", "c"})
 		routes := rapid.SliceOfDistinct(rapid.SampledFrom([]fleet.Route{at("h"), at("h/x"), at("h/x/y"), at("b")}), func(r fleet.Route) fleet.Route { return r })
 		t.Repeat(map[string]func(*rapid.T){
@@ -73,24 +73,24 @@ func TestServersAgreeWhoHasARoute(t *testing.T) {
 				world[s.Name] = s
 			},
 			"gossip arrives": func(t *rapid.T) {
-				s, n := any.Draw(t, "at"), name.Draw(t, "of")
+				s, n := anyServer.Draw(t, "at"), name.Draw(t, "of")
 				if is, known := world[n]; known {
 					s.services[n] = is
 				}
 				s.decide(&clock)
 			},
 			"holders arrive": func(t *rapid.T) {
-				s := any.Draw(t, "at")
-				s.hear(any.Draw(t, "from"))
+				s := anyServer.Draw(t, "at")
+				s.mergeFrom(anyServer.Draw(t, "from"))
 				s.decide(&clock)
 			},
 			"server starts again": func(t *rapid.T) {
-				s := any.Draw(t, "which")
+				s := anyServer.Draw(t, "which")
 				s.table = nil
 				if rapid.Bool().Draw(t, "without its disk") {
-					s.holders = map[fleet.Route]shared{}
+					s.holders = map[fleet.Route]stampedHolder{}
 				}
-				s.hear(any.Draw(t, "from")) // before it has settled
+				s.mergeFrom(anyServer.Draw(t, "from")) // A restarted server syncs before it resolves routes.
 			},
 		})
 		for round := 0; ; round++ {
@@ -99,7 +99,7 @@ func TestServersAgreeWhoHasARoute(t *testing.T) {
 				before = append(before, s.table)
 				s.services = maps.Clone(world)
 				for _, from := range servers {
-					s.hear(from)
+					s.mergeFrom(from)
 				}
 				s.decide(&clock)
 			}
@@ -107,21 +107,21 @@ func TestServersAgreeWhoHasARoute(t *testing.T) {
 				break
 			}
 			if round > 10 {
-				t.Fatal("the servers do not come to an end")
+				t.Fatal("the tables are still changing after 10 rounds")
 			}
 		}
 		for _, s := range servers[1:] {
 			if a, b := servers[0].table, s.table; !reflect.DeepEqual(a.Rules, b.Rules) || !reflect.DeepEqual(a.Conflicts, b.Conflicts) {
-				t.Fatalf("one server has %v, %v\nanother %v, %v", rules(a), conflicts(a), rules(b), conflicts(b))
+				t.Fatalf("the tables differ: one server has %v, %v\nand another has %v, %v", rules(a), conflicts(a), rules(b), conflicts(b))
 			}
 		}
 	})
 }
 
 // Whatever other services do, a service keeps a route for as long as it claims it and has members.
-func TestIncumbentKeepsWhatItHas(t *testing.T) {
+func TestLiveServiceKeepsItsRouteAgainstLaterClaims(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, clock := &server{services: map[string]Service{}, holders: map[fleet.Route]shared{}}, 0
+		s, clock := &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}, 0
 		routes := rapid.SliceOfDistinct(rapid.SampledFrom([]fleet.Route{at("h"), at("h/x"), at("h/x/y"), at("b"), at("b/x")}), func(r fleet.Route) fleet.Route { return r })
 		disk := rapid.Bool().Draw(t, "the disk works")
 		for range rapid.IntRange(2, 12).Draw(t, "changes") {
@@ -150,15 +150,15 @@ func TestIncumbentKeepsWhatItHas(t *testing.T) {
 	})
 }
 
-func TestServerThatStartsLaterKnowsWhoWasFirst(t *testing.T) {
+func TestNewServerKeepsARouteWithTheServiceThatClaimedItFirst(t *testing.T) {
 	clock := 0
-	old := &server{services: map[string]Service{}, holders: map[fleet.Route]shared{}}
+	old := &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}
 	old.services["b"] = services("b h")[0]
 	old.decide(&clock)
 	old.services["a"] = services("a h h/api")[0]
 	old.decide(&clock)
-	fresh := &server{services: old.services, holders: map[fleet.Route]shared{}}
-	fresh.hear(old)
+	fresh := &server{services: old.services, holders: map[fleet.Route]stampedHolder{}}
+	fresh.mergeFrom(old)
 	fresh.decide(&clock)
 	expect(t, "rules of the old server", rules(old.table), "h/api -> a", "h -> b")
 	expect(t, "rules of the new server", rules(fresh.table), "h/api -> a", "h -> b")

@@ -39,7 +39,7 @@ func TestAllowedPrefixesDoNotDependOnTheStartOrder(t *testing.T) {
 	}
 }
 
-func TestPolicyGivesNoPartOfAProtectedRoute(t *testing.T) {
+func TestHostPolicyDoesNotLetAServiceTakeOverAProtectedRoute(t *testing.T) {
 	all := permissions(t, `"*": ["*"]`, "signed", "signed2")
 	for want, order := range map[string][]string{
 		"h/api of b: z has h/api already":                       {"web h", "z h/api", "b h/api"},

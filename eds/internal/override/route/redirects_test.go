@@ -54,7 +54,7 @@ func TestSiteSettingsDoNotApplyToAServicesOwnName(t *testing.T) {
 	rules := Resolve(Input{Services: []Service{shop}}).Rules
 	site, ownName := rules[0].Settings, rules[1].Settings
 	if site.Headers == "" || site.Compress == "" || ownName != (fleet.HTTPSettings{Sticky: "true"}) {
-		t.Errorf("the rules are %+v", rules)
+		t.Errorf("the rules are %+v, want headers and compression only on the site's route", rules)
 	}
 }
 

@@ -20,7 +20,7 @@ func at(route string) fleet.Route {
 	return r
 }
 
-// services returns services with members, each from "name route route".
+// services parses lines of the form "name route route" into services that have members.
 func services(lines ...string) (list []Service) {
 	for _, line := range slices.Sorted(slices.Values(lines)) {
 		words := strings.Fields(line)
@@ -54,11 +54,11 @@ func conflicts(t *Table) (list []string) {
 func expect(t *testing.T, what string, got []string, want ...string) {
 	t.Helper()
 	if !slices.Equal(got, want) {
-		t.Errorf("%s: %q, want %q", what, got, want)
+		t.Errorf("%s: got %q, want %q", what, got, want)
 	}
 }
 
-func TestServiceAnswersToItsNameToo(t *testing.T) {
+func TestServiceGetsARouteForItsOwnName(t *testing.T) {
 	table := Resolve(Input{Services: services("shop example.org/api", "Cart", "a:b", "ä")})
 	var list []string
 	for _, r := range table.Rules {
@@ -67,15 +67,15 @@ func TestServiceAnswersToItsNameToo(t *testing.T) {
 	expect(t, "rules", list, "cart -> Cart (name)", "example.org/api -> shop (member)", "shop -> shop (name)")
 }
 
-func TestHostOfNamesThatDifferInCaseIsThatInLowerCase(t *testing.T) {
+func TestLowerCaseServiceGetsTheHostWhenNamesDifferOnlyInCase(t *testing.T) {
 	for want, names := range map[string][]string{"shop": {"SHOP", "Shop", "shop"}, "SHOP": {"SHOP", "Shop"}} {
 		if table := Resolve(Input{Services: services(names...)}); len(table.Rules) != 1 || table.Rules[0].To[0].Service != want {
-			t.Errorf("of %q the host is in %+v", names, table.Rules)
+			t.Errorf("for %q, the rules are %+v, want one, for the lower-case name or else the first", names, table.Rules)
 		}
 	}
 }
 
-func TestClaimOfWhatAnotherServiceHasIsAConflict(t *testing.T) {
+func TestClaimingAnotherServicesRouteIsAConflict(t *testing.T) {
 	first := Resolve(Input{Services: services("shop h/api")})
 	for _, tc := range []struct {
 		claims, rule, conflict string
@@ -85,52 +85,52 @@ func TestClaimOfWhatAnotherServiceHasIsAConflict(t *testing.T) {
 		{"cart shop/pay", "h/api -> shop", "shop/pay of cart: shop has shop already"},
 		{"cart shop", "h/api -> shop", "shop of cart: shop has shop already"},
 		{"cart h/apis", "h/apis -> cart,h/api -> shop", ""},
-		{"cart h", "h/api -> shop,h -> cart", ""}, // the longest prefix wins
+		{"cart h", "h/api -> shop,h -> cart", ""}, // The longest prefix wins.
 	} {
 		table := Resolve(Input{Services: services("shop h/api", tc.claims), Previous: first})
 		if got := strings.Join(rules(table), ","); got != tc.rule {
-			t.Errorf("%s: %s, want %s", tc.claims, got, tc.rule)
+			t.Errorf("%s: the rules are %s, want %s", tc.claims, got, tc.rule)
 		}
 		if got := strings.Join(conflicts(table), ","); got != tc.conflict {
-			t.Errorf("%s: %s, want %s", tc.claims, got, tc.conflict)
+			t.Errorf("%s: the conflicts are %s, want %s", tc.claims, got, tc.conflict)
 		}
 	}
 }
 
-func TestServiceWithoutMembersYields(t *testing.T) {
+func TestServiceWithoutMembersLosesItsRouteToALiveService(t *testing.T) {
 	both := services("a h", "b h")
 	table := Resolve(Input{Services: both, Holders: []Holder{{at("h"), "a"}}})
 	expect(t, "while a has members", rules(table), "h -> a")
 	both[0].Alive = false
 	table = Resolve(Input{Services: both, Previous: table, Holders: []Holder{{at("h"), "a"}}})
-	expect(t, "once a has none", rules(table), "h -> b")
+	expect(t, "once a has no members", rules(table), "h -> b")
 	expect(t, "conflicts", conflicts(table))
 	if list := table.UnrecordedHolders([]Holder{{at("h"), "a"}}); len(list) != 1 || list[0].Service != "b" {
-		t.Errorf("%v is to be shared, want that b has it", list)
+		t.Errorf("the unrecorded holders are %v, want only b", list)
 	}
 	both[1].Alive = false
-	expect(t, "once none has any", rules(Resolve(Input{Services: both, Previous: table})), "h -> b")
+	expect(t, "once neither has members", rules(Resolve(Input{Services: both, Previous: table})), "h -> b")
 }
 
-// Otherwise the service would have the route back at once, from one that has had it since.
-func TestServiceThatNoLongerClaimsARouteHasLostIt(t *testing.T) {
+// Otherwise the service could take the route back at any time from the service that has held it since.
+func TestServiceThatDropsAClaimCannotTakeTheRouteBack(t *testing.T) {
 	shared := []Holder{{at("h"), "a"}}
 	before := Resolve(Input{Services: services("a h", "b h"), Holders: shared})
 	table := Resolve(Input{Services: services("a", "b h"), Holders: shared, Previous: before})
 	shared = table.UnrecordedHolders(shared)
 	if len(shared) != 1 || shared[0] != (Holder{at("h"), "b"}) {
-		t.Fatalf("%v is to be shared, want that b has it", shared)
+		t.Fatalf("the unrecorded holders are %v, want only b", shared)
 	}
 	expect(t, "once a claims it again", rules(Resolve(Input{Services: services("a h", "b h"), Holders: shared, Previous: table})), "h -> b")
 }
 
-// A claim below another's is followed if it came first. That must not depend on names, nor on when the
-// EDS servers have noted it.
-func TestWhatIsBelowAHostStaysWithItsService(t *testing.T) {
+// An earlier claim of a path remains valid when another service claims the whole host. That must not depend on the
+// services' names, or on when the EDS servers recorded the claims.
+func TestServiceKeepsItsPathWhenAnotherServiceClaimsTheHost(t *testing.T) {
 	below, both := services("z h/x"), services("z h/x", "b h")
 	table := Resolve(Input{Services: both, Previous: Resolve(Input{Services: below})})
 	for what, shared := range map[string][]Holder{
-		"nothing is shared": nil, "all is shared": {{at("h"), "b"}, {at("h/x"), "z"}}, "a part is shared": {{at("h"), "b"}}, "the other part is": {{at("h/x"), "z"}},
+		"nothing recorded": nil, "both recorded": {{at("h"), "b"}, {at("h/x"), "z"}}, "host recorded": {{at("h"), "b"}}, "path recorded": {{at("h/x"), "z"}},
 	} {
 		expect(t, what, rules(Resolve(Input{Services: append(both, services("zz")...), Previous: table, Holders: shared})), "h/x -> z", "h -> b")
 	}
@@ -140,7 +140,7 @@ func TestWhatIsBelowAHostStaysWithItsService(t *testing.T) {
 	expect(t, "once z is back", rules(Resolve(Input{Services: both, Previous: gone, Holders: table.Holders})), "h/x -> z", "h -> b")
 }
 
-func TestSignedClaimComesBeforeTheIncumbent(t *testing.T) {
+func TestSignedClaimWinsAgainstAnEarlierUnsignedClaim(t *testing.T) {
 	rights := &Permissions{Local: true, HasKeys: func(service string) bool { return service == "signed" }}
 	before := Resolve(Input{Services: services("a h"), Permissions: rights})
 	table := Resolve(Input{Services: services("a h", "signed h"), Permissions: rights, Previous: before})
@@ -148,7 +148,7 @@ func TestSignedClaimComesBeforeTheIncumbent(t *testing.T) {
 	expect(t, "conflicts", conflicts(table), "h of a: signed has h, and a key in --service-keys")
 }
 
-// Requests for a service that only its key's holders may serve must not go to others while it is away.
+// Only the holders of a service's key may serve it, so its requests must not go to other services while it is down.
 func TestServiceWithAKeyKeepsItsHostsWithoutMembers(t *testing.T) {
 	in := Input{Services: services("a h", "Shop", "x shop/pay", "shop h"), Permissions: &Permissions{Local: true, HasKeys: func(s string) bool { return s == "shop" }}}
 	in.Services[2].Alive = false
@@ -156,11 +156,11 @@ func TestServiceWithAKeyKeepsItsHostsWithoutMembers(t *testing.T) {
 	expect(t, "rules", rules(table), "h -> shop")
 	const reason = "the host is that of service shop, which has a key in --service-keys"
 	expect(t, "conflicts", conflicts(table), "h of a: shop has h, and a key in --service-keys", "shop/pay of x: "+reason, "shop of Shop: "+reason)
-	in.Services = slices.Delete(in.Services, 2, 3) // it is forgotten
-	expect(t, "once it is forgotten, conflicts", conflicts(Resolve(in)), "shop/pay of x: "+reason, "shop of Shop: "+reason)
+	in.Services = slices.Delete(in.Services, 2, 3) // The registry has forgotten shop.
+	expect(t, "conflicts once shop is forgotten", conflicts(Resolve(in)), "shop/pay of x: "+reason, "shop of Shop: "+reason)
 }
 
-func TestOperatorsRouteComesFirst(t *testing.T) {
+func TestOperatorRouteTakesPrecedenceOverServiceClaims(t *testing.T) {
 	o := &override.Override{}
 	rule := func(route, service string) Rule {
 		return Rule{Route: at(route), To: []Target{{Service: service, Weight: 1}}, Source: Operator, Override: o}
@@ -171,10 +171,10 @@ func TestOperatorsRouteComesFirst(t *testing.T) {
 	expect(t, "conflicts", conflicts(table), "h/x of a: an operator's route leads h to c", "h/y of b: an operator's route leads h to c")
 	in.Operator, in.Previous = append(in.Operator, rule("h/y", "b"), rule("h/x", "c")), table
 	table = Resolve(in)
-	expect(t, "more rules", rules(table), "h/x -> c", "h/y -> b", "h -> c")
-	expect(t, "settled conflicts", conflicts(table))
+	expect(t, "rules with more operator routes", rules(table), "h/x -> c", "h/y -> b", "h -> c")
+	expect(t, "conflicts with more operator routes", conflicts(table))
 	in.Operator, in.Previous, in.Services = nil, table, services("0 h", "a h")
-	expect(t, "without the operator, the incumbent", rules(Resolve(in)), "h -> a")
+	expect(t, "rules after the operator's routes are removed", rules(Resolve(in)), "h -> a")
 }
 
 func TestRouteClaimsNeedPermission(t *testing.T) {
@@ -199,7 +199,7 @@ func TestRouteClaimsNeedPermission(t *testing.T) {
 	expect(t, "rules without a policy", rules(Resolve(in)), "any -> key")
 }
 
-func TestClaimsAreBounded(t *testing.T) {
+func TestNumberOfRoutesAndConflictsIsLimited(t *testing.T) {
 	var in Input
 	for i := range MaxRoutes/MaxRoutesPerService + 1 {
 		s := Service{Name: fmt.Sprintf("s%d", i), Alive: true}
@@ -214,16 +214,16 @@ func TestClaimsAreBounded(t *testing.T) {
 	}
 }
 
-func TestTableStaysWhileNothingChanges(t *testing.T) {
+func TestResolveReturnsThePreviousTableIfNothingChanged(t *testing.T) {
 	in := Input{Now: time.Unix(1, 0), Services: services("a h", "b h")}
 	in.Previous = Resolve(in)
 	in.Now = time.Unix(2, 0)
 	if Resolve(in) != in.Previous {
-		t.Error("the table is made again without a reason")
+		t.Error("the same claims produced a new table, want the previous table")
 	}
 	in.Services = services("a h", "b h", "c")
 	if r := Resolve(in).Rules; !r[0].Since.Equal(time.Unix(1, 0)) || !r[2].Since.Equal(time.Unix(2, 0)) {
-		t.Errorf("rules are of %s and %s", r[0].Since, r[2].Since)
+		t.Errorf("the rules date from %s and %s, want the times of the first and the last Resolve", r[0].Since, r[2].Since)
 	}
 }
 
@@ -231,13 +231,13 @@ func TestPolicyIsTheSameHoweverItsFileIsSaved(t *testing.T) {
 	textfiletest.Check(t, "# für alle\nno: [shop.example.org, \"*.shop.example.org\"]\n007:\n  - 1.10\n", func(file string) (*HostPolicy, error) {
 		p, err := ParseHostPolicy([]byte(file))
 		if err == nil && (len(p.hosts["no"]) != 2 || len(p.hosts["007"]) != 1 || p.hosts["007"][0] != "1.10") {
-			t.Errorf("%q is read as %v", file, p.hosts)
+			t.Errorf("%q is parsed as %v, want every name and host as written", file, p.hosts)
 		}
 		return p, err
 	})
 }
 
-func TestPolicyNamesTheLineOfAMistake(t *testing.T) {
+func TestHostPolicyErrorsIncludeTheLineNumber(t *testing.T) {
 	for file, want := range map[string]string{
 		"# a: b\nshop: [shop.example.org]\na: b": `line 3: "a" must be a list of hosts, such as shop: [shop.example.org]`,
 		"shop:\n- x\n- '*.*.x' # no":             `line 3: service "shop": "*.*.x" is not a host`,
@@ -248,7 +248,7 @@ func TestPolicyNamesTheLineOfAMistake(t *testing.T) {
 		"[a]":                                    "line 1: want names with lists of hosts, such as shop: [shop.example.org]",
 	} {
 		if _, err := ParseHostPolicy([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", file, err, want)
+			t.Errorf("parsing %q returned %v, want %q", file, err, want)
 		}
 	}
 }

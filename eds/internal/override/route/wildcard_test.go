@@ -31,7 +31,7 @@ func TestWildcardConflictsOnlyWithTheSameWildcard(t *testing.T) {
 
 func TestServiceNameIsNeverAWildcard(t *testing.T) {
 	if table := Resolve(Input{Services: services("*.example.org")}); len(table.Rules) != 0 {
-		t.Errorf("the rules are %+v", table.Rules)
+		t.Errorf("the rules are %+v, want none", table.Rules)
 	}
 }
 
