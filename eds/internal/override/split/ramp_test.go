@@ -7,14 +7,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// rampSplit is a ramp of 5 %, 25 %, 50 % and 100 %, a minute each.
+// rampSplit returns a ramp of 5%, 25% and 50% for a minute each, and then 100%.
 func rampSplit() *Split {
 	return &Split{Tag: "version", Groups: []Group{{Value: "2", Share: Whole}, {Rest: true}}, Ramp: &Ramp{
 		Steps: []Step{{5_000, time.Minute}, {25_000, time.Minute}, {50_000, time.Minute}, {Share: Whole}}, AbortOn: []string{AbortEndpoint},
 	}}
 }
 
-func TestStepsAreDueAtTheirTime(t *testing.T) {
+func TestRampStepIsDueAfterThePreviousStepsDurationUnlessPaused(t *testing.T) {
 	r := rampSplit().Ramp
 	for _, tt := range []struct {
 		course  Course
@@ -36,7 +36,7 @@ func TestStepsAreDueAtTheirTime(t *testing.T) {
 	}
 }
 
-func TestAGroupFailsOnlyWhereTheOthersDoNot(t *testing.T) {
+func TestRampGroupFailsOnlyIfItsErrorRateClearlyExceedsTheLimitAndTheRest(t *testing.T) {
 	r := &Ramp{MaxErrors: DefaultMaxErrors}
 	for _, tt := range []struct {
 		group, others Requests
@@ -46,29 +46,29 @@ func TestAGroupFailsOnlyWhereTheOthersDoNot(t *testing.T) {
 		{Requests{4, 4}, Requests{2000, 0}, false},
 		{Requests{5, 5}, Requests{2000, 0}, true},
 		{Requests{20, 5}, Requests{2000, 0}, true},
-		{Requests{100, 11}, Requests{2000, 0}, false}, // it may be chance
+		{Requests{100, 11}, Requests{2000, 0}, false}, // This many errors could be chance.
 		{Requests{100, 12}, Requests{2000, 0}, true},
-		{Requests{10_000, 500}, Requests{2000, 0}, false}, // just what is allowed
+		{Requests{10_000, 500}, Requests{2000, 0}, false}, // The error rate is exactly at the limit.
 		{Requests{10_000, 600}, Requests{2000, 0}, true},
 		{Requests{100, 50}, Requests{2000, 600}, false},
 		{Requests{100, 60}, Requests{2000, 600}, true},
 		{Requests{100, 100}, Requests{}, true},
-		{Requests{5e9, 5e8}, Requests{20e9, 20e8}, false}, // as often as the others, for months
+		{Requests{5e9, 5e8}, Requests{20e9, 20e8}, false}, // The error rates are equal, over months of requests.
 	} {
 		if r.IsFailing(tt.group, tt.others) != tt.fails {
-			t.Errorf("%+v beside %+v: want %t", tt.group, tt.others, tt.fails)
+			t.Errorf("IsFailing(%+v, %+v) returned the wrong result, want %t", tt.group, tt.others, tt.fails)
 		}
 	}
 }
 
-func TestSharesFollowTheStep(t *testing.T) {
+func TestRampStepSetsTheSharesAndInvalidRampsAreRejected(t *testing.T) {
 	s := rampSplit()
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
 	}
 	for step, want := range map[int]Share{0: 5_000, 1: 25_000, 3: Whole, RolledBack: 0} {
 		if at := s.AtStep(step); at.Groups[0].Share != want || at.Groups[1].Share != Whole-want {
-			t.Errorf("step %d: %s", step, at)
+			t.Errorf("at step %d, the split is %s, want the step's share and the remainder", step, at)
 		}
 	}
 	for want, change := range map[string]func(*Split){
@@ -79,28 +79,28 @@ func TestSharesFollowTheStep(t *testing.T) {
 	} {
 		s := rampSplit()
 		if change(s); s.Check() == nil || s.Check().Error() != want {
-			t.Errorf("%v, want %s", s.Check(), want)
+			t.Errorf("Check returned %v, want %s", s.Check(), want)
 		}
 	}
 }
 
-// server is an EDS server in made-up time. What it has of the others may be late.
+// server models an EDS server in simulated time. Its view of the other servers may be stale.
 type server struct {
 	Position
-	course        Course
-	stamp         int // of course: the latest wins
-	back          bool
-	behind, alone bool
-	elapsed       time.Duration // by its own clock, which never goes back
+	course              Course
+	stamp               int // The stamp of course. The highest stamp wins.
+	rolledBack          bool
+	behind, partitioned bool
+	elapsed             time.Duration // Measured by the server's own monotonic clock.
 }
 
-// Whatever the messages, restarts, clients and partitions, no server is ahead of the ramp's time,
-// and none goes back without a pause, an operator or a rollback.
-func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
+// For any sequence of messages, restarts, slow clients and partitions, no server gets ahead of the ramp's schedule.
+// Only a pause, an operator or a rollback returns a server to an earlier step.
+func TestRampNeverRunsAheadOfScheduleOrStepsBackWithoutACause(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, stamp := rampSplit().Ramp, 0
 		servers := make([]server, 3)
-		order := func(s *server, c Course) { // reaches the others later, if at all
+		setCourse := func(s *server, c Course) { // The other servers receive the change later, if at all.
 			stamp++
 			s.course, s.stamp = c, stamp
 		}
@@ -114,80 +114,80 @@ func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
 				}
 			case "message":
 				o := servers[rapid.IntRange(0, 2).Draw(t, "from")]
-				if s.back = s.back || o.back; o.stamp > s.stamp {
+				if s.rolledBack = s.rolledBack || o.rolledBack; o.stamp > s.stamp {
 					s.course, s.stamp = o.course, o.stamp
 				}
-			case "restart": // the disk has what is exported
+			case "restart": // Only the exported fields are stored on disk.
 				s.Position = Position{Step: s.Step, Course: s.Course}
 			case "clients":
 				s.behind = !s.behind
 			case "partition":
-				s.alone = !s.alone
+				s.partitioned = !s.partitioned
 			case "pause":
 				if s.Step != RolledBack {
-					order(s, Course{Step: s.Step, At: s.elapsed, Paused: true})
+					setCourse(s, Course{Step: s.Step, At: s.elapsed, Paused: true})
 				}
 			case "go":
 				if s.Step != RolledBack && s.Step < len(r.Steps)-1 {
-					order(s, Course{Step: s.Step + 1, At: s.elapsed})
+					setCourse(s, Course{Step: s.Step + 1, At: s.elapsed})
 				}
 			case "back":
-				s.back = true
+				s.rolledBack = true
 			}
 			was := s.Position
-			next, does, why := was.Next(r, Observation{
-				Elapsed: s.elapsed, Course: s.course, RolledBack: s.back, Acked: func() bool { return !s.behind }, PeersReachable: func() bool { return !s.alone },
+			next, command, why := was.Next(r, Observation{
+				Elapsed: s.elapsed, Course: s.course, RolledBack: s.rolledBack, Acked: func() bool { return !s.behind }, PeersReachable: func() bool { return !s.partitioned },
 			})
 			s.Position = next
 			due, _ := r.Due(s.course, s.elapsed)
 			switch {
 			case next.Step > due:
-				t.Fatalf("step %d where %d is due: %+v", next.Step, due, s)
+				t.Fatalf("the server is at step %d, but only step %d is due: %+v", next.Step, due, s)
 			case was.Step == RolledBack && next.Step != RolledBack:
-				t.Fatalf("a rollback is not final: %+v", s)
-			case next.Step < was.Step && !s.back && was.Course == s.course:
-				t.Fatalf("back from step %d without a cause: %+v", was.Step, s)
-			case next.Step > was.Step && was.Course == s.course && (next.Step != was.Step+1 || s.behind || s.alone):
-				t.Fatalf("from step %d although clients or servers are behind: %+v", was.Step, s)
-			case does == Pause:
+				t.Fatalf("the ramp continued after a rollback: %+v", s)
+			case next.Step < was.Step && !s.rolledBack && was.Course == s.course:
+				t.Fatalf("the ramp went back from step %d without a cause: %+v", was.Step, s)
+			case next.Step > was.Step && was.Course == s.course && (next.Step != was.Step+1 || s.behind || s.partitioned):
+				t.Fatalf("the ramp advanced from step %d by several steps, or while clients or servers were behind: %+v", was.Step, s)
+			case command == Pause:
 				if why == "" {
-					t.Fatal("a pause without a reason")
+					t.Fatal("the ramp paused without giving a reason")
 				}
-				order(s, Course{Step: next.Step, At: s.elapsed, Paused: true})
+				setCourse(s, Course{Step: next.Step, At: s.elapsed, Paused: true})
 			}
 		}
 	})
 }
 
-func TestARampWaitsForItsClientsAndThenPauses(t *testing.T) {
+func TestRampPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
 	r, behind := rampSplit().Ramp, true
 	at := func(p Position, elapsed time.Duration) (Position, Command) {
-		next, order, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
-		return next, order
+		next, command, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
+		return next, command
 	}
-	p, order := at(Position{}, time.Minute)
-	if p.Step != 0 || order != None {
-		t.Fatalf("%+v, %d", p, order)
+	p, command := at(Position{}, time.Minute)
+	if p.Step != 0 || command != None {
+		t.Fatalf("got %+v and command %d, want step 0 and no command", p, command)
 	}
-	if p, order = at(p, time.Minute+9*time.Second); p.Step != 0 || order != None {
-		t.Fatalf("%+v, %d", p, order)
+	if p, command = at(p, time.Minute+9*time.Second); p.Step != 0 || command != None {
+		t.Fatalf("got %+v and command %d, want step 0 and no command", p, command)
 	}
-	if _, order := at(p, time.Minute+10*time.Second); order != Pause {
-		t.Errorf("order %d after 10 s, want a pause", order)
+	if _, command := at(p, time.Minute+10*time.Second); command != Pause {
+		t.Errorf("got command %d after 10 s, want Pause", command)
 	}
 	behind = false
-	if p, order = at(p, time.Minute+9*time.Second); p.Step != 1 || order != None {
-		t.Errorf("%+v, %d", p, order)
+	if p, command = at(p, time.Minute+9*time.Second); p.Step != 1 || command != None {
+		t.Errorf("got %+v and command %d, want step 1 and no command", p, command)
 	}
 }
 
-func TestTroubleTakesARampBackForGood(t *testing.T) {
+func TestAbortRollsARampBackPermanently(t *testing.T) {
 	r := rampSplit().Ramp
-	p, order, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
-	if p.Step != RolledBack || order != RollBack || why != "an endpoint is dead" {
-		t.Fatalf("%+v, %d, %s", p, order, why)
+	p, command, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
+	if p.Step != RolledBack || command != RollBack || why != "an endpoint is dead" {
+		t.Fatalf("got %+v, command %d and the reason %s, want a rollback with the abort reason", p, command, why)
 	}
-	if p, order, _ = p.Next(r, Observation{Elapsed: time.Hour, Course: Course{Step: 3}}); p.Step != RolledBack || order != None {
-		t.Errorf("%+v, %d", p, order)
+	if p, command, _ = p.Next(r, Observation{Elapsed: time.Hour, Course: Course{Step: 3}}); p.Step != RolledBack || command != None {
+		t.Errorf("got %+v and command %d, want RolledBack and no command", p, command)
 	}
 }

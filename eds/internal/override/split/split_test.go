@@ -9,12 +9,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// canary has 5 % for version 2 and 95 % for version 1.
+// canary returns a split that sends 5% to version 2 and 95% to version 1.
 func canary() *Split {
 	return &Split{Tag: "version", Groups: []Group{{Value: "1", Share: 95_000}, {Value: "2", Share: 5_000}}}
 }
 
-// members are so many endpoints of weight 1 in each group.
+// members returns counts[g] endpoints of weight 1 for each group g.
 func members(counts ...int) (list []Endpoint) {
 	for g, n := range counts {
 		for range n {
@@ -24,8 +24,8 @@ func members(counts ...int) (list []Endpoint) {
 	return list
 }
 
-// parts returns what each group gets by its weights.
-func parts(groups int, list []Endpoint, weights []uint32) []float64 {
+// trafficShares returns the fraction of the traffic that the weights give to each group.
+func trafficShares(groups int, list []Endpoint, weights []uint32) []float64 {
 	got, total := make([]float64, groups), 0.0
 	for i, e := range list {
 		got[e.Group] += float64(weights[i])
@@ -37,13 +37,15 @@ func parts(groups int, list []Endpoint, weights []uint32) []float64 {
 	return got
 }
 
-// ofAll turns a part of all requests into one of those that are not dropped, which the weights share out.
-func ofAll(part float64, r Result) float64 { return part * float64(Whole) / float64(Whole-r.Dropped) }
+// scaleToServed converts a fraction of all requests to a fraction of the requests that are not dropped.
+func scaleToServed(part float64, r Result) float64 {
+	return part * float64(Whole) / float64(Whole-r.Dropped)
+}
 
 func TestGroupsGetTheirShares(t *testing.T) { rapid.Check(t, groupsGetTheirShares) }
 
 func groupsGetTheirShares(t *rapid.T) {
-	s, list := draw(t)
+	s, list := drawSplit(t)
 	r := s.Weigh(list)
 	present := Share(0)
 	for g, group := range s.Groups {
@@ -52,32 +54,32 @@ func groupsGetTheirShares(t *rapid.T) {
 		}
 	}
 	if (!s.Overflow && r.Dropped != Whole-present) || (s.Overflow && r.Dropped != 0) {
-		t.Fatalf("%s dropped, %s present", r.Dropped, present)
+		t.Fatalf("%s is dropped while %s has endpoints, want the remainder dropped, or nothing with overflow", r.Dropped, present)
 	}
 	for i, w := range r.Weights {
 		if w < 1 || w > fleet.MaxWeight {
-			t.Fatalf("weight %d of endpoint %d", w, i)
+			t.Fatalf("got the weight %d for endpoint %d, want 1 to MaxWeight", w, i)
 		}
 	}
-	got := parts(len(s.Groups), list, r.Weights)
+	got := trafficShares(len(s.Groups), list, r.Weights)
 	for g, group := range s.Groups {
 		want := float64(group.Share) / float64(present)
-		off := max(want*0.0011, ofAll(0.00012, r))
-		if got[g] > 0 && !r.Imprecise && (got[g] < want-off || got[g] > want+off) {
+		tolerance := max(want*0.0011, scaleToServed(0.00012, r))
+		if got[g] > 0 && !r.Imprecise && (got[g] < want-tolerance || got[g] > want+tolerance) {
 			t.Fatalf("%s gets %.5f, want %.5f", s.GroupName(g), got[g], want)
 		}
 	}
-	for i, e := range list { // who weighs more than another of its group still does
+	for i, e := range list { // Within a group, a heavier endpoint stays heavier, apart from rounding.
 		for j := range list[:i] {
 			if o := list[j]; !r.Imprecise && o.Group == e.Group && o.Weight > e.Weight && r.Weights[j]+1 < r.Weights[i] {
-				t.Fatalf("own weights %d and %d became %d and %d", o.Weight, e.Weight, r.Weights[j], r.Weights[i])
+				t.Fatalf("the weights %d and %d became %d and %d, want the same order", o.Weight, e.Weight, r.Weights[j], r.Weights[i])
 			}
 		}
 	}
 }
 
-// draw returns a split, and endpoints in some of its groups.
-func draw(t *rapid.T) (*Split, []Endpoint) {
+// drawSplit returns a random split, and endpoints in some of its groups.
+func drawSplit(t *rapid.T) (*Split, []Endpoint) {
 	s := &Split{Tag: "version", Overflow: rapid.Bool().Draw(t, "overflow")}
 	rest := Whole
 	for n := rapid.IntRange(1, 4).Draw(t, "groups"); n > 0 && rest > 0; n-- {
@@ -94,24 +96,23 @@ func draw(t *rapid.T) (*Split, []Endpoint) {
 	return s, list
 }
 
-// An endpoint more in a group gives each of the others there less, and changes nothing for other
-// groups.
-func TestSharesAreMonotoneInTheMembers(t *testing.T) {
+// A new endpoint takes its traffic from the other endpoints of its group, and does not affect other groups.
+func TestAddingAnEndpointKeepsTheShareOfEveryGroup(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, list := draw(t)
+		s, list := drawSplit(t)
 		more := append(slices.Clone(list), Endpoint{list[0].Group, 1})
 		was, now := s.Weigh(list), s.Weigh(more)
 		if was.Imprecise || now.Imprecise {
 			return
 		}
-		before, after := parts(len(s.Groups), list, was.Weights), parts(len(s.Groups), more, now.Weights)
+		before, after := trafficShares(len(s.Groups), list, was.Weights), trafficShares(len(s.Groups), more, now.Weights)
 		for g := range before {
-			if off := max(before[g]*0.003, ofAll(0.0003, was)); after[g] < before[g]-off || after[g] > before[g]+off {
-				t.Fatalf("%s: %.5f, then %.5f", s.GroupName(g), before[g], after[g])
+			if tolerance := max(before[g]*0.003, scaleToServed(0.0003, was)); after[g] < before[g]-tolerance || after[g] > before[g]+tolerance {
+				t.Fatalf("the share of %s went from %.5f to %.5f, want no change", s.GroupName(g), before[g], after[g])
 			}
 		}
-		least := ofAll(0.0003, was)
-		for g := range s.Groups { // the others there make room for it
+		least := scaleToServed(0.0003, was)
+		for g := range s.Groups { // The existing endpoints must not gain traffic.
 			of := func(weights []uint32) (sum float64) {
 				for i, e := range list {
 					if e.Group == g {
@@ -127,7 +128,7 @@ func TestSharesAreMonotoneInTheMembers(t *testing.T) {
 				return sum
 			}
 			if was, now := of(was.Weights)/total(was.Weights), of(now.Weights)/total(now.Weights); now > was+max(was*0.003, least) {
-				t.Fatalf("the same endpoints of %s get %.5f, then %.5f", s.GroupName(g), was, now)
+				t.Fatalf("the existing endpoints of %s went from %.5f to %.5f, want no increase", s.GroupName(g), was, now)
 			}
 		}
 	})
@@ -144,13 +145,13 @@ func TestTheLargestGroupKeepsItsWeights(t *testing.T) {
 			}
 		}
 		if r.Shares[1] < 4995 || r.Shares[1] > 5005 {
-			t.Errorf("%v: %s", counts, r.Shares[1])
+			t.Errorf("%v: the canary's share is %s, want about 5 percent", counts, r.Shares[1])
 		}
 	}
 }
 
-// One of thousands that joins changes a share by less than is worth new weights for all.
-func TestOneOfManyLeavesAllWeights(t *testing.T) {
+// One more endpoint among thousands changes the shares too little to justify sending new weights.
+func TestAddingAnEndpointToALargeGroupRarelyChangesOtherWeights(t *testing.T) {
 	s, changes := canary(), 0
 	was := s.Weigh(members(8000, 2)).Weights
 	for n := 8001; n <= 8100; n++ {
@@ -161,43 +162,43 @@ func TestOneOfManyLeavesAllWeights(t *testing.T) {
 		was = now
 	}
 	if changes > 30 {
-		t.Errorf("100 endpoints that joined changed the weights of the others %d times", changes)
+		t.Errorf("adding 100 endpoints changed the other group's weights %d times, want at most 30", changes)
 	}
 }
 
-func TestWhatWeightsCannotReachIsReported(t *testing.T) {
+func TestSharesThatWeightsCannotExpressAreReportedAsImprecise(t *testing.T) {
 	s := &Split{Tag: "version", Groups: []Group{{Value: "1", Share: 99_900}, {Value: "2", Share: 100}}}
 	r := s.Weigh(members(1, 1000))
 	if !r.Imprecise || r.Shares[1] < 1500 || r.Shares[1] > 3500 {
-		t.Errorf("%+v", r.Shares)
+		t.Errorf("the shares are %+v, want Imprecise and 1.5 to 3.5 percent for version 2", r.Shares)
 	}
 	if r := s.Weigh(members(1, 30)); r.Imprecise {
-		t.Errorf("off although it can be reached: %+v", r.Shares)
+		t.Errorf("Imprecise is set although weights can express the shares %+v", r.Shares)
 	}
 }
 
 func TestTheShareOfAnEmptyGroupIsDroppedUnlessItOverflows(t *testing.T) {
 	s := canary()
 	if r := s.Weigh(members(0, 3)); r.Dropped != 95_000 || r.Shares[1] != 5_000 {
-		t.Errorf("%+v", r)
+		t.Errorf("the result is %+v, want the empty group's share dropped", r)
 	}
 	s.Overflow = true
 	if r := s.Weigh(members(0, 3)); r.Dropped != 0 || r.Shares[1] != Whole {
-		t.Errorf("%+v", r)
+		t.Errorf("with overflow, the result is %+v, want all traffic on version 2", r)
 	}
 }
 
-func TestTheRestTakesTheRequestsOfARampWithoutEndpoints(t *testing.T) {
+func TestRampSendsAllTrafficToTheRestIfItsGroupHasNoEndpoints(t *testing.T) {
 	s := rampSplit().AtStep(1)
 	if r := s.Weigh([]Endpoint{{Group: 1, Weight: 1}}); r.Dropped != 0 || r.Shares[1] != Whole {
-		t.Errorf("%+v", r)
+		t.Errorf("the result is %+v, want all traffic on the rest", r)
 	}
 	if r := s.Weigh([]Endpoint{{Group: 0, Weight: 1}}); r.Dropped != 75_000 || r.Shares[0] != 25_000 {
-		t.Errorf("the new version alone: %+v", r)
+		t.Errorf("with only the new version, the result is %+v, want the rest's share dropped", r)
 	}
 }
 
-func TestCheckNamesWhatIsWrong(t *testing.T) {
+func TestCheckExplainsWhyASplitIsInvalid(t *testing.T) {
 	for want, s := range map[string]Split{
 		`tag is "": want the name of a tag`: {Groups: []Group{{Rest: true, Share: Whole}}},
 		`0 groups: want 1 to 16`:            {Tag: "version"},
@@ -207,7 +208,7 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		`the rest has a value, or is not last`:                                      {Tag: "version", Groups: []Group{{Rest: true}, {Value: "1", Share: Whole}}},
 	} {
 		if err := s.Check(); err == nil || err.Error() != want {
-			t.Errorf("%v, want %s", err, want)
+			t.Errorf("Check returned %v, want %s", err, want)
 		}
 	}
 	if err := canary().Check(); err != nil {
@@ -215,15 +216,15 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestPercentIsExact(t *testing.T) {
+func TestFromPercentAcceptsZeroToAHundredWithUpToThreeDecimals(t *testing.T) {
 	for p, want := range map[float64]string{0: "0 %", 0.1: "0.1 %", 33.333: "33.333 %", 99.999: "99.999 %", 100: "100 %"} {
 		if s, ok := FromPercent(p); !ok || s.String() != want {
-			t.Errorf("%v: %s, %t", p, s, ok)
+			t.Errorf("FromPercent(%v) = %s, %t, want the same percentage and true", p, s, ok)
 		}
 	}
 	for _, p := range []float64{-1, 100.1, 0.0001} {
 		if _, ok := FromPercent(p); ok {
-			t.Errorf("%v is a share", p)
+			t.Errorf("FromPercent accepted %v, want it rejected", p)
 		}
 	}
 }
