@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSpreadIsSaidInWords(t *testing.T) {
+func TestDescribeSpreadExplainsWhereTrafficSpillsOver(t *testing.T) {
 	for _, tt := range []struct {
 		scope  Scope
 		client string

@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// groups reads "region/zone endpoints", each endpoint with a weight of 1; "!" stands before those that the
-// client does not reach.
+// groups parses strings of the form "region/zone count" into groups whose endpoints have a weight of 1. A leading "!"
+// marks a group that the client cannot reach.
 func groups(t *testing.T, list ...string) []Group {
 	t.Helper()
 	out := make([]Group, len(list))
@@ -29,13 +29,13 @@ func groups(t *testing.T, list ...string) []Group {
 	return out
 }
 
-func TestPlacesOfLocalities(t *testing.T) {
+func TestPlacementsPreferTheClientsZoneThenItsRegion(t *testing.T) {
 	tests := []struct {
 		name   string
 		scope  Scope
 		client string
 		groups []string
-		want   string // priority:percent of each group; "" for alike
+		want   string // "priority:percent" for each group, or empty if no group is preferred.
 	}{
 		{"zone, region, rest", Zone, "eu/a", []string{"eu/a 5", "eu/b 5", "us/a 4", "us/b 1"}, "0:100 1:100 2:80 2:20"},
 		{"no other zone in the region", Zone, "eu/a", []string{"eu/a 5", "us/a 5"}, "0:100 1:100"},
@@ -46,21 +46,21 @@ func TestPlacesOfLocalities(t *testing.T) {
 		{"off", Off, "eu/a", []string{"eu/a 5", "us/a 5"}, ""},
 		{"client without a locality", Zone, "/", []string{"eu/a 5", "us/a 5", "/ 5"}, ""},
 		{"zones without regions", Zone, "/a", []string{"/a 5", "/b 5"}, "0:100 1:100"},
-		{"those without a location are elsewhere", Zone, "eu/a", []string{"eu/a 1", "/ 3"}, "0:100 1:100"},
-		{"also for a client without a region", Zone, "/a", []string{"/a 1", "/b 1", "/ 3"}, "0:50 0:50 1:100"},
-		{"they take what a small region spills", Region, "eu/a", []string{"eu/a 1", "/ 1"}, "0:50 0:50"},
+		{"endpoints without a locality are remote", Zone, "eu/a", []string{"eu/a 1", "/ 3"}, "0:100 1:100"},
+		{"endpoints without a locality, client without a region", Zone, "/a", []string{"/a 1", "/b 1", "/ 3"}, "0:50 0:50 1:100"},
+		{"a small region spills to endpoints without a locality", Region, "eu/a", []string{"eu/a 1", "/ 1"}, "0:50 0:50"},
 		{"half of a fair share is enough", Zone, "eu/a", []string{"eu/a 4", "eu/b 10", "eu/c 10"}, "0:100 1:50 1:50"},
 		{"9 of 10 are dead", Zone, "eu/a", []string{"eu/a 1", "eu/b 10", "eu/c 10"}, "0:28 0:35 0:35"},
-		{"a single one keeps half", Zone, "eu/a", []string{"eu/a 1", "eu/b 1"}, "0:50 0:50"},
+		{"a single local endpoint keeps half", Zone, "eu/a", []string{"eu/a 1", "eu/b 1"}, "0:50 0:50"},
 		{"spill-over stays in the region", Zone, "eu/a", []string{"eu/a 1", "eu/b 1", "us/a 100"}, "0:50 0:50 1:100"},
 		{"a region that is too small", Region, "eu/a", []string{"eu/a 1", "eu/b 1", "us/a 18"}, "0:20 0:20 0:60"},
-		{"those of the zone are leaving", Zone, "eu/a", []string{"eu/a 0", "eu/b 5", "us/a 5"}, "0:0 0:100 1:100"},
-		{"those of the region are leaving", Zone, "eu/a", []string{"eu/a 5", "eu/b 0", "us/a 5"}, "0:100 0:0 1:100"},
-		{"one that it does not reach", Zone, "eu/a", []string{"eu/a 4", "!eu/a 1", "eu/b 5", "us/a 5"}, "0:100 3:100 1:100 2:100"},
-		{"one elsewhere", Zone, "eu/a", []string{"eu/a 5", "eu/b 4", "!eu/b 1"}, "0:100 1:100 2:100"},
-		{"none of its zone", Zone, "eu/a", []string{"!eu/a 5", "eu/b 5"}, "1:100 0:100"},
-		{"too few are left", Zone, "eu/a", []string{"eu/a 1", "!eu/a 9", "eu/b 10", "eu/c 10"}, "0:28 1:100 0:35 0:35"},
-		{"none at all", Zone, "eu/a", []string{"!eu/a 5", "!eu/b 5"}, ""},
+		{"the zone's endpoints are leaving", Zone, "eu/a", []string{"eu/a 0", "eu/b 5", "us/a 5"}, "0:0 0:100 1:100"},
+		{"the region's other endpoints are leaving", Zone, "eu/a", []string{"eu/a 5", "eu/b 0", "us/a 5"}, "0:100 0:0 1:100"},
+		{"a local endpoint is unreachable", Zone, "eu/a", []string{"eu/a 4", "!eu/a 1", "eu/b 5", "us/a 5"}, "0:100 3:100 1:100 2:100"},
+		{"an endpoint in another zone is unreachable", Zone, "eu/a", []string{"eu/a 5", "eu/b 4", "!eu/b 1"}, "0:100 1:100 2:100"},
+		{"the client's whole zone is unreachable", Zone, "eu/a", []string{"!eu/a 5", "eu/b 5"}, "1:100 0:100"},
+		{"too few local endpoints are reachable", Zone, "eu/a", []string{"eu/a 1", "!eu/a 9", "eu/b 10", "eu/c 10"}, "0:28 1:100 0:35 0:35"},
+		{"every endpoint is unreachable", Zone, "eu/a", []string{"!eu/a 5", "!eu/b 5"}, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestPlacesOfLocalities(t *testing.T) {
 				got = append(got, fmt.Sprintf("%d:%d", p.Priority, p.Weight*100/totalWeight))
 			}
 			if strings.Join(got, " ") != tt.want {
-				t.Errorf("places %v, want %s", got, tt.want)
+				t.Errorf("the placements are %v, want %s", got, tt.want)
 			}
 		})
 	}
@@ -108,13 +108,13 @@ func TestPrioritiesHaveNoGaps(t *testing.T) {
 		}
 		for p := range last + 1 {
 			if (len(sums) > 0 && sums[p] == 0) || sums[p] > math.MaxInt32 {
-				t.Fatalf("priority %d has a weight of %d: %v", p, sums[p], groups)
+				t.Fatalf("priority %d has a weight of %d, want 1 to MaxInt32: %v", p, sums[p], groups)
 			}
 		}
 	})
 }
 
-func TestEndpointsThatLeaveMoveNothingWhenTheyHaveLeft(t *testing.T) {
+func TestRemovingEmptyGroupsDoesNotChangeOtherPlacements(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		left := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return g.Endpoints == 0 })
@@ -125,12 +125,12 @@ func TestEndpointsThatLeaveMoveNothingWhenTheyHaveLeft(t *testing.T) {
 			}
 		}
 		if after := c.Placements(left); !slices.Equal(before, after) {
-			t.Fatalf("places %v become %v: %v", before, after, groups)
+			t.Fatalf("the placements changed from %v to %v, want no change: %v", before, after, groups)
 		}
 	})
 }
 
-// ownShare is how much of its traffic a client sends to its own zone or region, of whole.
+// ownShare returns the traffic that a client sends to its own zone or region, out of totalWeight.
 func ownShare(c Client, groups []Group) (share uint64) {
 	for i, p := range c.Placements(groups) {
 		if p.Priority == 0 && groups[i].Endpoints > 0 && c.distance(groups[i]) == local {
@@ -140,7 +140,7 @@ func ownShare(c Client, groups []Group) (share uint64) {
 	return share
 }
 
-func TestZoneKeepsNoMoreWhenItLosesAnEndpoint(t *testing.T) {
+func TestLocalShareNeverGrowsWhenTheZoneLosesAnEndpoint(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Client{Scope: Zone, Locality: fleet.Locality{Region: "eu", Zone: "a"}}
 		n, others := rapid.IntRange(1, 30).Draw(t, "own"), rapid.IntRange(1, 30).Draw(t, "others")
@@ -152,13 +152,13 @@ func TestZoneKeepsNoMoreWhenItLosesAnEndpoint(t *testing.T) {
 		}
 		before, after := ownShare(c, at(n)), ownShare(c, at(n-1))
 		if after > before {
-			t.Fatalf("%d endpoints keep %d, and %d keep %d", n, before, n-1, after)
+			t.Fatalf("%d endpoints keep a share of %d and %d keep %d, want no increase", n, before, n-1, after)
 		}
 	})
 }
 
-// With as many clients in each zone, no endpoint gets more than twice what it would get if all
-// shared all traffic, from its own zone.
+// If every zone has the same number of clients, an endpoint receives from its own zone at most twice the traffic that
+// it would receive from an even distribution.
 func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := make([]Group, rapid.IntRange(2, 5).Draw(t, "zones"))
@@ -171,24 +171,24 @@ func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
 		c := Client{Scope: Zone, Locality: groups[0].Locality}
 		load := float64(ownShare(c, groups)) / totalWeight / float64(len(groups)) / float64(groups[0].Endpoints)
 		if fair := 1 / float64(total); load > 2.001*fair {
-			t.Fatalf("a load of %.3f, %.1f times the fair one: %v", load, load/fair, groups)
+			t.Fatalf("the load is %.3f, or %.1f times the fair share, want at most twice: %v", load, load/fair, groups)
 		}
 	})
 }
 
-// What clients say of themselves must not make views without end.
-func TestClientsThatNeedNoPlacesOfTheirOwnShareThem(t *testing.T) {
+// Clients report their own locality, so arbitrary values must not create an unlimited number of distinct assignments.
+func TestNormalizeDropsUnknownLocalitiesWithoutChangingPlacements(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
-		among := c.Normalize(groups)
-		if !slices.Equal(c.Placements(groups), among.Placements(groups)) {
-			t.Fatalf("%v and %v have other places", c, among)
+		normalized := c.Normalize(groups)
+		if !slices.Equal(c.Placements(groups), normalized.Placements(groups)) {
+			t.Fatalf("the client %v and its normalized form %v have different placements", c, normalized)
 		}
 		known := slices.ContainsFunc(groups, func(g Group) bool {
-			return g.Unreachable || g.Locality == among.Locality || (among.Zone == "" && g.Region == among.Region)
+			return g.Unreachable || g.Locality == normalized.Locality || (normalized.Zone == "" && g.Region == normalized.Region)
 		})
-		if among.HasPreference() && !known {
-			t.Fatalf("%v is a view of its own among %v", among, groups)
+		if normalized.HasPreference() && !known {
+			t.Fatalf("the normalized client %v prefers a locality that is not in %v", normalized, groups)
 		}
 	})
 }
