@@ -9,7 +9,9 @@ import (
 	"time"
 )
 
-func TestClaimsAreSharedAndNeverInForce(t *testing.T) { synctest.Test(t, claimsAreShared) }
+func TestRouteClaimsAreReplicatedButNotListedAsOverrides(t *testing.T) {
+	synctest.Test(t, claimsAreShared)
+}
 
 func claimsAreShared(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
@@ -22,38 +24,38 @@ func claimsAreShared(t *testing.T) {
 		}
 		return all.String()
 	}
-	settle := func(s *Store, route, service string) {
+	recordClaim := func(s *Store, route, service string) {
 		t.Helper()
 		if err := s.RecordClaims(map[string]string{route: service}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	settle(a, "h/api", "shop")
+	recordClaim(a, "h/api", "shop")
 	set(t, a, Override{Key: Key{Route: "h/api"}, To: []Target{{"other", 1}}})
 	time.Sleep(time.Second)
-	settle(a, "h", "web")
+	recordClaim(a, "h", "web")
 	if revision := a.revision; services(a) != "h=web h/api=shop " {
-		t.Errorf("it has %q", services(a))
-	} else if settle(a, "h", "web"); a.revision != revision {
-		t.Error("what is known is written again")
+		t.Errorf("the claims are %q, want h=web and h/api=shop", services(a))
+	} else if recordClaim(a, "h", "web"); a.revision != revision {
+		t.Error("recording an unchanged claim created a new revision")
 	}
 	if _, err := b.Merge(slices.Collect(a.Records(func(byte) bool { return true }))); err != nil {
 		t.Fatal(err)
 	}
-	settle(b, "h", "late")
+	recordClaim(b, "h", "late")
 	if _, err := a.Merge(slices.Collect(b.Records(func(byte) bool { return true }))); err != nil {
 		t.Fatal(err)
 	}
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	again, _ := open(t, path)
-	for name, s := range map[string]*Store{"one server": a, "another": b, "one that starts again": again} {
+	restarted, _ := open(t, path)
+	for name, s := range map[string]*Store{"the first server": a, "its peer": b, "the restarted server": restarted} {
 		if list, _ := s.Active(); len(list) != 1 || services(s) != "h=late h/api=shop " {
-			t.Errorf("%s has %q, and %d overrides in force", name, services(s), len(list))
+			t.Errorf("%s has the claims %q and %d active overrides, want h=late, h/api=shop and 1", name, services(s), len(list))
 		}
 	}
-	if entries, err := again.Audit(time.Time{}, 10, ""); err != nil || len(entries) != 1 {
-		t.Errorf("the audit has %d entries, %v, want that of the override", len(entries), err)
+	if entries, err := restarted.Audit(time.Time{}, 10, ""); err != nil || len(entries) != 1 {
+		t.Errorf("the audit log has %d entries (%v), want only the override's entry", len(entries), err)
 	}
 }

@@ -17,31 +17,30 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// machine is a clock whose wall time can be set by whole seconds; its monotonic time
-// continues.
-type machine struct{ ahead atomic.Int64 } // seconds
+// skewedClock is a clock whose wall time can be shifted by whole seconds without affecting its monotonic time.
+type skewedClock struct{ ahead atomic.Int64 } // The offset in seconds.
 
-func newMachine(ahead time.Duration) *machine {
-	m := new(machine)
+func newSkewedClock(ahead time.Duration) *skewedClock {
+	m := new(skewedClock)
 	m.set(ahead)
 	return m
 }
 
-func (m *machine) set(ahead time.Duration) { m.ahead.Store(int64(ahead / time.Second)) }
+func (m *skewedClock) set(ahead time.Duration) { m.ahead.Store(int64(ahead / time.Second)) }
 
 // origin has a monotonic reading, which times in a synctest bubble lack.
-var origin, bubbles = time.Now(), time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+var origin, bubbleEpoch = time.Now(), time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func (m *machine) now() time.Time {
-	t := origin.Add(time.Since(bubbles))
-	// A Time with both readings has the seconds of its wall clock above bit 30 of its first word;
-	// no method changes them alone.
+func (m *skewedClock) now() time.Time {
+	t := origin.Add(time.Since(bubbleEpoch))
+	// A Time with a monotonic reading stores its wall clock seconds from bit 30 of its first word. No method changes only
+	// the wall clock.
 	wall := (*uint64)(unsafe.Pointer(&t))
 	*wall += uint64(m.ahead.Load()) << 30
 	return t
 }
 
-// drainFor drains a host for a duration, as the API does.
+// drainFor drains an endpoint for a duration, as the API does.
 func drainFor(t *testing.T, s *Store, d time.Duration) Override {
 	t.Helper()
 	made, _, err := s.Edit(Edit{Key: drained, Change: func(was Override, _ bool) (Override, error) {
@@ -54,40 +53,40 @@ func drainFor(t *testing.T, s *Store, d time.Duration) Override {
 	return made
 }
 
-func TestDurationEndsOnTimeWhateverTheWallClockDoes(t *testing.T) {
+func TestOverrideWithADurationExpiresOnTimeWhenTheWallClockJumps(t *testing.T) {
 	for name, tt := range map[string]struct{ before, after time.Duration }{
-		"set ahead meanwhile":          {0, time.Hour},
-		"set back meanwhile":           {0, -time.Hour},
-		"made ahead, then put right":   {time.Hour, 0},
-		"made behind, then put right":  {-time.Hour, 0},
-		"made a year ahead, put right": {365 * 24 * time.Hour, 0},
+		"clock jumps forward":          {0, time.Hour},
+		"clock jumps back":             {0, -time.Hour},
+		"fast clock is corrected":      {time.Hour, 0},
+		"slow clock is corrected":      {-time.Hour, 0},
+		"clock is corrected by a year": {365 * 24 * time.Hour, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newMachine(tt.before)
+				m := newSkewedClock(tt.before)
 				s := runningStore(t, m)
 				made := drainFor(t, s, time.Minute)
 				m.set(tt.after)
 				time.Sleep(59 * time.Second)
 				if list, _ := s.Active(); len(list) != 1 {
-					t.Fatal("it ended early")
+					t.Fatal("the override expired early")
 				}
 				if off := made.EndsAt(m.now()).Sub(m.now()); off < 0 || off > expiryTolerance {
-					t.Errorf("it ends in a second and says in %s", off)
+					t.Errorf("EndsAt is %s away, want about a second", off)
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
 				if list, _ := s.Active(); len(list) != 0 {
-					t.Error("it is still in force")
+					t.Error("the override is still active, want it expired")
 				}
 			})
 		})
 	}
 }
 
-func TestMomentIsKeptByTheWallClockWithin30Seconds(t *testing.T) {
+func TestOverrideExpiresWithin30SecondsAfterTheWallClockJumpsPastUntil(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine(0)
+		m := newSkewedClock(0)
 		s := runningStore(t, m)
 		drain(t, s, drained, 50*time.Minute)
 		time.Sleep(time.Second)
@@ -95,46 +94,46 @@ func TestMomentIsKeptByTheWallClockWithin30Seconds(t *testing.T) {
 		time.Sleep(wallClockPollInterval)
 		synctest.Wait()
 		if list, _ := s.Active(); len(list) != 0 {
-			t.Error("it is still in force")
+			t.Error("the override is still active, want it expired")
 		}
 	})
 }
 
 func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
-	for name, tt := range map[string]struct{ theirs, ours, heardAfter time.Duration }{
-		"both right":        {0, 0, 0},
-		"theirs is ahead":   {time.Hour, 0, 0},
-		"ours is ahead":     {0, time.Hour, 0},
-		"heard late":        {0, 0, 40 * time.Second},
-		"heard late, ahead": {time.Hour, 0, 40 * time.Second},
+	for name, tt := range map[string]struct{ theirs, ours, receivedAfter time.Duration }{
+		"both clocks are correct":     {0, 0, 0},
+		"the sender is ahead":         {time.Hour, 0, 0},
+		"the receiver is ahead":       {0, time.Hour, 0},
+		"received late":               {0, 0, 40 * time.Second},
+		"received late, sender ahead": {time.Hour, 0, 40 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one, other := runningStore(t, newMachine(tt.theirs)), runningStore(t, newMachine(tt.ours))
+				one, other := runningStore(t, newSkewedClock(tt.theirs)), runningStore(t, newSkewedClock(tt.ours))
 				drainFor(t, one, time.Minute)
-				time.Sleep(tt.heardAfter)
+				time.Sleep(tt.receivedAfter)
 				if _, err := other.Merge(overTheWire(t, one)); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(59*time.Second - tt.heardAfter)
+				time.Sleep(59*time.Second - tt.receivedAfter)
 				for _, s := range []*Store{one, other} {
 					if list, _ := s.Active(); len(list) != 1 {
-						t.Error("it ended early")
+						t.Error("the override expired early")
 					}
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
 				for _, s := range []*Store{one, other} {
 					if list, _ := s.Active(); len(list) != 0 {
-						t.Error("it is still in force")
+						t.Error("the override is still active, want it expired")
 					}
 				}
-				late := runningStore(t, newMachine(-time.Hour))
+				late := runningStore(t, newSkewedClock(-time.Hour))
 				if _, err := late.Merge(overTheWire(t, one)); err != nil {
 					t.Fatal(err)
 				}
 				if list, _ := late.Active(); len(list) != 0 {
-					t.Error("a server that hears of it when it is over takes it for new")
+					t.Error("the override is active at a server that received it after it expired")
 				}
 			})
 		})
@@ -142,37 +141,37 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 }
 
 // A server of an earlier version reads and writes only Until.
-func TestDurationIsReadableByOlderServersAndTheirEndsHere(t *testing.T) {
+func TestOverrideWithADurationExpiresAfterPassingThroughAnOlderServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := runningStore(t, newMachine(0))
+		s := runningStore(t, newSkewedClock(0))
 		made := drainFor(t, s, time.Minute)
 		sent := overTheWire(t, s)
 		if !sent[0].Until.Equal(made.Until) {
-			t.Errorf("an older server is told %s", sent[0].Until)
+			t.Errorf("the encoded Until is %s, want the original expiry time", sent[0].Until)
 		}
-		sent[0].For, sent[0].Remaining = 0, 0 // as it sends it on
-		other := runningStore(t, newMachine(0))
+		sent[0].For, sent[0].Remaining = 0, 0 // An older server drops these fields.
+		other := runningStore(t, newSkewedClock(0))
 		if _, err := other.Merge(sent); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if list, _ := other.Active(); len(list) != 0 {
-			t.Error("it is still in force")
+			t.Error("the override is still active, want it expired")
 		}
 	})
 }
 
-func TestAfterARestartTheWallClockCountsAndNeverMoreThanTheDuration(t *testing.T) {
+func TestRemainingTimeAfterARestartUsesTheWallClockCappedAtTheDuration(t *testing.T) {
 	for name, tt := range map[string]struct{ before, after, want time.Duration }{
-		"right":                      {0, 0, 30 * time.Second},
-		"made ahead, then put right": {time.Hour, 0, time.Minute},
-		"set ahead":                  {0, time.Hour, 0},
+		"clock is correct":        {0, 0, 30 * time.Second},
+		"fast clock is corrected": {time.Hour, 0, time.Minute},
+		"clock jumps forward":     {0, time.Hour, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, db := open(t, filepath.Join(t.TempDir(), "db"))
-				m := newMachine(tt.before)
+				m := newSkewedClock(tt.before)
 				s, err := NewStore(db, Options{Now: m.now})
 				if err != nil {
 					t.Fatal(err)
@@ -189,31 +188,30 @@ func TestAfterARestartTheWallClockCountsAndNeverMoreThanTheDuration(t *testing.T
 				list, _ := s.Active()
 				if tt.want == 0 {
 					if len(list) != 0 {
-						t.Error("it is in force")
+						t.Error("the override is active, want it expired")
 					}
 					return
 				}
 				if len(list) != 1 {
-					t.Fatal("it is not in force")
+					t.Fatal("the override has expired, want it active")
 				}
 				if left := list[0].deadline.Sub(m.now()); (left - tt.want).Abs() > time.Second {
-					t.Errorf("%s are left, want %s", left, tt.want)
+					t.Errorf("the remaining time is %s, want %s", left, tt.want)
 				}
 			})
 		})
 	}
 }
 
-// The stamps of a clock that was an hour or a day ahead are accepted by all servers, and can
-// be overruled.
-func TestStampsOfAClockThatWasAheadCanBeOverruled(t *testing.T) {
+// All servers accept stamps from a clock that is less than a day ahead, and later writes must still win against them.
+func TestOverrideStampedByAFastClockCanBeRevokedAtAnyServer(t *testing.T) {
 	for _, ahead := range []time.Duration{time.Hour, time.Hour + time.Minute, 14 * time.Hour} {
-		fast, right := newMachine(ahead), newMachine(0)
+		fast, right := newSkewedClock(ahead), newSkewedClock(0)
 		one, other := storeAt(t, fast), storeAt(t, right)
 		drain(t, one, drained, 0)
 		fast.set(0)
-		if news, err := other.Merge(overTheWire(t, one)); err != nil || len(news) != 1 {
-			t.Fatalf("%s ahead: %v", ahead, err)
+		if applied, err := other.Merge(overTheWire(t, one)); err != nil || len(applied) != 1 {
+			t.Fatalf("%s ahead: want Merge to apply one override (error: %v)", ahead, err)
 		}
 		for _, s := range []*Store{one, other} {
 			revoked, _, err := s.Revoke(drained, "ann", "", nil)
@@ -238,8 +236,8 @@ func TestStampsOfAClockThatWasAheadCanBeOverruled(t *testing.T) {
 	}
 }
 
-func TestAuditHasTheTimesOfAClockThatWasSetBack(t *testing.T) {
-	m := newMachine(time.Hour)
+func TestAuditRecordsWallClockTimesEvenAfterTheClockIsSetBack(t *testing.T) {
+	m := newSkewedClock(time.Hour)
 	s := storeAt(t, m)
 	drain(t, s, drained, 0)
 	m.set(0)
@@ -250,14 +248,14 @@ func TestAuditHasTheTimesOfAClockThatWasSetBack(t *testing.T) {
 	drain(t, s, drained, 0)
 	entries, err := s.Audit(m.now().Add(-time.Minute), 10, "")
 	if err != nil || len(entries) != 2 {
-		t.Errorf("%d entries are of the last minute: %v", len(entries), err)
+		t.Errorf("the last minute has %d entries (%v), want 2", len(entries), err)
 	}
 	if entries, _ = s.Audit(time.Time{}, 10, ""); len(entries) != 3 || entries[1].At.Sub(m.now()) > -50*time.Minute {
-		t.Errorf("the entries are %v", entries)
+		t.Errorf("the entries are %v, want 3, with the second an hour earlier", entries)
 	}
 }
 
-func storeAt(t *testing.T, m *machine) *Store {
+func storeAt(t *testing.T, m *skewedClock) *Store {
 	t.Helper()
 	_, db := open(t, filepath.Join(t.TempDir(), "db"))
 	s, err := NewStore(db, Options{Now: m.now})
@@ -268,7 +266,7 @@ func storeAt(t *testing.T, m *machine) *Store {
 }
 
 // runningStore returns a store whose Run runs until the test ends.
-func runningStore(t *testing.T, m *machine) *Store {
+func runningStore(t *testing.T, m *skewedClock) *Store {
 	t.Helper()
 	s := storeAt(t, m)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -278,7 +276,7 @@ func runningStore(t *testing.T, m *machine) *Store {
 	return s
 }
 
-// overTheWire returns everything that s has, as another server reads it.
+// overTheWire encodes and decodes all records of s, as replication to another server does.
 func overTheWire(t *testing.T, s *Store) []Override {
 	t.Helper()
 	b, err := Encode(slices.Collect(s.Records(func(byte) bool { return true })))
@@ -287,7 +285,7 @@ func overTheWire(t *testing.T, s *Store) []Override {
 	}
 	var raw []map[string]json.RawMessage
 	if err := json.Unmarshal(b, &raw); err != nil || slices.ContainsFunc(raw, func(m map[string]json.RawMessage) bool { return m["Stamp"] == nil }) {
-		t.Fatalf("%s: %v", b, err)
+		t.Fatalf("the message is %s (%v), want a Stamp in every record", b, err)
 	}
 	list, err := Decode(b)
 	if err != nil {
@@ -321,6 +319,6 @@ func TestExpiredOverrideIsLoggedOnce(t *testing.T) {
 		}
 	}
 	if got := log.String(); strings.Count(got, `msg="override expired" service=web endpoint=10.0.0.1:80 actor=ann since=2026-01-02T03:04:05.000Z reason=disk`) != 1 {
-		t.Errorf("the log has %s", got)
+		t.Errorf("the log has %s, want one line about the expiry", got)
 	}
 }

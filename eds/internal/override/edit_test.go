@@ -18,7 +18,7 @@ import (
 
 var drained = Key{Service: "s", Endpoint: "10.0.0.1:80"}
 
-// drain has an operator drain a host for a duration; 0 is without an end.
+// drain drains an endpoint as an operator would. With a duration of 0, the drain never expires.
 func drain(t *testing.T, s *Store, k Key, last time.Duration) Override {
 	t.Helper()
 	o, _, err := s.Edit(Edit{Key: k, Actor: "ann", Reason: "why", Change: func(was Override, _ bool) (Override, error) {
@@ -34,47 +34,47 @@ func drain(t *testing.T, s *Store, k Key, last time.Duration) Override {
 	return o
 }
 
-// auditSummary returns the audit, oldest first.
+// auditSummary returns the audit log with one line for each entry, oldest first.
 func auditSummary(t *testing.T, s *Store) string {
 	t.Helper()
 	entries, err := s.Audit(time.Time{}, 1000, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var told []string
+	var summary []string
 	for _, e := range entries {
 		line := string(e.Action) + " " + e.Override.Endpoint
 		if e.Before != nil {
 			line += " after " + e.Before.Stamp.String()[13:21]
 		}
-		told = append([]string{line}, told...)
+		summary = append([]string{line}, summary...)
 	}
-	return strings.Join(told, "\n")
+	return strings.Join(summary, "\n")
 }
 
-func TestEditSeesWhatWasAndFillsInTheRest(t *testing.T) {
+func TestEditPassesThePreviousOverrideToChangeAndFillsInMetadata(t *testing.T) {
 	s := newStore(t)
 	first := drain(t, s, drained, 0)
 	if first.ID != drained.ID() || first.Actor != "ann" || first.Reason != "why" || first.Stamp.Server != s.Server() || time.Since(first.Since) > time.Minute {
-		t.Errorf("it is kept as %+v", first)
+		t.Errorf("the override is %+v, want its ID, actor, reason, stamp and time filled in", first)
 	}
 	second, revision, err := s.Edit(Edit{Key: drained, Actor: "bob", Change: func(was Override, exists bool) (Override, error) {
 		if !exists || was.State != Drain {
-			t.Errorf("what was is %+v, %t", was, exists)
+			t.Errorf("Change received %+v, %t, want the existing drain", was, exists)
 		}
 		was.Weight = 5
 		return was, nil
 	}})
 	got, ok := s.Get(drained.ID())
 	if err != nil || revision != 2 || !ok || got.Weight != 5 || got.State != Drain || got.Actor != "bob" || got.ETag() != second.ETag() || got.ETag() <= first.ETag() {
-		t.Errorf("revision %d, %v: %+v", revision, err, got)
+		t.Errorf("revision %d (%v) has %+v, want revision 2 with bob's weight, the drain and a higher ETag", revision, err, got)
 	}
 	mine := errors.New("mine")
 	if _, _, err := s.Edit(Edit{Key: drained, Change: func(Override, bool) (Override, error) { return Override{}, mine }}); !errors.Is(err, mine) {
-		t.Errorf("the error of a change comes back as %v", err)
+		t.Errorf("Edit returned %v, want the error from Change", err)
 	}
 	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after 00000000"; auditSummary(t, s) != want {
-		t.Errorf("the audit says\n%s", auditSummary(t, s))
+		t.Errorf("the audit log is\n%s\nwant one creation and one change", auditSummary(t, s))
 	}
 }
 
@@ -91,7 +91,7 @@ func TestChangeIsRefusedAfterAConcurrentChange(t *testing.T) {
 			"revoke": func() error { _, _, err := s.Revoke(drained, "", "", ifMatch); return err }(),
 		} {
 			if errors.Is(err, ErrStale) != (want == "stale") {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s returned %v, want ErrStale exactly if IfMatch fails", what, err)
 			}
 		}
 	}
@@ -102,15 +102,15 @@ func TestChangeIsRefusedAfterAConcurrentChange(t *testing.T) {
 	now := s.ServiceETag("s")
 	drain(t, s, Key{Service: "other", Endpoint: drained.Endpoint}, 0)
 	if now == none || none != "" || s.ServiceETag("s") != now {
-		t.Errorf("the tag of the service is %s, then %s", now, s.ServiceETag("s"))
+		t.Errorf("the service's ETag went from %s to %s, want it to depend only on its own overrides", now, s.ServiceETag("s"))
 	}
-	try("match", func(service, override string) bool { return service == now && override == o.ETag() }) // revokes it
+	try("match", func(service, override string) bool { return service == now && override == o.ETag() }) // This revokes the drain.
 	if s.ServiceETag("s") != none {
-		t.Error("without an override the tag is another one than before it")
+		t.Error("the service's ETag is not empty after its only override was revoked")
 	}
 }
 
-func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
+func TestOverrideExpiresOnTimeAndIsAuditedOnceAcrossRestarts(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := open(t, filepath.Join(dir, "db"))
 	again, db := open(t, filepath.Join(dir, "again"))
@@ -125,62 +125,62 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 		drain(t, s, drained, time.Hour)
 		drain(t, s, Key{Service: "s", Endpoint: "10.0.0.2:80"}, time.Minute)
 		signalled(s)
-		in := func() int { list, _ := s.Active(); return len(list) }
+		countActive := func() int { list, _ := s.Active(); return len(list) }
 		time.Sleep(time.Minute - time.Millisecond)
-		if in() != 2 || signalled(s) {
-			t.Error("it ended before its time")
+		if countActive() != 2 || signalled(s) {
+			t.Error("an override expired early")
 		}
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
-		if in() != 1 || !signalled(s) {
-			t.Error("it did not end on time")
+		if countActive() != 1 || !signalled(s) {
+			t.Error("the override did not expire on time, or Changed was not signalled")
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		want := "created 10.0.0.1:80\ncreated 10.0.0.2:80\nexpired 10.0.0.2:80 after 00000001\nexpired 10.0.0.1:80 after 00000000"
-		if in() != 0 || auditSummary(t, s) != want || s.ServiceETag("s") != "" {
-			t.Errorf("%d in force, the audit says\n%s", in(), auditSummary(t, s))
+		if countActive() != 0 || auditSummary(t, s) != want || s.ServiceETag("s") != "" {
+			t.Errorf("%d overrides are active, want 0 and both expiries in the audit log:\n%s", countActive(), auditSummary(t, s))
 		}
 
 		drain(t, again, drained, time.Minute)
 		_ = db.Close()
-		time.Sleep(time.Hour) // Run is not active when it expires
+		time.Sleep(time.Hour) // The override expires while the store is closed.
 		for range 2 {
 			again, db := open(t, filepath.Join(dir, "again"))
 			if err := again.Expire(); err != nil {
 				t.Fatal(err)
 			}
 			if list, _ := again.Active(); len(list) > 0 || auditSummary(t, again) != "created 10.0.0.1:80\nexpired 10.0.0.1:80 after 00000000" {
-				t.Errorf("after a restart %+v are in force, the audit says\n%s", list, auditSummary(t, again))
+				t.Errorf("after a restart, %+v are active, want none and one expiry in the audit log:\n%s", list, auditSummary(t, again))
 			}
 			_ = db.Close()
 		}
 	})
 }
 
-// The other server has already answered the operator.
-func TestOverrideOfAnotherServerHoldsEvenIfTheDiskFails(t *testing.T) {
+// The other server has already confirmed the write to the operator.
+func TestReplicatedOverrideTakesEffectEvenIfTheDiskFails(t *testing.T) {
 	other, _ := open(t, filepath.Join(t.TempDir(), "other"))
 	drain(t, other, drained, 0)
 	list, _ := other.Active()
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
 	_ = db.Close()
-	news, err := s.Merge(list)
-	if len(news) != 1 || !errors.Is(err, replica.ErrUnwritten) {
-		t.Errorf("%d are news, and it says %v", len(news), err)
+	applied, err := s.Merge(list)
+	if len(applied) != 1 || !errors.Is(err, replica.ErrUnwritten) {
+		t.Errorf("Merge applied %d overrides and returned %v, want 1 and ErrUnwritten", len(applied), err)
 	}
 	if mine, _ := s.Active(); len(mine) != 1 || s.Digest() != other.Digest() || !signalled(s) {
-		t.Errorf("%+v is in force", mine)
+		t.Errorf("the active overrides are %+v, want the drain, equal digests and a signal on Changed", mine)
 	}
 	if _, _, err := s.Edit(Edit{Key: drained, Change: func(o Override, _ bool) (Override, error) { o.Weight = 7; return o, nil }}); err == nil || errors.Is(err, replica.ErrUnwritten) {
-		t.Errorf("a change of its own says %v", err)
+		t.Errorf("a local edit returned %v, want an error other than ErrUnwritten", err)
 	}
 	if mine, _ := s.Active(); len(mine) != 1 || mine[0].Weight == 7 {
-		t.Errorf("%+v is in force after a change that failed", mine)
+		t.Errorf("after a failed edit, the active overrides are %+v, want the unchanged drain", mine)
 	}
 }
 
-func TestOverrideEndsOnTimeEvenIfTheDiskFails(t *testing.T) {
+func TestOverrideExpiresOnTimeEvenIfTheDiskFails(t *testing.T) {
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
 	clock := &fakeClock{epoch}
 	s.now = clock.now
@@ -188,63 +188,63 @@ func TestOverrideEndsOnTimeEvenIfTheDiskFails(t *testing.T) {
 	_ = db.Close()
 	clock.at = epoch.Add(time.Minute)
 	if err := s.Expire(); err == nil {
-		t.Error("nothing is said of the disk")
+		t.Error("Expire returned nil, want the database error")
 	}
 	if list, _ := s.Active(); len(list) > 0 {
-		t.Errorf("%+v is in force still", list)
+		t.Errorf("the active overrides are %+v, want none", list)
 	}
 }
 
-func TestOvertakenOverrideIsInTheAuditOnce(t *testing.T) {
+func TestSupersededOverrideIsAuditedOnce(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	lost := drain(t, other, drained, 0)
 	time.Sleep(2 * time.Millisecond) // The clock must advance, so that the second override gets a later timestamp.
 	won := drain(t, s, drained, 0)
 	for range 2 {
-		if news, err := s.Merge([]Override{lost, lost}); err != nil || len(news) > 0 {
-			t.Fatalf("news %+v, %v", news, err)
+		if applied, err := s.Merge([]Override{lost, lost}); err != nil || len(applied) > 0 {
+			t.Fatalf("Merge applied %+v (%v), want nothing", applied, err)
 		}
 	}
 	if want := "created 10.0.0.1:80\novertaken 10.0.0.1:80 after " + won.Stamp.String()[13:21]; auditSummary(t, s) != want {
-		t.Errorf("the audit says\n%s", auditSummary(t, s))
+		t.Errorf("the audit log is\n%s\nwant one created and one overtaken entry", auditSummary(t, s))
 	}
-	if news, err := other.Merge([]Override{won}); err != nil || len(news) != 1 {
-		t.Fatalf("news %+v, %v", news, err)
+	if applied, err := other.Merge([]Override{won}); err != nil || len(applied) != 1 {
+		t.Fatalf("Merge applied %+v (%v), want the later override", applied, err)
 	}
 	if _, err := other.Merge([]Override{lost}); err != nil {
 		t.Fatal(err)
 	}
 	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after " + lost.Stamp.String()[13:21]; auditSummary(t, other) != want {
-		t.Errorf("what it knew already is in its audit:\n%s", auditSummary(t, other))
+		t.Errorf("the audit log is\n%s\nwant one creation and one change", auditSummary(t, other))
 	}
 }
 
-func TestOneBadClockDoesNotSpoilTheOthers(t *testing.T) {
+func TestStampTooFarAheadIsRejectedAndDoesNotAdvanceTheClock(t *testing.T) {
 	clock, fast := &fakeClock{epoch}, &fakeClock{epoch.Add(replica.MaxAhead + time.Second)}
 	s, other := newStore(t), newStore(t)
 	s.now, other.now = clock.now, fast.now
 	bad := drain(t, other, drained, 0)
 	good := bad
 	good.Key.Endpoint, good.Stamp.Wall = "10.0.0.2:80", epoch.UnixMilli()
-	news, err := s.Merge([]Override{bad, good})
-	if !errors.Is(err, replica.ErrAhead) || len(news) != 1 || news[0].Endpoint != good.Endpoint {
-		t.Fatalf("news %+v, %v", news, err)
+	applied, err := s.Merge([]Override{bad, good})
+	if !errors.Is(err, replica.ErrAhead) || len(applied) != 1 || applied[0].Endpoint != good.Endpoint {
+		t.Fatalf("Merge applied %+v and returned %v, want only the valid override and ErrAhead", applied, err)
 	}
 	if o := drain(t, s, drained, 0); o.Stamp.Wall != epoch.UnixMilli() {
-		t.Errorf("the next stamp is %s", o.Stamp)
+		t.Errorf("the next stamp is %s, want the local time", o.Stamp)
 	}
 	clock.at = epoch.Add(2 * time.Second)
 	if _, err := s.Merge([]Override{bad}); err != nil {
 		t.Fatal(err)
 	}
 	if o := drain(t, s, drained, 0); o.Stamp.Compare(bad.Stamp) <= 0 {
-		t.Errorf("%s does not overrule %s, which was there", o.Stamp, bad.Stamp)
+		t.Errorf("the new stamp is %s, want it higher than the merged stamp %s", o.Stamp, bad.Stamp)
 	}
 }
 
-func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
-	const most = 1000
-	s, _ := smallStore(t, most)
+func TestOverrideLimitAppliesToLocalAndReplicatedWrites(t *testing.T) {
+	const limit = 1000
+	s, _ := smallStore(t, limit)
 	many := func(host int, revoked bool, n int) []Override {
 		var list []Override
 		for i := range n {
@@ -254,19 +254,19 @@ func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
 		}
 		return list
 	}
-	if news, err := s.Merge(many(1, false, most+5)); !errors.Is(err, ErrFull) || len(news) != most || len(err.Error()) > 1000 {
-		t.Errorf("%d are taken, %v", len(news), err)
+	if applied, err := s.Merge(many(1, false, limit+5)); !errors.Is(err, ErrFull) || len(applied) != limit || len(err.Error()) > 1000 {
+		t.Errorf("Merge applied %d overrides and returned %v, want 1000 and a short ErrFull", len(applied), err)
 	}
 	full := Edit{Key: drained, Change: func(o Override, _ bool) (Override, error) { o.State = Drain; return o, nil }}
 	if _, _, err := s.Edit(full); !errors.Is(err, ErrFull) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("an edit over the limit returned %v, want ErrFull", err)
 	}
-	if _, err := s.Merge(many(2, true, 2*most)); err != nil || len(recordsByKey(s)) > 2*most {
-		t.Errorf("%d are kept, %v", len(recordsByKey(s)), err)
+	if _, err := s.Merge(many(2, true, 2*limit)); err != nil || len(recordsByKey(s)) > 2*limit {
+		t.Errorf("the store has %d records (%v), want at most twice the limit", len(recordsByKey(s)), err)
 	}
 	full.Key.Endpoint = "10.1.0.0:80"
 	if _, _, err := s.Edit(full); err != nil {
-		t.Errorf("one that is there cannot be changed: %v", err)
+		t.Errorf("cannot change an existing override in a full store: %v", err)
 	}
 }
 
@@ -290,11 +290,11 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := len(recordsByKey(s)); n != tt.kept {
-			t.Errorf("after %s %d are kept, want %d", tt.after, n, tt.kept)
+			t.Errorf("after %s, the store has %d records, want %d", tt.after, n, tt.kept)
 		}
 	}
 	if s.Digest() != (replica.Digest{}) {
-		t.Error("what was forgotten is in the sums")
+		t.Error("the digest is not empty after all records were deleted")
 	}
 }
 
@@ -322,25 +322,25 @@ func TestAuditIsReadInPagesAndKeptForNinetyDays(t *testing.T) {
 		before = page[len(page)-1].ID
 	}
 	if got := strings.Join(days, " "); got != "120h0m0s 96h0m0s 72h0m0s 48h0m0s" {
-		t.Errorf("the pages hold %s", got)
+		t.Errorf("the pages contain %s, want 120h down to 48h", got)
 	}
 	if _, err := s.Audit(epoch, 1, "x"); err == nil {
-		t.Error("a bad id is taken")
+		t.Error("Audit accepted an invalid cursor, want an error")
 	}
 	_ = db.Close()
-	s, _ = open(t, path) // it continues where it stopped
+	s, _ = open(t, path) // The reopened store appends to the same log.
 	clock.at = epoch.Add(auditRetention + 80*time.Hour)
 	s.now = clock.now
 	drain(t, s, drained, 0)
 	if page, err := s.Audit(time.Time{}, 10, ""); err != nil || len(page) != 3 {
-		t.Errorf("%d entries are left, %v", len(page), err)
+		t.Errorf("%d entries are left (%v), want 3", len(page), err)
 	}
 	if s.auditLog.bytes <= 0 || s.auditLog.bytes > 3000 {
-		t.Errorf("they are said to take %d bytes", s.auditLog.bytes)
+		t.Errorf("the byte counter is %d, want 1 to 3000", s.auditLog.bytes)
 	}
 }
 
-// Another actor's change does not make an override that actor's own: its owner learns of it.
+// An edit by another actor does not transfer ownership, so the owner's next apply can report the conflict.
 func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
 	s := newStore(t)
 	k := Key{Service: "web", Endpoint: "10.0.0.1:80"}
@@ -351,7 +351,7 @@ func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s.Newest(k).Stamp != made.Stamp {
-			t.Errorf("the newest is %+v", s.Newest(k))
+			t.Errorf("Newest returned %+v, want the override that was just written", s.Newest(k))
 		}
 		return made
 	}
@@ -371,7 +371,7 @@ func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
 		{"ops", true, Override{Revoked: true}, "ops", false},
 	} {
 		if got := edit(step.actor, step.declares, step.o); got.Owner != step.owner || got.IsDeclared() != step.declared {
-			t.Errorf("step %d: its owner is %q, declared %t", i, got.Owner, got.IsDeclared())
+			t.Errorf("step %d: got the owner %q and IsDeclared %t, want the values in the table", i, got.Owner, got.IsDeclared())
 		}
 	}
 }

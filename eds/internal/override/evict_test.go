@@ -13,11 +13,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// smallStore returns a store with room for n overrides in force and n ended ones.
-func smallStore(t *testing.T, most int) (*Store, *bbolt.DB) {
+// smallStore returns a store with room for limit active overrides, and as many inactive ones.
+func smallStore(t *testing.T, limit int) (*Store, *bbolt.DB) {
 	t.Helper()
 	db := databasetest.New(t)
-	s, err := NewStore(db, Options{MaxActive: most})
+	s, err := NewStore(db, Options{MaxActive: limit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func pin(t *testing.T, s *Store, k Key) Override {
 	return o
 }
 
-func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
+func TestTombstonesAreEvictedToMakeRoomForActiveOverrides(t *testing.T) {
 	s, db := smallStore(t, 20)
 	for i := range 100 {
 		pin(t, s, pinned(i))
@@ -47,23 +47,23 @@ func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
 		pin(t, s, Key{Service: fmt.Sprint("new", i)})
 	}
 	if n := len(recordsByKey(s)); n > 40 {
-		t.Errorf("%d are kept", n)
+		t.Errorf("the store has %d records, want at most 40", n)
 	}
 	_, kept := recordsByKey(s)[pinned(99)]
 	if evicted := s.highestEvicted; !kept || evicted.IsZero() {
-		t.Errorf("the newest is kept %v, evicted is %v", kept, evicted)
+		t.Errorf("newest tombstone kept = %v and highestEvicted = %v, want true and a stamp", kept, evicted)
 	}
 	again, err := NewStore(db, Options{MaxActive: 20})
 	if err != nil || again.highestEvicted != s.highestEvicted {
-		t.Errorf("after a restart evicted is %v, want %v: %v", again.highestEvicted, s.highestEvicted, err)
+		t.Errorf("after a restart, highestEvicted is %v, want %v (error: %v)", again.highestEvicted, s.highestEvicted, err)
 	}
 }
 
-// A server was offline while an override was revoked and dropped.
-func TestForgottenOverridesDoNotReturn(t *testing.T) {
+// One server is offline while an override is revoked and its tombstone is evicted.
+func TestRevokedOverrideIsNotResurrectedAfterItsTombstoneIsEvicted(t *testing.T) {
 	s, _ := smallStore(t, 5)
-	away, _ := smallStore(t, 5)
-	old := pin(t, away, pinned(0))
+	offline, _ := smallStore(t, 5)
+	old := pin(t, offline, pinned(0))
 	if _, err := s.Merge([]Override{old}); err != nil {
 		t.Fatal(err)
 	}
@@ -75,18 +75,18 @@ func TestForgottenOverridesDoNotReturn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	news, err := s.Merge([]Override{old})
-	if err != nil || len(news) != 1 || !news[0].Revoked || news[0].Key != old.Key {
-		t.Fatalf("it is taken as %+v, %v", news, err)
+	applied, err := s.Merge([]Override{old})
+	if err != nil || len(applied) != 1 || !applied[0].Revoked || applied[0].Key != old.Key {
+		t.Fatalf("Merge applied %+v (%v), want a new tombstone", applied, err)
 	}
 	if _, ok := s.Get(old.ID); ok {
-		t.Error("it is in force again")
+		t.Error("the revoked override is active again")
 	}
-	if _, err := away.Merge(news); err != nil {
+	if _, err := offline.Merge(applied); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := away.Get(old.ID); ok {
-		t.Error("it is in force where it was")
+	if _, ok := offline.Get(old.ID); ok {
+		t.Error("the revoked override is still active at the server that was offline")
 	}
 	found := false
 	entries, err := s.Audit(epoch.AddDate(-1, 0, 0), 1000, "")
@@ -94,11 +94,11 @@ func TestForgottenOverridesDoNotReturn(t *testing.T) {
 		found = found || (e.Action == Overtaken && e.Override.Stamp == old.Stamp)
 	}
 	if err != nil || !found {
-		t.Errorf("the audit does not say so: %v", err)
+		t.Errorf("the audit log has no overtaken entry for the override (error: %v)", err)
 	}
 }
 
-func TestServersThatHoldTheSameForgetTheSame(t *testing.T) {
+func TestServersEvictTheSameTombstonesInAnyMergeOrder(t *testing.T) {
 	var all []Override
 	for i := range 60 {
 		all = append(all, Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.0.0.%d:80", i)}, Revoked: true, Actor: "ann", Stamp: replica.Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}}})
@@ -115,7 +115,7 @@ func TestServersThatHoldTheSameForgetTheSame(t *testing.T) {
 			}
 		}
 		if got := s.Digest(); round > 0 && got != want {
-			t.Errorf("round %d holds something else", round)
+			t.Errorf("the digest of round %d differs from the first round's", round)
 		} else {
 			want = got
 		}

@@ -60,7 +60,7 @@ func TestOldSettingsAloneLeaveNoRecordThatAnOlderServerRejects(t *testing.T) {
 	editSettings(t, s, func(o *Override) { o.Internal = "" })
 	editSettings(t, s, func(*Override) {})
 	if all := encodeAllRecords(t, s); strings.Contains(all, extraSettingsKey) {
-		t.Errorf("the records are %s", all)
+		t.Errorf("the records are %s, want no record of extra settings", all)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestChangeOfAnOldSettingSendsOnlyItsRecord(t *testing.T) {
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	sent := encodeRecords(t, s.DrainOutbox())
 	if !strings.Contains(sent, `"internal":"true"`) || strings.Contains(sent, "compress") {
-		t.Errorf("the message is %s", sent)
+		t.Errorf("the message is %s, want internal without compress", sent)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestSettingsOfALaterReleaseSurviveEditsAndRestarts(t *testing.T) {
 	s, db := open(t, path)
 	receive(t, s, message)
 	if got := encodeAllRecords(t, s); !strings.Contains(got, `"Extra":{"compress":"true","max_body":"1MB"}`) {
-		t.Fatalf("the record is passed on as %s", got)
+		t.Fatalf("the record is passed on as %s, want both compress and max_body", got)
 	}
 	editSettings(t, s, func(o *Override) { o.Compress, o.Internal = "", "true" })
 	if err := db.Close(); err != nil {
@@ -92,7 +92,7 @@ func TestSettingsOfALaterReleaseSurviveEditsAndRestarts(t *testing.T) {
 	}
 	s, _ = open(t, path)
 	if got := encodeAllRecords(t, s); !strings.Contains(got, `"Extra":{"max_body":"1MB"}`) {
-		t.Errorf("after a restart, the records are %s", got)
+		t.Errorf("after a restart, the records are %s, want only max_body in Extra", got)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestInvalidExtraSettingsAreRejectedWhole(t *testing.T) {
 	for what, message := range map[string]string{
 		"a forbidden header":       strings.Replace(valid, "Server", "Upgrade", 1),
 		"a field outside the map":  strings.Replace(valid, `"Extra"`, `"sticky":"true","Extra"`, 1),
-		"a map in the other":       strings.Replace(valid, extraSettingsKey, SettingsKey, 1),
+		"a map under the old key":  strings.Replace(valid, extraSettingsKey, SettingsKey, 1),
 		"a map for an endpoint":    strings.Replace(valid, extraSettingsKey, "10.0.0.1:80", 1),
 		"a map that is very large": strings.Replace(valid, `"Extra":{`, fmt.Sprintf(`"Extra":{"a":"%070000d",`, 0), 1),
 	} {
@@ -123,7 +123,7 @@ func TestOldAndExtraSettingsExpireTogether(t *testing.T) {
 			t.Fatal(err)
 		}
 		if active, _ := s.Active(); len(active) > 0 {
-			t.Errorf("still active: %+v", active)
+			t.Errorf("the active overrides are %+v, want none", active)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestInternalNeverInheritsTheExpiryOfAnotherServersWrite(t *testing.T) {
 	receive(t, s, encodeAllRecords(t, other))
 	editSettings(t, s, func(o *Override) { o.Sticky = "true" })
 	if o := s.records.Get(shopSettings); !o.IsInternal() || !o.Until.IsZero() {
-		t.Errorf("the record is %+v", o)
+		t.Errorf("the record is %+v, want internal without an expiry time", o)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestRemovalOfAnExtraSettingWinsAgainstAMissedWrite(t *testing.T) {
 	}})
 	receive(t, s, encodeAllRecords(t, other))
 	if active, _ := s.Active(); err != nil || len(active) > 0 {
-		t.Errorf("still active: %+v, %v", active, err)
+		t.Errorf("the active overrides are %+v (%v), want none", active, err)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestEditThatChangesOnlyTheActorIsStored(t *testing.T) {
 		editSettings(t, s, func(o *Override) { o.HTTPSettings = settings })
 		_, _, err := s.Edit(Edit{Key: shopSettings, Actor: "ci", Change: func(o Override, _ bool) (Override, error) { return o, nil }})
 		if o := s.Newest(shopSettings); err != nil || o.Actor != "ci" || o.HTTPSettings != settings {
-			t.Errorf("the override is %+v, %v", o, err)
+			t.Errorf("the override is %+v (%v), want the same settings with the actor ci", o, err)
 		}
 	}
 }
@@ -216,6 +216,6 @@ func TestAuditShowsAChangeWhileOtherSettingsRemain(t *testing.T) {
 		"created settings: internal", "changed settings: internal, compress", "changed settings: compress", "revoked settings: ",
 	}
 	if got = slices.Compact(got); err != nil || !slices.Equal(got, want) {
-		t.Errorf("the audit log has %q, %v", got, err)
+		t.Errorf("the audit log has %q (%v), want a creation, two changes and a revocation", got, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // EDS servers of different versions share overrides, and a database outlives its server.
-func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
+func TestOverridesKeepTheirFormatOnDiskAndOnTheWire(t *testing.T) {
 	made := time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC)
 	l := list("web", Merge, "10.0.0.1:80", "[fd00::1]:80")
 	l.Endpoints[0].Probe, l.Endpoints[0].Tags = true, map[string]string{"version": "2"}
@@ -41,8 +41,8 @@ func TestOverridesKeepTheirFormOnDiskAndOnTheWire(t *testing.T) {
 	golden.Check(t, "testdata/format.golden", string(sent)+"\n"+string(kept)+"\n"+string(entry)+"\n")
 }
 
-// A later version may send an override that this one does not know, beside those that it does.
-func TestWhatIsNotKnownKeepsNoOtherOverrideBack(t *testing.T) {
+// A later version may send an unknown kind of override in the same message as known kinds.
+func TestDecodeSkipsUnknownOverridesAndReturnsTheRest(t *testing.T) {
 	sent := `[
 		{"Service":"web","Host":"10.0.0.1:80","State":"drain","Stamp":"000000000001-00000000-01000000000000000000000000000000"},
 		{"Service":"web","Host":"of a later kind","Stamp":"000000000001-00000001-01000000000000000000000000000000"},
@@ -50,9 +50,9 @@ func TestWhatIsNotKnownKeepsNoOtherOverrideBack(t *testing.T) {
 		{"Service":"web","Host":"10.0.0.2:80","State":"drain","Stamp":"000000000001-00000003-01000000000000000000000000000000"}]`
 	list, err := Decode([]byte(sent))
 	if len(list) != 2 || list[0].Endpoint != "10.0.0.1:80" || list[1].Endpoint != "10.0.0.2:80" {
-		t.Errorf("it reads %+v", list)
+		t.Errorf("Decode returned %+v, want the two drains", list)
 	}
 	if err == nil || !strings.Contains(err.Error(), "override 1 of another server") || !strings.Contains(err.Error(), "override 2 of another server") {
-		t.Errorf("the others are refused with %v", err)
+		t.Errorf("the error is %v, want it to report overrides 1 and 2", err)
 	}
 }

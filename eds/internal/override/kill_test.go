@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// writeForever has four writers override one host each, revoke every third time, and
-// print a line for each answer.
+// writeForever runs four writers. Each repeatedly drains its own endpoint, revokes every third drain, and prints the
+// stamp once the store has acknowledged the write.
 func writeForever(path string) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 10 * time.Second})
 	if err != nil {
@@ -67,35 +67,35 @@ func writeForever(path string) error {
 
 // A process is killed thirty times while it writes. Every override that it had reported as
 // stored exists with its audit entry, and the next process can write.
-func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
+func TestAcknowledgedWritesSurviveSIGKILL(t *testing.T) {
 	const rounds = 30
 	path := filepath.Join(t.TempDir(), "db")
-	answered := make(map[string][]string) // the stamps, by host
+	acked := make(map[string][]string) // The stamps of acknowledged writes, by endpoint.
 	for range rounds {
-		writeUntilKilled(t, path, answered)
+		writeUntilKilled(t, path, acked)
 	}
 	s, _ := open(t, path)
 	total := 0
-	for host, stamps := range answered {
+	for host, stamps := range acked {
 		last := s.records.Get(Key{Service: "s", Endpoint: host}).Stamp.String()
 		if most := slices.Max(stamps); last < most {
-			t.Errorf("%s is at %s, but %s was answered", host, last, most)
+			t.Errorf("%s has the stamp %s, want at least the acknowledged %s", host, last, most)
 		}
 		for _, text := range stamps {
 			if stamp, err := replica.ParseStamp(text); err != nil || !s.isAudited(stamp) {
-				t.Errorf("%s was answered, and the audit does not know it", text)
+				t.Errorf("the write %s was acknowledged, but is not in the audit log", text)
 			}
 		}
 		total += len(stamps)
 	}
 	if total < rounds {
-		t.Errorf("only %d writes were answered", total)
+		t.Errorf("only %d writes were acknowledged, want at least one per round", total)
 	}
-	t.Logf("%d answered writes", total)
+	t.Logf("%d acknowledged writes", total)
 }
 
 // writeUntilKilled lets a process write for a moment and adds the overrides that it reported.
-func writeUntilKilled(t *testing.T, path string, answered map[string][]string) {
+func writeUntilKilled(t *testing.T, path string, acked map[string][]string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), childEnv+"="+path)
@@ -109,14 +109,14 @@ func writeUntilKilled(t *testing.T, path string, answered map[string][]string) {
 	}
 	var kill *time.Timer
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if kill == nil { // it writes
+		if kill == nil { // The first line shows that the child has started writing.
 			kill = time.AfterFunc(rand.N(30*time.Millisecond), func() { _ = cmd.Process.Kill() })
 		}
 		host, stamp, _ := strings.Cut(lines.Text(), " ")
-		if len(stamp) != replica.StampLen { // incomplete because of the kill
+		if len(stamp) != replica.StampLen { // The kill has truncated this line.
 			break
 		}
-		answered[host] = append(answered[host], stamp)
+		acked[host] = append(acked[host], stamp)
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()

@@ -2,10 +2,9 @@ package override
 
 import "fmt"
 
-// Changes of manual lists as the HTTP API makes them.
+// These helpers change manual endpoint lists in the same way as the HTTP API.
 
-// Create stores o unless its key has an override: then it returns ErrExists. It also returns
-// the first revision that includes o.
+// Create stores o and returns the first revision that includes it. It returns ErrExists if the key has an override.
 func (s *Store) Create(o Override) (uint64, error) {
 	_, revision, err := s.Edit(Edit{Key: o.Key, Actor: o.Actor, Reason: o.Reason, Change: func(_ Override, exists bool) (Override, error) {
 		if exists {
@@ -16,13 +15,13 @@ func (s *Store) Create(o Override) (uint64, error) {
 	return revision, err
 }
 
-// Replace stores o, also in place of another override.
+// Replace stores o, whether or not its key already has an override.
 func (s *Store) Replace(o Override) (uint64, error) {
 	_, revision, err := s.Edit(Edit{Key: o.Key, Actor: o.Actor, Reason: o.Reason, Change: func(Override, bool) (Override, error) { return o, nil }})
 	return revision, err
 }
 
-// Delete ends the list of a service, or returns ErrNotFound.
+// Delete revokes the list of a service, or returns ErrNotFound.
 func (s *Store) Delete(service string) (uint64, error) {
 	_, revision, err := s.Revoke(Key{Service: service}, "", "", nil)
 	return revision, err

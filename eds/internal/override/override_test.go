@@ -28,18 +28,18 @@ func change(f func(*Endpoint)) Override {
 	return o
 }
 
-func TestCheck(t *testing.T) {
+func TestCheckValidatesManualEndpointLists(t *testing.T) {
 	var many []Endpoint
 	for i := range MaxEndpoints + 1 {
 		many = append(many, host(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80).String()))
 	}
 	for name, tt := range map[string]struct {
 		o    Override
-		want string // "" if it is valid
+		want string // Empty if the override is valid.
 	}{
 		"merge":             {list("s", Merge, "10.0.0.1:80", "[fd00::1]:80"), ""},
 		"pin":               {list("s", Pin, "10.0.0.1:80"), ""},
-		"pin of no host":    {list("s", Pin), ""},
+		"empty pin":         {list("s", Pin), ""},
 		"one ip, two ports": {list("s", Pin, "10.0.0.1:80", "10.0.0.1:81"), ""},
 		"10000 hosts":       {Override{Key: Key{Service: "s"}, Mode: Pin, Endpoints: many[:MaxEndpoints]}, ""},
 		"10001 hosts":       {Override{Key: Key{Service: "s"}, Mode: Pin, Endpoints: many}, "hosts has 10001 entries"},

@@ -23,12 +23,12 @@ func TestLateRevocationIsInTheAudit(t *testing.T) {
 	}
 	entries, err := s.Audit(time.Time{}, 10, "")
 	if err != nil || len(entries) != 2 {
-		t.Fatalf("the audit has %+v, %v", entries, err)
+		t.Fatalf("the audit log has %+v (%v), want 2 entries", entries, err)
 	}
 	if e := entries[0]; e.Action != Overtaken || !e.Override.Revoked || e.Override.Actor != "bob" || e.Before == nil || e.Before.State != Drain {
-		t.Errorf("the newest entry is %+v", e)
+		t.Errorf("the newest entry is %+v, want bob's revocation, overtaken by the drain", e)
 	}
 	if list, _ := s.Active(); len(list) != 1 || list[0].State != Drain {
-		t.Errorf("in force: %+v", list)
+		t.Errorf("the active overrides are %+v, want the drain", list)
 	}
 }

@@ -25,11 +25,11 @@ type fakeClock struct{ at time.Time }
 
 func (f *fakeClock) now() time.Time { return f.at }
 
-// files are databases that are reused, since creating one takes a sync.
-type files []*bbolt.DB
+// dbPool holds databases for reuse, because creating one needs an fsync.
+type dbPool []*bbolt.DB
 
-func newFiles(t *testing.T, n int) files {
-	var dbs files
+func newDBPool(t *testing.T, n int) dbPool {
+	var dbs dbPool
 	for i := range n {
 		db, err := bbolt.Open(filepath.Join(t.TempDir(), fmt.Sprint(i)), 0o600, &bbolt.Options{NoSync: true, NoFreelistSync: true})
 		if err != nil {
@@ -42,7 +42,7 @@ func newFiles(t *testing.T, n int) files {
 }
 
 // store returns a new store of server n.
-func (f files) store(t *rapid.T, n byte, clock *fakeClock) *Store {
+func (f dbPool) store(t *rapid.T, n byte, clock *fakeClock) *Store {
 	err := f[n].Update(func(tx *bbolt.Tx) error {
 		for _, name := range [][]byte{bucket, metaBucket, auditBucket, stampsBucket} {
 			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, berrors.ErrBucketNotFound) {
@@ -83,7 +83,7 @@ func drawOverride(t *rapid.T) Override {
 		},
 		Since: epoch,
 	}
-	o.Reason = o.Stamp.String() + o.Name() // a stamp identifies one override
+	o.Reason = o.Stamp.String() + o.Name() // A stamp identifies one override, so the content is derived from it.
 	switch {
 	case o.Revoked:
 	case o.Endpoint == "":
@@ -92,7 +92,7 @@ func drawOverride(t *rapid.T) Override {
 		o.State = Drain
 	}
 	if o.Stamp.Count == 1 && !o.Revoked {
-		o.Until = epoch.Add(2 * time.Second) // before or after now
+		o.Until = epoch.Add(2 * time.Second) // This may be before or after the test's current time.
 	}
 	return o
 }
@@ -107,7 +107,7 @@ func byStamp(list []Override) []Override {
 }
 
 func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
-	dbs := newFiles(t, 2)
+	dbs := newDBPool(t, 2)
 	rapid.Check(t, func(rt *rapid.T) {
 		clock := &fakeClock{epoch.Add(time.Duration(rapid.IntRange(0, 4).Draw(rt, "seconds")) * time.Second)}
 		all := byStamp(rapid.SliceOfN(rapid.Custom(drawOverride), 1, 8).Draw(rt, "overrides"))
@@ -137,10 +137,10 @@ func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 			}
 			checkSums(rt, s, clock.at)
 			if first != nil && (first.Digest() != s.Digest() || first.ServiceETag("a") != s.ServiceETag("a")) {
-				rt.Fatal("what two servers hold is the same, their sums are not")
+				rt.Fatal("two servers have the same records, but different digests or ETags")
 			}
-			if news, err := s.Merge(all); err != nil || len(news) > 0 {
-				rt.Fatalf("the second time it is news: %+v, %v", news, err)
+			if applied, err := s.Merge(all); err != nil || len(applied) > 0 {
+				rt.Fatalf("a repeated Merge applied %+v (%v), want nothing", applied, err)
 			}
 			first = s
 		}
@@ -151,28 +151,28 @@ func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 func checkSums(t *rapid.T, s *Store, now time.Time) {
 	var digest replica.Digest
 	etags := make(map[string]etag)
-	var force []Override
+	var active []Override
 	for r := range s.records.Values() {
 		digest[r.DigestBucket()] ^= r.sum.Checksum()
 		if r.IsActive(now) != r.active {
-			t.Fatalf("%s is in force: %t", r.Name(), r.active)
+			t.Fatalf("%s has active = %t, which disagrees with IsActive", r.Name(), r.active)
 		}
 		if r.active {
-			force = append(force, r.Override)
+			active = append(active, r.Override)
 			etags[r.Service] = etags[r.Service].toggle(r)
 		}
 	}
-	slices.SortFunc(force, func(a, b Override) int { return a.Compare(b.Key) })
+	slices.SortFunc(active, func(a, b Override) int { return a.Compare(b.Key) })
 	got, _ := s.Active()
-	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(force) != s.activeCount || (len(force)+len(got) > 0 && !reflect.DeepEqual(got, force)) {
-		t.Fatalf("the active overrides are %+v\nwant %+v", got, force)
+	if digest != s.Digest() || !maps.Equal(etags, s.etags) || len(active) != s.activeCount || (len(active)+len(got) > 0 && !reflect.DeepEqual(got, active)) {
+		t.Fatalf("the active overrides are %+v\nwant %+v", got, active)
 	}
 }
 
-// Three servers store overrides and send them to each other at any time, some twice. Once all
-// were sent, all servers have the same, and each answer equals that of a plain map.
+// Three servers write overrides and replicate them at random times, sometimes twice. After a full exchange, they must
+// all have the same records.
 func TestServersThatShareOverridesConverge(t *testing.T) {
-	dbs := newFiles(t, 3)
+	dbs := newDBPool(t, 3)
 	rapid.Check(t, func(rt *rapid.T) {
 		clock := &fakeClock{epoch}
 		var stores []*Store
@@ -189,7 +189,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 				before := s.clock.Last
 				o, _, err := s.Edit(Edit{Key: k, Change: func(was Override, exists bool) (Override, error) {
 					if known := recordsByKey(s)[k]; exists != (!known.Stamp.IsZero() && known.IsActive(clock.at)) {
-						rt.Fatalf("%+v is there: %t", known, exists)
+						rt.Fatalf("for %+v, Change received exists = %t, want the opposite", known, exists)
 					}
 					was.Mode, was.State, was.Since = Pin, "", time.Time{}
 					if k.Endpoint != "" {
@@ -201,7 +201,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 					return was, nil
 				}})
 				if err != nil || o.Stamp.Compare(before) <= 0 {
-					rt.Fatalf("%+v after %s: %v", o, before, err)
+					rt.Fatalf("Edit returned %+v, want a stamp after %s (error: %v)", o, before, err)
 				}
 			},
 			"revoke": func(rt *rapid.T) {
@@ -209,7 +209,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 				known := recordsByKey(s)[k]
 				there := !known.Stamp.IsZero() && known.IsActive(clock.at)
 				if _, _, err := s.Revoke(k, "", "", nil); (err == nil) != there {
-					rt.Fatalf("revoked %+v: %v", known, err)
+					rt.Fatalf("revoking %+v returned %v, want success exactly if it was active", known, err)
 				}
 			},
 			"tell": func(rt *rapid.T) {
@@ -238,13 +238,13 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 		}
 		for _, s := range stores[1:] {
 			if !reflect.DeepEqual(recordsByKey(s), recordsByKey(stores[0])) || s.Digest() != stores[0].Digest() {
-				rt.Fatalf("one holds %+v\nthe other %+v", recordsByKey(s), recordsByKey(stores[0]))
+				rt.Fatalf("the servers have not converged: one has %+v\nand another has %+v", recordsByKey(s), recordsByKey(stores[0]))
 			}
 		}
 	})
 }
 
-func TestStampsOnlyGoUpAndReadAsTheyAreWritten(t *testing.T) {
+func TestStampsIncreaseMonotonicallyAndRoundTripAsText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := replica.Clock{Server: uuid.UUID{1}}
 		now := epoch
@@ -257,10 +257,10 @@ func TestStampsOnlyGoUpAndReadAsTheyAreWritten(t *testing.T) {
 			}
 			s := c.Next(now)
 			if s.Compare(last) <= 0 || s.String() <= last.String() {
-				t.Fatalf("%s comes after %s", s, last)
+				t.Fatalf("the next stamp is %s, want it higher than %s", s, last)
 			}
 			if back, err := replica.ParseStamp(s.String()); err != nil || back != s {
-				t.Fatalf("%s reads as %s, %v", s, back, err)
+				t.Fatalf("%s is parsed as %s (%v), want the same stamp", s, back, err)
 			}
 			last = s
 		}
@@ -288,7 +288,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, o := range list {
 			if err := o.Check(); err != nil {
-				t.Errorf("it lets %+v through: %v", o, err)
+				t.Errorf("Decode accepted the invalid override %+v: %v", o, err)
 			}
 		}
 		again, err := Encode(list)
@@ -296,7 +296,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 		if back, err := Decode(again); err != nil || (len(list) > 0 && !reflect.DeepEqual(back, list)) {
-			t.Errorf("%+v comes back as %+v, %v", list, back, err)
+			t.Errorf("a round trip changed %+v to %+v (error: %v)", list, back, err)
 		}
 	})
 }

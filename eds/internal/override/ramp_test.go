@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 )
 
-// rampOverride is a ramp of 5 % for a minute, 25 % for a minute, and then all.
+// rampOverride returns a ramp of 5% for a minute, 25% for a minute, and then 100%.
 func rampOverride() Override {
 	return Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}},
@@ -18,11 +18,11 @@ func rampOverride() Override {
 	}}
 }
 
-// exchange has two servers receive what the other one has.
+// exchange replicates all records between two stores in both directions.
 func exchange(t *testing.T, a, b *Store) {
 	t.Helper()
-	for _, way := range [][2]*Store{{a, b}, {b, a}} {
-		sent, err := Encode(slices.Collect(way[0].Records(func(byte) bool { return true })))
+	for _, pair := range [][2]*Store{{a, b}, {b, a}} {
+		sent, err := Encode(slices.Collect(pair[0].Records(func(byte) bool { return true })))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,12 +30,12 @@ func exchange(t *testing.T, a, b *Store) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := way[1].Merge(list); err != nil {
+		if _, err := pair[1].Merge(list); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if a.Digest() != b.Digest() {
-		t.Error("two servers that have exchanged all differ")
+		t.Error("the digests differ after a full exchange")
 	}
 }
 
@@ -43,12 +43,12 @@ func rampOf(t *testing.T, s *Store) Ramp {
 	t.Helper()
 	r, ok := s.Ramp("web")
 	if !ok || len(s.Ramps()) != 1 {
-		t.Fatal("no ramp is in force")
+		t.Fatal("want exactly one active ramp, for the service web")
 	}
 	return r
 }
 
-func TestARampHasNoEnd(t *testing.T) {
+func TestRampWithAnExpiryTimeIsRejected(t *testing.T) {
 	o := rampOverride()
 	o.Since, o.Until = epoch, epoch.Add(time.Hour)
 	if err := o.Check(); err == nil || err.Error() != "a ramp has no end: leave out expires_in and until" {
@@ -56,7 +56,7 @@ func TestARampHasNoEnd(t *testing.T) {
 	}
 }
 
-func TestAServerThatReceivesARampBeginsWhereItIs(t *testing.T) {
+func TestReplicatedRampStartsAtTheStepThatIsDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -64,15 +64,15 @@ func TestAServerThatReceivesARampBeginsWhereItIs(t *testing.T) {
 		exchange(t, a, b)
 		r := rampOf(t, b)
 		if r.Position.Step != 1 || r.Elapsed != 90*time.Second || r.CurrentSplit().Groups[0].Share != 25_000 {
-			t.Errorf("after 90 s it begins at step %d, %s, with %s", r.Position.Step, r.Elapsed, r.CurrentSplit())
+			t.Errorf("the ramp starts at step %d after %s with %s, want step 1 after 90 s with a quarter", r.Position.Step, r.Elapsed, r.CurrentSplit())
 		}
 		if at := rampOf(t, a).Position.Step; at != 0 {
-			t.Errorf("the other one is at step %d although nothing has taken it there", at)
+			t.Errorf("the sender is at step %d, want 0 because nothing has advanced it", at)
 		}
 	})
 }
 
-func TestAStepAndARollbackOutliveARestart(t *testing.T) {
+func TestRampStepAndRollbackSurviveARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		s, db := open(t, path)
@@ -83,13 +83,13 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 		}
 		list, revision := s.Active()
 		if revision == before || list[0].Step != 1 {
-			t.Errorf("in force is step %d at revision %d, %d before", list[0].Step, revision, before)
+			t.Errorf("got step %d at revision %d, want step 1 at a revision after %d", list[0].Step, revision, before)
 		}
 		time.Sleep(time.Minute)
 		_ = db.Close()
 		s, db = open(t, path)
 		if r := rampOf(t, s); r.Position.Step != 1 || r.Elapsed != time.Minute {
-			t.Errorf("after a restart it is at step %d after %s", r.Position.Step, r.Elapsed)
+			t.Errorf("after a restart, the ramp is at step %d after %s, want step 1 after a minute", r.Position.Step, r.Elapsed)
 		}
 		if err := s.ControlRamp(rampOf(t, s), true, split.Course{}, "ann", "errors"); err != nil {
 			t.Fatal(err)
@@ -97,15 +97,15 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 		_ = db.Close()
 		s, _ = open(t, path)
 		if r := rampOf(t, s); r.Rollback == nil || r.Rollback.Reason != "errors" || r.Position.Step != split.RolledBack {
-			t.Errorf("after a restart the rollback is %+v", r.Rollback)
+			t.Errorf("after a restart the rollback is %+v, want it in effect with its reason", r.Rollback)
 		}
 		if entries, err := s.Audit(time.Time{}, 10, ""); err != nil || entries[0].Action != RampRolledBack || entries[0].Override.Actor != "ann" {
-			t.Errorf("the audit has %+v, %v", entries, err)
+			t.Errorf("the audit log has %+v (%v), want ann's rollback first", entries, err)
 		}
 	})
 }
 
-func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
+func TestManualRampStepOrRollbackAppliesAsSoonAsItIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -119,7 +119,7 @@ func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
 			if err := a.ControlRamp(rampOf(t, a), tt.back, tt.course, "ann", ""); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.SavePosition(late, late.Position); err != nil { // by what was known before
+			if err := a.SavePosition(late, late.Position); err != nil { // This position is stale.
 				t.Fatal(err)
 			}
 			exchange(t, a, b)
@@ -132,8 +132,8 @@ func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
 	})
 }
 
-// A server that pauses a ramp later, since it has not heard of the rollback, must not undo it.
-func TestARollbackComesBeforeALaterPause(t *testing.T) {
+// A server that has not received the rollback yet must not undo it by changing the ramp's course.
+func TestRampRollbackSurvivesALaterStepChangeAtAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -148,13 +148,13 @@ func TestARollbackComesBeforeALaterPause(t *testing.T) {
 		exchange(t, a, b)
 		for _, s := range []*Store{a, b} {
 			if r := rampOf(t, s); r.Rollback == nil || r.CourseChange == nil || r.Course.Step != 1 {
-				t.Errorf("%+v", r)
+				t.Errorf("the ramp is %+v, want both the rollback and the change to step 1", r)
 			}
 		}
-		set(t, b, rampOverride()) // another ramp is not concerned
+		set(t, b, rampOverride()) // The rollback does not apply to a new ramp.
 		exchange(t, a, b)
 		if r := rampOf(t, a); r.Rollback != nil || r.CourseChange != nil || r.Position.Step != 0 {
-			t.Errorf("the next ramp begins with %+v", r)
+			t.Errorf("the next ramp begins with %+v, want step 0 without a rollback or a course change", r)
 		}
 	})
 }

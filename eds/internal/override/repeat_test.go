@@ -17,7 +17,7 @@ func (c *manualClock) read() time.Time {
 	return c.now
 }
 
-// setState makes the edit that the API makes of a patch of the state.
+// setState edits the endpoint's state in the same way as a PATCH request to the API.
 func setState(t *testing.T, s *Store, actor string, state State) {
 	t.Helper()
 	_, _, err := s.Edit(Edit{Key: drained, Actor: actor, Change: func(was Override, exists bool) (Override, error) {
@@ -33,14 +33,14 @@ func setState(t *testing.T, s *Store, actor string, state State) {
 
 func syncBothWays(t *testing.T, a, b *Store) {
 	t.Helper()
-	for _, way := range [][2]*Store{{a, b}, {b, a}} {
-		if _, err := way[1].Merge(slices.Collect(way[0].Records(func(byte) bool { return true }))); err != nil {
+	for _, pair := range [][2]*Store{{a, b}, {b, a}} {
+		if _, err := pair[1].Merge(slices.Collect(pair[0].Records(func(byte) bool { return true }))); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestRepeatedWriteLooksUnchanged(t *testing.T) {
+func TestRepeatedWriteChangesNeitherTheETagNorTheAuditLog(t *testing.T) {
 	s, _ := open(t, filepath.Join(t.TempDir(), "db"))
 	for _, state := range []State{"", Drain, ""} {
 		setState(t, s, "ann", state)
@@ -49,7 +49,7 @@ func TestRepeatedWriteLooksUnchanged(t *testing.T) {
 		setState(t, s, "bob", state)
 		after, active := s.Get(drained.ID())
 		if active != (state != "") || (active && (after.Actor != "ann" || after.Since != before.Since || after.ETag() != before.ETag())) {
-			t.Errorf("state %q: the override was %+v and is %+v", state, before, after)
+			t.Errorf("state %q: the override was %+v and is %+v, want no change", state, before, after)
 		}
 		if auditSummary(t, s) != audit || s.ServiceETag(drained.Service) != tag {
 			t.Errorf("state %q: the service's ETag or the audit log has changed:\n%s", state, auditSummary(t, s))
@@ -57,16 +57,16 @@ func TestRepeatedWriteLooksUnchanged(t *testing.T) {
 	}
 }
 
-func TestWriteThatEqualsAStaleStateWinsAgainstTheMissedOne(t *testing.T) {
+func TestNoOpWriteAtAStaleServerWinsAgainstAnEarlierMissedWrite(t *testing.T) {
 	for name, tt := range map[string]struct {
 		stale, missed, want State
 		lead                time.Duration // How far the clock of the stale server is ahead.
 		missedIsLater       bool
 	}{
-		"drain":                               {stale: Drain, missed: "", want: Drain},
-		"undrain":                             {stale: "", missed: Drain, want: ""},
-		"a later write still wins":            {stale: Drain, missed: "", want: "", missedIsLater: true},
-		"even if the repeating clock is fast": {stale: Drain, missed: "", want: "", missedIsLater: true, lead: time.Hour},
+		"drain":                            {stale: Drain, missed: "", want: Drain},
+		"undrain":                          {stale: "", missed: Drain, want: ""},
+		"a later write still wins":         {stale: Drain, missed: "", want: "", missedIsLater: true},
+		"a later write beats a fast clock": {stale: Drain, missed: "", want: "", missedIsLater: true, lead: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clock, staleDB := &manualClock{time.Now()}, databasetest.New(t)

@@ -27,7 +27,7 @@ func TestReservedNamesAreRefused(t *testing.T) {
 		{Key: Key{Route: "shop.example.org"}, Change: route("cart", "otel")},
 	} {
 		if _, _, err := s.Edit(e); !errors.Is(err, reserved.Err) {
-			t.Errorf("%s: error %v", e.Key.Name(), err)
+			t.Errorf("editing %s returned %v, want reserved.Err", e.Key.Name(), err)
 		}
 	}
 	if _, _, err := s.Edit(Edit{Key: Key{Route: "shop.example.org"}, Change: route("cart")}); err != nil {
@@ -37,6 +37,6 @@ func TestReservedNamesAreRefused(t *testing.T) {
 	drain(t, s, Key{Service: "otel", Endpoint: "10.0.0.1:80"}, 0)
 	s.reserved = []string{"otel"}
 	if _, _, err := s.Revoke(Key{Service: "otel", Endpoint: "10.0.0.1:80"}, "ann", "", nil); err != nil {
-		t.Errorf("an override from before cannot be revoked: %v", err)
+		t.Errorf("cannot revoke an override that was created before its name was reserved: %v", err)
 	}
 }

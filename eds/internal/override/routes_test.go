@@ -31,31 +31,31 @@ func TestRoutesAndSettingsAreChecked(t *testing.T) {
 	to := []Target{{"a", 95}, {"b", 5}}
 	for name, tt := range map[string]struct {
 		o    Override
-		want string // "" if it is valid
+		want string // Empty if the override is valid.
 	}{
-		"shares":            {Override{Key: shop, To: to}, ""},
-		"a host":            {Override{Key: Key{Route: "shop"}, To: to[:1]}, ""},
-		"no service":        {Override{Key: shop}, "services has 0 entries"},
-		"many services":     {Override{Key: shop, To: make([]Target, MaxTargets+1)}, "services has 101 entries"},
-		"weight 0":          {Override{Key: shop, To: []Target{{"a", 0}}}, `services: "a": weight is 0`},
-		"weight 65536":      {Override{Key: shop, To: []Target{{"a", 65536}}}, `services: "a": weight is 65536`},
-		"a bad name":        {Override{Key: shop, To: []Target{{"a/b", 1}}}, "slash"},
-		"a service twice":   {Override{Key: shop, To: []Target{{"a", 1}, {"a", 1}}}, `"a" is given twice`},
-		"another spelling":  {Override{Key: Key{Route: "Shop/"}, To: to}, "canonical"},
-		"a route's state":   {Override{Key: shop, To: to, State: Drain}, "for a host, not for a service as a whole, its list or a route"},
-		"a route's service": {Override{Key: Key{Service: "web", Route: "shop"}, To: to}, "canonical"},
-		"a host's services": {Override{Key: drained, State: Drain, To: to}, "only for a route"},
-		"h2":                {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, ""},
-		"both settings":     {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP1, Policy: "ring_hash"}}, ""},
-		"no setting":        {Override{Key: settings}, "nothing is set"},
-		"another protocol":  {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1, h2 or https`},
-		"another policy":    {Override{Key: settings, ServiceSettings: ServiceSettings{Policy: "best"}}, `lb_policy is "best"`},
-		"a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
-		"an empty split":    {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},
-		"half a split":      {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
-		"a split of a list": {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "only for the split of a service"},
-		"a settings' state": {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, State: Drain}, "for a host, not for a service as a whole"},
-		"a host's protocol": {Override{Key: drained, State: Drain, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, "service as a whole"},
+		"shares":                 {Override{Key: shop, To: to}, ""},
+		"a host":                 {Override{Key: Key{Route: "shop"}, To: to[:1]}, ""},
+		"no service":             {Override{Key: shop}, "services has 0 entries"},
+		"many services":          {Override{Key: shop, To: make([]Target, MaxTargets+1)}, "services has 101 entries"},
+		"weight 0":               {Override{Key: shop, To: []Target{{"a", 0}}}, `services: "a": weight is 0`},
+		"weight 65536":           {Override{Key: shop, To: []Target{{"a", 65536}}}, `services: "a": weight is 65536`},
+		"a bad name":             {Override{Key: shop, To: []Target{{"a/b", 1}}}, "slash"},
+		"a service twice":        {Override{Key: shop, To: []Target{{"a", 1}, {"a", 1}}}, `"a" is given twice`},
+		"a non-canonical route":  {Override{Key: Key{Route: "Shop/"}, To: to}, "canonical"},
+		"state on a route":       {Override{Key: shop, To: to, State: Drain}, "for a host, not for a service as a whole, its list or a route"},
+		"service in a route key": {Override{Key: Key{Service: "web", Route: "shop"}, To: to}, "canonical"},
+		"targets on an endpoint": {Override{Key: drained, State: Drain, To: to}, "only for a route"},
+		"h2":                     {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, ""},
+		"both settings":          {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP1, Policy: "ring_hash"}}, ""},
+		"no setting":             {Override{Key: settings}, "nothing is set"},
+		"an unknown protocol":    {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1, h2 or https`},
+		"an unknown policy":      {Override{Key: settings, ServiceSettings: ServiceSettings{Policy: "best"}}, `lb_policy is "best"`},
+		"a split":                {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
+		"an empty split":         {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},
+		"half a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
+		"a split of a list":      {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "only for the split of a service"},
+		"state on settings":      {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, State: Drain}, "for a host, not for a service as a whole"},
+		"endpoint with protocol": {Override{Key: drained, State: Drain, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, "service as a whole"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := tt.o.Check()
@@ -78,16 +78,16 @@ func TestRoutesAndSettingsOutliveARestart(t *testing.T) {
 	}
 	s, _ = open(t, path)
 	if s.Digest() != digest || s.ServiceETag("web") != tag {
-		t.Error("another digest or ETag after the restart")
+		t.Error("the digest or the ETag changed during the restart")
 	}
 	if got, ok := s.Get(shop.ID()); !ok || len(got.To) != 2 || got.To[0].Weight != 95 || got.Stamp != route.Stamp {
-		t.Errorf("the route is %+v", got)
+		t.Errorf("the route is %+v, want the same as before the restart", got)
 	}
 	if got, ok := s.Get(settings.ID()); !ok || got.Protocol != HTTP2 || got.Stamp != h2.Stamp {
-		t.Errorf("the settings are %+v", got)
+		t.Errorf("the settings are %+v, want the same as before the restart", got)
 	}
 	if all, _ := s.Active(); len(all) != 3 || all[0].Key != shop || all[2].Key != settings {
-		t.Errorf("in force is %+v", all)
+		t.Errorf("the active overrides are %+v, want the route, the list and the settings", all)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestRoutesLeaveRoomForOverridesOfEndpoints(t *testing.T) {
 		}
 	}
 	if err := route("j"); !errors.Is(err, ErrFull) {
-		t.Errorf("the tenth route: %v", err)
+		t.Errorf("the tenth route returned %v, want ErrFull", err)
 	}
 	set(t, s, Override{Key: drained, State: Drain})
 	if err := route("a"); err != nil {
@@ -115,7 +115,7 @@ func TestRoutesLeaveRoomForOverridesOfEndpoints(t *testing.T) {
 	}
 }
 
-func TestOverrideThatEndedWhileTheServerWasDownIsNotInForceAgain(t *testing.T) {
+func TestOverrideThatExpiredWhileTheServerWasDownIsInactiveAtStartup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
 	now := time.Now().UTC()
@@ -126,14 +126,14 @@ func TestOverrideThatEndedWhileTheServerWasDownIsNotInForceAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if all, _ := s.Active(); len(all) != 0 {
-		t.Errorf("in force is %+v", all)
+		t.Errorf("the active overrides are %+v, want none", all)
 	}
 	if entries, err := s.Audit(time.Time{}, 2, ""); err != nil || len(entries) != 2 || entries[0].Action != Expired || entries[1].Action != Expired {
-		t.Errorf("the audit ends with %+v, %v", entries, err)
+		t.Errorf("the audit log ends with %+v (%v), want two expiries", entries, err)
 	}
 }
 
-func TestRouteEndsInTime(t *testing.T) {
+func TestRouteOverrideExpiresAfterItsDuration(t *testing.T) {
 	s := newStore(t)
 	synctest.Test(t, func(t *testing.T) {
 		set(t, s, Override{Key: shop, To: []Target{{"a", 1}}, Until: time.Now().Add(time.Hour).UTC(), For: time.Hour})
@@ -142,10 +142,10 @@ func TestRouteEndsInTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		if all, _ := s.Active(); len(all) != 0 {
-			t.Errorf("in force is %+v", all)
+			t.Errorf("the active overrides are %+v, want none", all)
 		}
 	})
 	if entries, err := s.Audit(time.Time{}, 1, ""); err != nil || entries[0].Action != Expired || entries[0].Override.Route != shop.Route {
-		t.Errorf("the audit ends with %+v, %v", entries, err)
+		t.Errorf("the audit log ends with %+v (%v), want the route's expiry", entries, err)
 	}
 }

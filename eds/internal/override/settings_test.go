@@ -10,12 +10,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// A setting that one of the types and functions of settings.go lacks would be lost on its way to an operator.
-func TestEachSettingIsKnownEverywhere(t *testing.T) {
+// If any type or function in settings.go omitted a setting, operators would not see that setting.
+func TestEverySettingAppearsInJSONDiffsDescriptionsAndLogs(t *testing.T) {
 	all := reflect.TypeFor[ServiceSettings]()
 	fields := slices.DeleteFunc(reflect.VisibleFields(all), func(f reflect.StructField) bool { return f.Anonymous })
 	if len(SettingNames) != len(fields) {
-		t.Fatalf("%d settings have the names %q", len(fields), SettingNames)
+		t.Fatalf("there are %d settings and the names %q, want one name for each", len(fields), SettingNames)
 	}
 	for i, name := range SettingNames {
 		var s ServiceSettings
@@ -28,11 +28,11 @@ func TestEachSettingIsKnownEverywhere(t *testing.T) {
 			field.Set(reflect.ValueOf(time.Minute).Convert(field.Type()))
 		}
 		if read, err := s.JSON().Settings(); read != s || err != nil {
-			t.Errorf("%s: %+v is read as %+v, %v", name, s, read, err)
+			t.Errorf("%s: a round trip changed %+v to %+v (error: %v)", name, s, read, err)
 		}
 		var answered client.Override
 		if s.CopyTo(&answered); reflect.DeepEqual(answered, client.Override{}) {
-			t.Errorf("%s: the answer about an override does not have it", name)
+			t.Errorf("%s: CopyTo omits the setting", name)
 		}
 		for what, v := range map[string]any{"a declared file": s.JSON(), "a preview": ServiceSettings{}.Diff(s)} {
 			b, err := json.Marshal(v)
@@ -44,14 +44,14 @@ func TestEachSettingIsKnownEverywhere(t *testing.T) {
 				fields = nested
 			}
 			if fields[name] == nil || len(fields) != 1 || err != nil {
-				t.Errorf("%s: %s has %s, %v", name, what, b, err)
+				t.Errorf("%s: %s has %s (%v), want only this setting", name, what, b, err)
 			}
 		}
 		if s.Describe() == "" {
-			t.Errorf("%s: the overview does not have it", name)
+			t.Errorf("%s: Describe omits the setting", name)
 		}
 		if logged := s.Attr().Value.Group(); len(logged) != len(SettingNames) || logged[i].Key != name {
-			t.Errorf("%s: logs have %v", name, logged)
+			t.Errorf("%s: the log attributes are %v, want every setting in order", name, logged)
 		}
 	}
 }

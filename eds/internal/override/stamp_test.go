@@ -2,13 +2,12 @@ package override
 
 import "testing"
 
-// A request that waits until all servers have an override asks for its stamp, a tombstone's
-// too.
-func TestStampOfTheNewestOverride(t *testing.T) {
+// A request needs the stamp to wait until all servers have received its write, which may be a revocation.
+func TestStampOfReturnsTheNewestStampIncludingTombstones(t *testing.T) {
 	s := newStore(t)
 	k := Key{Service: "web", Endpoint: "10.0.0.7:8081"}
 	if stamp, _ := s.StampOf(k.ID()); !stamp.IsZero() {
-		t.Errorf("an unknown override has the stamp %s", stamp)
+		t.Errorf("an unknown override has the stamp %s, want zero", stamp)
 	}
 	for _, next := range []Override{{State: Drain}, {Revoked: true}} {
 		made, revision, err := s.Edit(Edit{Key: k, Change: func(Override, bool) (Override, error) { return next, nil }})

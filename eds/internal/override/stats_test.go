@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestOverridesWithoutEffectAreCounted(t *testing.T) {
+func TestOvertakenCountIncludesOnlyOverridesSupersededByAnotherServer(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	clock := &fakeClock{epoch}
 	s.now, other.now = clock.now, clock.now
@@ -16,18 +16,18 @@ func TestOverridesWithoutEffectAreCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Merge([]Override{lost}); err != nil || s.OvertakenCount() != 0 {
-		t.Errorf("%d overtaken by one of the same server, %v", s.OvertakenCount(), err)
+		t.Errorf("OvertakenCount is %d (%v) after two writes at the same server, want 0", s.OvertakenCount(), err)
 	}
 	clock.at = clock.at.Add(time.Second)
 	lost = drain(t, other, drained, 0)
 	clock.at = clock.at.Add(time.Second)
 	drain(t, s, drained, 0)
 	if _, err := s.Merge([]Override{lost}); err != nil || s.OvertakenCount() != 1 {
-		t.Errorf("%d overtaken, %v, want 1", s.OvertakenCount(), err)
+		t.Errorf("OvertakenCount is %d (%v), want 1", s.OvertakenCount(), err)
 	}
 }
 
-func TestAgeOfOverridesThatNeedAnEnd(t *testing.T) {
+func TestOldestPermanentAgeIgnoresConfigurationAndExpiringOverrides(t *testing.T) {
 	s := newStore(t)
 	clock := &fakeClock{epoch}
 	s.now = clock.now
@@ -43,11 +43,11 @@ func TestAgeOfOverridesThatNeedAnEnd(t *testing.T) {
 	set(Key{Service: "web", Endpoint: "10.0.0.8:80"}, Override{State: Drain, Owner: "ci"})
 	clock.at = epoch.Add(time.Hour)
 	if age := s.OldestPermanentAge(); age != 0 {
-		t.Errorf("%s, want none", age)
+		t.Errorf("OldestPermanentAge is %s, want 0", age)
 	}
 	set(drained, Override{State: Drain})
 	clock.at = epoch.Add(3 * time.Hour)
 	if age := s.OldestPermanentAge(); age != 2*time.Hour {
-		t.Errorf("%s, want 2h", age)
+		t.Errorf("OldestPermanentAge is %s, want 2h", age)
 	}
 }

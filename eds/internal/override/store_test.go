@@ -37,7 +37,7 @@ func newStore(t *testing.T) *Store {
 	return s
 }
 
-// activeWithoutStamps returns what is in force without the fields that the store sets.
+// activeWithoutStamps returns the active overrides without the fields that the store sets.
 func activeWithoutStamps(s *Store) ([]Override, uint64) {
 	list, revision := s.Active()
 	list = slices.Clone(list)
@@ -64,14 +64,14 @@ func signalled(s *Store) bool {
 	}
 }
 
-func TestCreateReplaceDelete(t *testing.T) {
+func TestCreateReplaceAndDeleteEachAdvanceTheRevision(t *testing.T) {
 	s := newStore(t)
 	a, b := list("a", Merge, "10.0.0.1:80"), list("b", Pin)
 	must := func(want uint64) func(uint64, error) {
 		return func(got uint64, err error) {
 			t.Helper()
 			if err != nil || got != want {
-				t.Fatalf("revision %d, %v, want %d", got, err, want)
+				t.Fatalf("got revision %d (%v), want %d", got, err, want)
 			}
 		}
 	}
@@ -107,10 +107,10 @@ func TestRefusedRequestChangesNothing(t *testing.T) {
 	} {
 		revision, err := call()
 		if err == nil || revision != 1 {
-			t.Errorf("%s: revision %d, %v", name, revision, err)
+			t.Errorf("%s: got revision %d and %v, want revision 1 and an error", name, revision, err)
 		}
 		if want := map[string]error{"exists": ErrExists, "not found": ErrNotFound}[name]; want != nil && !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", name, err, want)
+			t.Errorf("%s: the error is %v, want %v", name, err, want)
 		}
 		if signalled(s) {
 			t.Errorf("%s: a change was signalled", name)
@@ -143,15 +143,15 @@ func TestOverridesSurviveReopening(t *testing.T) {
 	s, _ = open(t, path)
 	after, revision := activeWithoutStamps(s)
 	if revision != 0 || len(after) != 2 || !reflect.DeepEqual(after[0], full) || after[1].Mode != Pin || len(after[1].Endpoints) != 0 {
-		t.Errorf("reopened: revision %d with %+v\nbefore: %+v", revision, after, before)
+		t.Errorf("after reopening, revision %d has %+v\nwant revision 0 with %+v", revision, after, before)
 	}
 	if _, err := s.Create(none); !errors.Is(err, ErrExists) {
 		t.Errorf("create after reopening: %v, want %v", err, ErrExists)
 	}
 }
 
-// A list from a version without probes reads as before.
-func TestListsFromBeforeProbesAreRead(t *testing.T) {
+// Earlier versions stored manual lists without the Probe field.
+func TestListStoredWithoutTheProbeFieldRoundTripsUnchanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	_, db := open(t, path)
 	const old = `{"Service":"a","Mode":"merge","Hosts":[{"Addr":"10.0.0.1:80","Weight":5,"Locality":{"Region":"","Zone":"z"},` +
@@ -167,7 +167,7 @@ func TestListsFromBeforeProbesAreRead(t *testing.T) {
 	s, _ := open(t, path)
 	wantList(t, s, 0, want)
 	if v, err := json.Marshal(want); err != nil || string(v) != old {
-		t.Errorf("without a probe it is written as %s, %v, want %s", v, err, old)
+		t.Errorf("a list without probes is encoded as %s (%v), want %s", v, err, old)
 	}
 }
 
@@ -188,16 +188,16 @@ func TestFailedWriteIsNotInMemory(t *testing.T) {
 		"delete":  func() (uint64, error) { return s.Delete("a") },
 	} {
 		if _, err := call(); !errors.Is(err, berrors.ErrDatabaseNotOpen) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s returned %v, want ErrDatabaseNotOpen", name, err)
 		}
 	}
 	if signalled(s) {
-		t.Error("a change was signalled")
+		t.Error("a change was signalled although every write failed")
 	}
 	wantList(t, s, 1, a)
 }
 
-func TestHostsAreSortedAndTheCallersSliceIsLeftAlone(t *testing.T) {
+func TestStoreSortsEndpointsWithoutModifyingTheCallersSlice(t *testing.T) {
 	s := newStore(t)
 	o := list("a", Pin, "10.0.0.2:80", "10.0.0.1:81", "10.0.0.1:80")
 	if _, err := s.Create(o); err != nil {
@@ -209,7 +209,7 @@ func TestHostsAreSortedAndTheCallersSliceIsLeftAlone(t *testing.T) {
 	wantList(t, s, 1, list("a", Pin, "10.0.0.1:80", "10.0.0.1:81", "10.0.0.2:80"))
 }
 
-func TestChangedHoldsOneSignalForManyChanges(t *testing.T) {
+func TestChangedCoalescesManyChangesIntoOneSignal(t *testing.T) {
 	s := newStore(t)
 	if signalled(s) {
 		t.Fatal("signalled before any change")
@@ -230,8 +230,8 @@ func TestChangedHoldsOneSignalForManyChanges(t *testing.T) {
 	}
 }
 
-// If many create the same list at once, one succeeds. Each write has its own revision.
-func TestConcurrentWrites(t *testing.T) {
+// Eight writers race to create the same list, and each also writes a list of its own.
+func TestConcurrentWritesGetDistinctRevisionsAndOnlyOneCreateSucceeds(t *testing.T) {
 	s := newStore(t)
 	var mu sync.Mutex
 	var revisions []uint64
@@ -257,6 +257,6 @@ func TestConcurrentWrites(t *testing.T) {
 	wg.Wait()
 	slices.Sort(revisions)
 	if all, revision := s.Active(); won != 1 || revision != 9 || len(all) != 9 || len(slices.Compact(revisions)) != 8 {
-		t.Errorf("%d won, revision %d, %d lists, revisions %v", won, revision, len(all), revisions)
+		t.Errorf("got %d creations, revision %d, %d lists and the revisions %v, want 1, 9, 9 and no duplicates", won, revision, len(all), revisions)
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-func TestUnreadableOverrideIsSkippedAndNamed(t *testing.T) {
+func TestUnreadableOverrideIsSkippedAndLogged(t *testing.T) {
 	good := list("good", Pin, "10.0.0.1:80")
 	for name, value := range map[string]string{
-		"not JSON":           "{",
-		"of another service": `{"Service":"x","Mode":"pin"}`,
-		"a field too many":   `{"Service":"web","Mode":"pin","Weight":7}`,
-		"of another type":    `[]`,
+		"not JSON":            "{",
+		"the wrong service":   `{"Service":"x","Mode":"pin"}`,
+		"a forbidden field":   `{"Service":"web","Mode":"pin","Weight":7}`,
+		"the wrong JSON type": `[]`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, db := open(t, filepath.Join(t.TempDir(), "db"))
@@ -36,20 +36,20 @@ func TestUnreadableOverrideIsSkippedAndNamed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if inForce, _ := s.Active(); len(inForce) != 1 || inForce[0].Service != "good" {
-				t.Errorf("the active overrides are %v", inForce)
+			if active, _ := s.Active(); len(active) != 1 || active[0].Service != "good" {
+				t.Errorf("the active overrides are %v, want only the readable override", active)
 			}
 			if counted != UnreadableOverride || !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), "service=web") {
-				t.Errorf("%q was counted, the log is %s", counted, &log)
+				t.Errorf("%q was counted and the log is %s, want one override and an error about web", counted, &log)
 			}
 			if _, err := s.Create(list("web", Pin, "10.0.0.2:80")); err != nil {
-				t.Errorf("it cannot be made again: %v", err)
+				t.Errorf("cannot create the unreadable override again: %v", err)
 			}
 		})
 	}
 }
 
-func TestUnreadableOverrideIsNamedByItsKey(t *testing.T) {
+func TestUnreadableOverrideIsLoggedWithItsKey(t *testing.T) {
 	_, db := open(t, filepath.Join(t.TempDir(), "db"))
 	keys := map[Key]string{shop: "route=shop.example.org/api", settings: "service=web endpoint=settings", drained: "service=s endpoint=" + drained.Endpoint}
 	for k := range keys {
@@ -69,15 +69,15 @@ func TestUnreadableOverrideIsNamedByItsKey(t *testing.T) {
 }
 
 func TestUnreadableAuditEntriesAreSkippedAndCounted(t *testing.T) {
-	j := newJournal(t)
-	j.write(10, "")
-	for _, n := range []uint64{1, 4, 10} { // the oldest, one between, the newest
-		err := j.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(auditBucket).Put(sequenceKey(n), []byte{0xff}) })
+	fixture := newAuditFixture(t)
+	fixture.write(10, "")
+	for _, n := range []uint64{1, 4, 10} { // These are the oldest entry, one in the middle, and the newest.
+		err := fixture.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(auditBucket).Put(sequenceKey(n), []byte{0xff}) })
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	err := j.db.Update(func(tx *bbolt.Tx) error {
+	err := fixture.db.Update(func(tx *bbolt.Tx) error {
 		if err := tx.Bucket(auditBucket).Put([]byte("no number"), nil); err != nil {
 			return err
 		}
@@ -88,24 +88,24 @@ func TestUnreadableAuditEntriesAreSkippedAndCounted(t *testing.T) {
 		t.Fatal(err)
 	}
 	counted := 0
-	store, err := NewStore(j.db, Options{Unreadable: func(string) { counted++ }, Now: func() time.Time { return epoch }})
+	store, err := NewStore(fixture.db, Options{Unreadable: func(string) { counted++ }, Now: func() time.Time { return epoch }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // each is counted once
+	for range 2 { // The second read must not count the entries again.
 		entries, err := store.Audit(time.Time{}, 100, "")
 		if err != nil || len(entries) != 7 {
-			t.Fatalf("%d entries, %v", len(entries), err)
+			t.Fatalf("got %d entries (%v), want 7", len(entries), err)
 		}
 	}
 	if counted != 5 {
-		t.Errorf("%d were counted", counted)
+		t.Errorf("%d unreadable entries were counted, want 5", counted)
 	}
 	if err := store.RecordEvent(AuditEvent{Action: Confirmed, Service: "web"}); err != nil {
-		t.Errorf("nothing can be added: %v", err)
+		t.Errorf("cannot append to the damaged audit log: %v", err)
 	}
 	if entries, err := store.Audit(time.Time{}, 1, ""); err != nil || len(entries) != 1 || entries[0].Action != Confirmed {
-		t.Errorf("the newest is %v, %v", entries, err)
+		t.Errorf("the newest entry is %v (%v), want the recorded event", entries, err)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDatabaseOfANewerVersionIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := NewStore(db, Options{}); err == nil || !strings.Contains(err.Error(), "newer version of rollcall") {
-		t.Errorf("the error is %v", err)
+		t.Errorf("NewStore returned %v, want an error about a newer version", err)
 	}
 }
 
@@ -128,6 +128,6 @@ func TestUnreadableServerIDIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, err = NewStore(db, Options{}); err != nil || s.Server() == uuid.Nil || s.Server() == was {
-		t.Errorf("the id is %v, %v", fmt.Sprint(s), err)
+		t.Errorf("NewStore returned %v, %v, want a store with a new server ID", fmt.Sprint(s), err)
 	}
 }
