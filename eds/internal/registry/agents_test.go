@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Beside it others of the service are served, so that the guard has nothing to say.
-func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *testing.T) {
+// Four other endpoints stay healthy, so that the guard is not triggered.
+func TestEndpointOfALostAgentIsServedUnlessThereIsEvidenceOfAFailure(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	good := probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(-time.Hour)}
 	for name, c := range map[string]struct {
@@ -19,12 +19,12 @@ func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *te
 		registered fleet.Registered
 		served     bool
 	}{
-		"nobody has looked at it yet":               {probe.Evidence{}, fleet.Registered{}, true},
-		"it answers":                                {good, fleet.Registered{}, true},
-		"its port is silent":                        {probe.Evidence{Verdict: probe.Silent, Probed: true, TimedOut: true, Since: now}, fleet.Registered{}, false},
-		"it answered, and its machine has vanished": {good, fleet.Registered{Vanished: true}, false},
-		"it answers again after that":               {probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(time.Second)}, fleet.Registered{Vanished: true}, true},
-		"the agent said that its program has ended": {good, fleet.Registered{Refused: true}, false},
+		"it has not been probed yet":                 {probe.Evidence{}, fleet.Registered{}, true},
+		"it answers":                                 {good, fleet.Registered{}, true},
+		"its port times out":                         {probe.Evidence{Verdict: probe.Silent, Probed: true, TimedOut: true, Since: now}, fleet.Registered{}, false},
+		"it answered, and its machine has vanished":  {good, fleet.Registered{Vanished: true}, false},
+		"it answers after its machine had vanished":  {probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(time.Second)}, fleet.Registered{Vanished: true}, true},
+		"the agent reported that the process exited": {good, fleet.Registered{Refused: true}, false},
 	} {
 		c.registered.By, c.registered.Watched = "10.0.0.7", true
 		var members []*fleet.Member
@@ -44,10 +44,10 @@ func TestWhatAnAgentHasRegisteredIsServedWithoutItUnlessItsMachineVanished(t *te
 		if delete(evidence, probe.KeyOf(&lost)); c.evidence != (probe.Evidence{}) {
 			evidence[probe.KeyOf(&lost)] = c.evidence
 		}
-		woke := now.Add(-gossipRecoveryTime / 2) // gossip may not have seen all members since
-		snap, _ := r.Decide(Input{Now: now, Settled: true, Members: members, Evidence: evidence, ResumedAt: woke})
+		resumedAt := now.Add(-gossipRecoveryTime / 2) // Gossip may not have found all members since this pause.
+		snap, _ := r.Decide(Input{Now: now, Settled: true, Members: members, Evidence: evidence, ResumedAt: resumedAt})
 		if got := snap.InService()[lost.ID]; got != c.served {
-			t.Errorf("%s: it is served: %t", name, got)
+			t.Errorf("%s: served is %t, want the opposite", name, got)
 		}
 	}
 }
@@ -57,9 +57,10 @@ func TestContainerRecoversWithoutItsAgent(t *testing.T) {
 	m := upstream(1)
 	m.Liveness, m.Since, m.Endpoint.Health, m.Probe.OnBehalf = fleet.Dead, now, fleet.Unhealthy, true
 	m.Registered = fleet.Registered{By: "10.0.0.7", Watched: true}
-	for since, want := range map[time.Duration]string{-time.Minute: StateUnhealthy, time.Second: StateHealthy} { // it may have been ill behind an open port
+	// An unhealthy container may keep its port open, so only a newer probe result is a recovery.
+	for since, want := range map[time.Duration]string{-time.Minute: StateUnhealthy, time.Second: StateHealthy} {
 		if got := proposalForMember(m, probe.Evidence{Verdict: probe.Good, Probed: true, Since: now.Add(since)}); got.state != want {
-			t.Errorf("it answers since %s after its agent was lost, and is %s", since, got.state)
+			t.Errorf("with probes passing since %s after the loss of its agent, the endpoint has the wrong state %s", since, got.state)
 		}
 	}
 }

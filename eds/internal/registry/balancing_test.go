@@ -33,7 +33,7 @@ func assertBalancingRule(t *testing.T, s *script, name, want string) {
 	}
 }
 
-func TestGroupsOfASplitShareNoWeightUnderLeastRequest(t *testing.T) {
+func TestAdaptivePolicyGivesEnvoyDifferentWeightsForTheGroupsOfASplit(t *testing.T) {
 	const evenSplit = "a-d join\nc d newer\nsplit 50"
 	even := []uint32{1024, 1024, 1024, 1024}
 	s := play(t, evenSplit, withPolicy(override.PolicyAdaptive))
@@ -64,7 +64,7 @@ func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
 	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
 }
 
-func TestStreakMakesTheWeightsDifferButIsNoPenalty(t *testing.T) {
+func TestFailureStreakLowersAWeightSlightlyWithoutAPenalty(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
@@ -90,7 +90,7 @@ func TestStreakMakesTheWeightsDifferButIsNoPenalty(t *testing.T) {
 	assertBalancingRule(t, s, "b", "")
 }
 
-func TestSnapshotSaysWhetherAPenaltyRestsOnAStreak(t *testing.T) {
+func TestSnapshotShowsWhetherAPenaltyIsBasedOnAFailureStreak(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
 	for _, restsOnStreak := range []bool{true, false} {

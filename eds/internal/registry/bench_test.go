@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// manyMembers is a pool in the order in which gossip lists it, with good evidence.
+// manyMembers returns an Input with n members that pass their probes, sorted as gossip sorts them.
 func manyMembers(n int, service func(i int) string) Input {
 	in := Input{Now: epoch, Settled: true, Evidence: make(map[probe.Key]probe.Evidence)}
 	for i := range n {
@@ -29,7 +29,7 @@ func manyMembers(n int, service func(i int) string) Input {
 	return in
 }
 
-// BenchmarkDecide tells what one change of the fleet costs.
+// BenchmarkDecide measures the cost of one change to the fleet.
 func BenchmarkDecide(b *testing.B) {
 	one := func(int) string { return "myservice" }
 	thousand := func(i int) string { return fmt.Sprintf("service-%d", i%1000) }
@@ -38,8 +38,8 @@ func BenchmarkDecide(b *testing.B) {
 		change func(*Input, int)
 	}{
 		"10000 members of one service":                       {manyMembers(10_000, one), func(*Input, int) {}},
-		"10000 members of one service, one weight changes":   {manyMembers(10_000, one), oneWeight},
-		"10000 members of 1000 services, one weight changes": {manyMembers(10_000, thousand), oneWeight},
+		"10000 members of one service, one weight changes":   {manyMembers(10_000, one), changeOneWeight},
+		"10000 members of 1000 services, one weight changes": {manyMembers(10_000, thousand), changeOneWeight},
 		"10000 members of 1000 services":                     {manyMembers(10_000, thousand), func(*Input, int) {}},
 		"10000 members, all silent": {manyMembers(10_000, one), func(in *Input, i int) {
 			for k, e := range in.Evidence {
@@ -64,8 +64,8 @@ func BenchmarkDecide(b *testing.B) {
 	}
 }
 
-// oneWeight is what gossip hands over after one member announced another weight.
-func oneWeight(in *Input, i int) {
+// changeOneWeight updates the Input as gossip does after one member has announced a new weight.
+func changeOneWeight(in *Input, i int) {
 	in.Members, in.ChangedEvidence = slices.Clone(in.Members), map[probe.Key]bool{}
 	n := i * 7919 % len(in.Members)
 	in.Members[n] = new(*in.Members[n])

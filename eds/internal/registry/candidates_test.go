@@ -2,9 +2,9 @@ package registry
 
 import "testing"
 
-func TestAddressHasOneClaim(t *testing.T) {
+func TestOnlyOneEndpointIsServedAtASharedAddress(t *testing.T) {
 	for name, lines := range map[string]string{
-		"a new process on the address of an old one": `
+		"a new process replaces the old process at its address": `
 			a b join
 			all good
 			1s a dead
@@ -15,7 +15,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			6s a lost
 			want served a2 b
 			want a unknown`,
-		"the old one's late death does not remove the new one": `
+		"the old process's late death does not remove the new process": `
 			a b join
 			1s a2 join
 			want served a2 b
@@ -23,7 +23,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			want served a2 b
 			10m a forgotten
 			want served a2 b`,
-		"another process answers before gossip has said so": `
+		"a probe finds the new process before gossip does": `
 			a b join
 			all good
 			1s a replaced
@@ -33,15 +33,15 @@ func TestAddressHasOneClaim(t *testing.T) {
 			want served a2 b
 			5s a lost
 			want served a2 b`,
-		"a forerunner whose clock was ahead, and whom only gossip misses": `
+		"a predecessor whose clock was ahead wins until gossip loses it": `
 			a2 join
-			1s a join          # it was there before
+			1s a join          # It started earlier, but its clock was ahead.
 			want served a
 			3s a lost
 			want served a2`,
-		"a forerunner that is known to be gone does not rank": `
+		"a predecessor whose clock was ahead loses once a probe finds it replaced": `
 			a2 join
-			1s a join          # it was there before
+			1s a join          # It started earlier, but its clock was ahead.
 			want served a
 			2s a replaced
 			want served a2
@@ -55,7 +55,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			want served b
 			2s a2 join
 			want served a2 b`,
-		"who is superseded is gone, also if it was held": fleetOfTen + `
+		"a superseded endpoint is removed even if the guard held it": fleetOfTen + `
 			1s a-f late
 			2s a-f silent
 			want held a-f
@@ -64,7 +64,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			4s a2 left
 			want served b-j
 			want held b-f`,
-		"who was superseded was not in service": fleetOfTen + `
+		"the guard does not bring back a superseded endpoint": fleetOfTen + `
 			1s a2 join
 			1s b-g late
 			2s b silent
@@ -91,7 +91,7 @@ func TestAddressHasOneClaim(t *testing.T) {
 			3s a a2 b silent
 			9s a a2 lost
 			want held a b`,
-		"the manual claim wins": `
+		"a manual endpoint takes precedence over a member": `
 			a b join
 			1s manual a
 			want served a b
@@ -104,13 +104,13 @@ func TestAddressHasOneClaim(t *testing.T) {
 	}
 }
 
-func TestManualHostsThatAreProbed(t *testing.T) {
+func TestProbeResultsApplyToManualEndpointsWithProbesEnabled(t *testing.T) {
 	for name, lines := range map[string]string{
-		"are served before they were probed": `
+		"they are served before the first probe": `
 			probe a
 			want served a
 			want a healthy`,
-		"go when they are proven dead, or fail": `
+		"they are removed when dead or failing": `
 			probe a-c
 			a-c good
 			1s a dead
@@ -120,7 +120,7 @@ func TestManualHostsThatAreProbed(t *testing.T) {
 			want b unhealthy
 			3s a b good
 			want served a-c`,
-		"are held by the guard": `
+		"the guard holds them": `
 			probe a-d
 			a-d good
 			1s a-c late
@@ -128,7 +128,7 @@ func TestManualHostsThatAreProbed(t *testing.T) {
 			2s a-c silent
 			want guard on
 			want held a-c`,
-		"are held in isolation": `
+		"an isolated server holds them": `
 			probe a
 			a good
 			1s a late
@@ -137,7 +137,7 @@ func TestManualHostsThatAreProbed(t *testing.T) {
 			want isolated on
 			1h
 			want held a`,
-		"are damped": `
+		"flap damping applies to them": `
 			probe a b
 			a b good
 			1s a dead
@@ -145,11 +145,11 @@ func TestManualHostsThatAreProbed(t *testing.T) {
 			3s a dead
 			4s a good
 			want a damped until 5s`,
-		"say nothing of those at the same address that are not": `
+		"a manual endpoint without probes ignores the results for its address": `
 			manual a
 			a dead
 			want served a`,
-		"also under a pin": `
+		"results also apply to a list that replaces a pin": `
 			c join
 			c good
 			pin

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// decideOnce is the service "myservice" of a new Registry.
+// decideOnce returns the service "myservice" as a new Registry decides it.
 func decideOnce(in Input) Service {
 	in.Now, in.Settled = epoch.Add(time.Minute), true
 	snap, _ := New(defaults).Decide(in)
@@ -24,29 +24,29 @@ func evidenceOf(m *fleet.Member, v probe.Verdict, since time.Time) map[probe.Key
 	return map[probe.Key]probe.Evidence{probe.KeyOf(m): {Verdict: v, Probed: true, Since: since}}
 }
 
-func TestServiceWithoutEndpointInServiceNamesTheLastOne(t *testing.T) {
+func TestServiceWithNoServedEndpointReportsTheLastEndpointRemoved(t *testing.T) {
 	first, last := upstream(1), upstream(2)
 	first.Liveness, first.Since = fleet.Left, epoch.Add(time.Second)
 	last.Liveness, last.Since = fleet.Dead, epoch.Add(3*time.Second)
 	in := Input{Members: []*fleet.Member{first, last}, FinalEvidence: evidenceOf(last, probe.Dead, epoch.Add(2*time.Second))}
 	s := decideOnce(in)
 	if served, of := s.Count(); served != 0 || of != 1 {
-		t.Errorf("%d of %d, want 0 of 1: one has left as it should", served, of)
+		t.Errorf("%d of %d are served, want 0 of 1, because a graceful leave is not counted", served, of)
 	}
 	if s.Last == nil || s.Last.ID != last.ID || s.Last.State != StateDead || !s.OutSince.Equal(epoch.Add(2*time.Second)) {
-		t.Errorf("the last one is %+v since %v", s.Last, s.OutSince)
+		t.Errorf("the last endpoint is %+v, out since %v, want the dead endpoint", s.Last, s.OutSince)
 	}
 	in.Members = append(in.Members, upstream(3))
 	if s := decideOnce(in); s.Last != nil || len(s.Endpoints) != 1 {
-		t.Errorf("%d endpoints and %+v, want the one that is served alone", len(s.Endpoints), s.Last)
+		t.Errorf("got %d endpoints and Last %+v, want only the served endpoint", len(s.Endpoints), s.Last)
 	}
 	in.Members, in.FinalEvidence = []*fleet.Member{first}, nil
 	if s := decideOnce(in); s.Last == nil || s.Last.State != StateLeft || len(s.Endpoints) != 0 {
-		t.Errorf("%d endpoints and %+v, want none and the one that left", len(s.Endpoints), s.Last)
+		t.Errorf("got %d endpoints and Last %+v, want 0 and the endpoint that left", len(s.Endpoints), s.Last)
 	}
 }
 
-func TestServiceIsKnownWhileAnOverrideForAnEndpointIsInForce(t *testing.T) {
+func TestServiceIsListedWhileAnEndpointOverrideIsActive(t *testing.T) {
 	o := override.Override{Key: override.Key{Service: "myservice", Endpoint: "10.0.0.9:80"}, State: override.Drain}
 	r := New(defaults)
 	for _, overrides := range [][]override.Override{{o}, nil} {
@@ -68,12 +68,12 @@ func TestPinnedEndpointKeepsTheEvidenceOfItsMember(t *testing.T) {
 			t.Errorf("with evidence %s it is %s, served %t, want %s and served", verdict, h.State, h.Served, want)
 		}
 		if h := s.Endpoints[len(s.Endpoints)-1]; h.State != StateUnprobed || !h.Served {
-			t.Errorf("one without a member is %s, served %t", h.State, h.Served)
+			t.Errorf("the endpoint without a member is %s, served %t, want unprobed and served", h.State, h.Served)
 		}
 	}
 }
 
-func TestCauseNamesWhatDecided(t *testing.T) {
+func TestCauseDescribesTheOverrideOrEvidenceThatDecided(t *testing.T) {
 	until := time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC)
 	by := func(state override.State, mode override.Mode) *override.Override {
 		return &override.Override{State: state, Mode: mode, Actor: "ann", Until: until, Reason: "disk errors"}
@@ -134,7 +134,7 @@ func TestCauseCodeDoesNotDependOnTheState(t *testing.T) {
 	}
 }
 
-func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
+func TestCauseReportsRemovalFromAManualListAfterTheListIsRevoked(t *testing.T) {
 	m := upstream(1)
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{m}, Overrides: []override.Override{
 		{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}},
@@ -145,12 +145,12 @@ func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
 	in.Overrides = nil
 	now, _ := r.Decide(in)
 	if _, cause := now.CurrentState("myservice", listed.EndpointsAt(m.Endpoint.Addr)[0]); cause != "it was removed from the manual list" {
-		t.Errorf("it is gone because %s", cause)
+		t.Errorf("the cause is %s, want the removal from the manual list", cause)
 	}
 }
 
-// Its port has refused, and accepts connections again: another program may answer there.
-func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
+// The port refused connections and now accepts them again, so it may belong to another application.
+func TestCauseTellsAnApplicationToRegisterAgainAfterItsRegistrationExpires(t *testing.T) {
 	m := upstream(1)
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
@@ -160,7 +160,7 @@ func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
 	}
 }
 
-func TestCauseNamesTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
+func TestCauseMentionsTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
 	for _, tt := range []struct {
 		registered fleet.Registered
 		health     fleet.Health

@@ -2,10 +2,10 @@ package registry
 
 import "testing"
 
-// Endpoints whose ports refuse while their processes answer a fresh challenge.
-func TestContradictedEndpointsStayInService(t *testing.T) {
+// An endpoint is contradicted if its ports refuse connections while its process answers a challenge over UDP.
+func TestEndpointThatRefusesConnectionsIsServedWhileItsProcessAnswers(t *testing.T) {
 	for name, lines := range map[string]string{
-		"one": `
+		"a single contradicted endpoint is held": `
 			a-c join
 			all good
 			1s a contradicted
@@ -18,14 +18,14 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			2h a good
 			want held none
 			want guard off`,
-		"all, for as long as they answer": fleetOfTen + `
+		"all endpoints are held for as long as they answer": fleetOfTen + `
 			keep a-j
 			1s all contradicted
 			want held a-j
 			want isolated off
 			1h want held a-j
 			want quiet`,
-		"all, where others say so: one that they do not hear either has died": `
+		"an endpoint that stops answering is removed while the others are contradicted": `
 			a-d join
 			all good
 			1s all contradicted
@@ -34,17 +34,17 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			2s a late
 			want isolated off
 			want served b-d`,
-		"of a service of one": `
+		"a service's only endpoint is held": `
 			a join
 			a contradicted
 			want served a
 			want held a`,
-		"they do not take part in the guard's majority": fleetOfTen + `
+		"contradicted endpoints do not count towards the guard's threshold": fleetOfTen + `
 			1s a-e contradicted
 			2s f g silent
 			want served a-e h-j
 			want held a-e`,
-		"the guard minds the silence of others, and is shown until both are over": fleetOfTen + `
+		"the guard is active until both silent and contradicted endpoints recover": fleetOfTen + `
 			1s a contradicted
 			2s b-g silent
 			want held a-g
@@ -53,24 +53,24 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			9s want guard on
 			10s a good
 			want guard off`,
-		"one that dies goes": `
+		"an endpoint that dies is removed": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a dead
 			want served b c
 			want guard off`,
-		"all that die go": fleetOfTen + `
+		"all endpoints are removed if they die": fleetOfTen + `
 			1s all contradicted
 			2s all dead
 			want served none`,
-		"one that falls silent is the guard's": `
+		"an endpoint that stops answering is removed below the guard's threshold": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a silent
 			want served b c`,
-		"an answer that comes late brings it back, and the removal does not count": `
+		"a late answer restores the endpoint without damping": `
 			a-c join
 			all good
 			1s a dead
@@ -85,7 +85,7 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			4s a dead
 			5s a good
 			want served a-c`,
-		"one that another process supersedes takes no removal of that one back": `
+		"a superseded endpoint does not undo its successor's damping": `
 			b join
 			b good
 			a join
@@ -99,7 +99,7 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			want a2 damped until 6s
 			5.5s b good
 			want a2 damped until 6s`,
-		"claims to one address that take turns are no removals": `
+		"switching between processes at one address causes no damping": `
 			b join
 			b good
 			a a2 join
@@ -108,7 +108,7 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			1s a2 answer
 			a2 join
 			want served a2 b`,
-		"one removal of several is taken back": `
+		"a late answer cancels only the latest removal": `
 			a-c join
 			all good
 			1s a dead
@@ -121,14 +121,14 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			5s a dead
 			6s a good
 			want a damped until 7s`,
-		"one that was silent before and answers now": `
+		"a silent endpoint returns once its process answers": `
 			a-c join
 			all good
 			1s a silent
 			want served b c
 			1h a contradicted
 			want served a-c`,
-		"an operator knows better": fleetOfTen + `
+		"an operator's confirmation removes the endpoints": fleetOfTen + `
 			1s a b contradicted
 			want held a b
 			2s confirm
@@ -139,7 +139,7 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			want served a c-j
 			4s a contradicted
 			want served a c-j`,
-		"an operator knows better, whatever others say of it later": fleetOfTen + `
+		"a confirmation lasts until a probe passes": fleetOfTen + `
 			1s a b contradicted
 			2s confirm
 			3s a dead
@@ -152,33 +152,33 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 			want served a c-j
 			8s a contradicted
 			want served a c-j`,
-		"one that drains goes": `
+		"a draining endpoint is removed": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a draining
 			want served b c`,
-		"one that says that it is unhealthy goes": `
+		"an endpoint that reports itself unhealthy is removed": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a unhealthy
 			want served b c`,
-		"one that gossip has lost stays": `
+		"an endpoint that gossip has lost is still held": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a lost
 			want served a-c
 			want held a`,
-		"a new process at its address takes its place": `
+		"a new process at the address replaces the endpoint": `
 			a-c join
 			all good
 			1s a contradicted
 			2s a2 join
 			2s a2 good
 			want served a2 b c`,
-		"a paused server": `
+		"a server that was paused holds the endpoint too": `
 			a-c join
 			all good
 			1s woke
@@ -190,10 +190,10 @@ func TestContradictedEndpointsStayInService(t *testing.T) {
 	}
 }
 
-// Servers seem to hang where a firewall drops what one EDS server sends to their ports.
-func TestAllThatHangStayInService(t *testing.T) {
+// All endpoints appear to hang if a firewall drops one EDS server's packets to their serving ports.
+func TestHangingEndpointsAreServedIfNoOtherEndpointAnswers(t *testing.T) {
 	for name, lines := range map[string]string{
-		"at once": fleetOfTen + `
+		"all endpoints hang at once": fleetOfTen + `
 			keep a-j
 			1s all hanging
 			want held a-j
@@ -202,7 +202,7 @@ func TestAllThatHangStayInService(t *testing.T) {
 			want isolated off
 			1h want held a-j
 			want quiet`,
-		"by their wrappers' reports, which answer": `
+		"the wrappers report that their applications hang": `
 			a b join
 			a b good
 			1s a stuck
@@ -215,7 +215,7 @@ func TestAllThatHangStayInService(t *testing.T) {
 			want a hanging
 			5s a dead
 			want served b`,
-		"the only one of its service": `
+		"the wrapper of a service's only endpoint reports a hang": `
 			a join
 			a good
 			1s a stuck
@@ -223,21 +223,21 @@ func TestAllThatHangStayInService(t *testing.T) {
 			1h want held a
 			2h a unhealthy
 			want served none`,
-		"one after the other": fleetOfTen + `
+		"the endpoints hang in two batches": fleetOfTen + `
 			keep a-j
 			1s all late
 			20s a-e hanging
 			want held a-e
 			21s f-j hanging
 			want held a-j`,
-		"those that went before the last one was late are back": `
+		"recently removed endpoints return when the last endpoint hangs": `
 			a-c join
 			all good
 			1s a b hanging
 			want served c
 			3s c hanging
 			want held a-c`,
-		"but not those that hung long before": `
+		"an endpoint that hung long before does not return": `
 			a-c join
 			all good
 			1s a hanging
@@ -246,7 +246,7 @@ func TestAllThatHangStayInService(t *testing.T) {
 			42s b c hanging
 			want held b c
 			want a hanging`,
-		"one that is slow for once brings none back": `
+		"a single timeout of the last endpoint restores no others": `
 			a-c join
 			all good
 			1s a b hanging
@@ -254,7 +254,7 @@ func TestAllThatHangStayInService(t *testing.T) {
 			2s c late
 			want served c
 			want held none`,
-		"until one of them is heard": fleetOfTen + `
+		"hanging endpoints are removed once another endpoint answers": fleetOfTen + `
 			1s all hanging
 			1h a good
 			want served a
@@ -262,37 +262,37 @@ func TestAllThatHangStayInService(t *testing.T) {
 			want guard off
 			2h all good
 			want served a-j`,
-		"of a service of one": `
+		"a service's only endpoint hangs": `
 			a join
 			a good
 			1s a hanging
 			want held a`,
-		"beside those that are proven dead": fleetOfTen + `
+		"the other endpoints are dead": fleetOfTen + `
 			1s a-e dead
 			1s f-j late
 			3s f-j hanging
 			want held f-j`,
-		"beside one that is not heard of yet": fleetOfTen + `
+		"the other endpoint has not been probed yet": fleetOfTen + `
 			1s b-j hanging and a left
 			2s a2 join
 			want served a2 b-j`,
-		"not beside one that cannot be asked": fleetOfTen + `
+		"hanging endpoints are removed if another endpoint cannot be probed": fleetOfTen + `
 			1s a-i late
 			1s j unable
 			3s a-i hanging
 			want served j`,
-		"one that dies goes": fleetOfTen + `
+		"an endpoint that dies is removed": fleetOfTen + `
 			1s all hanging
 			2s a dead
 			want held b-j`,
-		"one that falls silent beside them is held, since nothing is heard": `
+		"a silent endpoint is held too, because the server is isolated": `
 			a-c join
 			all good
 			1s all hanging
 			2s a silent
 			want held a-c
 			want isolated on`,
-		"the only one, until another one of its service answers": `
+		"only an answer from the same service removes a hanging endpoint": `
 			a join
 			a good
 			1s a hanging
@@ -304,7 +304,7 @@ func TestAllThatHangStayInService(t *testing.T) {
 			3h c join
 			3h c good
 			want served b c`,
-		"an operator knows better": fleetOfTen + `
+		"an operator's confirmation removes the endpoints": fleetOfTen + `
 			1s all hanging
 			2s confirm
 			want served none
@@ -316,13 +316,13 @@ func TestAllThatHangStayInService(t *testing.T) {
 			want served none
 			6s a good
 			want served a`,
-		"one that an operator drained proves nothing": `
+		"answers from a drained endpoint are ignored": `
 			a b join
 			all good
 			drain a
 			1s b hanging
 			want held b`,
-		"one that drains goes": fleetOfTen + `
+		"a draining endpoint is removed": fleetOfTen + `
 			1s all hanging
 			2s a draining
 			want held b-j`,

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-func TestDamping(t *testing.T) {
+func TestDampingDelaysTheReturnOfAFlappingEndpoint(t *testing.T) {
 	for name, lines := range map[string]string{
-		"the first removal costs nothing, the second one second, then twice as long": `
+		"the delay is zero at first, then one second, and doubles up to a minute": `
 			a b join
 			all good
 			1s a dead
@@ -46,7 +46,7 @@ func TestDamping(t *testing.T) {
 			195s
 			want served a b
 			want quiet`,
-		"one that is forced and dead is no reason for the others to wait": `
+		"there is no delay if the only other endpoint is forced and dead": `
 			a b join
 			all good
 			1s a dead
@@ -56,7 +56,7 @@ func TestDamping(t *testing.T) {
 			4s a good
 			want served a b
 			want a healthy`,
-		"it has to be good for as long as it waits": `
+		"the endpoint must stay healthy for the whole delay": `
 			a b join
 			all good
 			1s a dead
@@ -70,7 +70,7 @@ func TestDamping(t *testing.T) {
 			want served b
 			9s
 			want served a b`,
-		"a minute without a removal, beyond the wait, and it is forgotten": `
+		"damping resets a minute after the last removal, plus the delay": `
 			a b join
 			all good
 			1s a dead
@@ -79,14 +79,14 @@ func TestDamping(t *testing.T) {
 			4s a good
 			5s
 			want served a b
-			63.9s a dead      # 60.9 s after the last
+			63.9s a dead      # 60.9 s after the last removal.
 			64s a good
 			want a damped until 66s
 			66s
-			128s a dead       # 64.1 s after, of which 2 s were waited
+			128s a dead       # 64.1 s after the last removal, including a delay of 2 s.
 			129s a good
 			want served a b`,
-		"forgotten while it was away": `
+		"the time out of service counts towards the reset": `
 			a b join
 			all good
 			1s a dead
@@ -96,7 +96,7 @@ func TestDamping(t *testing.T) {
 			want a damped until 64s
 			64s
 			want served a b`,
-		"graceful restarts do not count, and pay for nothing twice": `
+		"graceful restarts are not delayed and do not raise the delay": `
 			a b join
 			all good
 			1s a dead
@@ -129,10 +129,10 @@ func TestDamping(t *testing.T) {
 			want served b
 			3.5s
 			want served a3 b
-			4s a3 replaced     # killed, and the next one was quick
+			4s a3 replaced     # It was killed, and its successor started quickly.
 			4s a4 join
 			want a4 damped until 6s`,
-		"all of a crash and a restart at once": `
+		"a crash and a restart in the same pass count as a removal": `
 			a b join
 			all good
 			1s a dead and a2 join
@@ -150,7 +150,7 @@ func TestDamping(t *testing.T) {
 			4s a2 failing
 			5s a2 good
 			want a2 damped until 6s`,
-		"what a damped host does is no removal": `
+		"failures during the delay do not raise it": `
 			a b join
 			all good
 			1s a dead
@@ -162,7 +162,7 @@ func TestDamping(t *testing.T) {
 			4.7s a dead
 			5s a good
 			want a damped until 6s`,
-		"who is held has not been removed": fleetOfTen + `
+		"being held by the guard is not a removal": fleetOfTen + `
 			1s a-f late
 			2s a-f silent
 			3s all good
@@ -173,7 +173,7 @@ func TestDamping(t *testing.T) {
 			8s a-f silent
 			9s all good
 			want served all`,
-		"all of a service crash together and are back": `
+		"at most half are delayed if all endpoints crash and return together": `
 			a-d join
 			all good
 			1s all dead
@@ -194,7 +194,7 @@ func TestDamping(t *testing.T) {
 			want served a b
 			5s d good
 			want served a b`,
-		"the only one of a service": `
+		"a service's only endpoint is never delayed": `
 			a join
 			a good
 			1s a dead
@@ -205,7 +205,7 @@ func TestDamping(t *testing.T) {
 			3s a dead
 			3s a good
 			want served a`,
-		"one that waits is served at once when the others go": `
+		"a damped endpoint returns at once if the others die": `
 			a b join
 			all good
 			1s a dead
@@ -217,7 +217,7 @@ func TestDamping(t *testing.T) {
 			want served a
 			2.2s b good
 			want served a b`,
-		"one that waits is served at once when nothing is heard of the others": `
+		"a damped endpoint returns at once if the others stop answering": `
 			a-d join
 			all good
 			1s a dead
@@ -228,7 +228,7 @@ func TestDamping(t *testing.T) {
 			2.1s b-d silent
 			want held b-d
 			want served a-d`,
-		"an operator's word is not damped": `
+		"a manual endpoint is not damped": `
 			a b join
 			all good
 			1s a dead
@@ -238,7 +238,7 @@ func TestDamping(t *testing.T) {
 			want served b
 			4s manual a
 			want served a b`,
-		"a pin is no removal": `
+		"being left out of a pin is not a removal": `
 			a b join
 			all good
 			1s pin b
@@ -246,17 +246,17 @@ func TestDamping(t *testing.T) {
 			3s pin b
 			4s unpin
 			want served a b`,
-		"a host flapping each second": `
+		"flapping every second causes few updates": `
 			a b join
 			all good
 			` + flapping(60, time.Second) + `
 			want changes a <= 12`,
-		"a host flapping each second with a new process": `
+		"flapping twice a second causes few updates": `
 			a b join
 			all good
 			` + flapping(60, 500*time.Millisecond) + `
 			want changes a <= 12`,
-		"a host that waits as long as it must, and dies": `
+		"dying right after each delay causes few updates": `
 			a b join
 			all good
 			1s a dead
@@ -274,14 +274,14 @@ func TestDamping(t *testing.T) {
 			33s a dead
 			33s a good
 			60s
-			want changes a <= 14   # joining counted
+			want changes a <= 14   # This includes the join.
 			want served b`,
 	} {
 		t.Run(name, func(t *testing.T) { play(t, lines) })
 	}
 }
 
-// flapping makes a die and come back by turns, each period, for some seconds.
+// flapping returns script lines in which endpoint a alternates between dead and good after each period.
 func flapping(seconds int, period time.Duration) string {
 	var lines strings.Builder
 	for at := period; at <= time.Duration(seconds)*time.Second; at += 2 * period {

@@ -28,7 +28,7 @@ func upstream(n byte, change ...func(*fleet.Member)) *fleet.Member {
 	return m
 }
 
-// decide asks a new Registry, at the epoch.
+// decide returns the Snapshot of a new Registry at the epoch.
 func decide(in Input) *Snapshot {
 	in.Now = epoch
 	snap, _ := New(defaults).Decide(in)
@@ -56,33 +56,33 @@ func TestRegistryDecidesWhichEndpointsServe(t *testing.T) {
 		name      string
 		members   []*fleet.Member
 		overrides []override.Override
-		want      []uint16 // ports served by myservice
+		want      []uint16 // The ports that myservice serves.
 	}{
 		{name: "no member"},
 		{name: "live and healthy members", members: []*fleet.Member{upstream(2), upstream(1)}, want: []uint16{8081, 8082}},
-		{name: "not a draining one", members: []*fleet.Member{upstream(1), upstream(2, health(fleet.Draining))}, want: []uint16{8081}},
-		{name: "not an unhealthy one", members: []*fleet.Member{upstream(1, health(fleet.Unhealthy))}},
-		{name: "not one that is gone", members: []*fleet.Member{upstream(1, liveness(fleet.Dead)), upstream(2, liveness(fleet.Left))}},
-		{name: "not a quarantined one", members: []*fleet.Member{upstream(1, func(m *fleet.Member) { m.Quarantine = "bad" })}},
-		{name: "not an eds server", members: []*fleet.Member{upstream(1, func(m *fleet.Member) { m.Role = fleet.RoleEDS })}},
-		{name: "one for each address", members: []*fleet.Member{upstream(1, at(9000)), upstream(2, at(9000))}, want: []uint16{9000}},
+		{name: "not a draining member", members: []*fleet.Member{upstream(1), upstream(2, health(fleet.Draining))}, want: []uint16{8081}},
+		{name: "not an unhealthy member", members: []*fleet.Member{upstream(1, health(fleet.Unhealthy))}},
+		{name: "not a dead or departed member", members: []*fleet.Member{upstream(1, liveness(fleet.Dead)), upstream(2, liveness(fleet.Left))}},
+		{name: "not a quarantined member", members: []*fleet.Member{upstream(1, func(m *fleet.Member) { m.Quarantine = "bad" })}},
+		{name: "not an EDS server", members: []*fleet.Member{upstream(1, func(m *fleet.Member) { m.Role = fleet.RoleEDS })}},
+		{name: "one endpoint per address", members: []*fleet.Member{upstream(1, at(9000)), upstream(2, at(9000))}, want: []uint16{9000}},
 		{
-			name:    "a restarted process outlives its forerunner's death",
+			name:    "a restarted process is served after its predecessor dies",
 			members: []*fleet.Member{upstream(1, at(9000), liveness(fleet.Dead)), upstream(2, at(9000), started(time.Second))},
 			want:    []uint16{9000},
 		},
 		{
-			name:    "the word of the forerunner counts for nothing",
+			name:    "a predecessor's health is ignored",
 			members: []*fleet.Member{upstream(1, at(9000)), upstream(2, at(9000), started(time.Second), health(fleet.Unhealthy))},
 		},
-		{name: "merge adds manual hosts", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Merge, 18080)}, want: []uint16{8081, 18080}},
-		{name: "merge alone makes a service", overrides: []override.Override{manual(override.Merge, 18080)}, want: []uint16{18080}},
+		{name: "merge adds manual endpoints", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Merge, 18080)}, want: []uint16{8081, 18080}},
+		{name: "merge creates a service", overrides: []override.Override{manual(override.Merge, 18080)}, want: []uint16{18080}},
 		{
-			name:    "a manual host outranks a member on the same address",
+			name:    "a manual endpoint takes precedence over a member at the same address",
 			members: []*fleet.Member{upstream(1, health(fleet.Unhealthy))}, overrides: []override.Override{manual(override.Merge, 8081)},
 			want: []uint16{8081},
 		},
-		{name: "pin serves its list alone", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Pin, 18080)}, want: []uint16{18080}},
+		{name: "pin serves only its list", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Pin, 18080)}, want: []uint16{18080}},
 		{name: "an empty pin serves no endpoint", members: []*fleet.Member{upstream(1)}, overrides: []override.Override{manual(override.Pin)}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -98,27 +98,27 @@ func TestRegistryDecidesWhichEndpointsServe(t *testing.T) {
 	}
 }
 
-func TestManualHostOnAMembersAddressIsServedAsManual(t *testing.T) {
+func TestManualEndpointAtAMembersAddressIsServedAsManual(t *testing.T) {
 	svc, _ := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Merge, 8081)}}).Find("myservice")
 	if served := svc.Served(); len(served) != 1 || served[0].Source != Manual {
-		t.Errorf("served %+v, want the manual host", served)
+		t.Errorf("served %+v, want the manual endpoint", served)
 	}
 	if len(svc.Endpoints) != 2 || !svc.Endpoints[0].Since.Equal(epoch) {
-		t.Errorf("shown are %+v, want both, the manual one first, since it was decided", svc.Endpoints)
+		t.Errorf("the endpoints are %+v, want both, starting with the manual endpoint and its override's time", svc.Endpoints)
 	}
 }
 
-func TestEmptyPinMakesAService(t *testing.T) {
+func TestEmptyPinCreatesAService(t *testing.T) {
 	svc, ok := decide(Input{Overrides: []override.Override{manual(override.Pin)}}).Find("myservice")
 	if !ok || svc.Mode != override.Pin || len(svc.Endpoints) != 0 {
-		t.Errorf("got %+v, %v", svc, ok)
+		t.Errorf("got %+v, %v, want a pinned service without endpoints", svc, ok)
 	}
 }
 
 func TestPinShowsExcludedEndpoints(t *testing.T) {
 	svc, ok := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Pin)}}).Find("myservice")
 	if !ok || svc.Mode != override.Pin || len(svc.Endpoints) != 1 || svc.Endpoints[0].Served {
-		t.Errorf("got %+v", svc)
+		t.Errorf("got %+v, want a pinned service with one endpoint that is not served", svc)
 	}
 }
 
@@ -143,8 +143,8 @@ func TestOverdueRegistrationIsNotKeptOnceItsRecordIsReplaced(t *testing.T) {
 	}
 }
 
-// A member that gossip has forgotten stays for as long as it serves. That it is taken out
-// must not leave a Snapshot that the next one differs from though nothing has happened.
+// A member that gossip has forgotten is kept while it is served. It must be dropped in the pass that removes its
+// endpoint, or the next Snapshot would differ although the input is the same.
 func TestForgottenMemberIsDroppedWithTheSnapshotThatRemovesIt(t *testing.T) {
 	s := play(t, `
 		a-c join
@@ -156,6 +156,6 @@ func TestForgottenMemberIsDroppedWithTheSnapshotThatRemovesIt(t *testing.T) {
 		a silent
 		b dead`)
 	if snap, _ := s.registry.Decide(s.in); !reflect.DeepEqual(snap, s.snap) {
-		t.Errorf("decided again, it says\n%s\ninstead of\n%s", &script{snap: snap, in: s.in}, s)
+		t.Errorf("a second pass decided\n%s\nwant\n%s", &script{snap: snap, in: s.in}, s)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDrainBlockerNamesTheOverrideThatKeepsTheAddress(t *testing.T) {
+func TestDrainBlockerReportsTheOverrideThatKeepsTheAddressInService(t *testing.T) {
 	for lines, want := range map[string]string{
 		"1s":                   "",
 		"pin a":                "the pin",
@@ -24,7 +24,7 @@ func TestDrainBlockerNamesTheOverrideThatKeepsTheAddress(t *testing.T) {
 	}
 }
 
-// In each case a2 drains, and a is another claim to its address.
+// In each case a2 drains, and a is another member at its address.
 func TestDrainEndsEarlyOnlyForASuccessor(t *testing.T) {
 	const (
 		earlier = "a join and a behalf\n1s a2 join and a2 behalf\nall good\n"

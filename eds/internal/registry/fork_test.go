@@ -13,27 +13,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
-// A preview is the real thing: over random fleets, overrides, guards and damping a fork says
-// what the registry then decides, and leaves no trace in it.
-func TestForkDecidesWhatTheRegistryThenDecides(t *testing.T) {
+// Previews use forks. For random fleets and overrides, a fork must predict the registry's next Snapshot without
+// changing the registry's state.
+func TestForkPredictsTheRegistrysNextSnapshot(t *testing.T) {
 	verbs := []string{"manual", "probe", "pin", "unpin", "drain", "exclude", "force", "release"}
 	rapid.Check(t, func(t *rapid.T) {
 		s := randomScript(t, defaults, everyVerb)
 		for range rapid.IntRange(1, 5).Draw(t, "writes") {
 			fork := s.registry.Fork()
 			undecided := s.registry.Fork()
-			undecided.Decide(s.in) // another preview, which is not followed by a write
+			undecided.Decide(s.in) // No write follows this second preview.
 			s.event(randomLine(t, s, verbs)[1:])
 			s.decide()
 			if snap, due := fork.Decide(s.in); !reflect.DeepEqual(snap, s.snap) || !due.Equal(s.due) {
-				t.Fatalf("the preview says\n%s\nthe registry\n%s", &script{snap: snap, due: due, in: s.in}, s)
+				t.Fatalf("the fork decided\n%s\nbut the registry decided\n%s", &script{snap: snap, due: due, in: s.in}, s)
 			}
 			s.advance(s.in.Now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, 20 * time.Second}).Draw(t, "pause")))
 		}
 	})
 }
 
-// silentFleet is 10,000 endpoints of which as much is remembered as can be.
+// silentFleet returns a Registry with 10,000 endpoints that all have both guard and damping state.
 func silentFleet() (*Registry, Input) {
 	in := manyMembers(10_000, func(int) string { return "myservice" })
 	r := New(defaults)
@@ -67,8 +67,8 @@ func BenchmarkFork(b *testing.B) {
 	})
 }
 
-// A copy takes some 2 ms and a preview 20 ms. The bounds are what deciding from nothing takes in
-// the same run: machines differ, and the race detector makes all of it slower.
+// A fork takes about 2 ms and a preview 20 ms. The limits are relative to a decision from scratch in the same run,
+// because the speed depends on the machine and on the race detector.
 func TestPreviewOfManyEndpointsIsQuick(t *testing.T) {
 	r, in := silentFleet()
 	copies, all, fresh := make([]time.Duration, 5), make([]time.Duration, 5), make([]time.Duration, 5)
@@ -83,6 +83,6 @@ func TestPreviewOfManyEndpointsIsQuick(t *testing.T) {
 		fresh[i] = time.Since(start)
 	}
 	if one, both, scratch := slices.Min(copies), slices.Min(all), slices.Min(fresh); one > scratch || both > 10*scratch {
-		t.Errorf("a copy takes %v, with the override %v, and deciding from nothing %v", one, both, scratch)
+		t.Errorf("a fork takes %v and a preview %v, want at most 1 and 10 times the %v of a decision from scratch", one, both, scratch)
 	}
 }

@@ -2,8 +2,8 @@ package registry
 
 import "testing"
 
-func TestGuard(t *testing.T) {
-	six := fleetOfTen + `
+func TestGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing.T) {
+	guardHoldsSix := fleetOfTen + `
 		keep a-j
 		1s a-c late
 		1.2s d-f late
@@ -16,27 +16,27 @@ func TestGuard(t *testing.T) {
 		want served all
 	`
 	for name, lines := range map[string]string{
-		"six of ten are held, and none leaves on the way": six,
-		"five of ten go": fleetOfTen + `
+		"six of ten are held without ever being removed": guardHoldsSix,
+		"five of ten are removed": fleetOfTen + `
 			1s a-e late
 			2s a-e silent
 			want guard off
 			want served f-j
 			want quiet`,
-		"six of ten within half a minute are held, also those that went first": fleetOfTen + `
+		"six of ten within 30 seconds are held, including those already removed": fleetOfTen + `
 			1s a-e silent
 			want served f-j
 			29s f silent
 			want guard on
 			want held a-f
 			want served all`,
-		"who went before that stays out": fleetOfTen + `
+		"endpoints that were removed more than 30 seconds earlier stay out": fleetOfTen + `
 			1s a-e silent
 			32s f-h silent
 			want guard on
 			want held f-h
 			want served f-j`,
-		"who was out of service before it fell silent stays out": fleetOfTen + `
+		"endpoints that were out of service before they stopped answering stay out": fleetOfTen + `
 			0s a failing
 			0s b dead
 			0s c unhealthy
@@ -49,7 +49,7 @@ func TestGuard(t *testing.T) {
 			want served f-j
 			4s e silent
 			want held f-j`,
-		"under three endpoints there is no guard": `
+		"a service with fewer than three endpoints has no guard": `
 			a b of s
 			c of other
 			all good
@@ -59,7 +59,7 @@ func TestGuard(t *testing.T) {
 			2s b silent
 			want guard off
 			want served c`,
-		"of three endpoints two are held": `
+		"two of three are held": `
 			a-c of s
 			d of other
 			all good
@@ -69,18 +69,18 @@ func TestGuard(t *testing.T) {
 			2s b silent
 			want held a b
 			want served a-d
-			3s c dead          # now two are left, still held
+			3s c dead          # Only two endpoints remain, and they are still held.
 			want held a b
 			100s
 			want held a b`,
-		"it lets go when they are back": six + `
+		"the guard ends when all endpoints recover": guardHoldsSix + `
 			30s a-e good
 			want guard on
 			31s f good
 			want guard off
 			want served all
 			want quiet`,
-		"it lets go of the rest when most are back": six + `
+		"the guard releases the rest when most endpoints recover": guardHoldsSix + `
 			keep
 			30s a-d good
 			want guard on
@@ -93,81 +93,81 @@ func TestGuard(t *testing.T) {
 			want quiet
 			36s e good
 			want served a-e g-j`,
-		"who is let go is not held again before it was heard": six + `
+		"a released endpoint is not held again until it has answered": guardHoldsSix + `
 			keep
 			30s a-d good
 			36s
 			want served a-d g-j
-			50s a-b silent     # e, f, a, b of ten
+			50s a-b silent     # Four of ten are silent: a, b, e and f.
 			want served c d g-j
 			52s c d silent
 			want guard on
 			want held a-d
 			want served a-d g-j
-			69.9s              # since 65 s e and f are too long gone to count
+			69.9s              # Since 65 s, e and f have been outside the guard's window.
 			want held a-d
 			70s
 			want guard off
 			want served g-j
 			want quiet`,
-		"with none to hold it stays off": six + `
+		"the guard stays off if it has no endpoint to hold": guardHoldsSix + `
 			keep
 			30s a-d good
 			36s a-d late
 			want guard off`,
-		"one that was out and came back counts again": fleetOfTen + `
+		"an endpoint that has recovered can be held again": fleetOfTen + `
 			1s a silent
 			50s a good
 			60s a-f late
 			61s a-f silent
 			want held a-f`,
-		"members that gossip has forgotten": six + `
+		"the guard ends if gossip forgets the members": guardHoldsSix + `
 			keep
 			30s all forgotten
 			want quiet
 			31s all join
 			want guard off
 			want served g-j`,
-		"what an operator's own host keeps out is held unchanged": six + `
+		"an endpoint is held again after a manual endpoint at its address is removed": guardHoldsSix + `
 			3s manual a
 			want held b-f
 			7s unpin
 			want held a-f`,
-		"a majority again makes it wait": six + `
+		"a new majority of silent endpoints cancels the release": guardHoldsSix + `
 			30s a-d good
 			34s a-d silent
 			36s
 			want held a-f
 			200s
 			want held a-f`,
-		"they go as they are proven dead one by one": six + `
+		"held endpoints are removed as they are proven dead": guardHoldsSix + `
 			keep
 			30s a dead
 			want served b-j
 			want guard on
 			31s b dead
 			want served c-j
-			want held c-f     # 4 of 8: no majority
+			want held c-f     # Four of eight are not a majority.
 			36s
 			want guard off
 			want served g-j`,
-		"they go when all are proven dead": six + `
+		"the guard ends when all held endpoints are proven dead": guardHoldsSix + `
 			keep
 			30s a-f dead
 			want served g-j
 			want guard off
 			want quiet`,
-		"they go when an operator confirms it": six + `
+		"held endpoints are removed when an operator confirms the failure": guardHoldsSix + `
 			keep
 			30s confirm
 			want guard off
 			want served g-j
 			want quiet
-			31s g silent       # what is known to be dead is no silence
+			31s g silent       # The confirmed endpoints no longer count as silent.
 			want served h-j
 			40s a good
 			want served a h-j`,
-		"it holds ten minutes at most": six + `
+		"the guard ends after ten minutes": guardHoldsSix + `
 			601.9s
 			want guard on
 			keep
@@ -178,7 +178,7 @@ func TestGuard(t *testing.T) {
 			603s g silent
 			want guard off
 			want served h-j`,
-		"a trickle is not held": fleetOfTen + `
+		"endpoints that fail 40 seconds apart are not held": fleetOfTen + `
 			40s a silent
 			80s b silent
 			120s c silent
@@ -188,7 +188,7 @@ func TestGuard(t *testing.T) {
 			280s g silent
 			want guard off
 			want served h-j`,
-		"refusals that gossip contradicts are held, if there are too many": fleetOfTen + `
+		"a majority that refuses connections but may be alive is held": fleetOfTen + `
 			1s a-e refused
 			want served f-j
 			1.1s f refused
@@ -198,19 +198,19 @@ func TestGuard(t *testing.T) {
 			2s a-f dead
 			want served g-j
 			want guard off`,
-		"half of them are not": fleetOfTen + `
+		"five of ten that refuse connections are removed": fleetOfTen + `
 			1s a-e refused
 			want guard off
 			want served f-j`,
-		"deaths of those without a witness are not": fleetOfTen + `
+		"endpoints that are proven dead are never held": fleetOfTen + `
 			1s all dead
 			want guard off
 			want served none`,
-		"silence and contradiction count together": fleetOfTen + `
+		"silent and refusing endpoints are counted together": fleetOfTen + `
 			1s a-c refused
 			2s d-f silent
 			want held a-f`,
-		"gossip's word alone is guarded too": `
+		"unprobed endpoints that gossip loses are held too": `
 			a-j join
 			1s a-e lost
 			want served f-j
@@ -220,7 +220,7 @@ func TestGuard(t *testing.T) {
 			want held a-f
 			3s all join
 			want guard off`,
-		"a manual host that is not probed counts as one that serves": fleetOfTen + `
+		"an unprobed manual endpoint counts as healthy": fleetOfTen + `
 			manual k-n
 			1s a-g silent
 			want guard off
@@ -228,7 +228,7 @@ func TestGuard(t *testing.T) {
 			2s h silent
 			want guard on
 			want served a-n`,
-		"what a pin keeps out is held unchanged, and judged after it": six + `
+		"the guard resumes after a pin is removed": guardHoldsSix + `
 			keep
 			3s pin k
 			want guard off
@@ -237,11 +237,11 @@ func TestGuard(t *testing.T) {
 			300s unpin
 			want held a-g
 			want served all`,
-		"a member that is forgotten while it is held": six + `
+		"a held member stays after gossip forgets it": guardHoldsSix + `
 			30s a lost
 			40s a forgotten
 			want held a-f`,
-		"lateness alone takes none out and raises no alarm": fleetOfTen + `
+		"single timeouts neither remove endpoints nor trigger the guard": fleetOfTen + `
 			keep a-j
 			1s a-i late
 			want guard off
@@ -252,7 +252,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-func TestGuardOfZeroIsOff(t *testing.T) {
+func TestGuardThresholdOfZeroDisablesTheGuard(t *testing.T) {
 	play(t, fleetOfTen+`
 		1s a-h late
 		2s a-h silent
@@ -261,7 +261,7 @@ func TestGuardOfZeroIsOff(t *testing.T) {
 		want quiet`, func(o *Options) { o.Guard = 0 })
 }
 
-func TestGuardOfAnotherShare(t *testing.T) {
+func TestGuardUsesTheConfiguredThreshold(t *testing.T) {
 	play(t, fleetOfTen+`
 		1s a b silent
 		want guard off
@@ -270,17 +270,16 @@ func TestGuardOfAnotherShare(t *testing.T) {
 		want held a-c`, func(o *Options) { o.Guard = 0.2 })
 }
 
-// A host that vanished is out at once where another endpoint of its service answers, and else
-// once time-outs confirm it.
-func TestVanishedEndpoints(t *testing.T) {
+// If no other endpoint of the service answers, the removal waits until timeouts confirm the failure.
+func TestEndpointOfAVanishedMachineIsRemovedAtOnceIfAnotherAnswers(t *testing.T) {
 	for name, lines := range map[string]string{
-		"another one can take over": `
+		"another endpoint can take over": `
 			a-c join
 			all good
 			1s a vanished
 			want served b c
 			want quiet`,
-		"none can": `
+		"no other endpoint can take over": `
 			a b join
 			all good
 			x of other
@@ -290,7 +289,7 @@ func TestVanishedEndpoints(t *testing.T) {
 			want served a b x
 			2s a silent
 			want served b x`,
-		"the guard counts them": fleetOfTen + `
+		"vanished endpoints count towards the guard's threshold": fleetOfTen + `
 			1s a-e vanished
 			want served f-j
 			2s f vanished

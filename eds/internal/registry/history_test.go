@@ -8,19 +8,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// A server that restarts behind a partition must not take out what its neighbours keep.
-func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
+// A server that restarts during a partition must not remove the endpoints that its peers keep.
+func TestGuardHoldsEndpointsThatStoppedAnsweringDuringAServerRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
-		served   bool // before the restart
+		served   bool // Whether the endpoints were served before the restart.
 		restored bool
-		silent   int // of four
-		want     int // in service afterwards
+		silent   int // How many of the four endpoints stop answering.
+		want     int // How many are served afterwards.
 	}{
-		{"most were in service", true, false, 3, 4},
-		{"few were in service", true, false, 1, 3},
-		{"most were out of service", false, false, 3, 1},
-		{"most were in service at the time of a backup", true, true, 3, 1},
+		{"most are silent and were in service", true, false, 3, 4},
+		{"one is silent and was in service", true, false, 1, 3},
+		{"most are silent and were out of service", false, false, 3, 1},
+		{"most are silent and were in service at the time of a backup", true, true, 3, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			opts := defaults
@@ -45,7 +45,7 @@ func TestGuardHoldsWhatFellSilentWhileTheServerRestarted(t *testing.T) {
 	}
 }
 
-func TestAgesOfAnotherServerCountForWhatItSawBegin(t *testing.T) {
+func TestPeersStateTimestampIsAdoptedOnlyForAMatchingUnchangedState(t *testing.T) {
 	r, in := New(defaults), Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 	before := epoch.Add(-time.Hour)
 	states := make(PriorStates)

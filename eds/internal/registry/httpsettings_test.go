@@ -12,7 +12,7 @@ import (
 
 // declaring returns a member that declares settings. A member with a higher number has started later.
 func declaring(n byte, service string, settings fleet.HTTPSettings) *fleet.Member {
-	m := claimant(n, service)
+	m := memberWithRoutes(n, service)
 	m.Settings, m.Started = settings, epoch.Add(time.Duration(n)*time.Second)
 	return m
 }
@@ -45,13 +45,13 @@ func TestEndpointsChooseTheSettingsOfTheirService(t *testing.T) {
 	}
 }
 
-func TestOperatorOverridesSingleSettingsAndWhyExplainsThem(t *testing.T) {
+func TestOperatorOverridesSingleSettingsAndRulesShowTheirSource(t *testing.T) {
 	declared := fleet.HTTPSettings{Sticky: "true", StripPrefix: "true"}
-	set := made(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
+	set := stamped(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
 	set.StripPrefix = "false"
 	snap, _ := New(Options{}).Decide(Input{
 		Now: epoch, Settled: true, Overrides: []override.Override{set},
-		Members: []*fleet.Member{declaring(1, "web", declared), declaring(2, "web", declared), claimant(3, "web")},
+		Members: []*fleet.Member{declaring(1, "web", declared), declaring(2, "web", declared), memberWithRoutes(3, "web")},
 	})
 	s := snap.Services[0]
 	if s.HTTPSettings != (fleet.HTTPSettings{Sticky: "true"}) || s.ApertureSize(100, 10) != 0 {
@@ -71,7 +71,7 @@ func TestOperatorOverridesSingleSettingsAndWhyExplainsThem(t *testing.T) {
 }
 
 func TestSplitRouteUsesTheSettingsOfItsLargestService(t *testing.T) {
-	split := made(1, override.Override{
+	split := stamped(1, override.Override{
 		Key: override.Key{Route: "a.example"},
 		To:  []override.Target{{Service: "next", Weight: 5}, {Service: "shop", Weight: 95}},
 	})

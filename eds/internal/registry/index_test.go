@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Readers skip an endpoint that is the same pointer: with a list of thousands, a death would wait for all of them.
-func TestOutcomeOfAProbeLeavesTheRestOfAManualListAsItIs(t *testing.T) {
+// Readers skip endpoints whose pointers are unchanged. Otherwise one death would make them process a list of thousands.
+func TestProbeResultKeepsThePointersOfOtherManualEndpoints(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	stays, dies := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
 	in := Input{Now: now, Settled: true, Overrides: []override.Override{{
@@ -24,6 +24,6 @@ func TestOutcomeOfAProbeLeavesTheRestOfAManualListAsItIs(t *testing.T) {
 	in.ChangedEvidence = map[probe.Key]bool{{Addr: dies}: true}
 	after, _ := r.Decide(in)
 	if served := after.Services[0].Served(); len(served) != 1 || served[0] != before.Services[0].EndpointsAt(stays)[0] {
-		t.Errorf("served are %v, want the very endpoint at %s that was served before", served, stays)
+		t.Errorf("served %v, want the same pointer as before for %s", served, stays)
 	}
 }

@@ -2,8 +2,8 @@ package registry
 
 import "testing"
 
-func TestIsolation(t *testing.T) {
-	cut := `
+func TestServerThatReachesNoEndpointKeepsEndpointsInService(t *testing.T) {
+	isolated := `
 		a-j of s
 		x y of pair
 		z of single
@@ -19,20 +19,20 @@ func TestIsolation(t *testing.T) {
 		want held all
 	`
 	for name, lines := range map[string]string{
-		"no endpoint heard at all: all are held, also where there is no guard": cut + "want quiet",
-		"beyond what the guard would hold": cut + `
+		"all endpoints are held, even in services too small for the guard": isolated + "want quiet",
+		"isolation outlasts the guard's time limit": isolated + `
 			9m all lost
 			30m
 			want held all
 			want isolated on
 			want quiet`,
-		"and beyond what gossip remembers": cut + `
+		"endpoints are held after gossip forgets them": isolated + `
 			30s all lost
 			1h all forgotten
 			5h
 			want held all
 			want isolated on`,
-		"at healing none leaves while the probes come back": cut + `
+		"no endpoint is removed while probes recover after the partition": isolated + `
 			30s all lost
 			60s g good
 			want isolated off
@@ -69,7 +69,7 @@ func TestIsolation(t *testing.T) {
 			keep a-c
 			23s
 			want served a-c`,
-		"nor while gossip finds those again that no probe vouches for": `
+		"unverified endpoints are held until gossip finds them again": `
 			a b c of s
 			z of single
 			all good
@@ -90,7 +90,7 @@ func TestIsolation(t *testing.T) {
 			90s
 			want served all
 			want quiet`,
-		"and who is not found again goes": `
+		"an unprobed endpoint is removed if gossip does not find it again": `
 			a of s
 			z of single
 			all good
@@ -104,7 +104,7 @@ func TestIsolation(t *testing.T) {
 			keep z
 			75s
 			want served z`,
-		"who stays silent after it goes": cut + `
+		"endpoints that stay silent after the isolation are removed": isolated + `
 			60s a-j good
 			62.9s
 			want held x-z
@@ -112,7 +112,7 @@ func TestIsolation(t *testing.T) {
 			63s
 			want served a-j
 			want quiet`,
-		"unless there are too many": cut + `
+		"the guard takes over if most endpoints stay silent": isolated + `
 			60s g x-z good
 			62.9s
 			want guard off
@@ -126,7 +126,7 @@ func TestIsolation(t *testing.T) {
 			keep
 			663s
 			want served g x-z`,
-		"a guard that was on does not end in it": `
+		"an active guard does not expire during isolation": `
 			a-j of s
 			z of single
 			all good
@@ -145,7 +145,7 @@ func TestIsolation(t *testing.T) {
 			want guard on
 			40m
 			want held a-j`,
-		"who was dead before stays out": cut + `
+		"endpoints that had failed before the isolation stay out": isolated + `
 			60s all good
 			keep
 			61s a dead
@@ -157,7 +157,7 @@ func TestIsolation(t *testing.T) {
 			want isolated on
 			want served c-j x-z
 			want quiet`,
-		"who was silent long before stays out": cut + `
+		"an endpoint that was silent long before the isolation stays out": isolated + `
 			60s all good
 			keep
 			61s a silent
@@ -170,14 +170,14 @@ func TestIsolation(t *testing.T) {
 			101s all silent
 			want isolated on
 			want served b-j x-z`,
-		"leaves and deaths pass in it": cut + `
+		"drains and proven deaths take effect during isolation": isolated + `
 			keep b-j x y
 			10s z draining
 			want z draining
 			11s a dead
 			want served b-j x y
-			want isolated off`, // a refusal is an answer
-		"a hanging server does not show that any endpoint is heard": `
+			want isolated off`, // A refused connection shows that the network works.
+		"a hanging endpoint does not prevent isolation": `
 			a of s
 			b of other
 			all good
@@ -187,7 +187,7 @@ func TestIsolation(t *testing.T) {
 			4s b silent
 			want isolated on
 			want held a b`,
-		"gossip does not show that an endpoint is heard, where any is probed": `
+		"gossip does not prevent isolation if any endpoint is probed": `
 			a-c join
 			a good
 			keep a-c
@@ -195,7 +195,7 @@ func TestIsolation(t *testing.T) {
 			2s b lost
 			want isolated on
 			want held b`,
-		"the only endpoint, killed behind a firewall that drops": `
+		"the only endpoint is killed behind a firewall that drops packets": `
 			a join
 			a good
 			1s a silent
@@ -211,7 +211,7 @@ func TestIsolation(t *testing.T) {
 			want served b
 			7h a good
 			want served a b`,
-		"it stays until another one answers": `
+		"a silent endpoint is held until any other endpoint answers": `
 			a join
 			a good
 			1s a silent
@@ -219,12 +219,12 @@ func TestIsolation(t *testing.T) {
 			1h b good
 			1h4s
 			want served b`,
-		"an operator may confirm it": cut + `
+		"an operator's confirmation removes a service's endpoints": isolated + `
 			keep x-z
 			60s confirm
 			want served x-z
 			want isolated on`,
-		"a fleet without probes: the last one gossip loses": `
+		"without probes, isolation begins when gossip loses the last member": `
 			a of s
 			b c of other
 			keep a-c
@@ -245,7 +245,7 @@ func TestIsolation(t *testing.T) {
 			want served a-d
 			7215s
 			want served d`,
-		"the only endpoint of all": `
+		"the fleet's only endpoint is held until it recovers": `
 			a join
 			a good
 			keep a
@@ -261,9 +261,9 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-func TestNoVerdictAfterAPause(t *testing.T) {
+func TestTimeoutsRemoveNoEndpointRightAfterAServerPause(t *testing.T) {
 	for name, lines := range map[string]string{
-		"silence takes none out for a round": fleetOfTen + `
+		"a silent endpoint is held for one round of probes": fleetOfTen + `
 			keep a-j
 			1s woke
 			1.1s a silent
@@ -275,7 +275,7 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 			4s
 			want served b-j
 			want quiet`,
-		"an answer within it settles it": fleetOfTen + `
+		"endpoints that answer within that round are never removed": fleetOfTen + `
 			keep a-j
 			1s woke
 			1.1s a-f silent
@@ -283,19 +283,19 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 			20s
 			want served all
 			want quiet`,
-		"what was proven passes": fleetOfTen + `
+		"proven failures and leaves take effect at once": fleetOfTen + `
 			1s woke
 			1.1s a dead
 			1.2s b failing
 			1.3s c left
 			want served d-j`,
-		"who was out stays out": fleetOfTen + `
+		"an endpoint that was already removed stays out": fleetOfTen + `
 			1s a silent
 			2s woke
 			want served b-j
 			3s
 			want served b-j`,
-		"gossip's word counts only later": `
+		"a member that gossip loses is held for 15 seconds": `
 			a b of s
 			keep a b
 			1s woke
@@ -308,7 +308,7 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 			16s
 			want served b
 			want quiet`,
-		"the guard does not let go meanwhile": fleetOfTen + `
+		"the guard releases no endpoint during that round": fleetOfTen + `
 			1s a-f late
 			keep a-j
 			2s a-f silent
@@ -326,9 +326,9 @@ func TestNoVerdictAfterAPause(t *testing.T) {
 	}
 }
 
-// Gossip's word of before a pause is not believed for a while afterwards. The guard must not
-// begin to mind it meanwhile, or what is decided would depend on how often.
-func TestGuardBeginsAfterAPauseOnceGossipIsBelieved(t *testing.T) {
+// Gossip is not trusted for a while after a pause. The guard must not act on it during that time, or the result would
+// depend on how often Decide is called.
+func TestGuardStartsAfterAPauseOnlyOnceGossipIsTrusted(t *testing.T) {
 	for name, pause := range map[string]string{"seldom": "", "often": "4s\n5s\n14s\n"} {
 		t.Run(name, func(t *testing.T) {
 			play(t, `

@@ -2,7 +2,7 @@ package registry
 
 import "testing"
 
-func TestWhatAServerMayConcludeUnderEachCondition(t *testing.T) {
+func TestUnsettledPausedOrIsolatedServerDrawsFewerConclusions(t *testing.T) {
 	type answers struct{ serve, denyExistence, forget, concludeDeath bool }
 	for conditions, want := range map[Conditions]answers{
 		{}:                              {},
@@ -21,7 +21,7 @@ func TestWhatAServerMayConcludeUnderEachCondition(t *testing.T) {
 	}
 }
 
-func TestAPauseInThePeriodForbidsOnlyConclusionsThatDependOnTime(t *testing.T) {
+func TestRecentPauseForbidsOnlyConclusionsThatDependOnTime(t *testing.T) {
 	k := Conditions{Settled: true}.Knowledge().Interrupted()
 	if k.MayServe() || k.MayConcludeDeath() || k.MayTrustTiming() {
 		t.Errorf("%+v may serve, conclude a death or trust its timing", k)

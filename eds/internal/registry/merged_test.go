@@ -12,9 +12,9 @@ import (
 
 const mergedAndRegistered = "a b join\nall good\nmanual a\n"
 
-func TestMergedAddressFollowsItsMember(t *testing.T) {
+func TestMergedAddressIsWithdrawnWhenItsMemberStopsOrDies(t *testing.T) {
 	for name, lines := range map[string]string{
-		"a stop, and then another program": `
+		"a stop, and then another application": `
 			1s a draining
 			want served b
 			2s a left

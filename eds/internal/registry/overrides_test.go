@@ -13,21 +13,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestOverrideForAHostComesFirst(t *testing.T) {
+func TestEndpointOverrideTakesPrecedenceOverHealthAndManualLists(t *testing.T) {
 	for name, lines := range map[string]string{
-		"drain takes it out, and back": `
+		"drain removes an endpoint until it is released": `
 			a b join
 			drain a
 			want served b
 			want a healthy
 			release a
 			want served a b`,
-		"exclude takes it out, and it stays listed": `
+		"exclude removes an endpoint, which stays listed": `
 			a b join
 			exclude a
 			want served b
 			want a healthy`,
-		"force serves who says not to": `
+		"force serves unhealthy and draining endpoints": `
 			a b join
 			a unhealthy
 			b draining
@@ -37,7 +37,7 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			want a unhealthy
 			release a b
 			want served none`,
-		"force serves who is proven dead": `
+		"force serves a dead endpoint": `
 			a b join
 			all good
 			a dead
@@ -49,13 +49,13 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			want served a b
 			release a
 			want served b`,
-		"force serves one whose successor gossip lost before any probe reached it": `
+		"force serves an endpoint whose successor gossip lost before any probe reached it": `
 			a a2 join
 			a good
 			force a
 			1s a a2 lost
 			want served a`,
-		"force serves at once who would be damped": `
+		"force serves a damped endpoint at once": `
 			a b join
 			all good
 			1s a dead
@@ -70,7 +70,7 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			want a damped until 5s
 			5s
 			want served a b`,
-		"force is not held, and leaves when it is not forced": `
+		"a forced dead endpoint is not held, and is removed on release": `
 			a b join
 			all good
 			a dead
@@ -79,7 +79,7 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			10s release a
 			want served b
 			want quiet`,
-		"a forced host that was bad all the time has gone once": `
+		"a failure while forced counts as one removal for damping": `
 			a b join
 			all good
 			force a
@@ -90,7 +90,7 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			want served b
 			5s a good
 			want served a b`,
-		"exclude over a guard that holds": fleetOfTen + `
+		"exclude over an active guard": fleetOfTen + `
 			1s a-f late
 			2s a-f silent
 			want held a-f
@@ -127,21 +127,21 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 			want served b
 			drain at b
 			want served none`,
-		"force over a pinned host that is dead": `
+		"force over a manual endpoint that is dead": `
 			probe a b
 			a b good
 			a dead
 			want served b
 			force at a
 			want served a b`,
-		"an override for the process counts for its address in a list": `
+		"an override for a process applies to its address in a manual list": `
 			a b join
 			pin a b
 			exclude a
 			want served b
 			release a
 			want served a b`,
-		"pin over merge over automatic still holds without overrides": `
+		"manual lists apply if there is no endpoint override": `
 			a b join
 			manual c
 			want served a b c
@@ -154,34 +154,34 @@ func TestOverrideForAHostComesFirst(t *testing.T) {
 	}
 }
 
-func TestOverrideNamesAProcessOrAnAddress(t *testing.T) {
+func TestOverrideTargetsAProcessOrAnAddress(t *testing.T) {
 	for name, lines := range map[string]string{
-		"one for the process ends with it": `
+		"a process's override does not apply to its successor": `
 			a b join
 			exclude a
 			want served b
 			1s a2 join
 			want served a2 b`,
-		"one for the address is for any process that has it": `
+		"an address's override applies to every process at that address": `
 			a b join
 			exclude at a
 			want served b
 			1s a2 join
 			want served b`,
-		"one for an address that is not there waits": `
+		"an unused address's override applies once a process joins there": `
 			b join
 			exclude at a
 			want served b
 			want a unknown
 			1s a join
 			want served b`,
-		"one for an address forces any process that comes": `
+		"forcing an address serves a process that joins later": `
 			b join
 			force at a
 			a join
 			a unhealthy
 			want served a b`,
-		"the later of two counts": `
+		"the later of two overrides wins": `
 			a b join
 			exclude at a
 			1s force a
@@ -196,7 +196,7 @@ func TestOverrideNamesAProcessOrAnAddress(t *testing.T) {
 			1s a2 join
 			1s a2 unhealthy
 			want served b`,
-		"one for a process that has no address any more keeps none out": `
+		"excluding a superseded process does not exclude its address": `
 			a b join
 			exclude a
 			1s a2 join
@@ -206,7 +206,7 @@ func TestOverrideNamesAProcessOrAnAddress(t *testing.T) {
 	}
 }
 
-func TestOverrideForAllServices(t *testing.T) {
+func TestFleetWideDrainAppliesToEndpointsOfEveryService(t *testing.T) {
 	for name, lines := range map[string]string{
 		"covers endpoints that join later": `
 			a join
@@ -218,14 +218,14 @@ func TestOverrideForAllServices(t *testing.T) {
 			want served d
 			release everywhere a b
 			want served a b d`,
-		"an endpoint's own override comes first": `
+		"an endpoint's own override takes precedence": `
 			a b join
 			drain everywhere a b
 			force a
 			want served a
 			release a
 			want served none`,
-		"is for those in a list, too": `
+		"covers manual endpoints too": `
 			a join
 			manual b
 			drain everywhere a b
@@ -239,10 +239,10 @@ func TestOverrideForAllServices(t *testing.T) {
 	}
 }
 
-func TestOverrideForAllServicesLooksAtTagsAsTheyAreShown(t *testing.T) {
+func TestFleetWideDrainMatchesOverriddenTags(t *testing.T) {
 	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Locality = fleet.Locality{Region: "eu", Zone: "a"} })
-	drain := made(1, override.Override{Key: override.Selection{override.InZone: "b"}.Key(), State: override.Drain})
-	own := made(2, override.Override{Key: override.Key{Service: m.Service, Endpoint: m.ID.String()}, Weight: 7, Tags: map[string]string{"az": "b"}})
+	drain := stamped(1, override.Override{Key: override.Selection{override.InZone: "b"}.Key(), State: override.Drain})
+	own := stamped(2, override.Override{Key: override.Key{Service: m.Service, Endpoint: m.ID.String()}, Weight: 7, Tags: map[string]string{"az": "b"}})
 	svc, _ := decide(Input{Members: []*fleet.Member{m}, Overrides: []override.Override{drain}}).Find(m.Service)
 	if !svc.Endpoints[0].Served || svc.Endpoints[0].Override != nil {
 		t.Errorf("an endpoint of another zone is drained: %+v", svc.Endpoints[0])
@@ -253,7 +253,7 @@ func TestOverrideForAllServicesLooksAtTagsAsTheyAreShown(t *testing.T) {
 	}
 }
 
-func TestWeightAndTagsAreReplacedWhereDecided(t *testing.T) {
+func TestOverrideReplacesOnlyTheWeightAndTagsThatItSets(t *testing.T) {
 	own := fleet.Endpoint{
 		Weight: 10, Canary: true, Locality: fleet.Locality{Region: "r", Zone: "z"},
 		Tags: map[string]string{"version": "v1", "stage": "prod"},
@@ -269,7 +269,7 @@ func TestWeightAndTagsAreReplacedWhereDecided(t *testing.T) {
 			override.Override{Tags: map[string]string{"region": "q", "canary": "false"}},
 			fleet.Endpoint{Weight: 10, Locality: fleet.Locality{Region: "q", Zone: "z"}, Tags: own.Tags},
 		},
-		"further ones": {
+		"custom tags": {
 			override.Override{Tags: map[string]string{"version": "v2", "new": "x"}},
 			fleet.Endpoint{Weight: 10, Canary: true, Locality: own.Locality, Tags: map[string]string{"version": "v2", "stage": "prod", "new": "x"}},
 		},
@@ -286,37 +286,37 @@ func TestWeightAndTagsAreReplacedWhereDecided(t *testing.T) {
 				t.Errorf("served %+v\nwant   %+v", svc.Endpoints, tt.want)
 			}
 			if by := svc.Endpoints[0].Override; by == nil || by.Key != tt.by.Key {
-				t.Errorf("decided by %+v", by)
+				t.Errorf("the endpoint's override is %+v, want the override that was set", by)
 			}
 		})
 	}
 }
 
-func TestOverrideNeverMakesMoreTagsThanEnvoyIsGiven(t *testing.T) {
+func TestOverriddenTagsDisplaceAnEndpointsOwnAtTheTagLimit(t *testing.T) {
 	own, decided := make(map[string]string), make(map[string]string)
 	for i := range fleet.MaxTags {
 		own["own"+string(rune('a'+i))], decided["decided"+string(rune('a'+i))] = "x", "y"
 	}
 	e := withTags(fleet.Endpoint{Tags: own}, decided)
 	if !maps.Equal(e.Tags, decided) {
-		t.Errorf("tags are %v", e.Tags)
+		t.Errorf("the tags are %v, want only the override's", e.Tags)
 	}
 }
 
-func TestOverrideShownIsTheOneOfTheState(t *testing.T) {
+func TestMergedOverrideIsAttributedToTheOverrideThatSetsTheState(t *testing.T) {
 	at := func(wall int64, o override.Override) *override.Override {
 		o.Stamp.Wall = wall
 		return &o
 	}
 	drain, weigh := at(1, override.Override{State: override.Drain, Weight: 7}), at(2, override.Override{Weight: 9})
-	for name, r := range map[string]*mergedOverride{"in order": overrideSources{addr: drain, id: weigh}.merge(), "in the other": overrideSources{addr: weigh, id: drain}.merge()} {
+	for name, r := range map[string]*mergedOverride{"address first": overrideSources{addr: drain, id: weigh}.merge(), "process first": overrideSources{addr: weigh, id: drain}.merge()} {
 		if r.decidedBy != drain || r.state != override.Drain || r.weight != 9 {
-			t.Errorf("%s: %+v", name, r)
+			t.Errorf("%s: got %+v, want the drain with weight 9", name, r)
 		}
 	}
 }
 
-func TestOverridesHold(t *testing.T) {
+func TestDrainExcludeAndForceApplyAfterAnyEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, everyVerb, func(s *script) {
 			for _, svc := range s.snap.Services {
@@ -325,9 +325,9 @@ func TestOverridesHold(t *testing.T) {
 					switch {
 					case h.Override == nil:
 					case h.Served && h.Override.State != override.Force && h.Override.State != "":
-						t.Fatalf("%s is served\n%s", nameOf(h), s)
+						t.Fatalf("%s is served despite its override\n%s", nameOf(h), s)
 					case !h.Served && forced(h) && !second:
-						t.Fatalf("%s is not served\n%s", nameOf(h), s)
+						t.Fatalf("%s is forced but not served\n%s", nameOf(h), s)
 					}
 				}
 			}
@@ -335,7 +335,7 @@ func TestOverridesHold(t *testing.T) {
 	})
 }
 
-// What 10,000 overrides add to a change of one of 10,000 members.
+// BenchmarkDecideWithOverrides measures one change among 10,000 members that each have an override.
 func BenchmarkDecideWithOverrides(b *testing.B) {
 	in := manyMembers(10_000, func(int) string { return "myservice" })
 	for i := range in.Members {
@@ -352,7 +352,7 @@ func BenchmarkDecideWithOverrides(b *testing.B) {
 		o.Stamp.Wall += 1 << 20
 		o.Weight = o.Weight%100 + 1
 	}
-	for name, change := range map[string]func(*Input, int){"one member changes": oneWeight, "one override changes": one} {
+	for name, change := range map[string]func(*Input, int){"one member changes": changeOneWeight, "one override changes": one} {
 		b.Run(name, func(b *testing.B) {
 			r, in := New(defaults), in
 			r.Decide(in)

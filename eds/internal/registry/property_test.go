@@ -17,14 +17,14 @@ import (
 )
 
 // The endpoints of random scripts: a to f, and second processes at two addresses.
-var someHosts = []string{"a", "b", "c", "d", "e", "f", "a2", "b2"}
+var randomEndpoints = []string{"a", "b", "c", "d", "e", "f", "a2", "b2"}
 
-// randomScript plays random events, and the checks after each Decide.
+// randomScript plays random events, and runs the checks after each Decide.
 func randomScript(t *rapid.T, opts Options, verbs []string, checks ...func(*script)) *script {
 	s := newScript(t, opts)
 	s.checks = checks
 	s.decide()
-	for _, name := range someHosts[:rapid.IntRange(1, len(someHosts)).Draw(t, "hosts")] {
+	for _, name := range randomEndpoints[:rapid.IntRange(1, len(randomEndpoints)).Draw(t, "hosts")] {
 		s.line([]string{name, "of", rapid.SampledFrom([]string{"s", "s", "s", "other"}).Draw(t, "service")})
 	}
 	for range rapid.IntRange(1, 40).Draw(t, "events") {
@@ -47,7 +47,7 @@ func randomLine(t *rapid.T, s *script, verbs []string) []string {
 	case "split":
 		return append(line, verb, rapid.SampledFrom([]string{"0", "5", "100", "off"}).Draw(t, "share"))
 	case "manual", "probe", "pin":
-		return append(line, append([]string{verb}, rapid.SliceOfN(rapid.SampledFrom(someHosts[:6]), 0, 3).Draw(t, verb)...)...)
+		return append(line, append([]string{verb}, rapid.SliceOfN(rapid.SampledFrom(randomEndpoints[:6]), 0, 3).Draw(t, verb)...)...)
 	case "drain", "exclude", "force", "release":
 		by := []string{"process", "at"}
 		if verb == "drain" || verb == "release" {
@@ -57,7 +57,7 @@ func randomLine(t *rapid.T, s *script, verbs []string) []string {
 		if by := rapid.SampledFrom(by).Draw(t, "by"); by != "process" {
 			line = append(line, by)
 		}
-		return append(line, rapid.SliceOfN(rapid.SampledFrom(someHosts), 1, 3).Draw(t, verb)...)
+		return append(line, rapid.SliceOfN(rapid.SampledFrom(randomEndpoints), 1, 3).Draw(t, verb)...)
 	default:
 		return append(append(line, some.Draw(t, "who")...), verb)
 	}
@@ -70,18 +70,18 @@ var (
 	everyVerb     = slices.Concat(factVerbs, harmlessVerbs, reportVerbs, []string{"confirm", "manual", "probe", "pin", "unpin", "drain", "exclude", "force", "release"})
 )
 
-// all has every option that makes a difference.
-var all = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, ProbeRound: DefaultProbeRound, Near: zoneaware.Zone, EjectOutliers: true, ReportWindow: 12 * time.Second}
+// allOptions enables every option that affects a decision.
+var allOptions = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, ProbeRound: DefaultProbeRound, Near: zoneaware.Zone, EjectOutliers: true, ReportWindow: 12 * time.Second}
 
-// claims returns the endpoints of all services that may be served, by service.
-func (s *script) claims(svc Service) []*Endpoint {
-	var claims []*Endpoint
+// eligibleEndpoints returns the first endpoint at each address of svc, unless a pin excludes it.
+func (s *script) eligibleEndpoints(svc Service) []*Endpoint {
+	var eligible []*Endpoint
 	for i, h := range svc.Endpoints {
 		if (i == 0 || svc.Endpoints[i-1].Addr != h.Addr) && (svc.Mode != override.Pin || h.Source == Manual || forced(h)) {
-			claims = append(claims, h)
+			eligible = append(eligible, h)
 		}
 	}
-	return claims
+	return eligible
 }
 
 // outranked reports whether h is out of service because of another process, which may not
@@ -99,16 +99,16 @@ func (s *script) outranked(h *Endpoint) bool {
 
 func forced(h *Endpoint) bool { return h.Override != nil && h.Override.State == override.Force }
 
-func TestNoEndpointIsServedAgainstAProof(t *testing.T) {
+func TestEndpointThatIsProvenUnusableIsServedOnlyIfForced(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, everyVerb, func(s *script) {
 			for _, svc := range s.snap.Services {
-				claims := s.claims(svc)
+				eligible := s.eligibleEndpoints(svc)
 				for _, h := range svc.Endpoints {
-					if h.Served && !slices.ContainsFunc(claims, func(c *Endpoint) bool { return c.ID == h.ID && c.Addr == h.Addr }) {
-						t.Fatalf("%s is served without a claim\n%s", nameOf(h), s)
+					if h.Served && !slices.ContainsFunc(eligible, func(c *Endpoint) bool { return c.ID == h.ID && c.Addr == h.Addr }) {
+						t.Fatalf("%s is served although it is superseded or not pinned\n%s", nameOf(h), s)
 					}
-					if why := s.proof(h, claims); h.Served && why != "" && !forced(h) {
+					if why := s.reasonNotToServe(h, eligible); h.Served && why != "" && !forced(h) {
 						t.Fatalf("%s is served though %s\n%s", nameOf(h), why, s)
 					}
 				}
@@ -117,19 +117,19 @@ func TestNoEndpointIsServedAgainstAProof(t *testing.T) {
 	})
 }
 
-// proof says why a host must not be served, beside the claims to its service.
-func (s *script) proof(h *Endpoint, claims []*Endpoint) string {
+// reasonNotToServe returns why an endpoint must not be served, or "". The list holds its service's eligible endpoints.
+func (s *script) reasonNotToServe(h *Endpoint, eligible []*Endpoint) string {
 	if m := s.members[nameOf(h)]; h.Source == Gossip && m != nil {
 		switch {
 		case m.Endpoint.Health == fleet.Hanging && m.Liveness != fleet.Left:
-			if slices.ContainsFunc(claims, s.hears) {
-				return "it says that it hangs while another one answers"
+			if slices.ContainsFunc(eligible, s.isAnswering) {
+				return "it reports a hang while another endpoint answers"
 			}
 			return ""
 		case m.Liveness == fleet.Left, m.Endpoint.Health != fleet.Healthy:
-			return "it says not to"
+			return "it has left or is not healthy"
 		case s.gone[nameOf(h)] && m.Liveness == fleet.Alive:
-			return "it was never missed"
+			return "gossip forgot it while it was alive"
 		}
 	} else if !h.Probe {
 		return ""
@@ -138,25 +138,24 @@ func (s *script) proof(h *Endpoint, claims []*Endpoint) string {
 	case probe.Dead, probe.Failing, probe.Replaced:
 		return "it is " + string(v)
 	case probe.Hanging:
-		if slices.ContainsFunc(claims, s.hears) {
-			return "it hangs while another one answers"
+		if slices.ContainsFunc(eligible, s.isAnswering) {
+			return "it hangs while another endpoint answers"
 		}
 	}
 	return ""
 }
 
-// hears reports whether an endpoint answers.
-func (s *script) hears(h *Endpoint) bool {
+// isAnswering reports whether an endpoint answers.
+func (s *script) isAnswering(h *Endpoint) bool {
 	e := s.in.Evidence[probe.Key{ID: h.ID, Addr: h.Addr}]
 	return e.Probed && !e.TimedOut && (h.State == StateHealthy || h.State == StateDamped) &&
 		(h.Override == nil || (h.Override.State != override.Drain && h.Override.State != override.Exclude))
 }
 
-// Who has gone is not brought back by an objection, unless it has only just gone, or
-// answers.
-func TestHeldEndpointsKeepTheirState(t *testing.T) {
+// Neither the guard nor isolation may bring back an endpoint that was removed long ago, unless its process answers.
+func TestSilentEndpointIsHeldOnlyIfItWasRecentlyServed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		until := make(map[probe.Key]time.Time) // when an endpoint was last in service
+		until := make(map[probe.Key]time.Time) // When each endpoint was last served.
 		before := &Snapshot{}
 		randomScript(t, defaults, slices.Concat(factVerbs, harmlessVerbs), func(s *script) {
 			for _, svc := range before.Services {
@@ -180,36 +179,36 @@ func TestHeldEndpointsKeepTheirState(t *testing.T) {
 	})
 }
 
-// With the guard on, at most half of a service is out by silence of half a minute.
-func TestSilenceRemovesNoMajority(t *testing.T) {
+// With the guard enabled, at most half of a service is removed within 30 seconds for not answering.
+func TestTimeoutsNeverRemoveMostOfAServiceAtOnce(t *testing.T) {
 	endless := defaults
 	endless.GuardHold = 1000 * time.Hour
 	rapid.Check(t, func(t *rapid.T) {
-		went := make(map[probe.Key]time.Time)
+		removedAt := make(map[probe.Key]time.Time)
 		before := &Snapshot{}
 		randomScript(t, endless, slices.Concat(factVerbs, harmlessVerbs), func(s *script) {
-			lately := went
-			went = make(map[probe.Key]time.Time) // of those that are still mute
+			previous := removedAt
+			removedAt = make(map[probe.Key]time.Time) // Only the endpoints that still do not answer are carried over.
 			for _, svc := range s.snap.Services {
 				serving, gone, leaves := 0, 0, false
-				for _, h := range slices.DeleteFunc(s.claims(svc), s.outranked) {
+				for _, h := range slices.DeleteFunc(s.eligibleEndpoints(svc), s.outranked) {
 					key := probe.Key{ID: h.ID, Addr: h.Addr}
 					was, _ := before.findEndpoint(svc.Name, key)
 					switch h.State {
 					case StateHealthy, StateDamped, StateContradicted:
 						serving++
 					case StateSilent, StateRefusing:
-						went[key] = lately[key]
+						removedAt[key] = previous[key]
 						if !h.Held && was.Served {
-							went[key], leaves = s.in.Now, true
+							removedAt[key], leaves = s.in.Now, true
 						}
-						if !h.Held && s.in.Now.Sub(went[key]) < guardWindow {
+						if !h.Held && s.in.Now.Sub(removedAt[key]) < guardWindow {
 							gone++
 						}
 					}
 				}
-				if all := serving + gone; leaves && all >= minGuardEndpoints && gone*2 > all {
-					t.Fatalf("%d of %d have gone\n%s", gone, all, s)
+				if total := serving + gone; leaves && total >= minGuardEndpoints && gone*2 > total {
+					t.Fatalf("%d of %d endpoints were removed, want at most half\n%s", gone, total, s)
 				}
 			}
 			before = s.snap
@@ -218,36 +217,35 @@ func TestSilenceRemovesNoMajority(t *testing.T) {
 }
 
 // Damping holds back no more than half of the endpoints that could serve, and never all.
-func TestDampingLeavesTheServiceEndpoints(t *testing.T) {
+func TestDampingDelaysAtMostHalfOfTheUsableEndpoints(t *testing.T) {
 	verbs := []string{"dead", "good", "good", "dead", "failing", "nothing", "contradicted", "silent", "join", "draining", "drain", "release", "force"}
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, verbs, func(s *script) {
 			for _, svc := range s.snap.Services {
-				able, waiting := 0, 0
-				for _, h := range s.claims(svc) {
+				usable, waiting := 0, 0
+				for _, h := range s.eligibleEndpoints(svc) {
 					switch {
 					case h.State == StateDamped && !h.Served:
-						able, waiting = able+1, waiting+1
+						usable, waiting = usable+1, waiting+1
 					case h.Served && (h.State == StateHealthy || h.State == StateContradicted):
-						able++
+						usable++
 					}
 				}
-				if waiting > 0 && (waiting*2 > able || waiting == able) {
-					t.Fatalf("%d of %d endpoints wait\n%s", waiting, able, s)
+				if waiting > 0 && (waiting*2 > usable || waiting == usable) {
+					t.Fatalf("%d of %d endpoints are damped, want at most half\n%s", waiting, usable, s)
 				}
 			}
 		})
 	})
 }
 
-// Other registries are fed the same: one in another order, one more often than
-// it asked for.
-func TestDecideDependsOnItsInputOnly(t *testing.T) {
+// Two more registries get the same input: one in shuffled order, and one with additional calls of Decide.
+func TestDecisionDoesNotDependOnInputOrderOrCallFrequency(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		shuffled, eager := New(all), New(all)
+		shuffled, eager := New(allOptions), New(allOptions)
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		var last Input
-		randomScript(t, all, slices.DeleteFunc(slices.Clone(everyVerb), func(v string) bool { return v == "confirm" }), func(s *script) {
+		randomScript(t, allOptions, slices.DeleteFunc(slices.Clone(everyVerb), func(v string) bool { return v == "confirm" }), func(s *script) {
 			for now := last.Now.Add(700 * time.Millisecond); !last.Now.IsZero() && now.Before(s.in.Now) && now.Before(last.Now.Add(time.Minute)); now = now.Add(700 * time.Millisecond) {
 				in := last
 				in.Now = now
@@ -268,22 +266,22 @@ func TestDecideDependsOnItsInputOnly(t *testing.T) {
 					in = s.in
 				}
 				if snap, due := r.Decide(in); !reflect.DeepEqual(snap, s.snap) || !due.Equal(s.due) {
-					t.Fatalf("told %s, it says\n%s\ninstead of\n%s", name, &script{snap: snap, due: due, in: s.in}, s)
+					t.Fatalf("given the input %s, the registry decided\n%s\nwant\n%s", name, &script{snap: snap, due: due, in: s.in}, s)
 				}
 			}
 		})
 	})
 }
 
-// Due moments come to an end, and what is not needed any more is forgotten.
-func TestEverythingIsForgottenEventually(t *testing.T) {
+// Decide must also stop asking to be called again once the input no longer changes.
+func TestRegistryDropsAllStateAfterMembersAndOverridesAreGone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := randomScript(t, all, everyVerb)
+		s := randomScript(t, allOptions, everyVerb)
 		s.in.Reports = nil
 		s.decide()
 		for n := 0; !s.due.IsZero(); n++ {
 			if n == 30 {
-				t.Fatalf("it still asks to be called, for %v\n%s", s.due.Sub(s.in.Now), s)
+				t.Fatalf("Decide still asks to be called again, in %v\n%s", s.due.Sub(s.in.Now), s)
 			}
 			s.advance(s.due)
 		}
@@ -292,12 +290,12 @@ func TestEverythingIsForgottenEventually(t *testing.T) {
 		clear(s.members)
 		clear(s.in.Evidence)
 		s.mode = ""
-		clear(s.made)
+		clear(s.overrides)
 		s.decide()
 		s.in.Now = s.in.Now.Add(3 * time.Minute)
 		s.decide()
 		if len(s.registry.states) != 0 || len(s.snap.Services) != 0 || !s.due.IsZero() {
-			t.Fatalf("memories %v, due %v\n%s", s.registry.states, s.due, s)
+			t.Fatalf("the states are %v and the next call is due at %v, want neither\n%s", s.registry.states, s.due, s)
 		}
 	})
 }

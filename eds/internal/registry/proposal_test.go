@@ -2,9 +2,8 @@ package registry
 
 import "testing"
 
-// What one endpoint's own facts amount to, one service of three so that the guard
-// would mind.
-func TestWhichEndpointsServe(t *testing.T) {
+// Most cases use a service that is large enough for the guard, to show which failures the guard does not delay.
+func TestGossipAndProbeResultsDecideWhetherAnEndpointIsServed(t *testing.T) {
 	for name, lines := range map[string]string{
 		"a new member is served before it was probed": `
 			a join
@@ -14,7 +13,7 @@ func TestWhichEndpointsServe(t *testing.T) {
 			want served a
 			a good
 			want served a`,
-		"a proven death passes at once": `
+		"a dead endpoint is removed at once": `
 			a-c join
 			all good
 			1s a dead
@@ -23,60 +22,60 @@ func TestWhichEndpointsServe(t *testing.T) {
 			2s a lost
 			want a unknown
 			want quiet`,
-		"proven deaths pass all together": fleetOfTen + `
+		"dead endpoints are removed even if all die": fleetOfTen + `
 			1s a-h dead
 			want served i j
 			want guard off
 			2s all dead
 			want served none
 			want guard off`,
-		"graceful leaves pass all together": fleetOfTen + `
+		"draining endpoints are removed even if all drain": fleetOfTen + `
 			1s all draining
 			want served none
 			want a draining
 			2s all left
 			want guard off
 			want a unknown`,
-		"one who drains is not held when its port closes": fleetOfTen + `
+		"a draining endpoint is not held when it stops answering": fleetOfTen + `
 			1s all draining
 			2s all silent
 			want served none
 			want held none`,
-		"failing passes, also all together": fleetOfTen + `
+		"failing endpoints are removed even if all fail": fleetOfTen + `
 			1s all failing
 			want served none
 			want guard off
 			want a unhealthy
 			2s a good
 			want served a`,
-		"hanging passes, also many together, where another one is heard": fleetOfTen + `
+		"hanging endpoints are removed if another endpoint answers": fleetOfTen + `
 			1s a-i late
 			3s a-i hanging
 			want served j
 			want guard off
 			want isolated off
 			want a hanging`,
-		"one who says that it is unhealthy is believed": fleetOfTen + `
+		"endpoints that report themselves unhealthy are removed": fleetOfTen + `
 			1s a-f unhealthy
 			want served g-j
 			want a unhealthy
 			2s all healthy
 			want served all`,
-		"its own word counts more than silence": fleetOfTen + `
+		"a held endpoint is removed if it reports itself unhealthy": fleetOfTen + `
 			1s a-f late
 			2s a-f silent
 			want held a-f
 			3s a unhealthy
 			want a unhealthy
 			want held b-f`,
-		"one whose port refuses while its gossip port is open is not served": fleetOfTen + `
+		"an endpoint is removed if only its serving port refuses connections": fleetOfTen + `
 			1s a refused
 			want served b-j
 			want a refusing
 			want guard off
 			2s a good
 			want served all`,
-		"silence of one takes it out": fleetOfTen + `
+		"a single silent endpoint is removed": fleetOfTen + `
 			1s a late
 			want served all
 			2.5s a silent
@@ -86,7 +85,7 @@ func TestWhichEndpointsServe(t *testing.T) {
 			60s a good
 			want served all
 			want quiet`,
-		"gossip's word alone takes out whom no probe vouches for": fleetOfTen + `
+		"a lost member is removed unless a probe has verified its ID": fleetOfTen + `
 			1s a untried
 			1s a lost
 			want served b-j
@@ -96,7 +95,7 @@ func TestWhichEndpointsServe(t *testing.T) {
 			2s b lost
 			want served c-j
 			want b silent`,
-		"a good answer with its uuid outranks gossip": fleetOfTen + `
+		"a passing probe with the member's ID takes precedence over gossip": fleetOfTen + `
 			1s a-f lost
 			want served all
 			2s a late
@@ -129,7 +128,7 @@ func TestWhichEndpointsServe(t *testing.T) {
 			2h a dead
 			want served b
 			want a unknown`,
-		"a lost member that is silent is forgotten with gossip": `
+		"a lost, silent member is dropped when gossip forgets it": `
 			a b join
 			all good
 			1s a silent
@@ -137,7 +136,7 @@ func TestWhichEndpointsServe(t *testing.T) {
 			want a silent
 			1h a forgotten
 			want a unknown`,
-		"one that stops and continues is back at once": fleetOfTen + `
+		"a paused process is served as soon as it resumes": fleetOfTen + `
 			1s a late
 			2.5s a silent
 			10s a good

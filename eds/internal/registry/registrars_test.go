@@ -13,23 +13,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// b serves all the time, so that the guard and isolation have nothing to say.
-func TestTwoRegistrarsOfOneEndpoint(t *testing.T) {
+// b is always served, so that neither the guard nor isolation is triggered.
+func TestEndpointWithTwoRegistrarsIsServedWhileEitherIsHealthy(t *testing.T) {
 	for name, lines := range map[string]string{
-		"the newer one drains and leaves": `
+		"the newer registrar drains and leaves": `
 			2s a2 draining
 			want served a b
 			3s a2 left
 			want served a b`,
-		"the older one drains and leaves": `
+		"the older registrar drains and leaves": `
 			2s a draining
 			want served a2 b
 			3s a left
 			want served a2 b`,
-		"the newer one is killed": `
+		"the newer registrar is killed": `
 			4s a2 lost
 			want served a b`,
-		"gossip lost the older one, whose stream stands, and the newer one leaves": `
+		"gossip loses the older registrar, which still answers, and the newer one leaves": `
 			2s a lost
 			3s a2 draining
 			4s a2 left
@@ -42,7 +42,7 @@ func TestTwoRegistrarsOfOneEndpoint(t *testing.T) {
 			want served b
 			3s a healthy
 			want served a b`,
-		"the newer one changes its mind, which is no flapping of the endpoint": `
+		"the newer registrar's health flaps, which causes no damping": `
 			2s a2 unhealthy
 			want served a b
 			3s a2 healthy
@@ -63,7 +63,7 @@ func TestTwoRegistrarsOfOneEndpoint(t *testing.T) {
 }
 
 // a was lost before this server started, and has not been probed yet.
-func TestProcessThatWasNeverSeenTakesNoAddress(t *testing.T) {
+func TestLostProcessThatWasNeverProbedDoesNotDisplaceARegistrar(t *testing.T) {
 	play(t, `
 		b join
 		b good
@@ -75,7 +75,7 @@ func TestProcessThatWasNeverSeenTakesNoAddress(t *testing.T) {
 		want served a2 b`)
 }
 
-func TestProcessDecidesForItself(t *testing.T) {
+func TestSelfRegisteredProcessTakesPrecedenceOverARegistrar(t *testing.T) {
 	for name, lines := range map[string]string{
 		"it drains": `
 			2s a draining
@@ -101,9 +101,9 @@ func TestProcessDecidesForItself(t *testing.T) {
 	}
 }
 
-// Whatever members claim one address: where live processes registered themselves, the
-// newest of them decides; else one healthy registrar is enough.
-func TestOneHealthyRegistrarIsEnough(t *testing.T) {
+// If live processes have registered themselves at an address, the newest of them decides. Otherwise one healthy
+// registrar is enough.
+func TestSharedAddressUsesTheNewestProcessOrAnyHealthyRegistrar(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var members []*fleet.Member
 		n := rapid.IntRange(1, 6).Draw(t, "members")
@@ -129,13 +129,13 @@ func TestOneHealthyRegistrarIsEnough(t *testing.T) {
 			for _, m := range members {
 				claims = append(claims, strings.Join([]string{string(m.Liveness), string(m.Endpoint.Health)}, " "))
 			}
-			t.Errorf("served is %t, want %t, of %q", got, want, claims)
+			t.Errorf("served is %t, want %t, with the members %q", got, want, claims)
 		}
 	})
 }
 
 // b and c serve all the time. a has one registrar, which is killed.
-func TestProgramOutlivesItsRegistrar(t *testing.T) {
+func TestApplicationIsServedAfterItsRegistrarIsKilledUntilAProbeFails(t *testing.T) {
 	for name, lines := range map[string]string{
 		"it stays for as long as it answers": `
 			5m a answer
@@ -165,18 +165,18 @@ func TestProgramOutlivesItsRegistrar(t *testing.T) {
 	}
 }
 
-// b and c serve all the time. a's registrar was killed, and a2 is the next one: what it says
-// of the program is later than what a said.
-func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
+// b and c are always served. The registrar a was killed, and its successor a2 has newer information about the
+// application.
+func TestApplicationIsRemovedWhenItsLatestRegistrarLeaves(t *testing.T) {
 	for name, lines := range map[string]string{
-		"it leaves": `
+		"the latest registrar leaves": `
 			4s a2 draining
 			want served b c
 			5s a2 left
 			want served b c
 			10m a answer
 			want served b c`,
-		"it is killed, too, and the program answers": `
+		"the latest registrar is killed too, and the application answers": `
 			4s a2 lost
 			want served a2 b c`,
 	} {
@@ -186,9 +186,9 @@ func TestProgramLeavesWithItsLatestRegistrar(t *testing.T) {
 	}
 }
 
-// b and c serve all the time. a is under a wrapper, which dies. A port that accepts does not
-// show whose it is: it counts for a program that was not out of service in between.
-func TestProgramOutlivesItsWrapper(t *testing.T) {
+// b and c are always served. a runs under a wrapper, which dies. An open port does not identify its process, so it is
+// trusted only if the application has stayed in service.
+func TestApplicationIsServedAfterItsWrapperDiesIfItsPortStaysOpen(t *testing.T) {
 	for name, lines := range map[string]string{
 		"the port accepts at once": `
 			2s a alone
@@ -200,7 +200,7 @@ func TestProgramOutlivesItsWrapper(t *testing.T) {
 			want served a b c
 			2h a dead
 			want served b c`,
-		"the host is gone, and another program gets its address": `
+		"the machine is gone, and another application gets its address": `
 			2s a silent
 			4s a lost
 			want served b c
@@ -219,15 +219,15 @@ func TestProgramOutlivesItsWrapper(t *testing.T) {
 	}
 }
 
-// Checks of this server may have been good until a moment ago, or see the next program at that port.
-func TestPortThatRefusedAnotherServerIsOutHereToo(t *testing.T) {
+// This server's passing probe may be outdated, or may have reached the next application on that port.
+func TestRegistrationIsRemovedIfItsPortRefusedAnotherServer(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*fleet.Member)
 		served bool
 	}{
 		{"renewed", func(*fleet.Member) {}, true},
-		{"late", func(m *fleet.Member) { m.Liveness = fleet.Dead }, true},
+		{"overdue", func(m *fleet.Member) { m.Liveness = fleet.Dead }, true},
 		{"refused", func(m *fleet.Member) { m.Liveness, m.Registered.Refused = fleet.Dead, true }, false},
 	} {
 		m := upstream(1, func(m *fleet.Member) {
@@ -237,7 +237,7 @@ func TestPortThatRefusedAnotherServerIsOutHereToo(t *testing.T) {
 			probe.KeyOf(m): {Verdict: probe.Good, Probed: true, Since: epoch.Add(time.Minute)},
 		}})
 		if svc, _ := snap.Find("myservice"); (len(svc.Served()) == 1) != tt.served {
-			t.Errorf("%s: in service are %d, want it to be served: %t", tt.name, len(svc.Served()), tt.served)
+			t.Errorf("%s: %d endpoints are served, want the endpoint to be served: %t", tt.name, len(svc.Served()), tt.served)
 		}
 	}
 }

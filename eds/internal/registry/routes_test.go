@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// claimant is a live member of a service, which claims routes.
-func claimant(n byte, service string, routes ...string) *fleet.Member {
+// memberWithRoutes returns a live member of a service that claims the given routes.
+func memberWithRoutes(n byte, service string, routes ...string) *fleet.Member {
 	m := &fleet.Member{
 		ID: uuid.UUID{15: n}, Role: fleet.RoleUpstream, Service: service, Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), 80), Weight: 1, Health: fleet.Healthy},
@@ -29,7 +29,7 @@ func claimant(n byte, service string, routes ...string) *fleet.Member {
 	return m
 }
 
-// lost is a member that gossip has lost.
+// lost returns a copy of m that gossip has declared dead.
 func lost(m fleet.Member) *fleet.Member {
 	m.Liveness = fleet.Dead
 	return &m
@@ -42,17 +42,17 @@ func routesOf(snap *Snapshot) (list []string) {
 	return list
 }
 
-func TestRoutesAreThoseOfLiveMembers(t *testing.T) {
+func TestRoutesComeFromLiveMembersUnlessAllMembersAreLost(t *testing.T) {
 	r := New(Options{})
 	for _, step := range []struct {
 		members []*fleet.Member
 		want    []string
 	}{
-		{[]*fleet.Member{claimant(1, "a", "h")}, []string{"a -> a", "h -> a"}},
-		{[]*fleet.Member{claimant(1, "a", "h"), claimant(2, "a", "h/x")}, []string{"a -> a", "h/x -> a", "h -> a"}},
-		{[]*fleet.Member{lost(*claimant(1, "a", "h")), claimant(2, "a", "h/x")}, []string{"a -> a", "h/x -> a"}},
-		{[]*fleet.Member{lost(*claimant(1, "a", "h")), lost(*claimant(2, "a", "h/x"))}, []string{"a -> a", "h/x -> a", "h -> a"}},
-		{[]*fleet.Member{claimant(2, "a")}, []string{"a -> a"}},
+		{[]*fleet.Member{memberWithRoutes(1, "a", "h")}, []string{"a -> a", "h -> a"}},
+		{[]*fleet.Member{memberWithRoutes(1, "a", "h"), memberWithRoutes(2, "a", "h/x")}, []string{"a -> a", "h/x -> a", "h -> a"}},
+		{[]*fleet.Member{lost(*memberWithRoutes(1, "a", "h")), memberWithRoutes(2, "a", "h/x")}, []string{"a -> a", "h/x -> a"}},
+		{[]*fleet.Member{lost(*memberWithRoutes(1, "a", "h")), lost(*memberWithRoutes(2, "a", "h/x"))}, []string{"a -> a", "h/x -> a", "h -> a"}},
+		{[]*fleet.Member{memberWithRoutes(2, "a")}, []string{"a -> a"}},
 	} {
 		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: step.members})
 		if got := routesOf(snap); !slices.Equal(got, step.want) {
@@ -61,36 +61,35 @@ func TestRoutesAreThoseOfLiveMembers(t *testing.T) {
 	}
 }
 
-// A server that restarts knows from its disk who had a route, also if other members of that service
-// are back sooner than the first ones.
-func TestIncumbentKeepsItsRouteOverARestartOfTheServer(t *testing.T) {
+// A restarted server knows from its disk which service owned a route, even if it finds a competing service's members
+// first.
+func TestServiceKeepsAContestedRouteAcrossAServerRestart(t *testing.T) {
 	r := New(Options{})
-	before := lost(*claimant(1, "b", "h"))
+	before := lost(*memberWithRoutes(1, "b", "h"))
 	r.Decide(Input{Now: epoch, Members: []*fleet.Member{before}})
-	r.Decide(Input{Now: epoch, Members: []*fleet.Member{before, claimant(2, "a", "h")}})
-	snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{before, claimant(2, "a", "h"), claimant(3, "b", "h")}})
+	r.Decide(Input{Now: epoch, Members: []*fleet.Member{before, memberWithRoutes(2, "a", "h")}})
+	snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{before, memberWithRoutes(2, "a", "h"), memberWithRoutes(3, "b", "h")}})
 	if got, want := routesOf(snap), []string{"a -> a", "b -> b", "h -> b"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("the routes are %q, want %q", got, want)
 	}
 }
 
-// In which order a server that has just started hears of members says nothing about them, so that it
-// decides like one that knows no more.
-func TestOrderInWhichMembersAreFoundGivesNoRoute(t *testing.T) {
+// A server that has just started discovers members in an arbitrary order, which does not show whose claim is older.
+func TestDiscoveryOrderAtStartupDoesNotDecideAContestedRoute(t *testing.T) {
 	r := New(Options{})
-	b, a := claimant(1, "b", "h"), claimant(2, "a", "h")
+	b, a := memberWithRoutes(1, "b", "h"), memberWithRoutes(2, "a", "h")
 	r.Decide(Input{Now: epoch})
 	r.Decide(Input{Now: epoch, Members: []*fleet.Member{b}})
 	r.Decide(Input{Now: epoch, Members: []*fleet.Member{b, a}})
 	snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{b, a}})
 	if got, want := routesOf(snap), []string{"a -> a", "b -> b", "h -> a"}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("the routes are %q, want %q", got, want)
 	}
 }
 
-func TestRoutesFollowTheRightsToClaimThem(t *testing.T) {
+func TestRoutesAreUpdatedWhenPermissionsChange(t *testing.T) {
 	r := New(Options{})
-	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{claimant(1, "a", "h")}}
+	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{memberWithRoutes(1, "a", "h")}}
 	for _, local := range []bool{true, false, true} {
 		in.RoutePermissions = &route.Permissions{Local: local, HasKeys: func(string) bool { return false }}
 		if snap, _ := r.Decide(in); len(snap.Routes.Rules) == 2 != local {
@@ -99,8 +98,8 @@ func TestRoutesFollowTheRightsToClaimThem(t *testing.T) {
 	}
 }
 
-func TestRoutesStayWhileOnlyEndpointsChange(t *testing.T) {
-	members := []*fleet.Member{claimant(1, "a", "h"), claimant(2, "a", "h"), claimant(3, "b")}
+func TestRouteTableIsReusedWhenOnlyEndpointsChange(t *testing.T) {
+	members := []*fleet.Member{memberWithRoutes(1, "a", "h"), memberWithRoutes(2, "a", "h"), memberWithRoutes(3, "b")}
 	r := New(Options{})
 	before, _ := r.Decide(Input{Now: epoch, Settled: true, Members: members})
 	for _, change := range []func(*fleet.Member){
@@ -112,13 +111,13 @@ func TestRoutesStayWhileOnlyEndpointsChange(t *testing.T) {
 		change(&m)
 		members = []*fleet.Member{members[0], &m, members[2]}
 		if snap, _ := r.Decide(Input{Now: epoch.Add(time.Second), Settled: true, Members: members}); snap.Routes != before.Routes {
-			t.Errorf("the routes are decided again for %+v", m.Endpoint)
+			t.Errorf("the route table was rebuilt after the endpoint changed to %+v", m.Endpoint)
 		}
 	}
 }
 
-func TestServiceSpeaksWhatItsMembersSay(t *testing.T) {
-	old, next := claimant(1, "a"), claimant(2, "a")
+func TestServiceUsesTheProtocolThatItsMembersDeclare(t *testing.T) {
+	old, next := memberWithRoutes(1, "a"), memberWithRoutes(2, "a")
 	next.Protocol, next.Started = fleet.ProtocolH2, epoch
 	leaving := *old
 	leaving.Endpoint.Health = fleet.Draining
@@ -129,24 +128,24 @@ func TestServiceSpeaksWhatItsMembersSay(t *testing.T) {
 	}{
 		{[]*fleet.Member{old}, ""},
 		{[]*fleet.Member{&leaving, next}, fleet.ProtocolH2},
-		{[]*fleet.Member{lost(*old), lost(*next)}, fleet.ProtocolH2}, // its endpoints may still answer
+		{[]*fleet.Member{lost(*old), lost(*next)}, fleet.ProtocolH2}, // The endpoints may still answer.
 		{[]*fleet.Member{old, lost(*next)}, ""},
 	} {
 		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: step.members})
 		if got := snap.Services[0].Protocol; got != step.want {
-			t.Errorf("with %+v it speaks %q, want %q", step.members, got, step.want)
+			t.Errorf("with %+v, the protocol is %q, want %q", step.members, got, step.want)
 		}
 	}
 }
 
-func TestEndpointOfARefusedMemberBecameRefused(t *testing.T) {
-	m := claimant(1, "a")
+func TestQuarantinedMembersEndpointIsReportedAsRefused(t *testing.T) {
+	m := memberWithRoutes(1, "a")
 	r := New(Options{})
-	before, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{m, claimant(2, "a")}})
+	before, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{m, memberWithRoutes(2, "a")}})
 	refused := *m
 	refused.Quarantine = "why"
-	now, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{&refused, claimant(2, "a")}})
+	now, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{&refused, memberWithRoutes(2, "a")}})
 	if state, cause := now.CurrentState("a", before.Services[0].Endpoints[0]); state != StateRefused || cause != "why" {
-		t.Errorf("it became %s: %s", state, cause)
+		t.Errorf("the state is %s and the cause is %s, want refused with the quarantine's reason", state, cause)
 	}
 }

@@ -46,7 +46,7 @@ var probeEvents = map[string]func(*probe.Evidence){
 
 var zoneB = fleet.Locality{Zone: "b"}
 
-// reports are what clients may say of an endpoint.
+// reports maps a script's verbs to the verdicts from clients' load reports.
 var reports = map[string][]loadstats.Verdict{
 	"fail":       {{Fails: true, Corroborated: true}},
 	"suspicious": {{Fails: true}},
@@ -56,9 +56,9 @@ var reports = map[string][]loadstats.Verdict{
 	"idle":       {},
 }
 
-// say replaces what clients say of endpoints.
-func (s *script) say(names []string, said []loadstats.Verdict) {
-	s.in.Reports = maps.Clone(s.in.Reports) // Decide keeps it
+// setReports replaces the clients' verdicts about the named endpoints.
+func (s *script) setReports(names []string, verdicts []loadstats.Verdict) {
+	s.in.Reports = maps.Clone(s.in.Reports) // Decide keeps a reference to the map.
 	if s.in.Reports == nil {
 		s.in.Reports = make(map[string][]loadstats.Verdict)
 	}
@@ -68,7 +68,7 @@ func (s *script) say(names []string, said []loadstats.Verdict) {
 			continue
 		}
 		list := slices.DeleteFunc(slices.Clone(s.in.Reports[m.Service]), func(v loadstats.Verdict) bool { return v.Addr == addrOf(name) })
-		for _, v := range said {
+		for _, v := range verdicts {
 			v.Addr = addrOf(name)
 			list = append(list, v)
 		}
@@ -82,9 +82,9 @@ func (s *script) event(words []string) {
 	verb := words[last]
 	switch {
 	case words[0] == "manual" || words[0] == "probe" || words[0] == "pin":
-		s.operator(words[0], s.names(words[1:]))
+		s.setManualList(words[0], s.names(words[1:]))
 	case states[words[0]] != nil:
-		s.rule(*states[words[0]], words[1:])
+		s.setOverrides(*states[words[0]], words[1:])
 	case words[0] == "split":
 		s.split(words[1])
 	case words[0] == "warmup":
@@ -111,7 +111,7 @@ func (s *script) event(words []string) {
 			s.in.ChangedEvidence[s.key(name)] = true
 		}
 	case reports[verb] != nil:
-		s.say(s.names(words[:last]), reports[verb])
+		s.setReports(s.names(words[:last]), reports[verb])
 	case words[0] == "port":
 		s.probes(s.names(words[1:last]), func(name string) probe.Key { return probe.Key{Addr: addrOf(name)} }, probeEvents[verb])
 	case probeEvents[verb] != nil:
@@ -121,7 +121,7 @@ func (s *script) event(words []string) {
 	}
 }
 
-func (s *script) operator(verb string, names []string) {
+func (s *script) setManualList(verb string, names []string) {
 	s.mode = override.Merge
 	if verb == "pin" {
 		s.mode = override.Pin
@@ -134,8 +134,8 @@ func (s *script) operator(verb string, names []string) {
 
 var states = map[string]*override.State{"drain": new(override.Drain), "exclude": new(override.Exclude), "force": new(override.Force), "release": new(override.State(""))}
 
-// rule makes or takes back overrides for single endpoints.
-func (s *script) rule(state override.State, words []string) {
+// setOverrides sets overrides for single endpoints, or removes them if state is empty.
+func (s *script) setOverrides(state override.State, words []string) {
 	keyOf := func(name string) override.Key { return override.Key{Service: "s", Endpoint: idOf(name).String()} }
 	switch words[0] {
 	case "at":
@@ -148,36 +148,36 @@ func (s *script) rule(state override.State, words []string) {
 	for _, name := range s.names(words) {
 		s.stamp++
 		o := override.Override{Key: keyOf(name), Stamp: replica.Stamp{Wall: s.stamp}, State: state, Since: s.in.Now}
-		if s.made[o.Key] = o; state == "" {
-			delete(s.made, o.Key)
+		if s.overrides[o.Key] = o; state == "" {
+			delete(s.overrides, o.Key)
 		}
 	}
 }
 
-// split gives version 2 so many percent of the requests, and the rest the others; or nothing to no
-// group again.
+// split sends the given percentage of requests to version 2, and the rest to the other endpoints. "off" removes the
+// split.
 func (s *script) split(percent string) {
 	k := override.Key{Service: "s", Endpoint: override.SplitKey}
 	if percent == "off" {
-		delete(s.made, k)
+		delete(s.overrides, k)
 		return
 	}
 	p, err := strconv.ParseFloat(percent, 64)
 	share, ok := split.FromPercent(p)
 	if err != nil || !ok {
-		s.t.Errorf("%q is no share", percent)
+		s.t.Errorf("%q is not a valid percentage", percent)
 	}
 	s.stamp++
-	s.made[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, Split: &split.Split{
+	s.overrides[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}},
 	}}
 }
 
-// warmup has new endpoints come to their weight in so long.
+// warmup sets the service's warm-up time. "off" removes the setting.
 func (s *script) warmup(d string) {
 	k := override.Key{Service: "s", Endpoint: override.SettingsKey}
 	if d == "off" {
-		delete(s.made, k)
+		delete(s.overrides, k)
 		return
 	}
 	warmup, err := time.ParseDuration(d)
@@ -185,7 +185,7 @@ func (s *script) warmup(d string) {
 		s.t.Errorf("%v", err)
 	}
 	s.stamp++
-	s.made[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, ServiceSettings: override.ServiceSettings{Warmup: warmup}}
+	s.overrides[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, ServiceSettings: override.ServiceSettings{Warmup: warmup}}
 }
 
 func (s *script) gossip(names []string, service string, change func(*fleet.Member)) {

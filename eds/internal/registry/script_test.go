@@ -17,54 +17,63 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// script plays a table of timed events against a Registry, in made-up time. It
-// decides after each event, and at the moments that Decide asked for, and never
-// otherwise: a moment that Decide forgets to ask for shows as a want that fails.
+// script plays timed events against a Registry in virtual time. It calls Decide only after a line of events and at the
+// times that Decide asked for, so a test fails if Decide forgets to ask.
 //
-// A line is `[TIME] EVENT and EVENT …` or `[TIME] want WHAT`; without a time it is at that of
-// the line before. Hosts are letters, each with an address of its own; `a2` is
-// another process at the address of a. "abc", "a-c", "a b c" and "all" name some.
+// A line is `[TIME] EVENT and EVENT …` or `[TIME] want WHAT`. TIME defaults to the time of the previous line. Each
+// letter is an endpoint with its own address, and `a2` is another process at the address of a. HOSTS is a list of
+// endpoints, such as "abc", "a-c", "a b c" or "all".
 //
-//	HOSTS join | behalf (another process registers them) | draining | healthy | unhealthy | left | lost | forgotten     gossip
-//	HOSTS good | answer | late | failing | silent | hanging | refused | dead | contradicted | replaced | unable | untried
-//	HOSTS fail | suspicious | cut | work | idle     what clients say: that all requests fail, by several
-//	                     machines or one; that those of zone b fail; that some succeed; nothing
-//	port HOSTS good | dead | …   the same for the check of a merged address
+//	HOSTS join | left | lost | forgotten            gossip adds them, sees them leave, declares them dead, or drops them
+//	HOSTS draining | healthy | unhealthy | stuck    they report their own health (stuck means hanging)
+//	HOSTS behalf         a registrar or a wrapper registers them
+//	HOSTS failing | silent | hanging | refused | dead | contradicted | replaced    probes reach that probe.Verdict
+//	HOSTS good | answer  a probe passes, and good also verifies the member's ID
+//	HOSTS alone          the port accepts connections, but the wrapper has exited
+//	HOSTS late           one probe times out, which does not change the verdict
+//	HOSTS vanished       the machine stops answering, but timeouts have not confirmed that yet
+//	HOSTS unable         they do not accept health streams
+//	HOSTS untried        their probe results are deleted
+//	port HOSTS good | dead | …   a probe result for a merged address
+//	HOSTS fail | suspicious      several machines, or only one, report that all requests fail
+//	HOSTS cut            only the requests from zone b fail
+//	HOSTS work | idle    clients report successes, or nothing
 //	HOSTS few            all requests fail, but too few for outlier detection
 //	HOSTS patient | h2   they declare a hold of 30s, or HTTP/2
 //	HOSTS of SERVICE     they join that service, instead of "s"
-//	manual HOSTS, probe HOSTS, pin HOSTS, unpin                               operator
+//	manual HOSTS, probe HOSTS, pin HOSTS, unpin    an operator merges, merges with probes, pins, or removes the list
 //	drain | exclude | force | release [at] HOSTS    an override for the process, or at its address
 //	drain | release everywhere HOSTS                an override for all services at its IP address
-//	split PERCENT|off    version 2 gets so much; "HOSTS newer" have it
+//	split PERCENT|off    the share of version 2, which "HOSTS newer" tags them with
 //	warmup DURATION|off
-//	confirm, woke
-//	keep HOSTS           from now on, none of them ever leaves; without hosts: no more
-//	want served HOSTS    exactly these of all services; "none" is no endpoint
+//	confirm              an operator confirms that the held endpoints are down
+//	woke                 the server resumes after a pause
+//	keep HOSTS           every Snapshot must serve them, until the next keep
+//	want served HOSTS    exactly these are served, across all services, or "none"
 //	want held HOSTS, want guard on|off, want isolated on|off, want hold on|off
 //	want HOST STATE, want HOST damped until TIME, want HOST unknown
 //	want weight HOST N
-//	want cut HOSTS       clients of zone b use exactly these last
-//	want quiet           nothing is due any more
-//	want changes HOST <= N   of its place in the assignment, so far
+//	want cut HOSTS       clients of zone b use exactly these as a last resort
+//	want quiet           Decide does not ask to be called again
+//	want changes HOST <= N   it was added or removed at most N times
 type script struct {
-	t        tester
-	registry *Registry
-	twin     twin
-	checks   []func(s *script) // after each Decide
-	in       Input
-	due      time.Time
-	snap     *Snapshot
-	members  map[string]*fleet.Member
-	given    map[string]*fleet.Member     // of these, as they were handed over last
-	gone     map[string]bool              // forgotten by gossip
-	manual   map[string]override.Endpoint // by host name
-	mode     override.Mode
-	made     map[override.Key]override.Override // for single hosts
-	stamp    int64                              // of the latest
-	keep     []string
-	changes  map[string]int
-	played   []string // the lines so far
+	t         tester
+	registry  *Registry
+	twin      twin
+	checks    []func(s *script) // They run after each Decide.
+	in        Input
+	due       time.Time
+	snap      *Snapshot
+	members   map[string]*fleet.Member
+	lastInput map[string]*fleet.Member     // The copies of the members that Decide last received.
+	gone      map[string]bool              // The members that gossip has forgotten.
+	manual    map[string]override.Endpoint // The manual list, by endpoint name.
+	mode      override.Mode
+	overrides map[override.Key]override.Override // All overrides except the manual list.
+	stamp     int64                              // The stamp of the latest override.
+	keep      []string
+	changes   map[string]int
+	played    []string // The lines played so far.
 }
 
 // tester is what testing.T and rapid.T have in common.
@@ -95,15 +104,15 @@ func play(t *testing.T, lines string, opts ...func(*Options)) *script {
 	return s
 }
 
-// fleetOfTen begins scripts in which the guard could mind.
+// fleetOfTen begins the scripts that need a service large enough for the guard.
 const fleetOfTen = "a-j join\nall good\n"
 
 var defaults = Options{Guard: DefaultGuard, GuardHold: DefaultGuardHold, ProbeRound: DefaultProbeRound}
 
 func newScript(t tester, opts Options) *script {
 	return &script{
-		t: t, registry: New(opts), twin: twin{New(opts)}, members: make(map[string]*fleet.Member), given: make(map[string]*fleet.Member), gone: make(map[string]bool),
-		manual: make(map[string]override.Endpoint), made: make(map[override.Key]override.Override), changes: make(map[string]int),
+		t: t, registry: New(opts), twin: twin{New(opts)}, members: make(map[string]*fleet.Member), lastInput: make(map[string]*fleet.Member), gone: make(map[string]bool),
+		manual: make(map[string]override.Endpoint), overrides: make(map[override.Key]override.Override), changes: make(map[string]int),
 		in: Input{Now: epoch, Settled: true, ChangedEvidence: make(map[probe.Key]bool), Evidence: make(map[probe.Key]probe.Evidence)},
 	}
 }
@@ -133,7 +142,7 @@ func (s *script) line(words []string) {
 // advance lets time pass, and decides when Decide asked for it.
 func (s *script) advance(to time.Time) {
 	if to.Before(s.in.Now) {
-		s.t.Errorf("time goes back")
+		s.t.Errorf("the script's time goes backwards")
 	}
 	for !s.due.IsZero() && !s.due.After(to) {
 		s.in.Now = s.due
@@ -146,25 +155,26 @@ func (s *script) decide() {
 	s.in.Members = nil
 	for name, m := range s.members {
 		if !s.gone[name] {
-			if was := s.given[name]; was == nil || !reflect.DeepEqual(was, m) { // gossip shares what stays as it was
-				s.given[name] = new(*m)
+			// Like gossip, reuse the pointer of an unchanged member.
+			if was := s.lastInput[name]; was == nil || !reflect.DeepEqual(was, m) {
+				s.lastInput[name] = new(*m)
 			}
-			s.in.Members = append(s.in.Members, s.given[name])
+			s.in.Members = append(s.in.Members, s.lastInput[name])
 		}
 	}
-	if list := s.inForce(); !reflect.DeepEqual(list, s.in.Overrides) { // a store hands over the same list, too
+	if list := s.activeOverrides(); !reflect.DeepEqual(list, s.in.Overrides) { // Like the store, reuse an unchanged list.
 		s.in.Overrides = list
 	}
 	before := s.snap
 	s.snap, s.due = s.registry.Decide(s.in)
-	s.twin.agree(s)
+	s.twin.assertAgrees(s)
 	if !s.due.IsZero() && !s.due.After(s.in.Now) {
-		s.t.Errorf("due %v at %v", s.due, s.in.Now)
+		s.t.Errorf("the next call is due at %v, want a time after %v", s.due, s.in.Now)
 	}
 	served := s.served()
 	for _, name := range s.keep {
 		if !slices.Contains(served, name) {
-			s.t.Errorf("%s has left", name)
+			s.t.Errorf("%s was removed, want it to stay in service", name)
 		}
 	}
 	if before != nil {
@@ -176,20 +186,20 @@ func (s *script) decide() {
 	s.in.ChangedEvidence = make(map[probe.Key]bool)
 }
 
-// inForce are the overrides in the order in which a store has them.
-func (s *script) inForce() []override.Override {
+// activeOverrides returns the overrides, sorted as the store sorts them.
+func (s *script) activeOverrides() []override.Override {
 	var list []override.Override
 	if s.mode != "" {
 		o := override.Override{Key: override.Key{Service: "s"}, Mode: s.mode, Since: epoch}
 		o.Endpoints = slices.SortedFunc(maps.Values(s.manual), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
 		list = append(list, o)
 	}
-	list = slices.AppendSeq(list, maps.Values(s.made))
+	list = slices.AppendSeq(list, maps.Values(s.overrides))
 	slices.SortFunc(list, func(a, b override.Override) int { return a.Compare(b.Key) })
 	return list
 }
 
-// countChanges counts whose place is another one than in the Snapshot before.
+// countChanges counts the endpoints that were added or removed since the previous Snapshot.
 func (s *script) countChanges(before *Snapshot) {
 	was, now := servedNames(before), s.served()
 	for _, name := range was {
@@ -210,7 +220,7 @@ func addrOf(name string) netip.AddrPort {
 
 func idOf(name string) uuid.UUID { return uuid.UUID{0: name[0], 1: name[len(name)-1]} }
 
-// key is that of a member, or of a manual host where there is no member of the name.
+// key returns the probe key of the named member, or of a manual endpoint if there is no such member.
 func (s *script) key(name string) probe.Key {
 	if s.members[name] == nil {
 		return probe.Key{Addr: addrOf(name)}
@@ -218,7 +228,7 @@ func (s *script) key(name string) probe.Key {
 	return probe.Key{ID: idOf(name), Addr: addrOf(name)}
 }
 
-// names reads a list of hosts.
+// names expands a script's list of endpoints.
 func (s *script) names(words []string) []string {
 	var names []string
 	for _, w := range words {
@@ -245,11 +255,11 @@ func (s *script) names(words []string) []string {
 func (s *script) served() []string { return servedNames(s.snap) }
 
 func servedNames(snap *Snapshot) []string {
-	return hostNames(snap, func(h *Endpoint) bool { return h.Served })
+	return endpointNames(snap, func(h *Endpoint) bool { return h.Served })
 }
 
-// hostNames names hosts as scripts do.
-func hostNames(snap *Snapshot, which func(*Endpoint) bool) []string {
+// endpointNames returns the sorted script names of the matching endpoints.
+func endpointNames(snap *Snapshot, which func(*Endpoint) bool) []string {
 	names := []string{}
 	for _, svc := range snap.Services {
 		for _, h := range svc.Endpoints {
@@ -292,7 +302,7 @@ func (s *script) want(words []string) {
 	case "served":
 		equal("served", s.served(), append([]string{}, s.names(words[1:])...))
 	case "held":
-		equal("held", hostNames(s.snap, func(h *Endpoint) bool { return h.Held }), append([]string{}, s.names(words[1:])...))
+		equal("held", endpointNames(s.snap, func(h *Endpoint) bool { return h.Held }), append([]string{}, s.names(words[1:])...))
 	case "guard":
 		equal("guard", svc.Guard != nil, words[1] == "on")
 	case "hold":
@@ -304,7 +314,7 @@ func (s *script) want(words []string) {
 		equal("weight of "+words[1], h.Weight, words[2])
 	case "warmth":
 		h, _ := s.endpoint(words[1])
-		equal("tenths that "+words[1]+" has", h.Warmth, words[2])
+		equal("warmth of "+words[1]+" in tenths", h.Warmth, words[2])
 	case "cut":
 		cut := []string{}
 		for _, d := range svc.Outliers {
@@ -318,7 +328,7 @@ func (s *script) want(words []string) {
 	case "changes":
 		var most int
 		if _, err := fmt.Sscanf(words[3], "%d", &most); err != nil || s.changes[words[1]] > most {
-			s.t.Errorf("the place of %s changed %d times, want %s (%v)", words[1], s.changes[words[1]], words[3], err)
+			s.t.Errorf("%s was added or removed %d times, want at most %s (%v)", words[1], s.changes[words[1]], words[3], err)
 		}
 	default:
 		h, known := s.endpoint(words[0])
@@ -336,7 +346,7 @@ func (s *script) want(words []string) {
 	}
 }
 
-// String shows what was played, and what came of it.
+// String returns the lines played so far and the resulting Snapshot.
 func (s *script) String() string {
 	var b strings.Builder
 	for _, line := range s.played {

@@ -9,16 +9,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// made is an override as a store has it, with its stamp.
-func made(stamp int64, o override.Override) override.Override {
+// stamped returns o with a stamp, as the store would save it.
+func stamped(stamp int64, o override.Override) override.Override {
 	o.Stamp = replica.Stamp{Wall: stamp}
 	return o
 }
 
-func TestOperatorsRoutesAreInTheTable(t *testing.T) {
+func TestRouteOverridesAppearInTheRouteTable(t *testing.T) {
 	r := New(defaults)
 	to := func(stamp int64, service string) []override.Override {
-		return []override.Override{made(stamp, override.Override{Key: override.Key{Route: "shop/api"}, To: []override.Target{{Service: service, Weight: 1}}})}
+		return []override.Override{stamped(stamp, override.Override{Key: override.Key{Route: "shop/api"}, To: []override.Target{{Service: service, Weight: 1}}})}
 	}
 	has := func(snap *Snapshot, want ...string) {
 		t.Helper()
@@ -34,14 +34,14 @@ func TestOperatorsRoutesAreInTheTable(t *testing.T) {
 	first, _ := r.Decide(in)
 	has(first, "shop/api a")
 	if len(first.Services) > 0 {
-		t.Errorf("the route is taken for a service: %+v", first.Services)
+		t.Errorf("the route created the services %+v, want none", first.Services)
 	}
-	in.Overrides = append(to(1, "a"), made(2, override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: override.Drain}))
+	in.Overrides = append(to(1, "a"), stamped(2, override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: override.Drain}))
 	second, _ := r.Decide(in)
 	has(second, "shop/api a", "web web")
-	in.Overrides = append(to(1, "a"), made(3, in.Overrides[1]))
+	in.Overrides = append(to(1, "a"), stamped(3, in.Overrides[1]))
 	if third, _ := r.Decide(in); third.Routes != second.Routes {
-		t.Error("the table is another one, and nothing about it has changed")
+		t.Error("the route table was rebuilt although no route changed")
 	}
 	in.Overrides = to(4, "b")
 	last, _ := r.Decide(in)
@@ -51,7 +51,7 @@ func TestOperatorsRoutesAreInTheTable(t *testing.T) {
 	has(last)
 }
 
-func TestOperatorsSettingsAreThoseOfTheService(t *testing.T) {
+func TestSettingsOverrideAppliesToItsService(t *testing.T) {
 	r := New(defaults)
 	key := override.Key{Service: "web", Endpoint: override.SettingsKey}
 	for i, tt := range []struct {
@@ -62,12 +62,12 @@ func TestOperatorsSettingsAreThoseOfTheService(t *testing.T) {
 		{override.Override{Key: key, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1, Policy: "random"}}, "", "random"},
 		{override.Override{Key: key, ServiceSettings: override.ServiceSettings{Policy: "maglev", Near: "zone"}}, "", "maglev"},
 	} {
-		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Overrides: []override.Override{made(int64(i+1), tt.set)}})
+		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Overrides: []override.Override{stamped(int64(i+1), tt.set)}})
 		if s, _ := snap.Find("web"); s.Protocol != tt.protocol || s.Policy != tt.policy || s.Near != tt.set.Near || s.Settings == nil || s.Settings.Stamp.Wall != int64(i+1) {
-			t.Errorf("after %+v it is %+v", tt.set, s)
+			t.Errorf("after the override %+v, the service is %+v", tt.set, s)
 		}
 	}
 	if snap, _ := r.Decide(Input{Now: epoch, Settled: true}); len(snap.Services) > 0 {
-		t.Errorf("without settings there is %+v", snap.Services)
+		t.Errorf("without settings, the services are %+v, want none", snap.Services)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestHostsAreFoundByTheirAddress(t *testing.T) {
+func TestEndpointsAreFoundByAddressAndServedOncePerAddress(t *testing.T) {
 	at := func(addr, id string, served bool) *Endpoint {
 		h := &Endpoint{ID: uuid.UUID{id[0]}, Served: served}
 		h.Addr = netip.MustParseAddrPort(addr)
@@ -38,14 +38,14 @@ func TestHostsAreFoundByTheirAddress(t *testing.T) {
 		got.WriteByte(h.ID[0])
 	}
 	if got.String() != "acf" {
-		t.Errorf("served are %q, one for each address", got.String())
+		t.Errorf("served %q, want one endpoint per address", got.String())
 	}
 	for range s.EachServed() {
-		break // a walk may end early
+		break // The iterator must allow an early exit.
 	}
 }
 
-func TestKnownEndpointsAreThoseWithAClearState(t *testing.T) {
+func TestNumAccountedForCountsServedEndpointsAndExplainedRemovals(t *testing.T) {
 	at := func(i byte, state string, served bool) *Endpoint {
 		h := &Endpoint{State: state, Served: served}
 		h.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80)
@@ -62,19 +62,19 @@ func TestKnownEndpointsAreThoseWithAClearState(t *testing.T) {
 		{"served", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(2, StateSilent, true)}}, 2},
 		{"silent", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(2, StateSilent, false)}}, 1},
 		{"dead or draining", Service{Endpoints: []*Endpoint{at(1, StateDead, false), at(2, StateDraining, false)}}, 2},
-		{"of one address", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(1, StateDead, false)}}, 1},
+		{"two at one address", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(1, StateDead, false)}}, 1},
 		{"kept out by an operator", Service{Endpoints: []*Endpoint{drained}}, 1},
-		{"not shown any more", Service{Departed: []*Endpoint{{State: StateLeft}, {State: StateDead}, {State: StateDead, basis: basisReplaced}}, Endpoints: []*Endpoint{at(1, StateHealthy, true)}}, 3},
+		{"departed endpoints", Service{Departed: []*Endpoint{{State: StateLeft}, {State: StateDead}, {State: StateDead, basis: basisReplaced}}, Endpoints: []*Endpoint{at(1, StateHealthy, true)}}, 3},
 		{"all replaced", Service{Endpoints: []*Endpoint{{Endpoint: at(1, StateDead, false).Endpoint, State: StateDead, basis: basisReplaced}}}, 0},
 		{"pinned", Service{Mode: override.Pin}, math.MaxInt32},
 	} {
 		if got := tt.s.NumAccountedFor(); got != tt.want {
-			t.Errorf("%s: %d known, want %d", tt.name, got, tt.want)
+			t.Errorf("%s: %d are accounted for, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
-func TestGossipThatLosesAnAnsweringEndpointLeavesItsStateAsOldAsItIs(t *testing.T) {
+func TestHealthyEndpointKeepsItsTimestampWhenGossipLosesIt(t *testing.T) {
 	lost := upstream(1, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, epoch.Add(time.Minute) })
 	snap := decide(Input{Members: []*fleet.Member{lost}, Evidence: map[probe.Key]probe.Evidence{
 		probe.KeyOf(lost): {Verdict: probe.Good, Verified: true, Probed: true, Since: epoch},

@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestSplitWeighsTheEndpointsInService(t *testing.T) {
+func TestSplitSetsTheWeightsOfServedEndpoints(t *testing.T) {
 	for name, lines := range map[string]string{
-		"weights give each group its share, and are their own again": `
+		"weights give each group its share until the split is removed": `
 			a-e join
 			e newer
 			split 50
@@ -22,7 +22,7 @@ func TestSplitWeighsTheEndpointsInService(t *testing.T) {
 			split off
 			want weight a 1
 			want weight e 1`,
-		"they follow who joins and leaves": `
+		"weights are recomputed when an endpoint dies": `
 			a-e join
 			de newer
 			split 50
@@ -30,7 +30,7 @@ func TestSplitWeighsTheEndpointsInService(t *testing.T) {
 			d dead
 			want served a b c e
 			want weight e 3072`,
-		"no share takes a group out, and back": `
+		"a group is out of service while its share is zero": `
 			a-c join
 			c newer
 			split 0
@@ -38,12 +38,12 @@ func TestSplitWeighsTheEndpointsInService(t *testing.T) {
 			want c healthy
 			split 50
 			want served a b c`,
-		"all is for one group": `
+		"one group gets all requests": `
 			a-c join
 			c newer
 			split 100
 			want served c`,
-		"an operator's state comes first, but for no share": `
+		"a drain applies within a split, but force does not override a share of zero": `
 			a-c join
 			c newer
 			split 50
@@ -65,23 +65,23 @@ func TestSplitWeighsTheEndpointsInService(t *testing.T) {
 	}
 }
 
-func TestSplitSaysWhatCameOfIt(t *testing.T) {
+func TestSplitReportsDroppedSharesAndExcludedEndpoints(t *testing.T) {
 	s := play(t, "a-d join\nd newer\nsplit 20\nd dead\n")
 	svc, _ := s.snap.Find("s")
 	if svc.Split.Dropped != 20_000 || !slices.Equal(svc.Split.Served, []int{0, 3}) {
-		t.Errorf("%+v", svc.Split)
+		t.Errorf("the split is %+v, want the empty group's share dropped and 3 endpoints in the other group", svc.Split)
 	}
 	s = play(t, "a-d join\nd newer\nsplit 0\n")
 	svc, _ = s.snap.Find("s")
 	if got := svc.Cause(svc.Endpoints[3]); got != "version=2 gets 0 % of the requests" {
-		t.Errorf("cause %q", got)
+		t.Errorf("the cause is %q, want the group's share of zero", got)
 	}
 }
 
-func TestSplitIsWhatTheEndpointsAskForWhateverHappened(t *testing.T) {
+func TestSplitNeverServesAnExcludedEndpointOrAZeroWeight(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		verbs := slices.Concat(everyVerb, []string{"split", "split", "newer", "newer", "warmup", "warmup"})
-		randomScript(t, defaults, verbs, func(s *script) { // whose twin has made the same weights of nothing but the present
+		randomScript(t, defaults, verbs, func(s *script) { // The script's twin also computes the weights from scratch.
 			svc, _ := s.snap.Find("s")
 			for _, h := range svc.Endpoints {
 				if (h.Served && svc.isExcludedBySplit(h)) || (h.Served && h.Weight == 0) {
@@ -92,15 +92,15 @@ func TestSplitIsWhatTheEndpointsAskForWhateverHappened(t *testing.T) {
 	})
 }
 
-func TestSplitSaysWhatZonesMakeOfIt(t *testing.T) {
+func TestSplitReportsSharesThatZoneAwareRoutingDistorts(t *testing.T) {
 	for _, tt := range []struct {
-		zones       string // of the endpoints a to f, of which e and f are new
+		zones       string // The zones of the endpoints a to f. Only e and f have version 2.
 		least, most split.Share
 		uneven      bool
 	}{
 		{"xxyyxy", 9_900, 10_100, false},
-		{"xxyyxx", 9_000, 10_900, false}, // the zone without any gets some from the other
-		{"xxxxyy", 15_000, 30_000, true}, // and one without others does not keep its requests
+		{"xxyyxx", 9_000, 10_900, false}, // The zone without version 2 sends some requests to the other zone.
+		{"xxxxyy", 15_000, 30_000, true}, // A zone with only version 2 does not keep all of its requests.
 	} {
 		s := play(t, "a-f join\nef newer\nsplit 10\n", func(o *Options) { o.Near = zoneaware.Zone })
 		for i, zone := range tt.zones {

@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Of the endpoints 1 to 4, 2 serves, the others left or died before or after an operator acted.
-func TestOutageByAnOperatorIsNotBlamedOnWhoLeft(t *testing.T) {
+// Endpoint 2 is healthy. The other three left or died, before or after the operator's change.
+func TestOutageCausedByAnOverrideIsNotBlamedOnDepartedEndpoints(t *testing.T) {
 	acted := epoch.Add(20 * time.Second)
 	left, serving, dead, later := upstream(1), upstream(2), upstream(3), upstream(4)
 	left.Liveness, left.Since = fleet.Left, epoch.Add(time.Second)
@@ -33,10 +33,10 @@ func TestOutageByAnOperatorIsNotBlamedOnWhoLeft(t *testing.T) {
 			in.Overrides = overrides
 			s := decideOnce(in)
 			if s.Last == nil || s.Last.ID != serving.ID || !s.OutSince.Equal(acted) {
-				t.Errorf("the last one is %+v since %v, want the one that served", s.Last, s.OutSince)
+				t.Errorf("the last endpoint is %+v, out since %v, want the healthy endpoint", s.Last, s.OutSince)
 			}
 			if len(s.Endpoints) != 1 {
-				t.Errorf("%d endpoints are shown, want the one that was before", len(s.Endpoints))
+				t.Errorf("%d endpoints are listed, want only the healthy endpoint", len(s.Endpoints))
 			}
 		})
 	}

@@ -7,7 +7,7 @@ import (
 
 func TestNewEndpointsWarmUp(t *testing.T) {
 	for name, lines := range map[string]string{
-		"in five steps from a tenth on": `
+		"the weight rises from a tenth in five steps": `
 			a-c join
 			10m warmup 50s
 			want weight a 10
@@ -25,7 +25,7 @@ func TestNewEndpointsWarmUp(t *testing.T) {
 			660s warmup off
 			want weight a 1
 			want weight d 1`,
-		"but not most of a service": `
+		"there is no warm-up if most endpoints are new": `
 			a b join
 			10m warmup 50s
 			10m cd join
@@ -34,7 +34,7 @@ func TestNewEndpointsWarmUp(t *testing.T) {
 			want weight c 10
 			want weight e 10
 			650s want weight c 10`,
-		"and a group keeps its share meanwhile": `
+		"a split's group keeps its share during a warm-up": `
 			a b join
 			b newer
 			10m warmup 50s
@@ -48,10 +48,10 @@ func TestNewEndpointsWarmUp(t *testing.T) {
 	}
 }
 
-func TestWarmth(t *testing.T) {
+func TestWarmupWeightRisesInStepsWithAge(t *testing.T) {
 	for age, want := range map[time.Duration]uint32{-time.Hour: 1, 0: 1, 12*time.Second - 1: 1, 12 * time.Second: 3, 59 * time.Second: 9, time.Minute: fullWarmth, time.Hour: fullWarmth, 60 * 365 * 24 * time.Hour: fullWarmth} {
 		if got, _ := warmthAt(age, time.Minute); got != want {
-			t.Errorf("after %s it has %d tenths, want %d", age, got, want)
+			t.Errorf("after %s, the warmth is %d tenths, want %d", age, got, want)
 		}
 	}
 }
