@@ -52,11 +52,11 @@ func (d *drainTracker) refreshProgress(members []*fleet.Member) drainProgress {
 func (d *drainTracker) failoverDeadline(members []*fleet.Member) (deadline time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !slices.ContainsFunc(members, func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS && isActive(m) }) {
+	if !slices.ContainsFunc(members, isActiveServer) {
 		return deadline
 	}
 	for _, m := range members {
-		if m.Role != fleet.RoleEDS || isActive(m) {
+		if m.Role != fleet.RoleEDS || isActiveServer(m) {
 			continue
 		}
 		r := d.receipts[m.ID]

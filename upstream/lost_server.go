@@ -64,7 +64,7 @@ func classifyServers(members []*fleet.Member, began time.Time) (s serverSet) {
 			continue
 		}
 		s.byAddress[m.Gossip] = append(s.byAddress[m.Gossip], m.ID)
-		if isActive(m) {
+		if isActiveServer(m) {
 			s.active = append(s.active, m.ID)
 			continue
 		}
@@ -81,9 +81,9 @@ func classifyServers(members []*fleet.Member, began time.Time) (s serverSet) {
 	return s
 }
 
-// isActive reports whether an EDS server is alive and not about to leave.
-func isActive(m *fleet.Member) bool {
-	return m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining
+// isActiveServer reports whether m is an EDS server that is alive and not about to leave.
+func isActiveServer(m *fleet.Member) bool {
+	return m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining
 }
 
 // missingClients returns how many fewer clients the active EDS servers have now than all servers had when one of the

@@ -259,7 +259,6 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 // reached one, Envoys may have its address from an earlier process.
 func (r *Registration) lacksServer(members []*fleet.Member) bool {
 	isServer := func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS }
-	isActiveServer := func(m *fleet.Member) bool { return isServer(m) && isActive(m) }
 	belongsToFleet := len(r.opts.seeds) > 0 || slices.ContainsFunc(members, isServer)
 	return belongsToFleet && !slices.ContainsFunc(members, isActiveServer)
 }

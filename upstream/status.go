@@ -44,7 +44,7 @@ func (r *Registration) Status() Status {
 	}
 	pool := r.pool.Load()
 	for _, other := range pool.Members() {
-		if other.Role == fleet.RoleEDS && isActive(other) && !pool.HasLink(other.ID) {
+		if isActiveServer(other) && !pool.HasLink(other.ID) {
 			s.Unlinked = append(s.Unlinked, other.Gossip)
 		}
 		if other.Liveness == fleet.Alive {
