@@ -20,6 +20,14 @@ func (g problemGroup) limit() int {
 	return maxListedPerKind
 }
 
+// describeOmitted returns the text of the group's summary. It must begin with "N more", for countsOmittedProblems.
+func (g problemGroup) describeOmitted(n int) string {
+	if n == 1 { // The catalogue's texts are in the plural.
+		return fmt.Sprintf("1 more problem of the kind %s is not listed", g.kind)
+	}
+	return fmt.Sprintf("%d more %s", n, finding.Lookup(g.kind).Overflow.Text)
+}
+
 // truncateProblems keeps the first few problems of each group and replaces the rest with one summary that counts them.
 // Problems caused by an omitted problem are omitted too. The list must already be in sortByCause order.
 func truncateProblems(list []client.Finding) (listed, rest []client.Finding) {
@@ -44,12 +52,11 @@ func truncateProblems(list []client.Finding) (listed, rest []client.Finding) {
 		}
 	}
 	for _, g := range overflowing {
-		summary := finding.Lookup(g.kind).Overflow
 		listed = append(listed, client.Finding{
 			Kind:    g.kind,
 			Because: g.because,
-			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.Text), // See countsOmittedProblems.
-			Command: summary.Command,
+			Text:    g.describeOmitted(counted[g] - g.limit()),
+			Command: finding.Lookup(g.kind).Overflow.Command,
 		})
 	}
 	return listed, rest
