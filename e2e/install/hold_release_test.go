@@ -5,7 +5,6 @@ package install
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -14,10 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
-	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
-	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // closingMargin is how close to the closing of the application's port a failed request must have been sent. The
@@ -39,13 +35,8 @@ program: [/usr/bin/graceful]
 
 func TestReleaseOnlyCopySurvivesItsRestarts(t *testing.T) {
 	harness.Parallel(t)
-	prereq.Program(t, "iptables", "iptables")
-	app := filepath.Join(t.TempDir(), "graceful")
-	harness.GoBuild(t, "e2e/testdata/graceful", app)
 	compose := harness.FetchCondaBinary(t, "docker-compose")
-	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
-	systemd.Reserve(t)
-	m := rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)
+	m := rentOneMachine(t, "e2e/testdata/graceful")
 	m.sh(docs.CommandsStarting(t, "README.md", "apt install")[0])
 	m.sh("rollcall init --domain example.org")
 	for path, content := range map[string]string{

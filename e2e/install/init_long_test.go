@@ -62,6 +62,18 @@ done`, name, pebble.CAHost, programs))
 	return m
 }
 
+// rentOneMachine boots web-1 on the host FirstServer of a new Fleet, with images of the program in appDir. Other tests
+// wait while this one has a machine, so build and download everything else first.
+func rentOneMachine(t *testing.T, appDir string) *rentedMachine {
+	t.Helper()
+	prereq.Program(t, "iptables", "iptables")
+	app := filepath.Join(t.TempDir(), filepath.Base(appDir))
+	harness.GoBuild(t, appDir, app)
+	envoyDeb(t)
+	systemd.Reserve(t)
+	return rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)
+}
+
 // rentTwoMachines boots web-1 and web-2 on the hosts FirstServer and SecondServer of a new Fleet.
 func rentTwoMachines(t *testing.T) (first, second *rentedMachine) {
 	t.Helper()

@@ -3,7 +3,6 @@
 package install
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +10,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
-	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // vpnAddress is on the loopback device of a machine's own network namespace, so removing it affects no route.
@@ -21,12 +18,7 @@ const vpnAddress = "192.0.2.5"
 // rentSiteOnVPN returns a machine that serves the site from one container, which is published on vpnAddress.
 func rentSiteOnVPN(t *testing.T) *rentedMachine {
 	t.Helper()
-	prereq.Program(t, "iptables", "iptables")
-	app := filepath.Join(t.TempDir(), "release")
-	harness.GoBuild(t, "e2e/testdata/release", app)
-	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
-	systemd.Reserve(t)
-	m := rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)
+	m := rentOneMachine(t, "e2e/testdata/release")
 	m.sh("ip address add " + vpnAddress + "/32 dev lo")
 	for _, prefix := range []string{"apt install", "rollcall init --ip", "docker run", "rollcall route set"} {
 		m.sh(strings.ReplaceAll(docs.CommandsStarting(t, docs.GoToProductionPage, prefix)[0], pebble.FirstServer, vpnAddress))

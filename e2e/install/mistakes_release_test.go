@@ -4,7 +4,6 @@ package install
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,10 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
-	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // writeNotifyFiles sets up notifications correctly. Nothing listens at the webhook's port on the test's machine.
@@ -27,13 +24,8 @@ chmod 640 hook-url notify.yaml`
 
 func TestReleaseSmallMistakesDoNotTakeTheOnlyMachineDown(t *testing.T) {
 	harness.Parallel(t)
-	prereq.Program(t, "iptables", "iptables")
-	app := filepath.Join(t.TempDir(), "release")
-	harness.GoBuild(t, "e2e/testdata/release", app)
 	earlier := harness.Release(t, "0.6.0")
-	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
-	systemd.Reserve(t)
-	m := rent(pebble.New(t, pebble.FirstServer), pebble.FirstServer, "web-1", app)
+	m := rentOneMachine(t, "e2e/testdata/release")
 	m.sh(docs.CommandsStarting(t, "README.md", "apt install")[0])
 	m.refuses("rollcall status", "start one with rollcall eds")
 
