@@ -58,6 +58,7 @@ type Finding struct {
 	// Dismiss is what to pass to Client.Dismiss. It is zero unless an operator can dismiss the finding.
 	Dismiss Subject `json:"dismiss,omitzero"`
 	// IfIntended is a command that ends the finding without repairing anything, as for a service that is gone for good.
+	// Never run it automatically: a dismissal can hide later failures too, and revoking a machine removes its endpoints.
 	IfIntended string `json:"if_intended,omitempty"`
 }
 
