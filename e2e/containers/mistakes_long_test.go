@@ -19,7 +19,7 @@ func TestLongMistypedHoldIsServedAndReportedButNotRolledOut(t *testing.T) {
 	if said := status + f.operate("hosts shop"); strings.Contains(said, "not served") || strings.Contains(said, "refused") {
 		t.Errorf("a served container is reported as out of service:\n%s", said)
 	}
-	harness.AssertContains(t, f.Sh(fleetAgent+" --check"), "refused "+mistake)
+	harness.AssertContains(t, f.Sh(fleetAgent+" --check"), "ignoring "+mistake)
 
 	const replace = " replace shop --settle 0s -- " + runShop
 	for _, rollcall := range []string{"rollcall", harness.Release(t, "0.6.0")} {

@@ -277,14 +277,9 @@ func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 	if e.NotReadyReason != "" {
 		all = append(all, e.NotReadyReason)
 	}
-	for _, reason := range e.IgnoredLabels {
-		all = append(all, "refused "+reason+" (the agent ignores this label)")
-	}
+	all = append(all, e.LabelMistakes()...)
 	if warning := e.HoldWarning(); warning != "" {
 		all = append(all, warning)
-	}
-	if e.Warning != "" {
-		all = append(all, e.Warning)
 	}
 	if warning := e.CheckWarning(); warning != "" {
 		all = append(all, warning)
