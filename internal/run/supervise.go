@@ -81,6 +81,8 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 			current.fatalErr = current.daemonizedError()
 		}
 		restart := current.shouldRestart(ctx, status)
+		// Every restart is reported, even after SIGINT or SIGTERM. This process was not asked to stop, so repeated
+		// signals mean that something keeps killing the program.
 		if restart || current.hasFailed(ctx, status) {
 			s.recordCrash(ctx, current, status, !restart)
 		}

@@ -126,7 +126,7 @@ func ambiguousContainerError(name string, choices []string) error {
 }
 
 // withoutContainerTags returns the tags for pinning an address. The EDS server adds a container's tags again if one is
-// running there, and a pin that kept those of a stopped container would serve nothing.
+// running there, and a pin that kept a stopped container's tags would serve nothing.
 func withoutContainerTags(tags client.Tags) client.Tags {
 	if agentproto.ContainerKey(tags.Further) != "" {
 		tags.Further = maps.Clone(tags.Further)

@@ -96,7 +96,7 @@ func takeTurn(ctx context.Context, d *deployment, w workload) (turn, error) {
 	}, nil
 }
 
-// proxyCPUTime returns the CPU time that the proxy has used, including that of a wrapper such as `rollcall envoy run`.
+// proxyCPUTime returns the CPU time used by the proxy and by any wrapper, such as `rollcall envoy run`.
 func (d *deployment) proxyCPUTime() (time.Duration, error) {
 	children, err := scenarios.ChildPIDs(d.proxy)
 	if err != nil {

@@ -5,8 +5,8 @@ import "time"
 // holdWarningPause is the least time between two warnings about the limit of held connections.
 const holdWarningPause = time.Minute
 
-// holdLimitWatch decides when to warn that Envoy holds too many connections. Only a counter shows that, because the record
-// of a refused request looks like that of a request whose hold has expired.
+// holdLimitWatch decides when to warn that Envoy holds too many connections. Only a counter shows that, because Envoy
+// logs a refused request in the same way as a request whose hold has expired.
 type holdLimitWatch struct {
 	overflows uint64 // The counter's previous value.
 	warnedAt  time.Time

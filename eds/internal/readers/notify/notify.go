@@ -148,7 +148,7 @@ func (n *Notifier) Run(ctx context.Context) {
 }
 
 // hasUndeliverable reports whether a notification is due although no receiver accepted the last message. That failure is
-// not enough by itself, because nothing is retried once its problem has ended.
+// not enough by itself, because nothing is retried once its problem is resolved.
 func (n *Notifier) hasUndeliverable(now time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

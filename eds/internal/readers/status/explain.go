@@ -28,8 +28,8 @@ type LastEndpoint struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// explain completes a finding that states only a symptom, from the reports of all servers. seenBy has the IDs of those
-// that report the finding. It runs after the merge, and nothing may edit the finding's text or command afterwards.
+// explain completes a finding that states only a symptom, from the reports of all servers. seenBy has the IDs of the
+// servers that report the finding. It runs after the merge, and nothing may edit the finding's text or command afterwards.
 //
 //	The service has           The explanation
 //	no endpoint in service    What happened to the last one, what keeps a new one out, and whether requests wait. Either of
@@ -123,7 +123,8 @@ func findLastEndpoints(in Input, findings []client.Finding) map[string]LastEndpo
 	return found
 }
 
-// mergeLastEndpoints returns the earliest account among the given servers, or false if none finds the service empty.
+// mergeLastEndpoints returns the earliest LastEndpoint that the given servers report, or false if none finds the
+// service empty.
 func mergeLastEndpoints(service string, serverIDs []string, reports []Report) (earliest LastEndpoint, isEmpty bool) {
 	for _, r := range reports {
 		last, exists := r.LastEndpoints[service]

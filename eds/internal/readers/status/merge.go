@@ -196,7 +196,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 		return slices.ContainsFunc(v.Problems, func(p client.Seen) bool { return supersedesNote(&p.Finding, &n.Finding) })
 	})
 	for i := range v.Problems {
-		targetCommands(&v.Problems[i], local.Server.ID)
+		targetCommand(&v.Problems[i], local.Server.ID)
 	}
 	for _, list := range [][]client.Seen{v.Problems, v.Notes} {
 		for i := range list {
@@ -299,9 +299,9 @@ func (set *findingSet) preferSubscribedWording(r Report) {
 	}
 }
 
-// targetCommands adds --at to a problem's suggested commands where necessary. Clients are local to each
-// server, so the commands must go to the servers that see the problem.
-func targetCommands(p *client.Seen, localID string) {
+// targetCommand adds --at to a problem's suggested command where necessary. Clients are local to each
+// server, so the command must go to a server that sees the problem.
+func targetCommand(p *client.Seen, localID string) {
 	switch finding.Kind(p.Kind) {
 	case finding.KindClientNACK, finding.KindClientBehind, finding.KindClientDenied:
 		if !slices.Contains(p.SeenBy, localID) {

@@ -19,7 +19,7 @@ const checkAgentCommand = "rollcall agent --check"
 // Obstacle is what keeps a new endpoint out of a service that has none in service.
 type Obstacle struct {
 	Clause
-	Rank int `json:"rank"` // Of a service's obstacles, the one with the highest rank is shown.
+	Rank int `json:"rank"` // Only a service's highest-ranking obstacle is shown.
 }
 
 // The more an obstacle says about the service itself, the higher it ranks. Servers exchange these values.
@@ -92,7 +92,7 @@ func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 			return Obstacle{Clause{Text: text, Hint: "check that the engine is running"}, rankEngineLost}, true
 		}
 	}
-	// If the container is silent, the whole machine may be down, and the agent is not to blame.
+	// If the container is unreachable, the whole machine may be down, and the agent is not to blame.
 	if svc.Last.State == registry.StateSilent || !in.Snapshot.Knowledge.MayConcludeDeath() || hasAgent(in, svc.Last) {
 		return Obstacle{}, false
 	}
