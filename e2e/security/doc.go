@@ -66,7 +66,7 @@
 // host name unless a service key or --route-policy grants it. There is one exception: a service named shop needs no
 // grant for the host name shop. That exception does not apply if another service claims the host shop and has a service
 // key or members:
-//   - TestServiceWithAKeyIsServedFromItsHoldersOnly in eds/internal/decide/admit
+//   - TestServiceWithAKeyAdmitsOnlyMembersWithAValidSignature in eds/internal/decide/admit
 //   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother in e2e/routing
 //   - TestContestedRouteKeepsItsOwnerWhenBothServersRestart in eds
 //   - TestRouteClaimsNeedPermission and TestLiveServiceKeepsItsRouteAgainstLaterClaims in eds/internal/override/route
@@ -76,7 +76,7 @@
 //   - TestAnEnvoyReadsOnlyWhatThePolicySays
 //   - TestAHundredHostileClientsCostLittle, TestLargePollsCostLittle and TestPollsWithLongNamesCostLittle
 //   - TestClientOverTheLimitsIsRefusedWhileEnvoyKeepsGettingUpdates
-//   - TestFailureReportsOfOneMachineCountOnlyIfItIsAloneInItsZone in eds/internal/decide/outlier
+//   - TestOneMachinesFailureReportsSufficeOnlyIfItIsTheSoleClientMachine in eds/internal/decide/outlier
 //   - TestOutlierEjectionKeepsHalfOfTheUsableEndpoints in eds/internal/registry
 //
 // A viewer, which is an API client with read-only access, cannot change anything, receives no more events once its API
@@ -90,7 +90,7 @@
 // endpoints of its own services at its own address:
 //   - TestRegistrarRoleIsLimitedToItsOwnServicesAndRegistrations and the rest of eds/internal/api/register_test.go
 //   - TestARegistrarDoesNothingElse in eds/internal/web/middleware
-//   - TestRegistrationNeedsANameForAServiceWithAKey in eds/internal/decide/admit
+//   - TestRegistrationForAKeyedServiceNeedsExplicitPermissionAndSigningServers in eds/internal/decide/admit
 //
 // Through the Consul API, a registrar also cannot read another machine's registrations or point a health check at
 // another address:

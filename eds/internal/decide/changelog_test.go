@@ -35,8 +35,8 @@ func newLogRecorder() *logRecorder {
 	return n
 }
 
-// of returns what is logged when the service has become s, and when it is to be asked again.
-func (n *logRecorder) of(at time.Time, s registry.Service) (log string, due time.Time) {
+// logChange returns what is logged when the service changes to s, and when the logger must be called again.
+func (n *logRecorder) logChange(at time.Time, s registry.Service) (log string, due time.Time) {
 	n.log.Reset()
 	s.Name = "web"
 	now := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{s}}
@@ -45,7 +45,7 @@ func (n *logRecorder) of(at time.Time, s registry.Service) (log string, due time
 	return n.log.String(), due
 }
 
-func TestGuardIsLoggedWithItsNumberAtTheEndOfTheRound(t *testing.T) {
+func TestGuardIsLoggedWithItsEndpointCountAfterOneProbeRound(t *testing.T) {
 	began := time.Unix(1e9, 0).UTC()
 	for until, want := range map[time.Time]string{
 		{}:                          `level=ERROR msg="guard active: most endpoints of the service stopped answering at once; keeping them in service" service=web kept=3 of=4 see="rollcall status"` + "\n",
@@ -56,42 +56,42 @@ func TestGuardIsLoggedWithItsNumberAtTheEndOfTheRound(t *testing.T) {
 		for i := range endpoints {
 			endpoints[i] = &registry.Endpoint{}
 		}
-		log, due := n.of(began, registry.Service{Endpoints: endpoints, Guard: &registry.Guard{Held: 1, Until: until}})
+		log, due := n.logChange(began, registry.Service{Endpoints: endpoints, Guard: &registry.Guard{Held: 1, Until: until}})
 		if log != "" || !due.Equal(began.Add(3*time.Second)) {
-			t.Errorf("when it begins the log has %q, and more at %v", log, due)
+			t.Errorf("when the guard starts, the log has %q and is next due at %v, want nothing until the round ends", log, due)
 		}
-		if log, due = n.of(due, registry.Service{Endpoints: endpoints, Guard: &registry.Guard{Held: 3, Until: until}}); !strings.Contains(log, want) || !due.IsZero() {
-			t.Errorf("at the end of the round the log has %s, and more at %v", log, due)
+		if log, due = n.logChange(due, registry.Service{Endpoints: endpoints, Guard: &registry.Guard{Held: 3, Until: until}}); !strings.Contains(log, want) || !due.IsZero() {
+			t.Errorf("after the round, the log has %s and is next due at %v, want the guard's line and nothing due", log, due)
 		}
-		if log, _ = n.of(due, registry.Service{}); !strings.Contains(log, `level=INFO msg="guard released" service=web kept=3`) {
-			t.Errorf("after its end the log has %s", log)
+		if log, _ = n.logChange(due, registry.Service{}); !strings.Contains(log, `level=INFO msg="guard released" service=web kept=3`) {
+			t.Errorf("after the guard ends, the log has %s, want its release", log)
 		}
 	}
 }
 
-func TestRemovedEndpointIsLoggedWithTheCauseAndTheLastOneAsAWarning(t *testing.T) {
+func TestRemovalIsLoggedWithItsCauseAndAnEmptyServiceAsAWarning(t *testing.T) {
 	endpoint := func(port uint16, state string, served bool) *registry.Endpoint {
 		return &registry.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)}, Source: registry.Gossip, State: state, Served: served}
 	}
 	n := newLogRecorder()
 	one, two := endpoint(1, registry.StateHealthy, true), endpoint(2, registry.StateHealthy, true)
-	n.of(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{one, two}})
+	n.logChange(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{one, two}})
 	drained := endpoint(1, registry.StateHealthy, false)
 	drained.Override = &override.Override{State: override.Drain, Actor: "ann", Reason: "disk errors"}
 	const removed = `level=INFO msg="endpoint removed" service=web address=10.0.0.1:`
-	log, _ := n.of(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{drained, two}})
+	log, _ := n.logChange(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{drained, two}})
 	if want := removed + `1 state=healthy cause="drained by ann: disk errors"` + "\n"; log != want {
 		t.Errorf("the log has %s, want %s", log, want)
 	}
 	dead := endpoint(2, registry.StateDead, false)
-	log, _ = n.of(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{drained, dead}, Last: dead})
+	log, _ = n.logChange(time.Time{}, registry.Service{Endpoints: []*registry.Endpoint{drained, dead}, Last: dead})
 	if want := removed + `2 state=dead cause="its ports refuse connections"` + "\n" +
 		`level=WARN msg="service has no endpoint left" service=web last=10.0.0.1:2 cause="its ports refuse connections"` + "\n"; log != want {
 		t.Errorf("the log has %s, want %s", log, want)
 	}
 }
 
-func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
+func TestRejectedRouteClaimIsLoggedOnce(t *testing.T) {
 	n := newLogRecorder()
 	at := time.Unix(1e9, 0)
 	decided := func(conflicts ...route.Conflict) string {
@@ -108,7 +108,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 	}
 	decided()
 	if log := decided(c); log != "" {
-		t.Errorf("as the claim comes back the log has %s", log)
+		t.Errorf("when the claim returns, the log has %s, want nothing", log)
 	}
 	if at = at.Add(2 * time.Hour); decided() != "" || decided(c) != want {
 		t.Error("a claim that comes back after two hours is not logged")
@@ -119,23 +119,23 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 		many[i].Service = fmt.Sprint(i)
 	}
 	if log := decided(many...); strings.Count(log, "\n") != 21 || !strings.Contains(log, "routes=10") {
-		t.Errorf("of 30 claims the log has %s", log)
+		t.Errorf("for 30 claims, the log has %s, want 20 lines and a summary", log)
 	}
 }
 
 func TestEndpointsThatFailRequestsAreLogged(t *testing.T) {
 	n := newLogRecorder()
-	doubt := registry.Outlier{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Zone: fleet.Locality{Region: "eu", Zone: "b"}}
+	outlier := registry.Outlier{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Zone: fleet.Locality{Region: "eu", Zone: "b"}}
 	for _, tt := range []struct {
-		doubts []registry.Outlier
-		want   string
+		outliers []registry.Outlier
+		want     string
 	}{
-		{[]registry.Outlier{doubt}, `level=WARN msg="all requests to an endpoint fail while its health check passes: see rollcall status" service=web address=10.0.0.1:80 from_zone=eu/b` + "\n"},
-		{[]registry.Outlier{doubt, {}}, ""},
+		{[]registry.Outlier{outlier}, `level=WARN msg="all requests to an endpoint fail while its health check passes: see rollcall status" service=web address=10.0.0.1:80 from_zone=eu/b` + "\n"},
+		{[]registry.Outlier{outlier, {}}, ""},
 		{nil, `level=INFO msg="requests to healthy endpoints no longer fail" service=web` + "\n"},
 	} {
-		if log, _ := n.of(time.Unix(1e9, 0), registry.Service{Outliers: tt.doubts}); log != tt.want {
-			t.Errorf("%d doubts: %q, want %q", len(tt.doubts), log, tt.want)
+		if log, _ := n.logChange(time.Unix(1e9, 0), registry.Service{Outliers: tt.outliers}); log != tt.want {
+			t.Errorf("with %d outliers, the log has %q, want %q", len(tt.outliers), log, tt.want)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func pinOf(members ...*fleet.Member) override.Override {
 	return pin
 }
 
-func TestPinFollowsOnlyItsOwnContainer(t *testing.T) {
+func TestPinMovesOnlyWithItsOwnContainer(t *testing.T) {
 	elsewhere := func(m *fleet.Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.6:2") }
 	rejected := func(m *fleet.Member) { m.Quarantine = "rejected" }
 	ofAdmin := func(m *fleet.Member) { m.Service = "admin" }
@@ -127,7 +127,7 @@ func TestPinFollowsOnlyItsOwnContainer(t *testing.T) {
 	}
 }
 
-func TestFollowedPinsKeepTheirSlicesUntilTheyChange(t *testing.T) {
+func TestResolvedPinsReuseTheirSlicesUntilAPinnedContainerMoves(t *testing.T) {
 	pay, shop := container("pay-1", 3), container("shop-1", 4)
 	stored := []override.Override{pinOf(container("pay-1", 1)), pinOf(container("shop-1", 2))}
 	var f pinFollower
@@ -204,7 +204,7 @@ func (m *machine) hasRoute(host string) bool {
 	return slices.ContainsFunc(m.loop.Snapshot().Routes.Rules, func(r route.Rule) bool { return r.Route.Host == host })
 }
 
-func TestOnlyPinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing.T) {
+func TestSolePinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing.T) {
 	onMachine(t, func(t *testing.T, m *machine) {
 		pay := container("pay-1", 1)
 		m.run(pay)
@@ -216,7 +216,7 @@ func TestOnlyPinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing
 	})
 }
 
-func TestPinnedContainerIsHeldAtEachRestart(t *testing.T) {
+func TestRequestsAreHeldAtEachRestartOfAPinnedContainer(t *testing.T) {
 	for _, isProbed := range []bool{false, true} {
 		onMachine(t, func(t *testing.T, m *machine) {
 			pay := container("pay-1", 1)

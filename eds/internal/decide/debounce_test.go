@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/debounce"
 )
 
-// busyPool is a pool that says that it has changed.
+// busyPool is a pool whose change notifications the test controls.
 type busyPool struct {
 	largePool
 	changed chan struct{}
@@ -30,9 +30,9 @@ func (r *busyPool) change() {
 	}
 }
 
-// The first change is acted upon at once, those that follow it closely together, and
-// none waits longer than that, however many there are.
-func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
+// The first change is published at once. Changes that follow it closely are coalesced, and their delay is limited
+// however many there are.
+func TestRapidChangesAreDebounced(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)
@@ -48,7 +48,7 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		at = nil
 
 		began := time.Now()
-		for range 100 { // one each millisecond
+		for range 100 { // There is one change per millisecond.
 			p.change()
 			time.Sleep(time.Millisecond)
 		}
@@ -68,11 +68,11 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 		stop()
 		wg.Wait()
 		if n := len(at); n != len(slow)+debounce.FastChanges+2 || at[n-1].Sub(at[n-2]) != debounce.UrgentDelay {
-			t.Errorf("an urgent change that follows another closely was acted upon at %v", at[len(slow):])
+			t.Errorf("Snapshots were published at %v, want the urgent change after UrgentDelay", at[len(slow):])
 		}
 		at = slow
 		if len(at) == 0 || !at[0].Equal(began) {
-			t.Fatalf("acted upon at %v, want the first at %v", at, began)
+			t.Fatalf("Snapshots were published at %v, want the first at %v", at, began)
 		}
 		for i := 1; i < len(at); i++ {
 			least := debounce.NormalDelay
@@ -80,14 +80,14 @@ func TestChangesThatFollowEachOtherCloselyAreActedUponTogether(t *testing.T) {
 				least = debounce.UrgentDelay
 			}
 			if d := at[i].Sub(at[i-1]); d < least {
-				t.Errorf("Snapshot %d came %s after the one before", i, d)
+				t.Errorf("Snapshot %d came only %s after the previous Snapshot", i, d)
 			}
 			if d := at[i].Sub(at[i-1]); d > 50*time.Millisecond && at[i].Before(last) {
-				t.Errorf("a change waited %s", d)
+				t.Errorf("a change waited %s, want at most 50ms", d)
 			}
 		}
 		if d := at[len(at)-1].Sub(last); d < -time.Millisecond || d > 50*time.Millisecond {
-			t.Errorf("the last change was acted upon %s after it", d)
+			t.Errorf("the last change was published after %s, want at most 50ms", d)
 		}
 		if len(at) > 6+debounce.FastChanges-1 {
 			t.Errorf("%d Snapshots for 100 ms of changes", len(at))

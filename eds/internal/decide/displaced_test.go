@@ -11,27 +11,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// A program and its registrar have died, and another program answers at the address before a check
-// could notice.
-func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
+// An application and its registrar have died, and another application answers at the address before a probe notices.
+func TestLostRegistrarIsReplacedByAnotherServicesMemberAtItsAddress(t *testing.T) {
 	lost, start := time.Unix(1000, 0), time.Unix(500, 0)
 	for name, tt := range map[string]struct {
-		change func(old, other *fleet.Member)
-		yields bool
+		change     func(old, other *fleet.Member)
+		isReplaced bool
 	}{
-		"registered after the death":                     {func(_, _ *fleet.Member) {}, true},
-		"registered before gossip noticed the death":     {func(_, other *fleet.Member) { other.Started = lost.Add(-5 * time.Second) }, true},
-		"registered itself":                              {func(_, other *fleet.Member) { other.Probe.OnBehalf = false }, true},
-		"a program that was registered for two services": {func(_, other *fleet.Member) { other.Started = start }, false},
-		"registered just before the lost one": {func(old, other *fleet.Member) {
+		"registered after the death":                  {func(_, _ *fleet.Member) {}, true},
+		"registered before gossip noticed the death":  {func(_, other *fleet.Member) { other.Started = lost.Add(-5 * time.Second) }, true},
+		"registered itself":                           {func(_, other *fleet.Member) { other.Probe.OnBehalf = false }, true},
+		"one application registered for two services": {func(_, other *fleet.Member) { other.Started = start }, false},
+		"registered just before the lost registrar": {func(old, other *fleet.Member) {
 			old.Started, other.Started = lost.Add(-5*time.Second), lost.Add(-6*time.Second)
 		}, false},
-		"the registrar lives": {func(old, _ *fleet.Member) { old.Liveness = fleet.Alive }, false},
-		"both are lost":       {func(_, other *fleet.Member) { other.Liveness = fleet.Dead }, false},
-		"at another address":  {func(_, other *fleet.Member) { other.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.1:81") }, false},
-		"refused":             {func(_, other *fleet.Member) { other.Quarantine = "bad" }, false},
-		"of the same service": {func(old, other *fleet.Member) { other.Service = old.Service }, false},
-		"not healthy":         {func(_, other *fleet.Member) { other.Endpoint.Health = fleet.Unhealthy }, false},
+		"the registrar is alive": {func(old, _ *fleet.Member) { old.Liveness = fleet.Alive }, false},
+		"both are lost":          {func(_, other *fleet.Member) { other.Liveness = fleet.Dead }, false},
+		"at another address":     {func(_, other *fleet.Member) { other.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.1:81") }, false},
+		"refused":                {func(_, other *fleet.Member) { other.Quarantine = "bad" }, false},
+		"of the same service":    {func(old, other *fleet.Member) { other.Service = old.Service }, false},
+		"not healthy":            {func(_, other *fleet.Member) { other.Endpoint.Health = fleet.Unhealthy }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
@@ -47,15 +46,15 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 			unprobed := *other
 			unprobed.Probe.Kind = fleet.ProbeNone
 			fresh.update(lost.Add(time.Second), []*fleet.Member{old, &unprobed}, nil, good)
-			if got := fresh.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; tt.yields && other.Probe.OnBehalf && !got {
-				t.Error("it does not yield to an unprobed registration in the same pass")
+			if got := fresh.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; tt.isReplaced && other.Probe.OnBehalf && !got {
+				t.Error("the lost registrar is not replaced by an unprobed registration in the same pass")
 			}
 			var kept targetSet
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
-			for range 2 { // also after the other one has left
-				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.yields || (got && !moved) {
-					t.Errorf("it yields: %t, want %t", got, tt.yields)
+			for range 2 { // The result must last after the other member has left.
+				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.isReplaced || (got && !moved) {
+					t.Errorf("the lost registrar is replaced: %t, want %t", got, tt.isReplaced)
 				}
 				left := *other
 				left.Liveness = fleet.Left
@@ -65,8 +64,8 @@ func TestLostRegistrarYieldsToALiveOneOfAnotherService(t *testing.T) {
 	}
 }
 
-// One program is registered for two services, and only the registrar of one is restarted after that of the other was lost.
-func TestLostRegistrarStaysWhereTheOtherOneOfItsProgramIsRestarted(t *testing.T) {
+// One application is registered for two services. One registrar is lost, and the other restarts later.
+func TestLostRegistrarIsKeptWhenItsApplicationsOtherRegistrarRestarts(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -80,11 +79,11 @@ func TestLostRegistrarStaysWhereTheOtherOneOfItsProgramIsRestarted(t *testing.T)
 	kept.update(lost, []*fleet.Member{old, before}, nil, good)
 	kept.update(lost.Add(time.Hour), []*fleet.Member{old, before, after}, nil, good)
 	if kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced {
-		t.Error("a live endpoint is given up")
+		t.Error("a live endpoint was marked as replaced")
 	}
 }
 
-func TestLostRegistrarYieldsToAServiceThatHadItsPortBefore(t *testing.T) {
+func TestLostRegistrarIsReplacedByAServiceThatHadItsPortBefore(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started, since time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -109,7 +108,7 @@ func TestLostRegistrarYieldsToAServiceThatHadItsPortBefore(t *testing.T) {
 }
 
 // The application died long before its lease expired, because the server was down or has been restored from a backup.
-func TestOverdueRegistrationYieldsToAMemberThatStartedLongBeforeItExpired(t *testing.T) {
+func TestOverdueRegistrationIsReplacedByAMemberThatStartedLongBeforeItExpired(t *testing.T) {
 	start, expired := time.Unix(500, 0), time.Unix(5000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -123,8 +122,8 @@ func TestOverdueRegistrationYieldsToAMemberThatStartedLongBeforeItExpired(t *tes
 	successor := member(3, "other", fleet.Alive, start.Add(2*time.Minute))
 	good := map[probe.Key]probe.Evidence{probe.KeyOf(overdue): {Verdict: probe.Good, Probed: true, Since: start}}
 	for name, members := range map[string][]*fleet.Member{
-		"the first successor":    {overdue, successor},
-		"one that has restarted": {overdue, member(2, "other", fleet.Left, start.Add(time.Minute)), successor},
+		"the first successor":   {overdue, successor},
+		"a restarted successor": {overdue, member(2, "other", fleet.Left, start.Add(time.Minute)), successor},
 	} {
 		var kept targetSet
 		kept.update(expired, members, nil, good)

@@ -23,7 +23,7 @@ func newStore(t testing.TB, db *bbolt.DB) *override.Store {
 	return store
 }
 
-// newLoop returns a Loop that admits every member of the pool. known are those that are proven from the start.
+// newLoop returns a Loop that admits every member of the pool. The members in known need no challenge.
 func newLoop(t testing.TB, opts Options, known []*fleet.Member) *Loop {
 	t.Helper()
 	opts.Logger, opts.Outliers, opts.OverridesBehind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }

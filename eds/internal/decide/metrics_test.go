@@ -14,7 +14,7 @@ func TestAServiceWhoseLastEndpointLeftHasMetrics(t *testing.T) {
 	f.latest.Store(&registry.Snapshot{Services: []registry.Service{{Name: "web"}}, Routes: new(route.Table)})
 	for _, name := range []string{"rollcall_endpoints", "rollcall_guard_held", "rollcall_guard_contradicted"} {
 		if got := metrictest.Values(t, f.Metrics(), name); !maps.Equal(got, map[string]float64{"web": 0}) {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s is %v, want 0 for web", name, got)
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// noOutliers say nothing of any endpoint.
+// noOutliers is an outlier detector that never reports anything.
 type noOutliers struct{}
 
 func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }

@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// BenchmarkPreview is a dry run of a drain of one of 10,000 endpoints, which a client follows:
-// all of it but the request. What the loop does of it is a part.
+// BenchmarkPreview measures a dry run of draining one of 10,000 endpoints that a client subscribes to, without the HTTP
+// request. The part that blocks the loop is also reported separately.
 func BenchmarkPreview(b *testing.B) {
 	store := newStore(b, databasetest.New(b))
 	const members = 10_000

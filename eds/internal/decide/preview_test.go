@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-func TestPreviewIsTheSnapshotThatFollowsTheWrite(t *testing.T) {
+func TestPreviewMatchesTheSnapshotAfterTheWrite(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)
@@ -31,21 +31,21 @@ func TestPreviewIsTheSnapshotThatFollowsTheWrite(t *testing.T) {
 		synctest.Wait()
 		was := published
 		if s := l.Snapshot(); len(s.Services) != 1 || len(s.Services[0].Served()) != 19 {
-			t.Fatalf("there is %+v", s.Services)
+			t.Fatalf("the services are %+v, want one with 19 served endpoints", s.Services)
 		}
 
 		edits := []override.Edit{{Key: override.Key{Service: "myservice", Endpoint: p.members[3].ID.String()}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.State = override.Drain
 			return o, nil
 		}}, {Key: override.Key{Service: "myservice", Endpoint: override.SettingsKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
-			o.Protocol = override.HTTP1 // so that the one that speaks HTTP/2 is in service, too
+			o.Protocol = override.HTTP1 // Setting the protocol admits the HTTP/2 member too.
 			return o, nil
 		}}}
 		var before, after *registry.Snapshot
 		dry := errors.New("dry run")
 		for _, result := range []error{dry, nil} {
-			if _, _, err := store.EditAll(edits, func(inForce []override.Override) (err error) {
-				if before, after, err = l.Preview(t.Context(), inForce); err != nil {
+			if _, _, err := store.EditAll(edits, func(active []override.Override) (err error) {
+				if before, after, err = l.Preview(t.Context(), active); err != nil {
 					return err
 				}
 				return result
@@ -65,7 +65,7 @@ func TestPreviewIsTheSnapshotThatFollowsTheWrite(t *testing.T) {
 		stop()
 		running.Wait()
 		if _, _, err := l.Preview(ctx, nil); !errors.Is(err, context.Canceled) {
-			t.Errorf("after the end a preview is answered with %v", err)
+			t.Errorf("after the loop has stopped, Preview returned %v, want context.Canceled", err)
 		}
 	})
 }

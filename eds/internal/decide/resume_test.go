@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
+func TestClientsWaitAfterAPauseUntilTheServerHasCaughtUp(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	for name, tt := range map[string]struct {
-		refreshed int // 0: never since
-		known     int // when all of that is
+		refreshed int // When the pool is refreshed, in ms after the pause. Zero means never.
+		known     int // When no challenges, probes or overrides are outstanding any more.
 		until     int
 	}{
 		"at once":               {refreshed: 1, known: 10, until: 200},
@@ -21,10 +21,10 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 	} {
 		var r resumeTracker
 		if missing, _ := r.checkCatchUp(start, time.Time{}, func() bool { return true }); missing {
-			t.Errorf("%s: something is missing before a pause", name)
+			t.Errorf("%s: the server is catching up although it was not paused", name)
 		}
 		if !r.observePause(at(0), at(0)) || r.observePause(at(0), at(1)) {
-			t.Errorf("%s: each pause counts once", name)
+			t.Errorf("%s: the pause was not observed exactly once", name)
 		}
 		for now := 0; ; {
 			refreshed := start.Add(-time.Hour)
@@ -34,12 +34,12 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 			missing, due := r.checkCatchUp(at(now), refreshed, func() bool { return now < tt.known })
 			if !missing {
 				if now != tt.until {
-					t.Errorf("%s: known after %d ms, want %d", name, now, tt.until)
+					t.Errorf("%s: caught up after %d ms, want %d", name, now, tt.until)
 				}
 				break
 			}
 			if !due.After(at(now)) {
-				t.Fatalf("%s: after %d ms it is due at %v", name, now, due)
+				t.Fatalf("%s: after %d ms, the next check is due at %v, want a later time", name, now, due)
 			}
 			now++
 		}

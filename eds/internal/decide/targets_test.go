@@ -17,14 +17,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
-// Whatever comes, goes and changes: targets that remember are those that are made
-// from scratch of the same members, except for those given up, and they report changes.
-func TestTargetsFollowTheMembers(t *testing.T) {
+// After any sequence of changes, the targets equal those computed from scratch, apart from the abandoned members.
+// update must also report whether the list changed.
+func TestIncrementalProbeTargetsMatchTargetsFromScratch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(1, 0)
 		var kept targetSet
 		pool, evidence := map[byte]*fleet.Member{}, map[probe.Key]probe.Evidence{}
-		given := map[probe.Key]bool{}
+		abandoned := map[probe.Key]bool{}
 		for range rapid.IntRange(1, 80).Draw(t, "turns") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 90).Draw(t, "seconds")) * time.Second)
 			changeTarget(t, now, pool, evidence)
@@ -33,37 +33,37 @@ func TestTargetsFollowTheMembers(t *testing.T) {
 			before := kept.list
 			moved := kept.update(now, members, overrides, evidence)
 			var want []*probe.Target
-			want, given = targetsAnew(now, members, overrides, evidence, given)
+			want, abandoned = targetsFromScratch(now, members, overrides, evidence, abandoned)
 			if !reflect.DeepEqual(append([]*probe.Target(nil), kept.list...), want) {
-				t.Fatalf("targets are %v, made again %v", kept.list, want)
+				t.Fatalf("the targets are %v, want %v", kept.list, want)
 			}
 			if same := slices.EqualFunc(before, want, func(a, b *probe.Target) bool { return *a == *b }); moved == same {
-				t.Fatalf("a list that is the same: %t is reported as another one: %t", same, moved)
+				t.Fatalf("the list is unchanged: %t, but update reported a change: %t", same, moved)
 			}
 		}
 	})
 }
 
-// targetsAnew says it from nothing but who was given up before.
-func targetsAnew(now time.Time, members []*fleet.Member, overrides []override.Override, evidence map[probe.Key]probe.Evidence, before map[probe.Key]bool) (list []*probe.Target, given map[probe.Key]bool) {
-	given = map[probe.Key]bool{}
+// targetsFromScratch computes the targets with no history except which members were abandoned before.
+func targetsFromScratch(now time.Time, members []*fleet.Member, overrides []override.Override, evidence map[probe.Key]probe.Evidence, before map[probe.Key]bool) (list []*probe.Target, abandoned map[probe.Key]bool) {
+	abandoned = map[probe.Key]bool{}
 	for _, m := range members {
 		target := targetOf(m, turnOf(uuid.UUID{}, members))
 		if target == nil {
 			continue
 		}
 		if m.Liveness == fleet.Dead && (before[target.Key] || shouldAbandon(now, m, evidence[target.Key])) {
-			given[target.Key] = true
+			abandoned[target.Key] = true
 			continue
 		}
 		list = append(list, target)
 	}
 	list = append(list, manualTargets(overrides, turnOf(uuid.UUID{}, members))...)
 	slices.SortFunc(list, probe.CompareTargets)
-	return list, given
+	return list, abandoned
 }
 
-// changeTarget changes one thing of one member.
+// changeTarget makes one random change to a member or its probe result.
 func changeTarget(t *rapid.T, now time.Time, pool map[byte]*fleet.Member, evidence map[probe.Key]probe.Evidence) {
 	n := byte(rapid.IntRange(1, 2).Draw(t, "member"))
 	m := fleet.Member{
@@ -103,7 +103,7 @@ func changeTarget(t *rapid.T, now time.Time, pool map[byte]*fleet.Member, eviden
 	pool[n] = &m
 }
 
-// probedList is a manual list of so many endpoints that are probed.
+// probedList returns a manual list of n endpoints with probes enabled.
 func probedList(n int) []override.Override {
 	o := override.Override{Key: override.Key{Service: "manual"}, Mode: override.Merge}
 	for i := range n {
@@ -112,26 +112,27 @@ func probedList(n int) []override.Override {
 	return []override.Override{o}
 }
 
-func TestEDSServersHaveTheirTurnsByID(t *testing.T) {
+func TestEDSServersTakeProbeTurnsInOrderOfID(t *testing.T) {
 	server := func(n byte, l fleet.Liveness) *fleet.Member {
 		return &fleet.Member{ID: uuid.UUID{n}, Role: fleet.RoleEDS, Liveness: l}
 	}
 	members := []*fleet.Member{server(1, fleet.Alive), server(2, fleet.Dead), server(3, fleet.Alive), server(5, fleet.Alive),
 		{ID: uuid.UUID{4}, Role: fleet.RoleUpstream, Liveness: fleet.Alive}}
-	for self, want := range map[byte]healthcheck.Turn{1: {Index: 0, Count: 3}, 3: {Index: 1, Count: 3}, 5: {Index: 2, Count: 3}, 4: {Index: 2, Count: 4}} { // 4: it is not in the list
+	// Server 4 is not listed as an EDS server.
+	for self, want := range map[byte]healthcheck.Turn{1: {Index: 0, Count: 3}, 3: {Index: 1, Count: 3}, 5: {Index: 2, Count: 3}, 4: {Index: 2, Count: 4}} {
 		if got := turnOf(uuid.UUID{self}, members); got != want {
 			t.Errorf("server %d has turn %+v, want %+v", self, got, want)
 		}
 	}
 }
 
-// What probes find of each kind of member decides how it is asked.
-func TestForeignProgramsAreCheckedInTurnsUnlessTheirMemberReports(t *testing.T) {
+// How a member was registered determines how it is probed.
+func TestThirdPartyApplicationsAreProbedInTurnsUnlessTheirMemberReportsHealth(t *testing.T) {
 	gossips, elsewhere := netip.MustParseAddrPort("10.0.0.1:7946"), netip.MustParseAddrPort("10.0.0.2:7946")
 	for _, tt := range []struct {
 		probe  fleet.Probe
 		gossip netip.AddrPort
-		want   *probe.Target // of how it is asked alone
+		want   *probe.Target // Key and Kind are filled in below.
 	}{
 		{fleet.Probe{Kind: fleet.ProbeHTTP}, gossips, &probe.Target{Gossip: gossips}},
 		{fleet.Probe{Kind: fleet.ProbeHTTP, OnBehalf: true}, gossips, &probe.Target{ThirdParty: true, Gossip: gossips, Turn: healthcheck.Turn{Index: 1, Count: 4}}},
@@ -161,13 +162,13 @@ func TestProcessThatWasProvenDeadStaysDeadOnceItIsNoLongerProbed(t *testing.T) {
 	var kept targetSet
 	kept.update(time.Unix(2, 0), []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
 	if len(kept.list) != 1 || len(kept.finalEvidence) != 0 {
-		t.Fatalf("right after its death %d targets and %v ended, want it to be probed", len(kept.list), kept.finalEvidence)
+		t.Fatalf("right after the death, there are %d targets and the final evidence %v, want 1 and none", len(kept.list), kept.finalEvidence)
 	}
 	later := m.Since.Add(2 * deadProbeTime)
 	kept.update(later, []*fleet.Member{m}, nil, map[probe.Key]probe.Evidence{probe.KeyOf(m): dead})
-	for range 2 { // also after its evidence has ended, when another target appears
+	for range 2 { // The verdict must survive when the prober drops its evidence and another target appears.
 		if e := kept.finalEvidence[probe.KeyOf(m)]; e.Verdict != probe.Dead || e.Probed || !e.Since.Equal(dead.Since) {
-			t.Fatalf("%+v is kept, want that it is dead", e)
+			t.Fatalf("the final evidence is %+v, want the original verdict Dead", e)
 		}
 		kept.update(later, []*fleet.Member{m, other}, nil, nil)
 	}

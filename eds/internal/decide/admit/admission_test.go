@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestFloodOfRefusalsIsLoggedInPart(t *testing.T) {
+func TestRefusalWarningsAreRateLimited(t *testing.T) {
 	a := &Admission{}
 	now := time.Now()
 	warnings := 0
@@ -16,9 +16,9 @@ func TestFloodOfRefusalsIsLoggedInPart(t *testing.T) {
 		}
 	}
 	if warnings != maxWarningsPerMinute {
-		t.Errorf("%d warnings", warnings)
+		t.Errorf("got %d warnings, want maxWarningsPerMinute", warnings)
 	}
 	if a.nextRefusalLogLevel(now.Add(time.Minute)) != slog.LevelWarn {
-		t.Error("a minute later nothing is said")
+		t.Error("a refusal a minute later is not logged as a warning")
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// What an agent signs holds for one address and one service, whatever else changes.
-func TestAnAgentRegistersAServiceThatHasAKeyIfItSigns(t *testing.T) {
+// An agent's signature covers only the service and the address, so it stays valid when anything else changes.
+func TestAgentMustSignEndpointsOfAServiceWithAKey(t *testing.T) {
 	public, key, _ := ed25519.GenerateKey(nil)
 	owners := ownedBy("payments", public)
 	watched := func(change ...func(*fleet.Member)) *fleet.Member {
@@ -25,10 +25,10 @@ func TestAnAgentRegistersAServiceThatHasAKeyIfItSigns(t *testing.T) {
 		m    *fleet.Member
 		want string
 	}{
-		"signed":                 {watched(signed), ""},
-		"signed, and drains":     {watched(signed, func(m *fleet.Member) { m.Endpoint.Health, m.Revision = fleet.Draining, 9 }), ""},
-		"not signed":             {watched(), "pass --service-key to the agent"},
-		"signed for another one": {watched(signed, func(m *fleet.Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.7:99") }), "pass --service-key to the agent"},
+		"signed":                  {watched(signed), ""},
+		"signed, and drains":      {watched(signed, func(m *fleet.Member) { m.Endpoint.Health, m.Revision = fleet.Draining, 9 }), ""},
+		"not signed":              {watched(), "pass --service-key to the agent"},
+		"signed for another port": {watched(signed, func(m *fleet.Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.7:99") }), "pass --service-key to the agent"},
 	} {
 		g := gateOf(Options{Owners: func() Owners { return owners }})
 		if got := g.Admit([]*fleet.Member{c.m}).Members[0].Quarantine; (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -38,6 +38,6 @@ func TestAnAgentRegistersAServiceThatHasAKeyIfItSigns(t *testing.T) {
 	byRequest := watched(signed)
 	byRequest.Registered.Watched = false
 	if g := gateOf(Options{Owners: func() Owners { return owners }}); g.Admit([]*fleet.Member{byRequest}).Members[0].Quarantine == "" {
-		t.Error("a request that no agent made shows the signature of one")
+		t.Error("an agent's signature was accepted for a registration that no agent made")
 	}
 }

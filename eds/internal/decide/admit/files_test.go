@@ -17,14 +17,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
-// mayClaim reports whether a may give shop the host example.org now.
+// mayClaim reports whether the service shop may currently claim the host example.org.
 func mayClaim(a *Admission) bool {
 	rights := a.Admit(time.Now(), nil, nil, Observations{Snapshot: &registry.Snapshot{}}).Rights
 	shop := route.Service{Name: "shop", Alive: true, Routes: []fleet.Route{{Host: "example.org", Prefix: "/"}}}
 	return len(route.Resolve(route.Input{Services: []route.Service{shop}, Permissions: rights}).Conflicts) == 0
 }
 
-func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {
+func TestRoutePolicyIsReloadedWhenItsFileChanges(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "policy.yaml")
 	write := func(policy string) {
 		if err := os.WriteFile(path, []byte(policy), 0o600); err != nil {
@@ -40,7 +40,7 @@ func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {
 		}
 		go files.Run(t.Context())
 		if mayClaim(a) {
-			t.Error("a host is given that the policy does not have")
+			t.Error("shop may claim a host that the policy does not list")
 		}
 		write("shop: [example.org]")
 		select {
@@ -49,21 +49,21 @@ func TestRoutePolicyCountsAsSoonAsItsFileChanges(t *testing.T) {
 			t.Fatal("the change is not noticed")
 		}
 		if !mayClaim(a) {
-			t.Error("a host is not given that the policy has by now")
+			t.Error("shop may not claim a host that was added to the policy")
 		}
 		for policy, may := range map[string]bool{"": true, "shop: []": false} {
 			write("shop: [example.org]")
 			time.Sleep(time.Second)
 			write(policy)
 			if time.Sleep(1500 * time.Millisecond); mayClaim(a) != may {
-				t.Errorf("with %q the host is given: %t", policy, !may)
+				t.Errorf("with the policy %q, the claim is allowed: %t, want the opposite", policy, !may)
 			}
 		}
 	})
 	for policy, want := range map[string]string{"": "--route-policy " + path + ": it has no entry", "shop: []": ""} {
 		write(policy)
 		if err := CheckFiles("", path); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
-			t.Errorf("a check of %q says %v", policy, err)
+			t.Errorf("CheckFiles for the policy %q returned %v", policy, err)
 		}
 	}
 }
@@ -93,15 +93,15 @@ func TestServiceKeepsItsKeyWhileItsFileIsWritten(t *testing.T) {
 		go files.Run(t.Context())
 		write(lines[1])
 		if time.Sleep(700 * time.Millisecond); !mayClaim(a) {
-			t.Error("with half of the file shop has no key")
+			t.Error("shop lost its key while the file was half written")
 		}
 		if time.Sleep(800 * time.Millisecond); mayClaim(a) {
-			t.Error("a key that was removed still counts")
+			t.Error("a removed key is still valid")
 		}
 	})
 }
 
-func TestServiceWithAKeyClaimsWhatNoPolicyGivesIt(t *testing.T) {
+func TestServiceWithAKeyMayClaimRoutesWithoutAPolicy(t *testing.T) {
 	for _, service := range []string{"shop", "other"} {
 		_, line, err := keyfile.NewService(service)
 		if err != nil {
@@ -122,7 +122,7 @@ func TestServiceWithAKeyClaimsWhatNoPolicyGivesIt(t *testing.T) {
 }
 
 // Everything that reaches a server at a loopback address is on its machine.
-func TestClaimsNeedNoPolicyOnOneMachineAlone(t *testing.T) {
+func TestRouteClaimsNeedNoPolicyOnALoopbackServer(t *testing.T) {
 	for _, local := range []bool{true, false} {
 		a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: local}, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
@@ -134,8 +134,8 @@ func TestClaimsNeedNoPolicyOnOneMachineAlone(t *testing.T) {
 	}
 }
 
-// It would take the place of another one at its address, and serve none.
-func TestRegistrationOfAServiceWithAKeyIsRefusedBeforeItCounts(t *testing.T) {
+// If such a registration were stored, it would replace the registration at its address and not be served itself.
+func TestRefusalReasonRejectsUnauthorizedAndReservedRegistrations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "service.keys")
 	_, line, err := keyfile.NewService("pay")
 	if err != nil {
@@ -154,7 +154,7 @@ func TestRegistrationOfAServiceWithAKeyIsRefusedBeforeItCounts(t *testing.T) {
 		want    string
 	}{{"pay", true, ""}, {"pay", false, "add the service"}, {"shop", false, ""}, {"collector", true, "collector"}} {
 		if got := a.RefusalReason(tt.service, fleet.Registered{By: "alice", Named: tt.named}); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
-			t.Errorf("%+v: %q", tt, got)
+			t.Errorf("%+v: the reason is %q", tt, got)
 		}
 	}
 }

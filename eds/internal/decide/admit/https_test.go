@@ -7,14 +7,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestHTTPSEndpointIsRefusedUntilThoseWithOtherProtocolsHaveLeft(t *testing.T) {
+func TestHTTPSEndpointIsRefusedUntilEndpointsWithOtherProtocolsHaveLeft(t *testing.T) {
 	for _, tt := range []struct {
-		others, spoke string
-		wantRefused   []int
+		others, previous string
+		wantRefused      []int
 	}{{"s", "", []int{2}}, {"2s", "2", []int{2}}, {"l", "", nil}} {
-		members := []*fleet.Member{speaker(1, tt.others), speaker(2, "a")}
+		members := []*fleet.Member{protocolMember(1, tt.others), protocolMember(2, "a")}
 		members[1].Protocol = fleet.ProtocolHTTPS
-		got := refusedOf(ResolveProtocols(members, nil, seenOf(members, []string{tt.others, "a"}, tt.spoke)))
+		got := refusedOf(ResolveProtocols(members, nil, observationsOf(members, []string{tt.others, "a"}, tt.previous)))
 		if !slices.Equal(got, tt.wantRefused) {
 			t.Errorf("next to %q, the refused members are %v, want %v", tt.others, got, tt.wantRefused)
 		}

@@ -13,43 +13,42 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// byMember are proofs that differ.
-type byMember struct {
+// proofsByMember has a separate challenge state for each member.
+type proofsByMember struct {
 	states   map[uuid.UUID]challenger.State
 	revision uint64
 }
 
-func (p *byMember) State(m *fleet.Member) challenger.State { return p.states[m.ID] }
-func (p *byMember) Revision() uint64                       { return p.revision }
+func (p *proofsByMember) State(m *fleet.Member) challenger.State { return p.states[m.ID] }
+func (p *proofsByMember) Revision() uint64                       { return p.revision }
 
-// Whatever comes, goes and changes: no list that was handed over is modified,
-// each member is judged as a Gate would that sees it for the first time, places are
-// neither exceeded nor lost, and no member is refused for lack of room where there is some.
-func TestGateThatRemembersDecidesLikeOneThatDoesNot(t *testing.T) {
+// After any sequence of changes, the gate leaves its input unmodified and judges each member as a new gate would. It
+// never exceeds a limit, evicts an admitted member, or refuses a member for lack of room while there is room.
+func TestIncrementalAdmissionMatchesAdmissionFromScratch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		known := &byMember{states: map[uuid.UUID]challenger.State{}}
+		known := &proofsByMember{states: map[uuid.UUID]challenger.State{}}
 		opts := Options{Proofs: known, MaxServices: 2, MaxEndpoints: 2}
 		g, pool := gateOf(opts), map[byte]*fleet.Member{}
 		had := map[uuid.UUID]string{}
 		for range rapid.IntRange(1, 30).Draw(t, "turns") {
-			turn(t, pool, known)
+			applyRandomChange(t, pool, known)
 			members := slices.Collect(maps.Values(pool))
 			fleet.SortMembers(members)
 			r := g.Admit(members)
 			if i := slices.IndexFunc(members, func(m *fleet.Member) bool { return m.Quarantine != "" }); i >= 0 {
-				t.Fatalf("%v was written to", members[i])
+				t.Fatalf("Admit modified its input %v", members[i])
 			}
 			again := g.Admit(members)
 			if again.ToProveChanged || len(again.NewRefusals) > 0 || !maps.Equal(again.Refused, r.Refused) {
 				t.Fatalf("the same list gives %+v after %+v", again, r)
 			}
-			had = places(t, opts, r, had)
+			had = checkAdmitted(t, opts, r, had)
 		}
 	})
 }
 
-// turn changes one thing.
-func turn(t *rapid.T, pool map[byte]*fleet.Member, known *byMember) {
+// applyRandomChange changes one member or its challenge state.
+func applyRandomChange(t *rapid.T, pool map[byte]*fleet.Member, known *proofsByMember) {
 	n := byte(rapid.IntRange(1, 6).Draw(t, "member"))
 	m := member(n)
 	if was := pool[n]; was != nil {
@@ -74,12 +73,12 @@ func turn(t *rapid.T, pool map[byte]*fleet.Member, known *byMember) {
 	pool[n] = &m
 }
 
-// places checks who has one after r, and returns them.
-func places(t *rapid.T, opts Options, r Result, had map[uuid.UUID]string) map[uuid.UUID]string {
+// checkAdmitted verifies r, and returns the service of each live, admitted member.
+func checkAdmitted(t *rapid.T, opts Options, r Result, had map[uuid.UUID]string) map[uuid.UUID]string {
 	has, taken := map[uuid.UUID]string{}, map[string]int{}
 	var prove []uuid.UUID
 	for _, m := range r.Members {
-		own := gateOf(opts).Admit([]*fleet.Member{new(plain(*m))})
+		own := gateOf(opts).Admit([]*fleet.Member{new(withoutQuarantine(*m))})
 		if want := own.Members[0].Quarantine; want != "" && m.Quarantine != want {
 			t.Fatalf("%v is refused for %q, want %q", m.ID, m.Quarantine, want)
 		}
@@ -90,23 +89,23 @@ func places(t *rapid.T, opts Options, r Result, had map[uuid.UUID]string) map[uu
 			has[m.ID] = m.Service
 			taken[m.Service]++
 		} else if m.Liveness == fleet.Alive && len(own.Refused) == 0 && had[m.ID] == m.Service {
-			t.Fatalf("%v has lost its place: %q", m.ID, m.Quarantine)
+			t.Fatalf("the admitted member %v was evicted: %q", m.ID, m.Quarantine)
 		}
 	}
 	for _, m := range r.Members {
 		if n := taken[m.Service]; n > 2 || len(taken) > 2 {
-			t.Fatalf("places are exceeded: %v", taken)
-		} else if m.Liveness == fleet.Alive && m.Quarantine != "" && (n < 2 && (n > 0 || len(taken) < 2)) && len(gateOf(opts).Admit([]*fleet.Member{new(plain(*m))}).Refused) == 0 {
-			t.Fatalf("%v is refused for %q, and there is room: %v", m.ID, m.Quarantine, taken)
+			t.Fatalf("the limits are exceeded: %v", taken)
+		} else if m.Liveness == fleet.Alive && m.Quarantine != "" && (n < 2 && (n > 0 || len(taken) < 2)) && len(gateOf(opts).Admit([]*fleet.Member{new(withoutQuarantine(*m))}).Refused) == 0 {
+			t.Fatalf("%v is refused for %q although there is room: %v", m.ID, m.Quarantine, taken)
 		}
 	}
 	if !slices.EqualFunc(r.ToProve, prove, func(m *fleet.Member, id uuid.UUID) bool { return m.ID == id }) {
-		t.Fatalf("to be proven are %v, want %v", r.ToProve, prove)
+		t.Fatalf("the members to challenge are %v, want %v", r.ToProve, prove)
 	}
 	return has
 }
 
-func plain(m fleet.Member) fleet.Member {
+func withoutQuarantine(m fleet.Member) fleet.Member {
 	m.Quarantine = ""
 	return m
 }

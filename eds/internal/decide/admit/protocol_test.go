@@ -16,9 +16,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// speaker is the n-th member of payments to start. The letters of how say that it speaks h2, is
-// dead, left, draining, or unhealthy.
-func speaker(n int, how string) *fleet.Member {
+// protocolMember returns the n-th member of payments to start. The characters of how say that it uses HTTP/2 (2), is
+// dead (d), has left (l), is draining (g) or is unhealthy (u).
+func protocolMember(n int, how string) *fleet.Member {
 	m := member(byte(n), func(m *fleet.Member) {
 		m.Started = m.Started.Add(time.Duration(n) * time.Second)
 		m.Endpoint.Addr = netip.AddrPortFrom(m.Endpoint.Addr.Addr(), uint16(8000+n))
@@ -50,10 +50,10 @@ func refusedOf(members []*fleet.Member) (list []int) {
 	return list
 }
 
-// seenOf is what is known of the endpoints of members: how says that one is in service (s), is kept there
-// although it does not answer (k), answers although it is not there (a), or does not (x).
-func seenOf(members []*fleet.Member, how []string, spoke string) (seen Observations) {
-	service := registry.Service{Name: "payments", Protocol: map[string]string{"2": fleet.ProtocolH2}[spoke]}
+// observationsOf returns what the server knows about the members. how says for each endpoint that it is served (s), is
+// held although it does not answer (k), answers but is not served (a), or neither answers nor is served (x).
+func observationsOf(members []*fleet.Member, how []string, previous string) (seen Observations) {
+	service := registry.Service{Name: "payments", Protocol: map[string]string{"2": fleet.ProtocolH2}[previous]}
 	seen.Evidence = make(map[probe.Key]probe.Evidence)
 	for i, m := range members {
 		key := probe.KeyOf(m)
@@ -66,24 +66,24 @@ func seenOf(members []*fleet.Member, how []string, spoke string) (seen Observati
 			seen.Evidence[key] = probe.Evidence{Verdict: probe.Silent}
 		}
 	}
-	seen.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: spoke != ""}.Knowledge(), Services: []registry.Service{service}}
+	seen.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: previous != ""}.Knowledge(), Services: []registry.Service{service}}
 	return seen
 }
 
-func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.T) {
+func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithAnotherProtocolAnswer(t *testing.T) {
 	for _, tt := range []struct {
-		spoke   string // the service until now; "": this server has just started
-		members string // in the order in which they started
-		refused []int
+		previous string // The service's HTTP version so far, or "" if the server has just started.
+		members  string // In the order in which they started. See protocolMember and observationsOf.
+		refused  []int
 	}{
 		{"1", "1s 1s 1", nil},
 		{"1", "1s 2", []int{2}},
 		{"2", "2s 1", []int{2}},
 		{"2", "1 2s", []int{1}},
-		{"1", "1s 2a 2a 2a", []int{2, 3, 4}}, // a rolling update
-		{"1", "1g 2a 2a 2a", nil},            // the end of it
+		{"1", "1s 2a 2a 2a", []int{2, 3, 4}}, // A rolling update is in progress.
+		{"1", "1g 2a 2a 2a", nil},            // The rolling update finishes.
 		{"1", "1l 1d 2", []int{2}},
-		{"1", "1ds 2a", []int{2}}, // a partition between gossip and this server
+		{"1", "1ds 2a", []int{2}}, // Gossip has lost a member that is still served.
 		{"1", "1u 2", []int{1}},
 		{"1", "1u 2u", []int{2}},
 		{"1", "1 2a", []int{1}},
@@ -99,29 +99,29 @@ func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithTheOtherAnswer(t *testing.
 		var members []*fleet.Member
 		how := strings.Fields(tt.members)
 		for i, how := range how {
-			members = append(members, speaker(i+1, how))
+			members = append(members, protocolMember(i+1, how))
 		}
-		seen := seenOf(members, how, tt.spoke)
+		seen := observationsOf(members, how, tt.previous)
 		if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, tt.refused) {
-			t.Errorf("%s after %q: refused are %v, want %v", tt.members, tt.spoke, got, tt.refused)
+			t.Errorf("%s after %q: the refused members are %v, want %v", tt.members, tt.previous, got, tt.refused)
 		}
 		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
 		if got := ResolveProtocols(members, set, seen); !slicediff.Same(got, members) {
-			t.Errorf("%s: refused are %v although an operator has set the protocol", tt.members, refusedOf(got))
+			t.Errorf("%s: the members %v are refused although an operator has set the protocol", tt.members, refusedOf(got))
 		}
 		set[0].Protocol, set[0].Policy = "", "random"
 		if got := refusedOf(ResolveProtocols(members, set, seen)); !slices.Equal(got, tt.refused) {
-			t.Errorf("%s: refused are %v with a policy of load balancing, want %v", tt.members, got, tt.refused)
+			t.Errorf("%s: with a load balancing policy, the refused members are %v, want %v", tt.members, got, tt.refused)
 		}
 	}
 }
 
 func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
-	members := []*fleet.Member{speaker(1, "2"), speaker(2, "2"), speaker(3, "")}
-	seen := seenOf(members, []string{"a", "a", "a"}, "")
+	members := []*fleet.Member{protocolMember(1, "2"), protocolMember(2, "2"), protocolMember(3, "")}
+	seen := observationsOf(members, []string{"a", "a", "a"}, "")
 	seen.PriorStates = registry.PriorStates{members[2].ID: {Served: true}}
 	if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, []int{1, 2}) {
-		t.Errorf("refused are %v, want those that were not in service before", got)
+		t.Errorf("the refused members are %v, want the two that were not served before", got)
 	}
 }
 
@@ -131,18 +131,18 @@ func TestMemberWithAConflictingProtocolIsCountedAndReportedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	none := Observations{Snapshot: &registry.Snapshot{}}
-	members := []*fleet.Member{speaker(1, ""), speaker(2, "2")}
+	members := []*fleet.Member{protocolMember(1, ""), protocolMember(2, "2")}
 	for turn := range 3 {
 		r := a.Admit(time.Now(), members, nil, none)
-		if news := fmt.Sprint(len(r.NewRefusals)); news != map[bool]string{true: "1", false: "0"}[turn == 0] || a.Refused()[Protocol] != 1 {
-			t.Errorf("turn %d: %s news, refused are %v", turn, news, a.Refused())
+		if reported := fmt.Sprint(len(r.NewRefusals)); reported != map[bool]string{true: "1", false: "0"}[turn == 0] || a.Refused()[Protocol] != 1 {
+			t.Errorf("pass %d: %s new refusals and the counts %v, want one refusal that is new only once", turn, reported, a.Refused())
 		}
 	}
 	set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1}}}
 	if r := a.Admit(time.Now(), members, set, none); len(refusedOf(r.Members)) != 0 || a.Refused()[Protocol] != 0 {
-		t.Errorf("once an operator has set the protocol, refused are %v", a.Refused())
+		t.Errorf("after an operator has set the protocol, the refusal counts are %v, want none", a.Refused())
 	}
 	if a.Admit(time.Now(), members, nil, none); a.Refused()[Protocol] != 1 {
-		t.Errorf("once that is revoked, refused are %v", a.Refused())
+		t.Errorf("after the setting is revoked, the refusal counts are %v, want 1", a.Refused())
 	}
 }

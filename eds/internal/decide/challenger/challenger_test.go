@@ -20,34 +20,34 @@ func member(n byte) fleet.Member {
 	return fleet.Member{ID: uuid.UUID{n}, Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), 7946)}
 }
 
-// crowd answers for who is there, and counts who was asked.
-type crowd struct {
-	mu    sync.Mutex
-	there map[uuid.UUID]bool
-	asked map[uuid.UUID]int
+// fakeMembers answers challenges for the reachable members, and counts the challenges to each member.
+type fakeMembers struct {
+	mu         sync.Mutex
+	reachable  map[uuid.UUID]bool
+	challenges map[uuid.UUID]int
 }
 
-func (c *crowd) ask(ctx context.Context, m *fleet.Member) bool {
+func (c *fakeMembers) challenge(ctx context.Context, m *fleet.Member) bool {
 	c.mu.Lock()
-	c.asked[m.ID]++
-	there := c.there[m.ID]
+	c.challenges[m.ID]++
+	reachable := c.reachable[m.ID]
 	c.mu.Unlock()
-	if !there {
+	if !reachable {
 		select {
 		case <-ctx.Done():
 		case <-time.After(250 * time.Millisecond):
 		}
 	}
-	return there
+	return reachable
 }
 
-func none() map[uuid.UUID]bool { return nil }
+func noneServed() map[uuid.UUID]bool { return nil }
 
-func play(t *testing.T, known []*fleet.Member, f func(*Challenger, *crowd)) {
+func withChallenger(t *testing.T, known []*fleet.Member, f func(*Challenger, *fakeMembers)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := &crowd{there: make(map[uuid.UUID]bool), asked: make(map[uuid.UUID]int)}
-		v := New(c.ask, known)
+		c := &fakeMembers{reachable: make(map[uuid.UUID]bool), challenges: make(map[uuid.UUID]int)}
+		v := New(c.challenge, known)
 		ctx, stop := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { v.Run(ctx) })
@@ -57,110 +57,110 @@ func play(t *testing.T, known []*fleet.Member, f func(*Challenger, *crowd)) {
 	})
 }
 
-func TestMemberIsAskedUntilItHasAnswered(t *testing.T) {
-	play(t, nil, func(v *Challenger, c *crowd) {
-		here, late, gone := member(1), member(2), member(3)
-		c.there[here.ID] = true
-		v.Watch([]*fleet.Member{new(here), new(late), new(gone)}, none)
+func TestMemberIsChallengedUntilItAnswers(t *testing.T) {
+	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
+		answering, late, gone := member(1), member(2), member(3)
+		c.reachable[answering.ID] = true
+		v.Watch([]*fleet.Member{new(answering), new(late), new(gone)}, noneServed)
 		synctest.Wait()
 		<-v.Changed()
-		if s := v.State(&here); s != Proven {
-			t.Errorf("who answers at once is %d", s)
+		if s := v.State(&answering); s != Proven {
+			t.Errorf("a member that answers at once has state %d, want Proven", s)
 		}
 		if s := v.State(&late); s != Unchallenged {
-			t.Errorf("before there is an outcome it is %d", s)
+			t.Errorf("a member whose first challenge is pending has state %d, want Unchallenged", s)
 		}
 		time.Sleep(300 * time.Millisecond)
 		if s := v.State(&late); s != Unanswered {
-			t.Errorf("who does not answer is %d", s)
+			t.Errorf("a member that does not answer has state %d, want Unanswered", s)
 		}
 		c.mu.Lock()
-		c.there[late.ID] = true
+		c.reachable[late.ID] = true
 		c.mu.Unlock()
 		time.Sleep(time.Second)
 		if s := v.State(&late); s != Proven {
-			t.Errorf("who answers later is %d", s)
+			t.Errorf("a member that answers later has state %d, want Proven", s)
 		}
 		time.Sleep(10 * time.Minute)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.asked[here.ID] != 1 {
-			t.Errorf("who has answered was asked %d times", c.asked[here.ID])
+		if c.challenges[answering.ID] != 1 {
+			t.Errorf("a member that answered was challenged %d times, want 1", c.challenges[answering.ID])
 		}
-		if n := c.asked[gone.ID]; n < 100 || n > 150 {
-			t.Errorf("who never answers was asked %d times in ten minutes", n)
+		if n := c.challenges[gone.ID]; n < 100 || n > 150 {
+			t.Errorf("a member that never answers was challenged %d times in ten minutes, want 100 to 150", n)
 		}
 	})
 }
 
 func TestAProofLapsesIfItCannotBeRenewed(t *testing.T) {
-	here, out := member(1), member(2)
-	play(t, []*fleet.Member{new(here), new(out)}, func(v *Challenger, c *crowd) {
-		c.there[here.ID] = true
-		v.Watch([]*fleet.Member{new(here), new(out)}, none)
+	answering, out := member(1), member(2)
+	withChallenger(t, []*fleet.Member{new(answering), new(out)}, func(v *Challenger, c *fakeMembers) {
+		c.reachable[answering.ID] = true
+		v.Watch([]*fleet.Member{new(answering), new(out)}, noneServed)
 		synctest.Wait()
 		v.Renew()
 		time.Sleep(300 * time.Millisecond)
-		if here, out := v.State(&here), v.State(&out); here != Proven || out != Stale {
-			t.Errorf("after a challenge who answers is %d, who does not %d", here, out)
+		if answering, out := v.State(&answering), v.State(&out); answering != Proven || out != Stale {
+			t.Errorf("after one challenge, the states are %d and %d, want Proven and Stale", answering, out)
 		}
 		time.Sleep(2 * time.Second)
-		if here, out := v.State(&here), v.State(&out); here != Proven || out != Lapsed {
-			t.Errorf("after several who answers is %d, who does not %d", here, out)
+		if answering, out := v.State(&answering), v.State(&out); answering != Proven || out != Lapsed {
+			t.Errorf("after several challenges, the states are %d and %d, want Proven and Lapsed", answering, out)
 		}
 		c.mu.Lock()
-		c.there[out.ID] = true
+		c.reachable[out.ID] = true
 		c.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		if s := v.State(&out); s != Proven {
-			t.Errorf("who answers later is %d", s)
+			t.Errorf("a member that answers later has state %d, want Proven", s)
 		}
 	})
 }
 
-func TestProofIsOfOneAddress(t *testing.T) {
+func TestProofIsValidOnlyForTheChallengedAddress(t *testing.T) {
 	m := member(1)
-	play(t, []*fleet.Member{new(m)}, func(v *Challenger, c *crowd) {
-		v.Watch([]*fleet.Member{new(m)}, none)
+	withChallenger(t, []*fleet.Member{new(m)}, func(v *Challenger, c *fakeMembers) {
+		v.Watch([]*fleet.Member{new(m)}, noneServed)
 		synctest.Wait()
-		if s := v.State(&m); s != Proven || c.asked[m.ID] != 0 {
-			t.Errorf("who was proven before a restart is %d, and was asked %d times", s, c.asked[m.ID])
+		if s := v.State(&m); s != Proven || c.challenges[m.ID] != 0 {
+			t.Errorf("a remembered member has state %d after %d challenges, want Proven after 0", s, c.challenges[m.ID])
 		}
 		moved := m
 		moved.Gossip = member(2).Gossip
 		if s := v.State(&moved); s != Unchallenged {
-			t.Errorf("at another address it is %d", s)
+			t.Errorf("at another address, the member has state %d, want Unchallenged", s)
 		}
 	})
 }
 
-func TestDepartedMembersAreForgottenExceptProofsOfThoseInService(t *testing.T) {
-	play(t, nil, func(v *Challenger, c *crowd) {
+func TestDepartedMemberIsForgottenUnlessProvenAndStillServed(t *testing.T) {
+	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
 		var all []*fleet.Member
 		serving := make(map[uuid.UUID]bool)
 		for i := range 200 {
 			all = append(all, new(member(byte(i))))
-			c.there[all[i].ID] = i%2 == 0
+			c.reachable[all[i].ID] = i%2 == 0
 			serving[all[i].ID] = i < 100
 		}
-		v.Watch(all, none)
+		v.Watch(all, noneServed)
 		time.Sleep(time.Second)
 		v.Watch(nil, func() map[uuid.UUID]bool { return serving })
 		synctest.Wait()
 		if n := len(v.states); n != 50 {
-			t.Errorf("%d states are kept, want those of who was proven and is in service", n)
+			t.Errorf("%d states are kept, want 50 for the members that are proven and served", n)
 		}
 		for i, want := range map[int]State{0: Proven, 1: Unchallenged, 100: Unchallenged} {
 			if s := v.State(all[i]); s != want {
-				t.Errorf("who is back as number %d is %d, want %d", i, s, want)
+				t.Errorf("the departed member %d has state %d, want %d", i, s, want)
 			}
 		}
-		before := c.asked[all[1].ID]
+		before := c.challenges[all[1].ID]
 		time.Sleep(time.Minute)
-		if c.asked[all[1].ID] != before {
-			t.Error("who is gone is still asked")
+		if c.challenges[all[1].ID] != before {
+			t.Error("a departed member is still challenged")
 		}
-		v.Watch(nil, none)
+		v.Watch(nil, noneServed)
 		synctest.Wait()
 		if n := len(v.states); n != 0 {
 			t.Errorf("%d states are kept though no member is in service", n)
@@ -168,25 +168,25 @@ func TestDepartedMembersAreForgottenExceptProofsOfThoseInService(t *testing.T) {
 	})
 }
 
-// However many do not exist, who does is asked in time.
-func TestMembersThatNeverAnswerDelayNoOther(t *testing.T) {
-	play(t, nil, func(v *Challenger, c *crowd) {
+// The unreachable members outnumber the limit on concurrent challenges ten to one.
+func TestUnreachableMembersDoNotDelayANewMembersChallenge(t *testing.T) {
+	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
 		var all []*fleet.Member
 		for i := range 10 * maxConcurrent {
 			m := member(1)
 			m.ID = uuid.NewSHA1(uuid.Nil, []byte{byte(i >> 8), byte(i)})
 			all = append(all, new(m))
 		}
-		v.Watch(all, none)
+		v.Watch(all, noneServed)
 		time.Sleep(time.Minute)
-		here := member(2)
+		answering := member(2)
 		c.mu.Lock()
-		c.there[here.ID] = true
+		c.reachable[answering.ID] = true
 		c.mu.Unlock()
-		v.Watch(append(all, new(here)), none)
+		v.Watch(append(all, new(answering)), noneServed)
 		time.Sleep(10 * time.Millisecond)
-		if s := v.State(&here); s != Proven {
-			t.Errorf("who is there is %d", s)
+		if s := v.State(&answering); s != Proven {
+			t.Errorf("the reachable member has state %d, want Proven", s)
 		}
 	})
 }

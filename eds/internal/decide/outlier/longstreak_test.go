@@ -44,7 +44,7 @@ func TestPenaltyForAStreakEndsAfterARepair(t *testing.T) {
 	}
 }
 
-func TestPenaltyRestsOnAStreakUntilTheFailuresAreProven(t *testing.T) {
+func TestPenaltyIsBasedOnAStreakUntilTheFailuresAreProven(t *testing.T) {
 	m := newQuietModel()
 	for _, rate := range []int{1, 50} {
 		m.rate = rate
@@ -56,7 +56,7 @@ func TestPenaltyRestsOnAStreakUntilTheFailuresAreProven(t *testing.T) {
 }
 
 // `rollcall replace` needs up to 15 s of undiminished traffic to see that all requests to a new container fail.
-func TestStreakLeavesTimeForStrongerEvidence(t *testing.T) {
+func TestStreakCausesNoPenaltyInItsFirst15Seconds(t *testing.T) {
 	for rate := 1; rate <= 8; rate++ {
 		m := newQuietModel()
 		m.rate = rate
@@ -67,7 +67,7 @@ func TestStreakLeavesTimeForStrongerEvidence(t *testing.T) {
 	}
 }
 
-func TestPenaltyForAStreakDoesNotDisplaceAProvenOne(t *testing.T) {
+func TestPenaltyForAStreakDoesNotDisplaceAProvenPenalty(t *testing.T) {
 	m := newTrafficModel(3, 1)
 	onStreak, proven := m.service.Endpoints[0].Key(), m.service.Endpoints[1].Key()
 	until := m.now.Add(penaltyTime)
@@ -107,7 +107,7 @@ func TestAnotherServersStreakIsPenalizedOnlyIfAllRequestsKeepFailing(t *testing.
 	}
 }
 
-func TestFailureThatAQuietServiceSharesIsRarelyPenalized(t *testing.T) {
+func TestFailureSharedByAllEndpointsOfAQuietServiceIsRarelyPenalized(t *testing.T) {
 	const seconds = 4000
 	for _, endpoints := range []int{2, 3, 5} {
 		for _, share := range []float64{0.1, 0.3, 0.5, 0.8, 1} {

@@ -11,41 +11,41 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestFailureReportsOfOneMachineCountOnlyIfItIsAloneInItsZone(t *testing.T) {
+func TestOneMachinesFailureReportsSufficeOnlyIfItIsTheSoleClientMachine(t *testing.T) {
 	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	a, b := loadstats.Observer{Zone: "a"}, loadstats.Observer{Zone: "b"}
 	alone := func(zone fleet.Locality, machine netip.Addr) bool { return zone.Zone == "b" && machine == two }
-	against := func(w loadstats.Observer, machine netip.Addr) loadstats.Evidence {
+	failsFrom := func(w loadstats.Observer, machine netip.Addr) loadstats.Evidence {
 		w.Machine = machine
 		return loadstats.Evidence{Endpoint: netip.MustParseAddrPort("10.0.1.1:80"), Failing: []loadstats.Observer{w}}
 	}
-	cut := func(zone loadstats.Observer, machine netip.Addr) loadstats.Evidence {
-		t := against(zone, machine)
+	failsOnlyFrom := func(zone loadstats.Observer, machine netip.Addr) loadstats.Evidence {
+		t := failsFrom(zone, machine)
 		t.Succeeding = []loadstats.Observer{{Zone: "c"}}
 		return t
 	}
 	for _, tt := range []struct {
-		name      string
-		said      loadstats.Evidence
-		machines  []netip.Addr // of this server's clients
-		elsewhere []netip.Addr // of another one's
-		silent    bool         // that one does not answer
-		after     time.Duration
-		firm      bool
+		name         string
+		reported     loadstats.Evidence
+		machines     []netip.Addr // The machines of this server's clients.
+		elsewhere    []netip.Addr // The machines of a peer's clients.
+		silent       bool         // The peer does not answer.
+		after        time.Duration
+		corroborated bool
 	}{
-		{"the only one", against(a, one), []netip.Addr{one}, nil, false, soleMachineDelay, true},
-		{"the only one at two servers", against(a, one), []netip.Addr{one}, []netip.Addr{one}, false, soleMachineDelay, true},
-		{"the only one so far", against(a, one), []netip.Addr{one}, nil, false, soleMachineDelay - time.Second, false},
-		{"another one has clients", against(a, one), []netip.Addr{one, two}, nil, false, soleMachineDelay, false},
-		{"another one has clients elsewhere", against(a, one), []netip.Addr{one}, []netip.Addr{two}, false, soleMachineDelay, false},
-		{"another server is silent", against(a, one), []netip.Addr{one}, nil, true, soleMachineDelay, false},
-		{"one without clients", against(a, other), []netip.Addr{one}, nil, false, soleMachineDelay, false},
-		{"the only one of the zone", cut(b, two), []netip.Addr{one, two}, nil, true, 0, true},
-		{"not the one of the zone", cut(b, one), []netip.Addr{one, two}, nil, true, 0, false},
+		{"sole machine", failsFrom(a, one), []netip.Addr{one}, nil, false, soleMachineDelay, true},
+		{"sole machine at two servers", failsFrom(a, one), []netip.Addr{one}, []netip.Addr{one}, false, soleMachineDelay, true},
+		{"sole machine, but only briefly", failsFrom(a, one), []netip.Addr{one}, nil, false, soleMachineDelay - time.Second, false},
+		{"another machine has clients", failsFrom(a, one), []netip.Addr{one, two}, nil, false, soleMachineDelay, false},
+		{"another machine uses the peer", failsFrom(a, one), []netip.Addr{one}, []netip.Addr{two}, false, soleMachineDelay, false},
+		{"the peer is unreachable", failsFrom(a, one), []netip.Addr{one}, nil, true, soleMachineDelay, false},
+		{"the reporter has no clients", failsFrom(a, other), []netip.Addr{one}, nil, false, soleMachineDelay, false},
+		{"sole machine of its zone", failsOnlyFrom(b, two), []netip.Addr{one, two}, nil, true, 0, true},
+		{"not its zone's sole machine", failsOnlyFrom(b, one), []netip.Addr{one, two}, nil, true, 0, false},
 	} {
 		w := New(Options{
 			Reports: func(loadstats.EndpointSet) map[string][]loadstats.Evidence {
-				return map[string][]loadstats.Evidence{"web": {tt.said}}
+				return map[string][]loadstats.Evidence{"web": {tt.reported}}
 			},
 			Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
 			Machines: func() []netip.Addr { return tt.machines }, IsSoleMachine: alone,
@@ -57,42 +57,42 @@ func TestFailureReportsOfOneMachineCountOnlyIfItIsAloneInItsZone(t *testing.T) {
 		w.update(t.Context(), start)
 		w.update(t.Context(), start.Add(tt.after))
 		for _, v := range w.Verdicts()["web"] {
-			if v.Fails && v.Corroborated != tt.firm {
-				t.Errorf("%s: it is firm: %v", tt.name, v.Corroborated)
+			if v.Fails && v.Corroborated != tt.corroborated {
+				t.Errorf("%s: Corroborated is %v, want the opposite", tt.name, v.Corroborated)
 			}
 		}
 	}
 }
 
-func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
+func TestPeersAreQueriedInEveryPassWhileAnEndpointIsSuspected(t *testing.T) {
 	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
-	asked, said, snap := 0, map[string][]loadstats.Evidence(nil), &registry.Snapshot{}
+	queries, reported, snap := 0, map[string][]loadstats.Evidence(nil), &registry.Snapshot{}
 	w := New(Options{
-		Reports:  func(loadstats.EndpointSet) map[string][]loadstats.Evidence { return said },
+		Reports:  func(loadstats.EndpointSet) map[string][]loadstats.Evidence { return reported },
 		Snapshot: func() *registry.Snapshot { return snap },
 		Machines: func() []netip.Addr { return nil },
 		QueryPeers: func(_ context.Context, about loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
-			asked++
-			if asked > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
-				t.Errorf("asked about %v", about)
+			queries++
+			if queries > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
+				t.Errorf("the peers were queried about %v, want only the suspected endpoint", about)
 			}
 			return nil, true
 		},
 	})
-	looks := func(n int) {
+	runPasses := func(n int) {
 		for range n {
-			w.update(t.Context(), time.Unix(0, 0).Add(time.Duration(asked)*time.Millisecond))
+			w.update(t.Context(), time.Unix(0, 0).Add(time.Duration(queries)*time.Millisecond))
 		}
 	}
-	if looks(4); asked != 1 {
-		t.Errorf("they were asked %d times without a reason", asked)
+	if runPasses(4); queries != 1 {
+		t.Errorf("without a suspected endpoint, the peers were queried %d times, want 1", queries)
 	}
-	said = map[string][]loadstats.Evidence{"web": {{Endpoint: endpoint, Failing: []loadstats.Observer{{Machine: netip.MustParseAddr("10.0.0.1")}}}}}
-	if looks(4); asked != 5 {
-		t.Errorf("they were asked %d times about what clients here say", asked)
+	reported = map[string][]loadstats.Evidence{"web": {{Endpoint: endpoint, Failing: []loadstats.Observer{{Machine: netip.MustParseAddr("10.0.0.1")}}}}}
+	if runPasses(4); queries != 5 {
+		t.Errorf("after local clients reported failures, the peers were queried %d times, want 5", queries)
 	}
-	said, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Outliers: []registry.Outlier{{Addr: endpoint}}}}}
-	if looks(4); asked != 9 {
-		t.Errorf("they were asked %d times about what is in doubt here", asked)
+	reported, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Outliers: []registry.Outlier{{Addr: endpoint}}}}}
+	if runPasses(4); queries != 9 {
+		t.Errorf("with an outlier in the Snapshot, the peers were queried %d times, want 9", queries)
 	}
 }

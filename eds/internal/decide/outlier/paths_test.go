@@ -20,12 +20,12 @@ func TestOnlyLastingFailuresAtAHealthyEndpointAreReported(t *testing.T) {
 		change      func(*registry.Service)
 		want        bool
 	}{
-		"they go on":                 {20, 5, nil, true},
-		"they have just begun":       {6, 0, nil, false},
-		"they were one burst":        {20, 19, nil, false},
-		"they have stopped":          {60, 40, nil, false},
-		"the endpoint is down":       {20, 5, func(s *registry.Service) { s.Endpoints[0].State = registry.StateSilent }, false},
-		"the endpoint has restarted": {30, 15, func(s *registry.Service) { s.Endpoints[0].Since = ago(15) }, false},
+		"the failures continue":        {20, 5, nil, true},
+		"the failures have just begun": {6, 0, nil, false},
+		"the failures were one burst":  {20, 19, nil, false},
+		"the failures have stopped":    {60, 40, nil, false},
+		"the endpoint is down":         {20, 5, func(s *registry.Service) { s.Endpoints[0].State = registry.StateSilent }, false},
+		"the endpoint has restarted":   {30, 15, func(s *registry.Service) { s.Endpoints[0].Since = ago(15) }, false},
 		"the endpoint is ejected": {600, 590, func(s *registry.Service) {
 			s.Outliers = []registry.Outlier{{Addr: s.Endpoints[0].Addr, Ejected: true}}
 		}, true},

@@ -142,7 +142,7 @@ func TestEndpointThatFailsMoreThanASharedFailureIsPenalized(t *testing.T) {
 	}
 }
 
-func TestPenaltyEnds(t *testing.T) {
+func TestPenaltyEndsOnRecoveryOrWhenItNoLongerApplies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*trafficModel)
 		within int

@@ -137,7 +137,7 @@ func TestEndpointWhoseRequestsTimeOutHasNoStreak(t *testing.T) {
 	}
 }
 
-func TestStreakEnds(t *testing.T) {
+func TestStreakEndsOnRecoveryOrWhenItNoLongerApplies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*trafficModel)
 		within time.Duration
