@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/aperture"
 )
 
-// service has a group of each size, whose endpoints have addresses that follow each other.
+// service returns endpoints with consecutive addresses, in groups of the given sizes.
 func service(sizes ...int) (list []aperture.Endpoint) {
 	for g, size := range sizes {
 		for range size {
@@ -36,7 +36,7 @@ func addresses(list []aperture.Endpoint, part []int32) []netip.AddrPort {
 	return addrs
 }
 
-// spread returns how many clients each endpoint has, and how many requests where each client sends one.
+// spread returns each endpoint's number of clients, and its expected requests if every client sends one request.
 func spread(list []aperture.Endpoint, size, clients int) (has []int, requests []float64) {
 	l := aperture.NewLayout(list, size)
 	has, requests = make([]int, len(list)), make([]float64, len(list))
@@ -53,44 +53,44 @@ func spread(list []aperture.Endpoint, size, clients int) (has []int, requests []
 	return has, requests
 }
 
-func TestBusiestEndpointHasHalfAgainOfTheAverageAtMost(t *testing.T) {
+func TestBusiestEndpointGetsAtMost50PercentMoreThanTheAverageLoad(t *testing.T) {
 	has, _ := spread(service(3334, 3333, 3333), 1000, 1000)
 	if most := slices.Max(has); most > 150 {
-		t.Errorf("an endpoint has %d clients, where the average is 100", most)
+		t.Errorf("an endpoint has %d clients, want at most 150 with an average of 100", most)
 	}
 	_, requests := spread(service(6000, 3960, 30, 9, 1), 1000, 1000)
 	if least, most := slices.Min(requests), slices.Max(requests); least < 0.05 || most > 0.15 {
-		t.Errorf("endpoints have %.3f to %.3f requests, where the average is 0.1", least, most)
+		t.Errorf("endpoints get %.3f to %.3f requests, want 0.05 to 0.15", least, most)
 	}
 }
 
-func TestEndpointThatLeavesConcernsItsOwnClientsAlone(t *testing.T) {
+func TestRemovingAnEndpointChangesOnlyTheSubsetsThatContainedIt(t *testing.T) {
 	all := service(3334, 3333, 3333)
 	before := aperture.NewLayout(all, 1000)
 	for _, gone := range []int{0, 5000, 9999} {
 		rest := slices.Delete(slices.Clone(all), gone, gone+1)
-		after, concerned := aperture.NewLayout(rest, 1000), 0
+		after, affected := aperture.NewLayout(rest, 1000), 0
 		for c := range 200 {
 			had, has := addresses(all, before.Part(client(c))), addresses(rest, after.Part(client(c)))
 			at := slices.Index(had, all[gone].Addr)
 			if at >= 0 {
-				had, concerned = slices.Delete(had, at, at+1), concerned+1
+				had, affected = slices.Delete(had, at, at+1), affected+1
 				has = slices.DeleteFunc(has, func(addr netip.AddrPort) bool {
 					_, stays := slices.BinarySearchFunc(had, addr, netip.AddrPort.Compare)
 					return !stays
 				})
 			}
 			if !slices.Equal(had, has) {
-				t.Fatalf("client %d has other endpoints than before", c)
+				t.Fatalf("the subset of client %d changed by more than replacing the removed endpoint", c)
 			}
 		}
-		if concerned == 0 || concerned > 40 {
-			t.Errorf("it concerns %d of 200 clients, want a tenth", concerned)
+		if affected == 0 || affected > 40 {
+			t.Errorf("the removal affects %d of 200 clients, want about 20", affected)
 		}
 	}
 }
 
-func TestEachGroupIsInEachPartWithItsShare(t *testing.T) {
+func TestEverySubsetPreservesTheTrafficShareOfEachEndpointGroup(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sizes := rapid.SliceOfN(rapid.IntRange(1, 400), 1, 6).Draw(t, "groups")
 		list, weights := service(sizes...), rapid.SliceOfN(rapid.Uint32Range(1, 1000), len(sizes), len(sizes)).Draw(t, "weights")
@@ -103,7 +103,7 @@ func TestEachGroupIsInEachPartWithItsShare(t *testing.T) {
 		l := aperture.NewLayout(list, size)
 		part := l.Part(c)
 		if least := min(size, len(list)); len(part) < least || len(part) > least+least/49+3*len(sizes) {
-			t.Fatalf("the part has %d endpoints, want %d", len(part), least)
+			t.Fatalf("the subset has %d endpoints, want about %d", len(part), least)
 		}
 		counts, shares, sum := make([]int, len(sizes)), make([]float64, len(sizes)), 0.0
 		for _, i := range part {
@@ -118,38 +118,39 @@ func TestEachGroupIsInEachPartWithItsShare(t *testing.T) {
 			}
 		}
 		if larger := aperture.NewLayout(list, 2*size).Part(c); slices.ContainsFunc(part, func(i int32) bool { return !slices.Contains(larger, i) }) {
-			t.Error("a larger part lacks an endpoint of the smaller one")
+			t.Error("a larger subset lacks an endpoint of the smaller subset")
 		}
 	})
 }
 
-// EDS servers of two releases have to choose alike.
-func TestPartDependsOnClientAndAddressesAlone(t *testing.T) {
+// EDS servers of different releases must choose the same subset.
+func TestSubsetIsDeterminedByClientIdentityAndEndpointAddresses(t *testing.T) {
 	list := service(100)
 	if got, want := aperture.NewLayout(list, 5).Part(client(1)), []int32{21, 23, 35, 74, 99}; !slices.Equal(got, want) {
-		t.Errorf("the part is %v, want %v", got, want)
+		t.Errorf("the subset is %v, want %v", got, want)
 	}
 	if client(1) == aperture.ClientOf("envoy-1", netip.MustParseAddr("10.1.0.2")) {
-		t.Error("Envoys with the same id on two machines have the same part")
+		t.Error("Envoys with the same node ID on two machines have the same identity, want different identities")
 	}
 }
 
-func TestEndpointThatLeavesTakesNoPlace(t *testing.T) {
+func TestLeavingEndpointDoesNotCountTowardsTheSubsetSize(t *testing.T) {
 	list := service(100)
 	had := aperture.NewLayout(list, 10).Part(client(1))
 	list[had[0]].Leaving = true
 	if has := aperture.NewLayout(list, 10).Part(client(1)); len(has) != 11 || !slices.Contains(has, had[0]) {
-		t.Errorf("the part is %v after %v: want the one that leaves, and ten that stay", has, had)
+		t.Errorf("the subset is %v and was %v, want the leaving endpoint and ten healthy endpoints", has, had)
 	}
 	for _, i := range had {
 		list[i].Leaving = true
 	}
 	if has := aperture.NewLayout(list, 10).Part(client(1)); len(has) != 10 || slices.Contains(has, had[0]) {
-		t.Errorf("the part is %v after %v: want none that leaves, as they are half of it", has, had)
+		t.Errorf("the subset is %v and was %v, want no leaving endpoints, because they would make up half of it",
+			has, had)
 	}
 }
 
-func TestWeightsOfAPartFitThirtyOneBits(t *testing.T) {
+func TestSumOfSubsetWeightsFitsInAnInt32(t *testing.T) {
 	list := service(9999, 1)
 	for i := range list {
 		list[i].Weight = math.MaxUint16
@@ -159,11 +160,11 @@ func TestWeightsOfAPartFitThirtyOneBits(t *testing.T) {
 		sum += uint64(l.Weight(int(i), list[i].Weight))
 	}
 	if sum > math.MaxInt32 {
-		t.Errorf("weights add up to %d", sum)
+		t.Errorf("the weights add up to %d, want at most MaxInt32", sum)
 	}
 }
 
-func crowdOf(clients int) *aperture.Population {
+func populationOf(clients int) *aperture.Population {
 	c := new(aperture.Population)
 	for i := range clients {
 		c.Join(client(i))
@@ -171,10 +172,10 @@ func crowdOf(clients int) *aperture.Population {
 	return c
 }
 
-func TestPartsGrowUntilEachEndpointHasTwentyClients(t *testing.T) {
+func TestSubsetsGrowUntilEachEndpointHasTwentyClients(t *testing.T) {
 	list := service(2000)
 	for clients, want := range map[int]int{1: 0, 20: 0, 50: 1520, 100: 1013, 300: 300, 500: 200, 1000: 200} {
-		size := crowdOf(clients).PartSize(200, len(list))
+		size := populationOf(clients).PartSize(200, len(list))
 		if size != want {
 			t.Errorf("each of %d clients has %d endpoints, want %d", clients, size, want)
 		}
@@ -182,24 +183,24 @@ func TestPartsGrowUntilEachEndpointHasTwentyClients(t *testing.T) {
 			continue
 		}
 		if has, _ := spread(list, size, clients); slices.Min(has) < 20 {
-			t.Errorf("an endpoint has %d of %d clients", slices.Min(has), clients)
+			t.Errorf("an endpoint has %d of %d clients, want at least 20", slices.Min(has), clients)
 		}
 	}
 }
 
-func TestClientsThatCannotBeToldApartHaveAllEndpoints(t *testing.T) {
-	c := crowdOf(100)
+func TestSubsettingIsDisabledWhenMostClientsShareOneIdentity(t *testing.T) {
+	c := populationOf(100)
 	for range 900 {
 		c.Join(client(0))
 	}
 	if size := c.PartSize(1000, 10_000); size != 0 {
-		t.Errorf("each has %d endpoints", size)
+		t.Errorf("the subset size is %d, want 0, which means all endpoints", size)
 	}
 }
 
-func TestClientThatLeavesAndReturnsChangesPartsOnceAtMost(t *testing.T) {
+func TestFlappingClientChangesTheSubsetSizeAtMostOnce(t *testing.T) {
 	for clients := 20; clients < 600; clients++ {
-		c := crowdOf(clients)
+		c := populationOf(clients)
 		last, changes := c.PartSize(1000, 10_000), 0
 		for i := range 6 {
 			if i%2 == 0 {
@@ -212,7 +213,7 @@ func TestClientThatLeavesAndReturnsChangesPartsOnceAtMost(t *testing.T) {
 			}
 		}
 		if changes > 1 {
-			t.Errorf("the parts of %d clients change %d times", clients, changes)
+			t.Errorf("with %d clients, the subset size changed %d times, want at most once", clients, changes)
 		}
 	}
 }
