@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestLoadAssignment(t *testing.T) {
+func TestAssignmentGroupsEndpointsByLocalityAndPassesEnvoyValidation(t *testing.T) {
 	want := `{"cluster_name":"web","endpoints":[
 	 {"locality":{},"load_balancing_weight":1,"lb_endpoints":[
 	  {"endpoint":{"address":{"socket_address":{"address":"2001:db8::1","port_value":8080}}},"health_status":"HEALTHY","load_balancing_weight":1,
@@ -39,17 +39,17 @@ func TestLoadAssignment(t *testing.T) {
 	}
 	got := loadAssignment("web", WrapEndpoints(registrytest.Varied().Endpoints))
 	if !proto.Equal(got, &expected) {
-		t.Errorf("got %s", protojson.Format(got))
+		t.Errorf("the assignment differs from the expected JSON: got %s", protojson.Format(got))
 	}
 	if err := got.ValidateAll(); err != nil {
-		t.Errorf("Envoy's own rules: %v", err)
+		t.Errorf("the assignment fails Envoy's validation: %v", err)
 	}
 	if err := loadAssignment("nobody", nil).ValidateAll(); err != nil {
-		t.Errorf("Envoy's own rules, of an empty one: %v", err)
+		t.Errorf("an empty assignment fails Envoy's validation: %v", err)
 	}
 }
 
-func TestEqualFleetsGiveEqualBytes(t *testing.T) {
+func TestEqualEndpointsEncodeToTheSameBytesAndVersion(t *testing.T) {
 	first := mustEncodeService(t, registrytest.Varied())
 	for range 50 {
 		s := registrytest.Varied()
@@ -59,14 +59,14 @@ func TestEqualFleetsGiveEqualBytes(t *testing.T) {
 		}
 		again := mustEncodeService(t, s)
 		if again.Version() != first.Version() || !bytes.Equal(again.ensureEncoded().value.Materialize(), first.ensureEncoded().value.Materialize()) {
-			t.Fatal("equal endpoints, other bytes")
+			t.Fatal("equal endpoints produced different bytes or versions")
 		}
 	}
 }
 
-// Every field that is in the assignment must change its version, and must be
-// seen by the comparison that saves the encoding.
-func TestEveryFieldChangesTheVersion(t *testing.T) {
+// Every field in the assignment must change its version. SameEndpoints must also detect the change, because its result
+// decides whether the assignment is encoded again.
+func TestEveryEncodedEndpointFieldChangesTheVersion(t *testing.T) {
 	changes := map[string]func(*registry.Endpoint){
 		"address":  func(h *registry.Endpoint) { h.Addr = registrytest.Endpoint("10.9.9.9:80").Addr },
 		"port":     func(h *registry.Endpoint) { h.Addr = registrytest.Endpoint("10.0.0.1:81").Addr },
@@ -85,15 +85,15 @@ func TestEveryFieldChangesTheVersion(t *testing.T) {
 			s := registrytest.Varied()
 			edit(s.Endpoints[0])
 			if mustEncodeService(t, s).Version() == before.Version() {
-				t.Error("the version is the same")
+				t.Error("the version is unchanged, want a new version")
 			}
 			if SameEndpoints(s.Endpoints, registrytest.Varied().Endpoints) {
-				t.Error("the endpoints are taken for the same")
+				t.Error("SameEndpoints returned true, want false")
 			}
 		})
 	}
 	if Empty("a").Version() == Empty("b").Version() {
-		t.Error("two empty services have one version")
+		t.Error("two empty services have the same version, want different versions")
 	}
 }
 
@@ -107,11 +107,11 @@ func mustEncodeService(t *testing.T, s registry.Service) *Assignment {
 	return a
 }
 
-func TestSiftOfUnchangedEndpointsEqualsAFullCheck(t *testing.T) {
+func TestIncrementalEndpointValidationMatchesFullValidation(t *testing.T) {
 	var some []*registry.Endpoint
 	for i := range 24 {
-		h := registrytest.Endpoint(fmt.Sprintf("10.0.0.%d:80", 1+i/4)) // some claim one address
-		h.Served, h.Weight = i%4 != 3, uint32(i%5)                     // and some of weight 0 are bad
+		h := registrytest.Endpoint(fmt.Sprintf("10.0.0.%d:80", 1+i/4)) // Several endpoints share an address.
+		h.Served, h.Weight = i%4 != 3, uint32(i%5)                     // A weight of 0 is invalid.
 		some = append(some, h)
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -130,24 +130,25 @@ func TestSiftOfUnchangedEndpointsEqualsAFullCheck(t *testing.T) {
 			want := slices.DeleteFunc(s.Served(), func(h *registry.Endpoint) bool { return h.Check() != nil })
 			good, bad := ValidEndpoints(s, before)
 			if !slices.Equal(good, want) || (bad != nil) != (len(want) < len(s.Served())) {
-				t.Fatalf("%d are good of %d, and %v; want %d", len(good), len(s.Endpoints), bad, len(want))
+				t.Fatalf("%d of %d endpoints are valid, with the error %v, want %d",
+					len(good), len(s.Endpoints), bad, len(want))
 			}
 			before = good
 		}
 	})
 }
 
-func TestClientsDropTheShareOfAGroupWithoutEndpoints(t *testing.T) {
+func TestDroppedTrafficShareIsSentAsDropOverloads(t *testing.T) {
 	whole, dropping := New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil), New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil)
 	dropping.Dropped = 95_000
 	if whole.Version() == dropping.Version() || whole.Equal(dropping) {
-		t.Error("the same with and without")
+		t.Error("the assignments with and without a dropped share compare equal or have the same version")
 	}
 	client := zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: "us", Zone: "us-a"}}
 	for _, sent := range []mem.BufferSlice{dropping.GRPC(), dropping.Sotw(), dropping.ZoneView(client).Sotw()} {
-		drops := forGRPC(t, dropping, sent).GetPolicy().GetDropOverloads()
+		drops := decodeForGRPC(t, dropping, sent).GetPolicy().GetDropOverloads()
 		if len(drops) != 1 || drops[0].GetDropPercentage().GetNumerator() != 950_000 {
-			t.Errorf("%v, want 95 %%", drops)
+			t.Errorf("drop_overloads is %v, want 95%%", drops)
 		}
 	}
 }

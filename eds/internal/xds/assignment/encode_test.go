@@ -16,8 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// anyHosts draws endpoints that are good, sorted by address.
-func anyHosts(t *rapid.T) []Endpoint {
+// drawEndpoints draws valid endpoints, sorted by address.
+func drawEndpoints(t *rapid.T) []Endpoint {
 	var endpoints []Endpoint
 	for _, n := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(rapid.IntRange(1, 30), 0, 12, rapid.ID).Draw(t, "endpoints"))) {
 		h := registrytest.Endpoint(fmt.Sprintf("10.0.0.%d:80", n))
@@ -33,11 +33,11 @@ func anyHosts(t *rapid.T) []Endpoint {
 	return endpoints
 }
 
-func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
+func TestAssignmentEncodingMatchesProtobufMarshal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var before *Assignment
 		for range rapid.IntRange(1, 6).Draw(t, "updates") {
-			endpoints := anyHosts(t)
+			endpoints := drawEndpoints(t)
 			if before != nil && len(before.Endpoints) > 0 && rapid.Bool().Draw(t, "keep most") {
 				endpoints = slices.Clone(before.Endpoints)
 				i := rapid.IntRange(0, len(endpoints)-1).Draw(t, "but")
@@ -50,7 +50,7 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 			}
 			a := New("web", endpoints, before)
 			a.Dropped = rapid.SampledFrom([]split.Share{0, 0, 1, 95_000}).Draw(t, "dropped")
-			if rapid.Bool().Draw(t, "not encoded") { // the next one then reuses chunks of the one before it
+			if rapid.Bool().Draw(t, "not encoded") { // The next assignment then reuses the chunks of an earlier one.
 				before = a
 				continue
 			}
@@ -71,33 +71,34 @@ func TestAssignmentIsEncodedAsProtobufWould(t *testing.T) {
 				t.Fatalf("encoded %x as %s\nwant    %x as %s", got, a.Version(), want, whole.version)
 			}
 			if a.previous.Load() != nil {
-				t.Fatal("an encoded assignment keeps an older one")
+				t.Fatal("an encoded assignment still refers to its predecessor, want the reference released")
 			}
 			if before != nil && bytes.Equal(before.ensureEncoded().value.Materialize(), want) != (before.Version() == a.Version()) {
-				t.Fatalf("the versions are %s and %s", before.Version(), a.Version())
+				t.Fatalf("the versions are %s and %s, want them equal exactly if the bytes are equal",
+					before.Version(), a.Version())
 			}
 			before = a
 		}
 	})
 }
 
-func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
+func TestOnlyChangedEndpointChunksAreReencoded(t *testing.T) {
 	endpoints := WrapEndpoints(registrytest.LargeService(1_000, 1).Endpoints)
 	a := New("web", endpoints, nil)
 	was := make(map[*chunk]bool)
 	for _, c := range a.ensureEncoded().chunks {
 		if was[c] = true; c.size > 10*averageChunkSize {
-			t.Errorf("a chunk has %d endpoints", c.size)
+			t.Errorf("a chunk has %d endpoints, want at most ten times the average", c.size)
 		}
 	}
 	changed := *endpoints[500].Endpoint
 	changed.Weight++
 	for what, now := range map[string][]Endpoint{
-		"one changed": slices.Concat(endpoints[:500], WrapEndpoints([]*registry.Endpoint{&changed}), endpoints[501:]),
-		"one came":    slices.Concat(endpoints[:1], WrapEndpoints([]*registry.Endpoint{registrytest.Endpoint("10.1.0.1:81")}), endpoints[1:]),
-		"one left":    slices.Delete(slices.Clone(endpoints), 500, 501),
-		"the first":   endpoints[1:],
-		"the last":    endpoints[:len(endpoints)-1],
+		"one changed":   slices.Concat(endpoints[:500], WrapEndpoints([]*registry.Endpoint{&changed}), endpoints[501:]),
+		"one added":     slices.Concat(endpoints[:1], WrapEndpoints([]*registry.Endpoint{registrytest.Endpoint("10.1.0.1:81")}), endpoints[1:]),
+		"one removed":   slices.Delete(slices.Clone(endpoints), 500, 501),
+		"first removed": endpoints[1:],
+		"last removed":  endpoints[:len(endpoints)-1],
 	} {
 		skipped := New("web", nil, a)
 		b := New("web", now, skipped)
@@ -107,20 +108,19 @@ func TestOnlyWhatChangedIsEncodedAgain(t *testing.T) {
 				again++
 			}
 		}
-		if again > 2 || a.Version() == b.Version() { // a new endpoint may split a chunk
-			t.Errorf("%s: %d of %d chunks were encoded", what, again, len(was))
+		if again > 2 || a.Version() == b.Version() { // A new endpoint may split a chunk.
+			t.Errorf("%s: %d of %d chunks were encoded, want at most 2 and a new version", what, again, len(was))
 		}
 		if skipped.isEncoded.Load() {
 			t.Errorf("%s: an assignment that was not asked for was encoded", what)
 		}
 	}
 	if len(was) < 1_000/averageChunkSize/2 {
-		t.Errorf("there are %d chunks of 1,000 endpoints", len(was))
+		t.Errorf("1,000 endpoints make %d chunks, want at least half of the average number", len(was))
 	}
 }
 
-// BenchmarkEncode tells what encoding 10,000 endpoints costs after one of them has
-// changed: only that one, and all of them.
+// BenchmarkEncode measures encoding 10,000 endpoints after one has changed, both incrementally and from scratch.
 func BenchmarkEncode(b *testing.B) {
 	var endpoints []Endpoint
 	for i := range 10_000 {

@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// forGRPC decodes what gRPC clients receive.
-func forGRPC(t interface {
+// decodeForGRPC decodes what gRPC clients receive.
+func decodeForGRPC(t interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }, a *Assignment, resource mem.BufferSlice) *endpointv3.ClusterLoadAssignment {
@@ -28,10 +28,10 @@ func forGRPC(t interface {
 	var resp discoveryv3.DiscoveryResponse
 	cla := new(endpointv3.ClusterLoadAssignment)
 	if err := proto.Unmarshal(resource.Materialize(), &resp); err != nil || len(resp.GetResources()) != 1 {
-		t.Fatalf("%v, %v", err, &resp)
+		t.Fatalf("decoding returned the error %v and %v, want exactly the service's assignment", err, &resp)
 	}
 	if err := resp.GetResources()[0].UnmarshalTo(cla); err != nil || cla.GetClusterName() != a.Name {
-		t.Fatalf("%v, %v", err, cla)
+		t.Fatalf("decoding returned the error %v and %v, want exactly the service's assignment", err, cla)
 	}
 	return cla
 }
@@ -39,9 +39,9 @@ func forGRPC(t interface {
 // localities returns what gRPC clients receive, as "region/zone/sub-zone weight: ports".
 func localities(t *testing.T, a *Assignment, resource mem.BufferSlice) (list []string) {
 	t.Helper()
-	for _, l := range forGRPC(t, a, resource).GetEndpoints() {
+	for _, l := range decodeForGRPC(t, a, resource).GetEndpoints() {
 		if l.GetLocality() == nil {
-			t.Error("a locality has no message")
+			t.Error("a group of endpoints has a nil locality, want it set")
 		}
 		var ports []string
 		for _, e := range l.GetLbEndpoints() {
@@ -63,13 +63,13 @@ func TestGRPCClientsReceiveALocalityForEachWeight(t *testing.T) {
 	got := localities(t, a, a.GRPC())
 	want := []string{"//weight-1 2: 1 2", "//weight-2 8: 3", "eu/a/weight-1 1: 4"}
 	if !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("the localities are %q, want %q", got, want)
 	}
 }
 
-// grpc-go connects again to the endpoints of a locality whose name has changed.
+// grpc-go reconnects to the endpoints of a locality whose name has changed.
 func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) {
-	names := func(weights ...uint32) (list []string) { // of the locality of each endpoint
+	names := func(weights ...uint32) (list []string) { // The result has the sub-zone of each endpoint.
 		s := registry.Service{Name: "web"}
 		for i, w := range weights {
 			e := registrytest.Endpoint(fmt.Sprintf("10.0.0.1:%d", i+1))
@@ -78,7 +78,7 @@ func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) 
 		}
 		a := New("web", WrapEndpoints(s.Endpoints), nil)
 		list = make([]string, len(weights))
-		for _, l := range forGRPC(t, a, a.GRPC()).GetEndpoints() {
+		for _, l := range decodeForGRPC(t, a, a.GRPC()).GetEndpoints() {
 			for _, e := range l.GetLbEndpoints() {
 				list[e.GetEndpoint().GetAddress().GetSocketAddress().GetPortValue()-1] = l.GetLocality().GetSubZone()
 			}
@@ -88,16 +88,16 @@ func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) 
 	for _, c := range []struct {
 		what          string
 		before, after []uint32
-		others        int // endpoints that may be renamed
+		others        int // Number of endpoints that may change locality.
 	}{
-		{what: "all are scaled", before: []uint32{1, 1, 8}, after: []uint32{10, 10, 80}},
-		{what: "all are scaled and rounded", before: []uint32{100, 100, 250}, after: []uint32{33, 33, 83}},
-		{what: "the heavy one gets lighter", before: []uint32{1, 1, 8}, after: []uint32{1, 1, 4}},
-		{what: "one gets heavier", before: []uint32{1, 1, 1}, after: []uint32{1, 1, 8}, others: 1},
-		{what: "one gets lighter", before: []uint32{8, 8, 8}, after: []uint32{8, 8, 1}, others: 1},
-		{what: "a light one comes", before: []uint32{8, 8, 8}, after: []uint32{8, 8, 8, 1}},
-		{what: "one of many leaves", before: []uint32{8, 8, 8, 16, 16, 16}, after: []uint32{8, 8}},
-		{what: "the heavy one is alone with another", before: []uint32{1, 8, 1}, after: []uint32{1, 8}},
+		{what: "all weights are scaled", before: []uint32{1, 1, 8}, after: []uint32{10, 10, 80}},
+		{what: "all weights are scaled and rounded", before: []uint32{100, 100, 250}, after: []uint32{33, 33, 83}},
+		{what: "the highest weight decreases", before: []uint32{1, 1, 8}, after: []uint32{1, 1, 4}},
+		{what: "one weight increases", before: []uint32{1, 1, 1}, after: []uint32{1, 1, 8}, others: 1},
+		{what: "one weight decreases", before: []uint32{8, 8, 8}, after: []uint32{8, 8, 1}, others: 1},
+		{what: "an endpoint with a low weight joins", before: []uint32{8, 8, 8}, after: []uint32{8, 8, 8, 1}},
+		{what: "most endpoints leave", before: []uint32{8, 8, 8, 16, 16, 16}, after: []uint32{8, 8}},
+		{what: "one endpoint of each weight remains", before: []uint32{1, 8, 1}, after: []uint32{1, 8}},
 	} {
 		before, after, renamed := names(c.before...), names(c.after...), 0
 		for i := range min(len(before), len(after)) {
@@ -106,12 +106,12 @@ func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) 
 			}
 		}
 		if renamed > c.others {
-			t.Errorf("%s: %d endpoints are in a locality of another name, %q and then %q", c.what, renamed, before, after)
+			t.Errorf("%s: %d endpoints changed locality, from %q to %q, want fewer", c.what, renamed, before, after)
 		}
 	}
 }
 
-func TestJavaClientsReceiveAnAddressThatRefusesInPlaceOfNone(t *testing.T) {
+func TestGRPCJavaReceivesAPlaceholderWhenNoEndpointIsHealthy(t *testing.T) {
 	leaving := WrapEndpoints(registrytest.Service("web", "10.0.0.1:1").Endpoints)
 	leaving[0].Leaving = true
 	for _, a := range []*Assignment{Empty("web"), New("web", leaving, nil)} {
@@ -119,17 +119,17 @@ func TestJavaClientsReceiveAnAddressThatRefusesInPlaceOfNone(t *testing.T) {
 			t.Errorf("other clients receive %q, want nothing", got)
 		}
 		if got := localities(t, a, a.GRPCJava()); !slices.Equal(got, []string{"//no-endpoints 1: 0"}) {
-			t.Errorf("%q, want port 0 alone", got)
+			t.Errorf("grpc-java receives %q, want only the placeholder with port 0", got)
 		}
 	}
 	some := New("web", WrapEndpoints(registrytest.Service("web", "10.0.0.1:1").Endpoints), nil)
 	if !slices.Equal(localities(t, some, some.GRPCJava()), localities(t, some, some.GRPC())) {
-		t.Error("with endpoints they do not receive what the others do")
+		t.Error("grpc-java and other gRPC clients receive different localities for a service with endpoints")
 	}
 }
 
-// What a gRPC client rejects, or misunderstands, as measured.
-func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
+// These checks cover the assignments that real gRPC clients were seen to reject or misinterpret.
+func TestEveryGRPCAssignmentMeetsTheConstraintsOfGRPCClients(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := registry.Service{Name: "web"}
 		for range rapid.IntRange(0, 40).Draw(t, "endpoints") {
@@ -139,11 +139,11 @@ func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
 			s.Endpoints = append(s.Endpoints, e)
 		}
 		slices.SortStableFunc(s.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
-		sifted, _ := ValidEndpoints(s, nil)
-		endpoints := WrapEndpoints(sifted)
+		valid, _ := ValidEndpoints(s, nil)
+		endpoints := WrapEndpoints(valid)
 		for i := range endpoints {
 			endpoints[i].Leaving = rapid.Bool().Draw(t, "leaving")
-			if rapid.Bool().Draw(t, "heavy") { // as thousands of endpoints are together
+			if rapid.Bool().Draw(t, "heavy") { // This simulates the total weight of thousands of endpoints.
 				endpoints[i].Weight = math.MaxUint32
 			}
 		}
@@ -153,10 +153,10 @@ func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
 			addresses = make(map[string]bool)
 			a         = New("web", endpoints, nil)
 		)
-		for _, l := range forGRPC(t, a, a.GRPCJava()).GetEndpoints() {
+		for _, l := range decodeForGRPC(t, a, a.GRPCJava()).GetEndpoints() {
 			place, weight := fmt.Sprint(l.GetLocality()), l.GetLoadBalancingWeight().GetValue()
 			if l.GetLocality() == nil || places[place] || weight == 0 || l.GetPriority() != 0 || len(l.GetLbEndpoints()) == 0 {
-				t.Fatalf("locality %v: want one of its own, with a weight and endpoints, at priority 0", l)
+				t.Fatalf("got locality %v, want it unique, with a weight and endpoints, at priority 0", l)
 			}
 			places[place] = true
 			total += uint64(weight)
@@ -169,17 +169,18 @@ func TestGRPCClientsAcceptEachAssignment(t *testing.T) {
 			}
 		}
 		if total > math.MaxInt32 || len(places) == 0 {
-			t.Fatalf("%d localities have the weight %d", len(places), total)
+			t.Fatalf("%d localities have the total weight %d, want at least one locality and at most MaxInt32",
+				len(places), total)
 		}
 	})
 }
 
-func TestSumOfWeightsStaysBelowWhatGRPCClientsTake(t *testing.T) {
+func TestGRPCWeightsAreScaledSoThatTheirSumFitsInAnInt32(t *testing.T) {
 	const total = 100_000 * math.MaxUint16
 	if a, b := scaleWeight(total/2, total), scaleWeight(1, total); a > math.MaxInt32/2 || a < math.MaxInt32/5 || b != 1 {
-		t.Errorf("half is %d and the smallest %d", a, b)
+		t.Errorf("half of the total scales to %d and weight 1 to %d, want 20%% to 50%% of MaxInt32, and 1", a, b)
 	}
 	if n := scaleWeight(8, 10); n != 8 {
-		t.Errorf("8 of 10 is %d", n)
+		t.Errorf("weight 8 of 10 scales to %d, want 8", n)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestFieldsAreInTheMetadataWhereRequestsChooseByThem(t *testing.T) {
-	h := WrapEndpoints(registrytest.Varied().Endpoints)[0] // a canary in us-b
+func TestZoneRegionAndCanaryAreAddedToMetadataWhenUsedAsSubsetKeys(t *testing.T) {
+	h := WrapEndpoints(registrytest.Varied().Endpoints)[0] // This endpoint is a canary in us-b.
 	for _, tt := range []struct {
 		sets [][]string
 		want map[string]any
@@ -22,7 +22,7 @@ func TestFieldsAreInTheMetadataWhereRequestsChooseByThem(t *testing.T) {
 	} {
 		lb := lbEndpoint(h, KeysOf(tt.sets)).GetMetadata().GetFilterMetadata()["envoy.lb"]
 		if got := lb.AsMap(); !maps.Equal(got, tt.want) {
-			t.Errorf("%q: the metadata is %s", tt.sets, protojson.Format(lb))
+			t.Errorf("the subset keys %q produce the unexpected metadata %s", tt.sets, protojson.Format(lb))
 		}
 	}
 }

@@ -31,13 +31,13 @@ func read(t interface {
 		t.Fatal(err)
 	}
 	if v := delta.GetResources()[0].GetVersion(); v != a.Version() {
-		t.Fatal("its version is", v, "and is sent as", a.Version())
+		t.Fatal("the response has version", v, "but the assignment has", a.Version())
 	}
 	return &cla
 }
 
-func TestEndpointHasTheMetadataThatTheClientUses(t *testing.T) {
-	service := registrytest.Varied() // the first endpoint is a canary with the tags stage and version
+func TestMetadataFilterKeepsOnlyRequestedKeysAndTheCanaryFlag(t *testing.T) {
+	service := registrytest.Varied() // The first endpoint is a canary with the tags stage and version.
 	keys := KeysOf([][]string{{"canary", "az"}})
 	for name, tt := range map[string]struct {
 		uses []string
@@ -47,7 +47,7 @@ func TestEndpointHasTheMetadataThatTheClientUses(t *testing.T) {
 		"a tag":             {[]string{"version"}, map[string]map[string]any{"envoy.lb": {"canary": true, "version": "2"}}},
 		"a part of a name":  {[]string{"versio", "tage"}, map[string]map[string]any{"envoy.lb": {"canary": true}}},
 		"the id":            {[]string{"id"}, map[string]map[string]any{"envoy.lb": {"canary": true}, "rollcall": {"id": service.Endpoints[0].ID.String()}}},
-		"fields by headers": {[]string{"canary", "az"}, map[string]map[string]any{"envoy.lb": {"canary": true, "x-rollcall-tag-canary": "true", "az": "us-b"}}},
+		"subset key fields": {[]string{"canary", "az"}, map[string]map[string]any{"envoy.lb": {"canary": true, "x-rollcall-tag-canary": "true", "az": "us-b"}}},
 	} {
 		a := New("web", WrapEndpoints(service.Endpoints), nil)
 		a.Keys = keys
@@ -57,20 +57,20 @@ func TestEndpointHasTheMetadataThatTheClientUses(t *testing.T) {
 			got[filter] = data.AsMap()
 		}
 		if !maps.EqualFunc(got, tt.want, func(a, b map[string]any) bool { return maps.Equal(a, b) }) {
-			t.Errorf("%s: it has %v, want %v", name, got, tt.want)
+			t.Errorf("%s: the metadata is %v, want %v", name, got, tt.want)
 		}
 		if len(tt.uses) == 0 && cla.GetEndpoints()[0].GetLbEndpoints()[0].GetMetadata() != nil {
-			t.Errorf("one that is no canary has %v", cla.GetEndpoints()[0])
+			t.Errorf("an endpoint that is not a canary is sent as %v, want no metadata", cla.GetEndpoints()[0])
 		}
 	}
 }
 
 // A client may come from a server that sent all metadata, and go back to it.
-func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
+func TestLeanAssignmentDiffersFromTheFullAssignmentOnlyInMetadata(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var before *Assignment
 		for range rapid.IntRange(1, 4).Draw(t, "updates") {
-			a := New("web", anyHosts(t), before)
+			a := New("web", drawEndpoints(t), before)
 			c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Off, zoneaware.Zone}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
 			if len(a.Endpoints) > 0 && rapid.Bool().Draw(t, "unreached") {
 				a.Unreached = []Unreached{{a.Endpoints[0].Addr, c.Locality}}
@@ -87,31 +87,32 @@ func TestLeanAssignmentsDifferInMetadataAlone(t *testing.T) {
 				t.Fatalf("a client receives %v as %s\nwant %v as %s", got, lean.Version(), want, whole.Version())
 			}
 			if b, err := deterministic.Marshal(want); err != nil || !bytes.Equal(b, lean.ensureEncoded().value.Materialize()) {
-				t.Fatalf("it is not encoded as protobuf does: %v", err)
+				t.Fatalf("the encoding differs from protobuf's own (marshal error: %v)", err)
 			}
 			if given := a.ZoneView(c).Lean(uses.AsOperatorDefault()).Version(); given == whole.Version() || given != uses.AsOperatorDefault().Version(whole.Version()) {
-				t.Fatalf("a client that may use more receives %s, and all as %s", given, whole.Version())
+				t.Fatalf("the operator's default filter gives version %s, want a distinct version derived from %s",
+					given, whole.Version())
 			}
 			before = a
 		}
 	})
 }
 
-func TestLeanEndpointsAreEncodedOnceForAllZonesAndChanges(t *testing.T) {
+func TestLeanEncodingIsReusedAcrossClientsZonesAndUpdates(t *testing.T) {
 	endpoints := zoned(500, "eu/a", "eu/b")
 	a := New("web", endpoints, nil)
 	u := NewMetadataFilter(nil)
 	lean := a.Lean(u)
 	if lean != a.Lean(NewMetadataFilter([]string{})) {
-		t.Error("it is made for each client")
+		t.Error("equal filters produced separate assignments, want one shared assignment")
 	}
 	if all, less := a.Delta().Len(), lean.Delta().Len(); less > all/2 {
-		t.Errorf("it has %d bytes of %d", less, all)
+		t.Errorf("the lean assignment has %d bytes, want at most half of %d", less, all)
 	}
 	zone := a.ZoneView(inZone("eu", "b")).Lean(u)
 	for i, l := range lean.encoding.localities {
 		if &l.endpoints[0] != &zone.encoding.localities[i].endpoints[0] {
-			t.Error("a zone has endpoints of its own")
+			t.Error("a zone has its own copy of the encoded endpoints, want them shared")
 		}
 	}
 	changed := slices.Clone(endpoints)
@@ -128,6 +129,7 @@ func TestLeanEndpointsAreEncodedOnceForAllZonesAndChanges(t *testing.T) {
 		}
 	}
 	if fresh != 1 {
-		t.Errorf("after a change of one endpoint %d of %d chunks are encoded again", fresh, len(b.encoding.chunks))
+		t.Errorf("after one endpoint changed, %d of %d chunks need encoding again, want 1",
+			fresh, len(b.encoding.chunks))
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// loadAssignment is the message that encode must encode.
+// loadAssignment builds the reference message that the output of encode is compared with.
 func loadAssignment(name string, endpoints []Endpoint) *endpointv3.ClusterLoadAssignment {
 	byLocality := make(map[fleet.Locality][]Endpoint)
 	for _, h := range endpoints {

@@ -28,10 +28,10 @@ func TestVersionContainsTheNumberOfEndpoints(t *testing.T) {
 	} {
 		endpoints, digest, counted := ParseVersion(version)
 		if endpoints != want.endpoints || digest != want.digest || counted != want.counted {
-			t.Errorf("%q tells %d, %q, %v", version, endpoints, digest, counted)
+			t.Errorf("ParseVersion(%q) unexpectedly returned %d, %q, %v", version, endpoints, digest, counted)
 		}
 	}
 	if v := mustEncodeService(t, registrytest.LargeService(5, 1)).Version(); !strings.HasPrefix(v, "1-5-") {
-		t.Errorf("the version of five endpoints is %s", v)
+		t.Errorf("the version of five endpoints is %s, want the prefix 1-5-", v)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// zoned has n endpoints in each of these zones, as "region/zone".
+// zoned returns n endpoints in each of the zones, which have the form "region/zone".
 func zoned(n int, zones ...string) []Endpoint {
 	s := registrytest.LargeService(n*len(zones), 1)
 	for i, h := range s.Endpoints {
@@ -38,7 +38,7 @@ func ranks(cla *endpointv3.ClusterLoadAssignment) (list []string) {
 	return list
 }
 
-func TestEachZoneReceivesItsOwnEndpointsFirst(t *testing.T) {
+func TestZoneViewPrioritizesTheClientsZoneAndThenItsRegion(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil)
 	v := a.ZoneView(inZone("eu", "b"))
 	var cla endpointv3.ClusterLoadAssignment
@@ -46,23 +46,23 @@ func TestEachZoneReceivesItsOwnEndpointsFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := ranks(&cla); !slices.Equal(got, []string{"eu/a 1:100", "eu/b 0:100", "us/a 2:100"}) {
-		t.Errorf("zone b receives %s", got)
+		t.Errorf("zone b receives %s, want the priority order eu/b, eu/a, us/a", got)
 	}
-	if got := ranks(forGRPC(t, v, v.GRPC())); !slices.Equal(got, []string{"eu/a 1:100", "eu/b 0:100", "us/a 2:100"}) {
-		t.Errorf("a gRPC client in zone b receives %s", got)
+	if got := ranks(decodeForGRPC(t, v, v.GRPC())); !slices.Equal(got, []string{"eu/a 1:100", "eu/b 0:100", "us/a 2:100"}) {
+		t.Errorf("a gRPC client in zone b receives %s, want the priority order eu/b, eu/a, us/a", got)
 	}
 	if err := v.Check(); err != nil {
 		t.Error(err)
 	}
 	if a.Version() == v.Version() || v.Version() == a.ZoneView(inZone("eu", "a")).Version() {
-		t.Error("two zones have one version")
+		t.Error("two zones have the same version, want different versions")
 	}
 	if again := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil).ZoneView(inZone("eu", "b")); again.Version() != v.Version() {
-		t.Error("two servers have two versions")
+		t.Error("two servers compute different versions for the same zone, want the same version")
 	}
 }
 
-func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
+func TestEndpointUnreachableFromAZoneGetsTheLowestPriorityInThatZone(t *testing.T) {
 	made := func(unreached ...Unreached) *Assignment {
 		a := New("web", zoned(10, "eu/a", "eu/b"), nil)
 		a.Unreached = unreached
@@ -77,37 +77,37 @@ func TestZoneUsesWhatItDoesNotReachLast(t *testing.T) {
 	}
 	want := []string{"eu/a 0:100", "eu/a 2:100", "eu/b 1:100"}
 	if got := ranks(&cla); !slices.Equal(got, want) || len(cla.GetEndpoints()[1].GetLbEndpoints()) != 1 {
-		t.Errorf("the zone receives %s", got)
+		t.Errorf("the zone receives %s, want only the unreachable endpoint at priority 2", got)
 	}
-	grpc := forGRPC(t, v, v.GRPC())
+	grpc := decodeForGRPC(t, v, v.GRPC())
 	if got := ranks(grpc); !slices.Equal(got, want) || grpc.GetEndpoints()[0].GetLocality().GetSubZone() == grpc.GetEndpoints()[1].GetLocality().GetSubZone() {
-		t.Errorf("a gRPC client in the zone receives %s", got)
+		t.Errorf("a gRPC client in the zone receives %s, want a separate sub-zone at priority 2", got)
 	}
 	if a.Equal(plain) {
-		t.Error("it is the same as one that all clients reach")
+		t.Error("the assignments with and without an unreachable endpoint compare equal")
 	}
-	for name, c := range map[string]zoneaware.Client{"in another zone": inZone("eu", "b"), "without a zone": inZone("", ""), "that prefers none": {Scope: zoneaware.Off, Locality: here.Locality}} {
+	for name, c := range map[string]zoneaware.Client{"in another zone": inZone("eu", "b"), "without a zone": inZone("", ""), "without zone preference": {Scope: zoneaware.Off, Locality: here.Locality}} {
 		if a.ZoneView(c).Version() != plain.ZoneView(c).Version() {
-			t.Errorf("clients %s receive something else", name)
+			t.Errorf("clients %s receive a new version, want them unaffected", name)
 		}
 	}
 }
 
-func TestEndpointsThatLeaveCountAsAbsent(t *testing.T) {
+func TestOverprovisioningFactorCompensatesForLeavingEndpoints(t *testing.T) {
 	endpoints := zoned(4, "eu/a", "eu/b")
 	factor := func() uint32 {
 		v := New("web", endpoints, nil).ZoneView(inZone("eu", "a"))
 		var cla endpointv3.ClusterLoadAssignment
 		if err := proto.Unmarshal(v.ensureEncoded().value.Materialize(), &cla); err != nil || len(cla.GetEndpoints()) != 2 {
-			t.Fatalf("%v: %v", err, &cla)
+			t.Fatalf("decoding returned the error %v and %v, want two localities", err, &cla)
 		}
 		if b, err := deterministic.Marshal(&cla); err != nil || !bytes.Equal(b, v.ensureEncoded().value.Materialize()) {
-			t.Errorf("it is not encoded as protobuf does: %v", err)
+			t.Errorf("the encoding differs from protobuf's own (marshal error: %v)", err)
 		}
 		return cla.GetPolicy().GetOverprovisioningFactor().GetValue()
 	}
 	if got := factor(); got != 0 {
-		t.Errorf("without leaving endpoints the factor is %d", got)
+		t.Errorf("without leaving endpoints the factor is %d, want it unset", got)
 	}
 	endpoints[0].Leaving, endpoints[2].Leaving = true, true
 	if got := factor(); got != 280 {
@@ -115,23 +115,23 @@ func TestEndpointsThatLeaveCountAsAbsent(t *testing.T) {
 	}
 }
 
-func TestClientWithoutPreferenceReceivesTheAssignmentItself(t *testing.T) {
+func TestClientWithoutAnApplicableZonePreferenceGetsTheDefaultAssignment(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b"), nil)
 	off := inZone("eu", "a")
 	off.Scope = zoneaware.Off
 	for _, c := range []zoneaware.Client{{}, off, {Scope: zoneaware.Zone}, inZone("asia", "a"), inZone("eu", "c")} {
 		if a.ZoneView(c) != a {
-			t.Errorf("%v receives another one", c)
+			t.Errorf("client %v receives a zone view, want the default assignment", c)
 		}
 	}
 }
 
-// A service of 10,000 endpoints has 2 MB: a view of it is a few heads.
-func TestZonesShareTheBytesOfEndpoints(t *testing.T) {
+// A service with 10,000 endpoints takes 2 MB, so a zone view must add only a few headers to the shared bytes.
+func TestZoneViewsShareTheEncodedEndpoints(t *testing.T) {
 	a := New("web", zoned(1_000, "eu/a", "eu/b"), nil)
 	v := a.ZoneView(inZone("eu", "a"))
 	if v != a.ZoneView(inZone("eu", "a")) {
-		t.Error("a view is made for each client")
+		t.Error("two clients in one zone got separate views, want one shared view")
 	}
 	own := 0
 	for _, b := range v.Delta() {
@@ -141,14 +141,14 @@ func TestZonesShareTheBytesOfEndpoints(t *testing.T) {
 		}
 	}
 	if own > 500 || v.Delta().Len() < 100_000 {
-		t.Errorf("%d of %d bytes are the view's own", own, v.Delta().Len())
+		t.Errorf("%d of the view's %d bytes are not shared, want at most 500 of at least 100,000", own, v.Delta().Len())
 	}
 }
 
-// What a zone receives has the same endpoints, in all forms, and is what gRPC clients accept.
-func TestViewsDifferInPrioritiesAndWeightsAlone(t *testing.T) {
+// A zone view has the same endpoints over every protocol, and no gap in its priorities, which gRPC clients reject.
+func TestZoneViewsDifferOnlyInPrioritiesAndWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		a := New("web", anyHosts(t), nil)
+		a := New("web", drawEndpoints(t), nil)
 		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
 		v := a.ZoneView(c)
 		var plain, seen endpointv3.ClusterLoadAssignment
@@ -164,18 +164,19 @@ func TestViewsDifferInPrioritiesAndWeightsAlone(t *testing.T) {
 		}
 		resource := delta.GetResources()[0]
 		if resource.GetVersion() != v.Version() || resource.GetName() != "web" || !proto.Equal(resource.GetResource(), sotw.GetResources()[0]) {
-			t.Fatalf("delta has %v, state of the world %v", resource, sotw.GetResources())
+			t.Fatalf("delta has %v and state of the world has %v, want the same resource with the view's name and version",
+				resource, sotw.GetResources())
 		}
 		if !bytes.Equal(resource.GetResource().GetValue(), v.ensureEncoded().value.Materialize()) {
-			t.Fatal("delta has another assignment")
+			t.Fatal("the delta resource differs from the view's encoding")
 		}
 		priorities := make(map[uint32]bool)
-		for _, l := range forGRPC(t, v, v.GRPC()).GetEndpoints() {
+		for _, l := range decodeForGRPC(t, v, v.GRPC()).GetEndpoints() {
 			priorities[l.GetPriority()] = true
 		}
 		for p := range len(priorities) {
 			if !priorities[uint32(p)] {
-				t.Fatalf("gRPC clients find a gap: %v", priorities)
+				t.Fatalf("gRPC clients receive the priorities %v, want no gap", priorities)
 			}
 		}
 		for _, cla := range []*endpointv3.ClusterLoadAssignment{&plain, &seen} {
