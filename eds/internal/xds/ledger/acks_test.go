@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// someNames is how many names are kept of a client here.
-const someNames = 1000
+// testMaxNames is the limit on resource names per client in these tests.
+const testMaxNames = 1000
 
 // apply plays one step of a script on acks:
 //
@@ -46,7 +46,7 @@ func apply(t *testing.T, a *Acks, step string) {
 	}
 }
 
-// response is one whose version is that of its items joined.
+// response builds a Response whose version is the versions of its items, joined with "+".
 func response(t *testing.T, nonce, seq string, items []string) Response {
 	s := Response{Nonce: nonce}
 	if _, err := fmt.Sscan(seq, &s.Seq); err != nil {
@@ -62,13 +62,13 @@ func response(t *testing.T, nonce, seq string, items []string) Response {
 	return s
 }
 
-func TestAcks(t *testing.T) {
+func TestAcksTrackTheSentAndAcknowledgedVersionOfEachService(t *testing.T) {
 	cases := []struct {
 		name  string
 		steps []string
-		want  string // name sent/acked/seq
+		want  string // The format is "name sent/acked/seq".
 	}{
-		{"asked for", []string{"sub a b"}, "a //0, b //0"},
+		{"subscribed", []string{"sub a b"}, "a //0, b //0"},
 		{"sent is not acknowledged", []string{"sub a", "push 2 1 a@x"}, "a x//0"},
 		{"acknowledged", []string{"sub a", "push 2 1 a@x", "ack 1"}, "a x/x/2"},
 		{"no nonce", []string{"sub a", "push 2 1 a@x", "ack -"}, "a x//0"},
@@ -81,28 +81,28 @@ func TestAcks(t *testing.T) {
 		{"sotw: an older nonce is stale", []string{"sub a", "next 2 1 a@x", "next 3 2 a@y", "ackv 1 x"}, "a y//0"},
 		{"sotw: the nonce without the version", []string{"sub a", "next 2 1 a@x", "ackv 1 w"}, "a x//0"},
 		{"sotw: nonce and version", []string{"sub a", "next 2 1 a@x", "ackv 1 x"}, "a x/x/2"},
-		{"back to older content is new", []string{"sub a", "push 2 1 a@x", "ack 1", "push 3 2 a@y", "push 4 3 a@x", "ack 3"}, "a x/x/4"},
+		{"reverted content is a new push", []string{"sub a", "push 2 1 a@x", "ack 1", "push 3 2 a@y", "push 4 3 a@x", "ack 3"}, "a x/x/4"},
 		{"unsubscribed", []string{"sub a b", "push 2 1 a@x b@y", "unsub a", "ack 1"}, "b y/y/2"},
-		{"subscribed again starts anew", []string{"sub a", "push 2 1 a@x", "ack 1", "unsub a", "sub a"}, "a //0"},
-		{"subscribed again before it was answered", []string{"sub a", "push 2 1 a@x", "unsub a", "sub a"}, "a //0"},
+		{"resubscribing resets the state", []string{"sub a", "push 2 1 a@x", "ack 1", "unsub a", "sub a"}, "a //0"},
+		{"resubscribed before the ACK", []string{"sub a", "push 2 1 a@x", "unsub a", "sub a"}, "a //0"},
 		{"wildcard: sent without being asked for", []string{"push 2 1 a@x", "ack 1"}, "a x/x/2"},
-		{"came with it", []string{"sub a b", "hold 5 a@x"}, "a x/x/5, b //0"},
-		{"came with it after all", []string{"sub a b", "push 2 1 a@w", "hold 5 a@x"}, "a x/x/5, b //0"},
+		{"initial version is current", []string{"sub a b", "hold 5 a@x"}, "a x/x/5, b //0"},
+		{"client's version becomes current after a push", []string{"sub a b", "push 2 1 a@w", "hold 5 a@x"}, "a x/x/5, b //0"},
 
 		{"poll: first", []string{"sub a", "poll - 2 a@x"}, "a x//0"},
-		{"poll: holds what was answered", []string{"poll - 2 a@x", "poll x 3 a@y"}, "a y/x/2"},
-		{"poll: holds what is current", []string{"poll - 2 a@x", "poll x 9 a@x"}, "a x/x/9"},
-		{"poll: answer lost or refused", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@y"}, "a y/x/2"},
-		{"poll: in the end accepted", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@z", "poll z 4 a@z"}, "a z/z/4"},
-		{"poll: skipped an answer", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@z", "poll y 5 a@z"}, "a z//0"},
+		{"poll: carries the last response's version", []string{"poll - 2 a@x", "poll x 3 a@y"}, "a y/x/2"},
+		{"poll: carries the current version", []string{"poll - 2 a@x", "poll x 9 a@x"}, "a x/x/9"},
+		{"poll: response lost or rejected", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@y"}, "a y/x/2"},
+		{"poll: eventually accepted", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@z", "poll z 4 a@z"}, "a z/z/4"},
+		{"poll: skipped a response", []string{"poll - 2 a@x", "poll x 3 a@y", "poll x 4 a@z", "poll y 5 a@z"}, "a z//0"},
 		{"poll: another server's version", []string{"poll - 2 a@x", "poll x 3 a@y", "poll w 4 a@y"}, "a y//0"},
-		{"poll: from the other server, of equal content", []string{"sub a", "poll x 2 a@x"}, "a x/x/2"},
+		{"poll: current version from another server", []string{"sub a", "poll x 2 a@x"}, "a x/x/2"},
 		{"poll: restarted", []string{"poll - 2 a@x", "poll x 3 a@x", "poll - 4 a@x"}, "a x//0"},
 		{"poll: two names", []string{"poll - 2 a@x b@y", "poll x+y 3 a@x b@z"}, "a x/x/2, b z/y/2"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			a := Acks{maxNames: someNames}
+			a := Acks{maxNames: testMaxNames}
 			for _, step := range c.steps {
 				apply(t, &a, step)
 			}
@@ -118,52 +118,52 @@ func TestAcks(t *testing.T) {
 	}
 }
 
-func TestAcksAreBounded(t *testing.T) {
-	a := Acks{maxNames: someNames}
+func TestPendingResponsesNamesAndNACKDetailsAreLimitedPerClient(t *testing.T) {
+	a := Acks{maxNames: testMaxNames}
 	for i := range 10 * maxPending {
 		apply(t, &a, fmt.Sprintf("push 2 %d a@x", i))
 	}
 	if len(a.pending) > maxPending {
-		t.Errorf("%d responses wait for their ACK", len(a.pending))
+		t.Errorf("%d responses wait for an ACK, want at most maxPending", len(a.pending))
 	}
-	for i := range someNames + 10 {
+	for i := range testMaxNames + 10 {
 		a.RecordSent(Response{Nonce: "n", Items: []Item{{Name: fmt.Sprint(i), Version: "x"}}}, true)
 	}
-	if len(a.entries) > someNames {
-		t.Errorf("%d names are kept", len(a.entries))
+	if len(a.entries) > testMaxNames {
+		t.Errorf("%d names are tracked, want at most testMaxNames", len(a.entries))
 	}
 	a.Nack("n", strings.Repeat("é", MaxDetail), time.Now())
 	if _, _, nack := a.snapshot(); nack == nil || len(nack.Detail) > MaxDetail {
-		t.Errorf("the NACK is %+v", nack)
+		t.Errorf("the NACK is %+v, want a detail of at most MaxDetail bytes", nack)
 	}
 }
 
 func TestClientIsBehindSinceItsFirstUnacknowledgedPush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const not = -1 * time.Second
-		a := Acks{maxNames: someNames}
+		const notBehind = -1 * time.Second
+		a := Acks{maxNames: testMaxNames}
 		began := time.Now()
 		for i, c := range []struct {
-			step string // at second i
+			step string // Step i runs at second i.
 			want time.Duration
 		}{
-			{"sub a", not},
+			{"sub a", notBehind},
 			{"push 2 1 a@x", 1 * time.Second},
 			{"push 3 2 a@y", 1 * time.Second},
-			{"ack 1", 1 * time.Second}, // it lacks the other one
+			{"ack 1", 1 * time.Second}, // The second push is still unacknowledged.
 			{"nack 2", 1 * time.Second},
 			{"push 4 3 a@z", 1 * time.Second},
-			{"ack 3", not},
+			{"ack 3", notBehind},
 			{"push 5 4 a@x", 7 * time.Second},
-			{"hold 6 a@y", not},
+			{"hold 6 a@y", notBehind},
 			{"poll y 7 a@z", 9 * time.Second},
 			{"poll y 7 a@z", 9 * time.Second},
-			{"poll z 7 a@z", not},
+			{"poll z 7 a@z", notBehind},
 			{"poll - 8 a@z", 12 * time.Second},
-			{"unsub a", not},
+			{"unsub a", notBehind},
 		} {
 			apply(t, &a, c.step)
-			got := not
+			got := notBehind
 			if services, _, _ := a.snapshot(); len(services) > 0 && !services[0].BehindSince.IsZero() {
 				got = services[0].BehindSince.Sub(began)
 			}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// BenchmarkStandings is about a service with 10,000 endpoints and 1,000 clients.
+// BenchmarkStandings measures ServiceAcks for a service with 10,000 endpoints and 1,000 clients.
 func BenchmarkStandings(b *testing.B) {
 	l := New(2000, 10)
 	var changes []Change
@@ -18,7 +18,7 @@ func BenchmarkStandings(b *testing.B) {
 	for i := range 1000 {
 		c, ok := l.Open(TransportADS, fmt.Sprintf("10.0.%d.1:%d", i%200, i+1), time.Now())
 		if !ok {
-			b.Fatal("there is no room")
+			b.Fatal("the ledger has no room for another client")
 		}
 		c.Acks.Subscribe([]string{"web"})
 		acknowledge(c, 1)

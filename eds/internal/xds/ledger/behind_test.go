@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestBehindCountsWhatClientsShowAsBehind(t *testing.T) {
+func TestLaggingClientCountsMatchTheClientList(t *testing.T) {
 	l := New(100, 10)
 	for i, node := range []string{"a", "b", "c"} {
 		c := subscribedClient(l, node, 1)
@@ -24,7 +24,7 @@ func TestBehindCountsWhatClientsShowAsBehind(t *testing.T) {
 		}
 	}
 	if got := l.BehindCounts(); !maps.Equal(got, want) || got["web"] != 2 || got["a"] != 0 {
-		t.Errorf("%v are behind, want %v", got, want)
+		t.Errorf("BehindCounts returned %v, want %v", got, want)
 	}
 }
 

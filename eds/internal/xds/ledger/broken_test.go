@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// opened is a stream of a node that asked for "web" and acknowledged it as of seq.
-func opened(t *testing.T, cs *Ledger, node string, seq uint64) *Account {
+// openAccount records a stream that subscribes to web and has acknowledged push seq, or nothing if seq is 0.
+func openAccount(t *testing.T, cs *Ledger, node string, seq uint64) *Account {
 	t.Helper()
 	c, ok := cs.Open(TransportADS, "127.0.0.1:1", time.Now())
 	if !ok {
-		t.Fatal("no room")
+		t.Fatal("the ledger has no room for another client")
 	}
 	c.node = node
 	c.Acks.Subscribe([]string{"web"})
@@ -23,9 +23,9 @@ func opened(t *testing.T, cs *Ledger, node string, seq uint64) *Account {
 	return c
 }
 
-func TestBrokenStreamCountsUntilItsNodeReconnects(t *testing.T) {
+func TestBrokenStreamStaysASubscriberUntilReconnectOrGraceExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := New(10, someNames)
+		cs := New(10, testMaxNames)
 		want := func(what string, seqs ...uint64) {
 			t.Helper()
 			var got []uint64
@@ -33,54 +33,54 @@ func TestBrokenStreamCountsUntilItsNodeReconnects(t *testing.T) {
 				got = append(got, s.seq)
 			}
 			if fmt.Sprint(got) != fmt.Sprint(seqs) {
-				t.Errorf("%s: %v, want %v", what, got, seqs)
+				t.Errorf("%s: the subscribers have acknowledged the pushes %v, want %v", what, got, seqs)
 			}
 		}
-		cs.Close(opened(t, cs, "a", 4), true, time.Now())
-		want("it broke", 4)
+		cs.Close(openAccount(t, cs, "a", 4), true, time.Now())
+		want("after the stream breaks", 4)
 		time.Sleep(reconnectGrace - 1)
-		want("it may still come back", 4)
-		again := opened(t, cs, "a", 0)
-		want("it is back and has acknowledged nothing", 0)
+		want("just before the grace period expires", 4)
+		again := openAccount(t, cs, "a", 0)
+		want("after the client reconnects, before any ACK", 0)
 		cs.Close(again, false, time.Now())
-		want("its new stream was closed, the old one is not back", 4)
+		want("after the new stream closes within the old stream's grace period", 4)
 		time.Sleep(time.Nanosecond)
-		want("it does not come back")
+		want("after the grace period expires")
 
-		cs.Close(opened(t, cs, "b", 7), false, time.Now())
-		want("it closed its stream itself")
+		cs.Close(openAccount(t, cs, "b", 7), false, time.Now())
+		want("after the client closes its own stream")
 
-		cs.Close(opened(t, cs, "c", 7), true, time.Now())
-		cs.Close(opened(t, cs, "d", 7), true, time.Now())
+		cs.Close(openAccount(t, cs, "c", 7), true, time.Now())
+		cs.Close(openAccount(t, cs, "d", 7), true, time.Now())
 		time.Sleep(reconnectGrace)
-		cs.Close(opened(t, cs, "e", 7), false, time.Now())
+		cs.Close(openAccount(t, cs, "e", 7), false, time.Now())
 		if len(cs.broken) != 0 {
-			t.Errorf("%d streams of long ago are kept", len(cs.broken))
+			t.Errorf("%d expired streams are kept, want 0", len(cs.broken))
 		}
 	})
 }
 
-// An Envoy that this server sent to another one is there after a pause that it chooses itself.
-func TestClientThatWasSentAwayCountsUntilItIsElsewhere(t *testing.T) {
+// A redirected Envoy connects to another server only after its own backoff.
+func TestRedirectedClientStaysASubscriberDuringTheRedirectGrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := New(10, someNames)
-		c := opened(t, cs, "a", 0)
+		cs := New(10, testMaxNames)
+		c := openAccount(t, cs, "a", 0)
 		c.Redirected.Store(true)
 		cs.Close(c, true, time.Now())
-		time.Sleep(2 * time.Second) // the longest pause of our bootstrap
+		time.Sleep(2 * time.Second) // This is the maximum backoff in rollcall's bootstrap.
 		if n := cs.Subscribers("web"); n != 1 {
-			t.Errorf("%d are waited for while it may be under way, want 1", n)
+			t.Errorf("got %d subscribers during the grace period, want 1", n)
 		}
 		time.Sleep(redirectGrace - 2*time.Second)
 		if n := cs.Subscribers("web"); n != 0 {
-			t.Errorf("%d are waited for, want none: it is elsewhere", n)
+			t.Errorf("got %d subscribers after the grace period, want 0", n)
 		}
 	})
 }
 
 func TestReconnectReplacesOneBrokenStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := New(10, someNames)
+		cs := New(10, testMaxNames)
 		want := func(what string, seqs ...uint64) {
 			t.Helper()
 			got := make([]uint64, 0)
@@ -89,36 +89,36 @@ func TestReconnectReplacesOneBrokenStream(t *testing.T) {
 			}
 			slices.Sort(got)
 			if !slices.Equal(got, seqs) {
-				t.Errorf("%s: %v, want %v", what, got, seqs)
+				t.Errorf("%s: the subscribers have acknowledged the pushes %v, want %v", what, got, seqs)
 			}
 		}
-		first, second := opened(t, cs, "same", 3), opened(t, cs, "same", 4)
+		first, second := openAccount(t, cs, "same", 3), openAccount(t, cs, "same", 4)
 		time.Sleep(time.Millisecond)
 		cs.Close(first, true, time.Now())
-		want("another of the same node id is there for long", 3, 4)
+		want("one stream broke, and an existing stream has the same node ID", 3, 4)
 		cs.Close(second, true, time.Now())
-		want("both broke", 3, 4)
+		want("both streams broke", 3, 4)
 		time.Sleep(time.Millisecond)
-		again := opened(t, cs, "same", 5)
-		want("one of them is back", 3, 5)
+		again := openAccount(t, cs, "same", 5)
+		want("one client reconnected", 3, 5)
 		time.Sleep(time.Millisecond)
 		cs.Close(again, true, time.Now())
-		want("it broke once more", 4, 5)
-		opened(t, cs, "same", 6)
-		opened(t, cs, "same", 7)
-		want("both are back", 6, 7)
+		want("the new stream broke too", 4, 5)
+		openAccount(t, cs, "same", 6)
+		openAccount(t, cs, "same", 7)
+		want("both clients reconnected", 6, 7)
 
-		opened(t, cs, "other", 8)
-		want("one that never broke", 6, 7, 8)
+		openAccount(t, cs, "other", 8)
+		want("another node connected", 6, 7, 8)
 	})
 }
 
-func TestBrokenStreamsAreBounded(t *testing.T) {
-	cs := New(2*maxBroken, someNames)
+func TestNumberOfRememberedBrokenStreamsIsLimited(t *testing.T) {
+	cs := New(2*maxBroken, testMaxNames)
 	for i := range maxBroken + 10 {
-		cs.Close(opened(t, cs, fmt.Sprint(i), 1), true, time.Now())
+		cs.Close(openAccount(t, cs, fmt.Sprint(i), 1), true, time.Now())
 	}
 	if len(cs.broken) > maxBroken {
-		t.Errorf("%d are kept", len(cs.broken))
+		t.Errorf("%d broken streams are kept, want at most maxBroken", len(cs.broken))
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// polls polls from one address under n node ids, and returns how many were accepted.
-func polls(cs *Ledger, host string, n int) (in int) {
+// addPollers polls from one address under n node ids, and returns how many were accepted.
+func addPollers(cs *Ledger, host string, n int) (in int) {
 	for i := range n {
 		if _, ok := cs.Poll(Poller{transport: TransportREST, node: fmt.Sprint("node-", i), host: host}, host+":1", time.Now()); ok {
 			in++
@@ -17,90 +17,91 @@ func polls(cs *Ledger, host string, n int) (in int) {
 	return in
 }
 
-func TestPollersLeaveRoomForStreams(t *testing.T) {
+func TestPollerLimitsReserveCapacityForStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := New(1000, someNames)
-		if in := polls(cs, "10.0.0.1", 1000); in != 100 {
-			t.Errorf("%d from one address, want 100", in)
+		cs := New(1000, testMaxNames)
+		if in := addPollers(cs, "10.0.0.1", 1000); in != 100 {
+			t.Errorf("accepted %d pollers from one address, want 100", in)
 		}
 		in := 100
 		for i := range 20 {
-			in += polls(cs, fmt.Sprint("10.0.1.", i), 100)
+			in += addPollers(cs, fmt.Sprint("10.0.1.", i), 100)
 		}
 		if in != 500 {
-			t.Errorf("%d from all addresses, want 500", in)
+			t.Errorf("accepted %d pollers from all addresses, want 500", in)
 		}
 		for range 500 {
 			if _, ok := cs.Open(TransportADS, "10.0.0.1:2", time.Now()); !ok {
-				t.Fatal("no room for a stream")
+				t.Fatal("a stream was refused, want room for 500")
 			}
 		}
-		if polls(cs, "10.0.0.1", 100) != 100 {
-			t.Error("those that are in are not let in again")
+		if addPollers(cs, "10.0.0.1", 100) != 100 {
+			t.Error("known pollers were refused when the ledger was full, want them accepted")
 		}
 		time.Sleep(2 * minPollerTTL)
-		if in := polls(cs, "10.0.2.1", 1); in != 1 || len(cs.pollUsage) != 1 {
-			t.Errorf("those of long ago take up room: %d of %v", in, cs.pollUsage)
+		if in := addPollers(cs, "10.0.2.1", 1); in != 1 || len(cs.pollUsage) != 1 {
+			t.Errorf("after the old pollers expired, accepted %d with the usage %v, want 1 poller and 1 address",
+				in, cs.pollUsage)
 		}
-		if in := polls(cs, "10.0.0.1", 200); in != 100 {
-			t.Errorf("%d from the first address, want 100 again", in)
+		if in := addPollers(cs, "10.0.0.1", 200); in != 100 {
+			t.Errorf("accepted %d pollers from the first address, want 100 again", in)
 		}
 	})
 }
 
 func TestSmallServerAllowsSeveralPollersPerAddress(t *testing.T) {
-	if in := polls(New(60, someNames), "10.0.0.1", 100); in != minPollersPerAddress {
-		t.Errorf("%d", in)
+	if in := addPollers(New(60, testMaxNames), "10.0.0.1", 100); in != minPollersPerAddress {
+		t.Errorf("accepted %d pollers, want minPollersPerAddress", in)
 	}
 }
 
-// A poller that stops is waited for like a stream that broke, once it is known how often
-// it polled; until then its next poll may be far away.
-func TestPollerIsGoneAfterItsOwnInterval(t *testing.T) {
+// Once a poller's interval is known, it expires after three missed polls plus the grace period of a broken stream.
+// Until then it is kept for at least minPollerTTL, because its next poll may be a long time away.
+func TestPollerExpiryDependsOnItsPollingInterval(t *testing.T) {
 	for name, tc := range map[string]struct {
-		polls, burst int // each time, so many at once
+		polls, burst int // Number of rounds, and polls per round.
 		every, most  time.Duration
 	}{
-		"one poll":                   {1, 1, 0, minPollerTTL},
-		"a burst of several":         {1, 9, 0, minPollerTTL},
-		"quick ones, not for long":   {60, 1, time.Second, minPollerTTL},
-		"quick ones":                 {61, 1, time.Second, 3*time.Second + reconnectGrace},
-		"very quick ones":            {601, 1, 100 * time.Millisecond, 300*time.Millisecond + reconnectGrace},
-		"slow ones, not for long":    {2, 1, 50 * time.Second, 150 * time.Second},
-		"slow ones":                  {3, 1, 30 * time.Second, 90*time.Second + reconnectGrace},
-		"slow ones, several at once": {4, 2, 32 * time.Second, 90*time.Second + reconnectGrace},
+		"one poll":             {1, 1, 0, minPollerTTL},
+		"one burst of polls":   {1, 9, 0, minPollerTTL},
+		"fast polls, briefly":  {60, 1, time.Second, minPollerTTL},
+		"fast polls":           {61, 1, time.Second, 3*time.Second + reconnectGrace},
+		"very fast polls":      {601, 1, 100 * time.Millisecond, 300*time.Millisecond + reconnectGrace},
+		"slow polls, briefly":  {2, 1, 50 * time.Second, 150 * time.Second},
+		"slow polls":           {3, 1, 30 * time.Second, 90*time.Second + reconnectGrace},
+		"slow polls in bursts": {4, 2, 32 * time.Second, 90*time.Second + reconnectGrace},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			cs := New(100, someNames)
+			cs := New(100, testMaxNames)
 			for i := range tc.polls * tc.burst {
 				if i > 0 && i%tc.burst == 0 {
 					time.Sleep(tc.every)
 				}
 				c, ok := cs.Poll(Poller{transport: TransportREST, node: "n"}, "10.0.0.1:1", time.Now())
 				if !ok {
-					t.Fatal("it is not let in")
+					t.Fatal("the poller was refused, want it accepted")
 				}
 				cs.RecordRequest(c, "n", false, time.Now())
 			}
-			here := func() int { return len(cs.Clients()) }
-			if time.Sleep(tc.most); here() != 1 {
-				t.Errorf("%s: after %s it is gone", name, tc.most)
+			numClients := func() int { return len(cs.Clients()) }
+			if time.Sleep(tc.most); numClients() != 1 {
+				t.Errorf("%s: the poller expired within %s, want it still listed", name, tc.most)
 			}
-			if time.Sleep(time.Nanosecond); here() != 0 {
-				t.Errorf("%s: after more than %s it is still there", name, tc.most)
+			if time.Sleep(time.Nanosecond); numClients() != 0 {
+				t.Errorf("%s: the poller is still listed after more than %s, want it expired", name, tc.most)
 			}
 		})
 	}
 }
 
-func TestAskedNamesAreListedOnceForAllClients(t *testing.T) {
-	l := New(10, someNames)
+func TestSubscribedNamesAreDeduplicatedAcrossClients(t *testing.T) {
+	l := New(10, testMaxNames)
 	for range 2 {
 		c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 		c.Acks.Subscribe([]string{"web", "wbe", "apj"})
 	}
 	got := l.SubscribedNames(func(name string) bool { return name != "web" })
 	if fmt.Sprint(got) != "[apj wbe]" {
-		t.Errorf("%v are asked for, want apj and wbe", got)
+		t.Errorf("the subscribed names are %v, want apj and wbe", got)
 	}
 }

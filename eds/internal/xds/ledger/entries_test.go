@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestStandingsAreASortedMap(t *testing.T) {
+func TestAckEntriesBehaveLikeASortedMap(t *testing.T) {
 	names := rapid.SampledFrom([]string{"a", "b", "c", "d", "e"})
 	rapid.Check(t, func(t *rapid.T) {
 		var s entries
@@ -18,13 +18,13 @@ func TestStandingsAreASortedMap(t *testing.T) {
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {
 			switch list := rapid.SliceOf(names).Draw(t, "names"); rapid.SampledFrom([]string{"add", "put", "remove"}).Draw(t, "do") {
 			case "add":
-				s.add(list, someNames)
+				s.add(list, testMaxNames)
 				for _, name := range list {
 					want[name] += 0
 				}
 			case "put":
 				for _, name := range list {
-					s.findOrAdd(name, someNames).seq++
+					s.findOrAdd(name, testMaxNames).seq++
 					want[name]++
 				}
 			case "remove":
@@ -37,25 +37,25 @@ func TestStandingsAreASortedMap(t *testing.T) {
 			for _, st := range s {
 				have = append(have, st.name.Value())
 				if s.find(st.name.Value()).seq != want[st.name.Value()] {
-					t.Fatalf("%s has %d, want %d", st.name.Value(), st.seq, want[st.name.Value()])
+					t.Fatalf("%s has the sequence number %d, want %d", st.name.Value(), st.seq, want[st.name.Value()])
 				}
 			}
 			if !slices.Equal(have, slices.Sorted(maps.Keys(want))) {
-				t.Fatalf("have %v, want %v", have, want)
+				t.Fatalf("the names are %v, want %v", have, want)
 			}
 		}
 	})
 }
 
 // A drain also waits for a client that asked for more names than the default.
-func TestClientWithMoreNamesIsFollowedOnAllOfThem(t *testing.T) {
-	names := make([]string, someNames+1)
+func TestAllSubscriptionsAreTrackedWhenTheNameLimitIsRaised(t *testing.T) {
+	names := make([]string, testMaxNames+1)
 	for i := range names {
 		names[i] = fmt.Sprintf("s%06d", i)
 	}
 	c, _ := New(10, len(names)).Open(TransportADS, "10.0.0.1:2", time.Now())
 	c.Acks.Subscribe(names)
 	if _, asked := c.Acks.lookupSeq(names[len(names)-1]); !asked {
-		t.Error("the last of them is not followed")
+		t.Error("the last name is not tracked, want all names tracked")
 	}
 }

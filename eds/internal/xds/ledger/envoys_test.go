@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestStreamsOfOneEnvoyAreOneRow(t *testing.T) {
+func TestStreamsOfOneEnvoyAreMergedIntoOneListEntry(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	client := func(peer string, connected, seen int64, services ...Progress) Client {
 		return Client{Node: "edge", Transport: TransportEDS, Peer: peer, Connected: at(connected), Seen: at(seen), Services: services}
@@ -20,12 +20,12 @@ func TestStreamsOfOneEnvoyAreOneRow(t *testing.T) {
 	}
 	e := envoys[0]
 	if !e.Refusing || e.NACK.Detail != "bad port" || !e.Connected.Equal(at(2)) || !e.Seen.Equal(at(9)) || !e.BehindSince().Equal(at(4)) {
-		t.Errorf("%+v, want what its streams say together", e)
+		t.Errorf("got %+v, want the active NACK and the combined times of both streams", e)
 	}
 	if len(e.Services) != 2 || e.Services[0].Sent != "2" || e.Services[0].Acked != "1" || e.Services[1].Name != "b" {
 		t.Errorf("%+v, want each service once, with the stream that is behind", e.Services)
 	}
 	if Envoys([]Client{recovered})[0].Refusing {
-		t.Error("an Envoy that has acknowledged all since its NACK is said to refuse")
+		t.Error("an Envoy that has acknowledged everything since its NACK is marked as Refusing")
 	}
 }

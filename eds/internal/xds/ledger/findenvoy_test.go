@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestEnvoyIsFoundWhileConnectedOrAfterARecentArrival(t *testing.T) {
+func TestFindEnvoyReturnsConnectedAndRecentlyConnectedEnvoys(t *testing.T) {
 	arrivedAt := time.Now()
 	before := arrivedAt.Add(-time.Minute)
 	after := arrivedAt.Add(time.Minute)
@@ -24,7 +24,7 @@ func TestEnvoyIsFoundWhileConnectedOrAfterARecentArrival(t *testing.T) {
 		"disconnected, old arrival":    {host: "web-1", closed: true, since: after},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := New(10, someNames)
+			l := New(10, testMaxNames)
 			c, _ := l.Open(TransportADS, "10.0.0.1:1", arrivedAt)
 			l.SetHostName(c, tc.host)
 			l.RecordRequest(c, "envoy", false, arrivedAt)

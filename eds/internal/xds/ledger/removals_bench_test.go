@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A client in state of the world acknowledges all of its services with each response.
+// A state-of-the-world client acknowledges all of its services with each ACK.
 func BenchmarkAcknowledgementWhileEndpointsAreRemoved(b *testing.B) {
 	for _, removed := range []int{0, maxMeasurements} {
 		b.Run(fmt.Sprint(removed), func(b *testing.B) {

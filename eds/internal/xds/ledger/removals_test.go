@@ -25,7 +25,7 @@ func acknowledge(c *Account, seq uint64) {
 	c.Acks.Ack(nonce)
 }
 
-func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
+func TestRemovalLatencyIsMeasuredFromClientACKs(t *testing.T) {
 	addr, id := netip.MustParseAddrPort("10.0.0.7:80"), uuid.UUID{7}
 	for _, slowest := range []time.Duration{796 * time.Millisecond, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
@@ -45,24 +45,25 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 			time.Sleep(slowest - 3*time.Millisecond)
 			if slowest < measurementTimeout {
 				if got := l.TakeRemovals(time.Now()); got != nil {
-					t.Errorf("before the last client it is %+v", got)
+					t.Errorf("got the measurements %+v before the last ACK, want none", got)
 				}
 				acknowledge(clients[0], 3)
 			}
 			got := l.TakeRemovals(time.Now())
 			if len(got) != 1 || got[0].Endpoints[0] != (AffectedEndpoint{addr, id}) || got[0].Clients != 41 || got[0].Median != 3*time.Millisecond ||
 				got[0].Worst[0] != (SlowClient{"edge-0", slowest}) || len(got[0].Worst) != 5 {
-				t.Errorf("it is %+v", got)
+				t.Errorf("got %+v, want one removal with 41 clients, a median of 3ms, and edge-0 first of the 5 slowest",
+					got)
 			}
 			if again := l.TakeRemovals(time.Now()); again != nil {
-				t.Errorf("then it is %+v", again)
+				t.Errorf("the second TakeRemovals returned %+v, want nothing", again)
 			}
 		})
 	}
 }
 
 // A client may wait for the first endpoint of a service.
-func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
+func TestChangeLatencyIsAlsoMeasuredForTheFirstEndpointOfAService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(100, 10)
 		l.MeasureChanges()
@@ -81,26 +82,28 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 			clients = append(clients, subscribedClient(l, "a client that came later", uint64(seq+1)))
 			time.Sleep(minReportDelay)
 			got := l.TakeChanges(time.Now())
-			if change.Removed { // it was out of service before
+			if change.Removed { // The endpoint was already out of service.
 				if got != nil {
-					t.Errorf("%+v, want none", got)
+					t.Errorf("got the measurements %+v, want none", got)
 				}
 				continue
 			}
 			if len(got) != 1 || got[0].Endpoints[0] != (AffectedEndpoint{addr, id}) || got[0].Clients != seq+1 || got[0].Median != 5*time.Millisecond {
-				t.Errorf("%d: %+v", seq, got)
+				t.Errorf("change %d: got %+v, want one measurement of the earlier clients with a median of 5ms",
+					seq, got)
 			}
 		}
 	})
 }
 
-func TestMedianOfManyClientsIsKeptInLittleMemory(t *testing.T) {
+func TestMedianLatencyIsEstimatedFromALimitedNumberOfSamples(t *testing.T) {
 	m := measurement{stride: 1}
 	const clients = 100_000
 	for i := range clients {
 		m.addSample(nil, time.Duration(i))
 	}
 	if median := m.samples[len(m.samples)/2]; median < clients*49/100 || median > clients*51/100 || cap(m.samples) > 2*maxSamples {
-		t.Errorf("the median is %d of %d, of %d times", median, clients, cap(m.samples))
+		t.Errorf("the median is %d for %d clients with room for %d samples, want the middle value and at most 2*maxSamples",
+			median, clients, cap(m.samples))
 	}
 }

@@ -13,7 +13,7 @@ func pushEndpoint(l *Ledger, service string, seq uint64) {
 	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, InService: true}}}})
 }
 
-func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
+func TestRolloutCountsClientsThatAcknowledgedTheLatestChange(t *testing.T) {
 	l := New(100, 10)
 	pushEndpoint(l, "web", 1)
 	var clients []*Account
@@ -25,16 +25,16 @@ func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
 	acknowledge(clients[3], 2)
 	got := l.Rollout("web")
 	if want := []string{"edge-0", "edge-1", "edge-2", "edge-4", "edge-5"}; got.Push != 2 || got.NumAcked != 1 || got.Total != 8 || !slices.Equal(got.Behind, want) {
-		t.Errorf("after one of 8 it is %+v", got)
+		t.Errorf("after one ACK, the rollout is %+v, want 1 of 8 at push 2 and the first five lagging clients", got)
 	}
 	for _, c := range clients {
 		acknowledge(c, 3)
 	}
 	if got := l.Rollout("web"); got.NumAcked != 8 || got.Total != 8 || len(got.Behind) > 0 {
-		t.Errorf("after all of 8 it is %+v", got)
+		t.Errorf("after all ACKs, the rollout is %+v, want 8 of 8", got)
 	}
 	if got := l.Rollout("unknown"); got.NumAcked != 0 || got.Total != 0 {
-		t.Errorf("of an unknown service it is %+v", got)
+		t.Errorf("the rollout of an unknown service is %+v, want 0 of 0", got)
 	}
 }
 
@@ -47,12 +47,12 @@ func TestServicesThatChangedAfterAPushAreListed(t *testing.T) {
 		got, last := l.ChangedSince(uint64(after))
 		slices.Sort(got)
 		if !slices.Equal(got, want) || last != 3 {
-			t.Errorf("after push %d: %v, %d, want %v", after, got, last, want)
+			t.Errorf("ChangedSince(%d) returned %v and %d, want %v and 3", after, got, last, want)
 		}
 	}
 }
 
-// BenchmarkRollout has 1,000 clients that follow 1,000 services.
+// BenchmarkRollout has 1,000 clients that subscribe to 1,000 services.
 func BenchmarkRollout(b *testing.B) {
 	l := New(10_000, 1000)
 	names := make([]string, 1000)
