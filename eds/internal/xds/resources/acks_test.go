@@ -13,11 +13,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// A client that acknowledged a sequence number not older than the latest change of a
-// service must have the current content, with nothing else on its way: receipts for a
-// drained endpoint depend on it. Any order of changes, of messages
-// read, accepted and rejected is tried, for both protocols.
-func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
+// If a client has acknowledged the push with a service's latest change, or a later push, it must have the current
+// content, and no other content may be in flight. Drain confirmations depend on this. The test tries random orders of
+// changes, responses, ACKs and NACKs over both protocols.
+func TestClientRecordedAsUpToDateAlwaysHasTheCurrentEndpoints(t *testing.T) {
 	names := []string{"a", "b", "c"}
 	answered := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -32,12 +31,12 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 		notify := func() { queued = true }
 		c.Watch(w, WatchRequest{Add: []string{"a", "b"}, MustRespond: full}, notify)
 
-		changed := map[string]uint64{}           // name → seq of its latest change
-		client := map[string]string{}            // what it holds
-		onItsWay := map[string]ledger.Response{} // at most one, as go-control-plane has it
+		changed := map[string]uint64{}           // Sequence number of each service's latest change.
+		client := map[string]string{}            // Accepted version of each service.
+		inFlight := map[string]ledger.Response{} // At most one response, as in go-control-plane.
 		nonces := 0
 		content := func(name string) string { return c.current(name).Version() }
-		is := func(name, version string) bool { // the current content, or that with the leaving endpoints
+		isCurrent := func(name, version string) bool { // A version that includes the leaving endpoints is current too.
 			for _, a := range c.current(name).derived {
 				if a.Version() == version {
 					return true
@@ -54,7 +53,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 					a.leaving = []departure{{Endpoint: *host(hostC), seq: c.seq + 1}}
 				}
 				announce(c, true, []*resource{a}, nil)
-				_ = a.Encode() // as if another client had been sent it
+				_ = a.Encode() // This simulates sending the assignment to another client.
 				if c.seq != before {
 					changed[name] = c.seq
 				}
@@ -63,7 +62,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				name := rapid.SampledFrom(names).Draw(t, "name")
 				now := c.current(name)
 				if len(now.leaving) == 0 {
-					t.Skip("nothing leaves")
+					t.Skip("no endpoint is leaving")
 				}
 				announce(c, true, []*resource{{Assignment: now.Assignment, gone: now.leaving}}, nil)
 				changed[name] = c.seq
@@ -84,14 +83,14 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				nonces++
 				s := c.Collect(w, full).LedgerEntry(fmt.Sprint(nonces))
 				a.RecordSent(s, full)
-				onItsWay[s.Nonce] = s
+				inFlight[s.Nonce] = s
 			},
 			"answer": func(t *rapid.T) {
-				if len(onItsWay) == 0 {
+				if len(inFlight) == 0 {
 					t.Skip("nothing to answer")
 				}
-				s := onItsWay[slices.Collect(maps.Keys(onItsWay))[0]]
-				delete(onItsWay, s.Nonce)
+				s := inFlight[slices.Collect(maps.Keys(inFlight))[0]]
+				delete(inFlight, s.Nonce)
 				if rapid.Bool().Draw(t, "accept") {
 					for _, i := range s.Items {
 						client[i.Name] = i.Version
@@ -113,14 +112,15 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 					if seq == 0 || seq < changed[name] {
 						continue
 					}
-					if !is(name, client[name]) {
+					if !isCurrent(name, client[name]) {
 						t.Fatalf("%s: acknowledged as of %d, changed at %d, but the client holds %s, not %s",
 							name, seq, changed[name], client[name], content(name))
 					}
-					for _, p := range onItsWay {
+					for _, p := range inFlight {
 						for _, i := range p.Items {
-							if i.Name == name && !is(i.Name, i.Version) {
-								t.Fatalf("%s: acknowledged, but %s is on its way", name, i.Version)
+							if i.Name == name && !isCurrent(i.Name, i.Version) {
+								t.Fatalf("%s is recorded as acknowledged, but the outdated version %s is in flight",
+									name, i.Version)
 							}
 						}
 					}
@@ -129,7 +129,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 		})
 	})
 	if answered == 0 {
-		t.Error("nothing was ever answered")
+		t.Error("no run accepted a response, want at least one")
 	}
 }
 

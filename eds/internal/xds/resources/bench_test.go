@@ -6,11 +6,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// What one change of a service of 10,000 endpoints costs: the registry's
-// goroutine, and the bytes.
+// BenchmarkUpdateOneOf10000 measures the time that the registry's goroutine spends on one update of a service with
+// 10,000 endpoints.
 func BenchmarkUpdateOneOf10000(b *testing.B) {
 	s := start(DefaultDepartureTimeout)
-	snaps := []*registry.Snapshot{settled(crowd(10_000, 1)), settled(crowd(10_000, 2))}
+	snaps := []*registry.Snapshot{settled(largeService(10_000, 1)), settled(largeService(10_000, 2))}
 	s.Update(snaps[0])
 	n := 0
 	for b.Loop() {

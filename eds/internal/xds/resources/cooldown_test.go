@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
+func TestCooldownCoalescesChangesExceptRemovalsAndTheFirstEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(DefaultDepartureTimeout)
 		w, ask, _, _ := countingWatcher(false, "web")
@@ -21,33 +21,33 @@ func TestChangesThatCanWaitGoTogetherToAClientThatIsBusy(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if got := n.Load(); got != want {
-				t.Errorf("%s it has been notified %d times, want %d", when, got, want)
+				t.Errorf("%s, the watcher has been notified %d times, want %d", when, got, want)
 			}
 		}
 		s.Update(settled(service("web")))
 		s.cache.Watch(w, ask, notify)
 		acked(time.Second)
 		s.Update(settled(service("web", hostA)))
-		notified("of the first endpoint", 2)
+		notified("after the first endpoint joins", 2)
 
 		acked(time.Second)
 		s.Update(settled(service("web", hostA, hostB)))
 		time.Sleep(time.Second / 2)
 		s.Update(settled(service("web", hostA, hostB, hostC)))
-		notified("while only endpoints join", 2)
+		notified("after more endpoints join", 2)
 		time.Sleep(time.Second / 2)
 		notified("after a second", 3)
 		if got := s.cache.Collect(w, false).Assignments[0].Endpoints; len(got) != 3 {
-			t.Errorf("it receives %d endpoints, want all", len(got))
+			t.Errorf("the client receives %d endpoints, want 3", len(got))
 		}
 
 		s.cache.Watch(w, WatchRequest{Cooldown: time.Second}, notify)
 		heavier := service("web", hostA, hostB, hostC)
 		heavier.Endpoints[0].Weight++
 		s.Update(settled(heavier))
-		notified("of another weight", 3)
+		notified("after a weight change", 3)
 		s.Update(settled(service("web", hostB, hostC)))
-		notified("of an endpoint that leaves", 4)
+		notified("after an endpoint leaves", 4)
 		s.cache.RemoveWatcher(w)
 	})
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// A change costs the services that it touches: the others are compared, no more.
-func TestUpdateOfOneServiceLeavesTheOthersAlone(t *testing.T) {
+// An update rebuilds the services that changed, and only compares the other services.
+func TestUpdateOfOneServiceDoesNotRebuildOtherServices(t *testing.T) {
 	const services = 1_000
 	snapshot := func(host string) *registry.Snapshot {
 		all := []registry.Service{service("a", host)}
 		for i := range services {
-			s := crowd(10, 1)
+			s := largeService(10, 1)
 			s.Name = fmt.Sprintf("s%d", i)
 			all = append(all, s)
 		}
@@ -28,25 +28,25 @@ func TestUpdateOfOneServiceLeavesTheOthersAlone(t *testing.T) {
 		n++
 	})
 	if allocs > services {
-		t.Errorf("an update made %.0f allocations for one host of %d services", allocs, services)
+		t.Errorf("changing one endpoint made %.0f allocations, want at most %d", allocs, services)
 	}
 }
 
-// The registry's goroutine waits for no encoding, and what was replaced before
-// any client asked is never encoded.
-func TestUpdateEncodesNothing(t *testing.T) {
+// The registry's goroutine never waits for encoding, and an assignment that is replaced before any client requests it
+// is never encoded.
+func TestAssignmentIsEncodedOnlyWhenRequested(t *testing.T) {
 	s := start(DefaultDepartureTimeout)
 	var passed []*assignment.Assignment
 	for weight := range uint32(3) {
-		s.Update(settled(crowd(100, weight+1)))
+		s.Update(settled(largeService(100, weight+1)))
 		passed = append(passed, s.services["crowd"].current.Assignment)
 	}
 	if _, ok := s.cache.Lookup([]string{"crowd"}, "", Variant{}); !ok {
-		t.Fatal("nothing is there")
+		t.Fatal("Lookup failed, want the assignment")
 	}
 	for i, a := range passed {
 		if latest := i == len(passed)-1; a.IsEncoded() != latest {
-			t.Errorf("assignment %d of %d is encoded: %t", i+1, len(passed), !latest)
+			t.Errorf("assignment %d of %d is encoded: %t, want only the last one encoded", i+1, len(passed), !latest)
 		}
 	}
 }
@@ -61,6 +61,6 @@ func TestManyChangesNotifyAStreamOnce(t *testing.T) {
 	_, touched := c.update(true, []*resource{mustEncode("web", hostA), mustEncode("api", hostA)}, nil)
 	_, again := c.update(true, []*resource{mustEncode("web", hostB)}, nil)
 	if len(touched) != 1 || len(again) != 0 {
-		t.Errorf("%d and %d to be notified, want one", len(touched), len(again))
+		t.Errorf("the two updates marked %d and %d watchers, want 1 and 0", len(touched), len(again))
 	}
 }

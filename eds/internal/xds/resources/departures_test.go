@@ -8,16 +8,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// silent is a server with one client that asked for web and acknowledges nothing.
-func silent() *server {
+// newWithStalledClient returns a server with one client that subscribes to web and never sends an ACK.
+func newWithStalledClient() *server {
 	s := start(DefaultDepartureTimeout)
 	c, _ := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 	c.Acks.Subscribe([]string{"web"})
 	return s
 }
 
-// assigns compares the assignment of web with want.
-func (s *server) assigns(t *testing.T, when, want string) {
+// expectAssignment compares the assignment of web with want.
+func (s *server) expectAssignment(t *testing.T, when, want string) {
 	t.Helper()
 	synctest.Wait()
 	if got := s.lines("web"); got != want {
@@ -25,23 +25,23 @@ func (s *server) assigns(t *testing.T, when, want string) {
 	}
 }
 
-func TestUnacknowledgedDepartureTakesOneSecond(t *testing.T) {
+func TestLeavingEndpointIsRemovedAfterOneSecondWithoutAnACK(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
 		time.Sleep(DefaultDepartureTimeout / 2)
-		s.Update(settled(service("web"))) // the second one has a second of its own
+		s.Update(settled(service("web"))) // The second removal has its own timeout.
 		time.Sleep(DefaultDepartureTimeout/2 - time.Millisecond)
-		s.assigns(t, "before a second is over", hostA+" leaves, "+hostB+" leaves")
+		s.expectAssignment(t, "before a second is over", hostA+" leaves, "+hostB+" leaves")
 		time.Sleep(time.Millisecond)
-		s.assigns(t, "after a second", hostB+" leaves")
+		s.expectAssignment(t, "after a second", hostB+" leaves")
 		time.Sleep(DefaultDepartureTimeout / 2)
-		s.assigns(t, "after both", "")
+		s.expectAssignment(t, "after both timeouts", "")
 	})
 }
 
-func TestLaterDepartureDoesNotDelayAnEarlierOne(t *testing.T) {
+func TestLaterEndpointRemovalDoesNotDelayAnEarlierRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(DefaultDepartureTimeout)
 		c, _ := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
@@ -54,42 +54,42 @@ func TestLaterDepartureDoesNotDelayAnEarlierOne(t *testing.T) {
 		c.Acks.Ack("1")
 		s.CheckDeparturesSoon()
 		time.Sleep(ackDebounce)
-		s.assigns(t, "with the first acknowledged", hostB+" leaves")
+		s.expectAssignment(t, "after the ACK of the first removal", hostB+" leaves")
 	})
 }
 
-func TestRemovedServiceIsForgottenAfterItsDepartures(t *testing.T) {
+func TestRemovedServiceIsForgottenAfterTheRetentionPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA)))
 		s.Update(settled())
 		s.Update(settled())
-		s.assigns(t, "at once", hostA+" leaves")
+		s.expectAssignment(t, "at once", hostA+" leaves")
 		time.Sleep(DefaultDepartureTimeout)
-		s.assigns(t, "after a second", "")
+		s.expectAssignment(t, "after a second", "")
 		time.Sleep(departureRetention + time.Nanosecond)
 		s.Update(settled())
 		if len(s.services) != 0 || len(s.leaving) != 0 {
-			t.Errorf("%d services are kept, %d with endpoints that leave", len(s.services), len(s.leaving))
+			t.Errorf("%d services are kept, %d with leaving endpoints, want none", len(s.services), len(s.leaving))
 		}
 	})
 }
 
-func TestServiceThatReturnsHasOnlyItsNewEndpoints(t *testing.T) {
+func TestRecreatedServiceStillRemovesItsOldEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled())
 		s.Update(settled(service("web", hostB)))
-		s.assigns(t, "at once", hostA+" leaves, "+hostB)
+		s.expectAssignment(t, "at once", hostA+" leaves, "+hostB)
 		s.Update(settled(service("web", hostB, hostC)))
-		s.assigns(t, "after another change", hostA+" leaves, "+hostB+", "+hostC)
+		s.expectAssignment(t, "after another change", hostA+" leaves, "+hostB+", "+hostC)
 		time.Sleep(DefaultDepartureTimeout)
-		s.assigns(t, "after a second", hostB+", "+hostC)
+		s.expectAssignment(t, "after a second", hostB+", "+hostC)
 	})
 }
 
-func TestDepartureWithoutClientsIsImmediate(t *testing.T) {
+func TestEndpointIsRemovedAtOnceWithoutSubscribers(t *testing.T) {
 	s := start(DefaultDepartureTimeout)
 	s.Update(settled(service("web", hostA, hostB)))
 	s.Update(settled(service("web", hostB)))
@@ -98,24 +98,24 @@ func TestDepartureWithoutClientsIsImmediate(t *testing.T) {
 	}
 }
 
-func TestNoDepartureIsSentBeforeThePoolHasSettled(t *testing.T) {
+func TestEndpointRemovedBeforeGossipSettlesIsNotSentAsUnhealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(unsettled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
-		s.assigns(t, "at once", hostB)
+		s.expectAssignment(t, "at once", hostB)
 	})
 }
 
-func TestEndpointThatIsLeavingWhenTheServerEndsStaysSo(t *testing.T) {
+func TestClosedPublisherDoesNotRemoveLeavingEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
 		s.CheckDeparturesSoon()
 		s.Close()
 		s.Update(settled(service("web")))
 		time.Sleep(2 * DefaultDepartureTimeout)
-		s.assigns(t, "after the end", hostA+" leaves, "+hostB+" leaves")
+		s.expectAssignment(t, "after Close", hostA+" leaves, "+hostB+" leaves")
 	})
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Short names of what tests use most.
+// These are short names for the most common fixtures.
 var (
-	host      = registrytest.Endpoint
-	service   = registrytest.Service
-	crowd     = registrytest.LargeService
-	settled   = registrytest.Settled
-	unsettled = registrytest.Unsettled
+	host         = registrytest.Endpoint
+	service      = registrytest.Service
+	largeService = registrytest.LargeService
+	settled      = registrytest.Settled
+	unsettled    = registrytest.Unsettled
 )
 
 const (
@@ -24,32 +24,33 @@ const (
 	hostC = "10.0.0.3:80"
 )
 
-// server is what an EDS server has of this package, with a ledger.
+// server combines a Publisher, a Cache and a ledger, as an EDS server does.
 type server struct {
 	*Publisher
 	cache  *Cache
 	ledger *ledger.Ledger
 }
 
-// start returns a server of which no client was ever sent anything.
-func start(farewell time.Duration) *server {
-	return startWithPriors(farewell, 0, slog.New(slog.DiscardHandler))
+// start returns a server without a startup period, so it never withholds a service from a client.
+func start(departureTimeout time.Duration) *server {
+	return startWithPriors(departureTimeout, 0, slog.New(slog.DiscardHandler))
 }
 
-// startWithPriors is like start, but honours the priors of clients for the given time.
-func startWithPriors(farewell, priors time.Duration, logger *slog.Logger) *server {
+// startWithPriors is like start, but for the given time it withholds services from clients whose prior (the version
+// that they connect with) has more endpoints.
+func startWithPriors(departureTimeout, priors time.Duration, logger *slog.Logger) *server {
 	s := &server{cache: NewCache(until(priors), logger), ledger: ledger.New(100, 100)}
-	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, DepartureTimeout: farewell})
+	s.Publisher = NewPublisher(PublisherOptions{Logger: logger, Cache: s.cache, Ledger: s.ledger, DepartureTimeout: departureTimeout})
 	return s
 }
 
-// until returns the end of a time that begins now.
+// until returns a function that reports a fixed deadline, d from now.
 func until(d time.Duration) func() time.Time {
 	end := time.Now().Add(d)
 	return func() time.Time { return end }
 }
 
-// lines is what a client of a service is sent that has acknowledged nothing.
+// lines returns the endpoints that a client would receive if it had acknowledged nothing.
 func (s *server) lines(name string) string {
 	p, _ := s.cache.gatherForPoll([]string{name}, "")
 	var lines []string

@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Envoy reports only requests to endpoints that it has, so those of a program that drains are
-// there until its member has left, also for clients that know that it leaves.
-func TestEndpointOfAProgramStaysUnhealthyUntilItsMemberHasLeft(t *testing.T) {
+// Envoy reports requests only for endpoints in its assignment. The endpoint of a draining application therefore lingers
+// as unhealthy until its member has left, even for clients that have acknowledged the drain.
+func TestDrainingEndpointStaysUnhealthyUntilItsGossipMemberLeaves(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -31,9 +31,9 @@ func TestEndpointOfAProgramStaysUnhealthyUntilItsMemberHasLeft(t *testing.T) {
 		then *registry.Snapshot
 		want string
 	}{
-		"while it drains":               {drained(member, hostA), hostA + ", " + hostB + " leaves"},
-		"once it has left":              {drained(&leaves, hostA), hostA},
-		"without another that is there": {drained(member), ""},
+		"while the member drains":    {drained(member, hostA), hostA + ", " + hostB + " leaves"},
+		"after the member has left":  {drained(&leaves, hostA), hostA},
+		"without a healthy endpoint": {drained(member), ""},
 	} {
 		s := start(time.Hour)
 		s.Update(settled(both))
@@ -45,8 +45,9 @@ func TestEndpointOfAProgramStaysUnhealthyUntilItsMemberHasLeft(t *testing.T) {
 	}
 }
 
-// An Envoy that sends no requests to unhealthy endpoints reports those in flight at the last one, too.
-func TestLastEndpointStaysForClientsThatUseNoUnhealthyOne(t *testing.T) {
+// An Envoy with panic mode disabled sends no requests to unhealthy endpoints. It can therefore keep the last endpoint,
+// and report the requests that are in flight to it.
+func TestLastDrainingEndpointIsKeptOnlyForClientsWithPanicModeDisabled(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -60,16 +61,16 @@ func TestLastEndpointStaysForClientsThatUseNoUnhealthyOne(t *testing.T) {
 	s.Update(drained)
 	for _, noPanic := range []bool{true, false, true} {
 		if got := s.IsLingering("web", addr, noPanic); got != noPanic {
-			t.Errorf("with a panic threshold of 0 %v it stays: %v", noPanic, got)
+			t.Errorf("with noPanic = %v, IsLingering returned %v, want the same value", noPanic, got)
 		}
 	}
 	s.StopLingering("web", addr)
 	if s.IsLingering("web", addr, true) {
-		t.Error("it stays after it was let go")
+		t.Error("the endpoint still lingers after StopLingering")
 	}
 }
 
-func TestEndpointOfAProgramLeavesOnceItIsLetGo(t *testing.T) {
+func TestStopLingeringRemovesADrainingEndpoint(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -82,7 +83,7 @@ func TestEndpointOfAProgramLeavesOnceItIsLetGo(t *testing.T) {
 	s.Update(settled(all))
 	s.Update(drained)
 	if !s.IsLingering("web", addr, false) {
-		t.Error("clients do not have it while it drains")
+		t.Error("IsLingering returned false during the drain, want true")
 	}
 	s.StopLingering("web", addr)
 	s.Update(drained)
@@ -91,7 +92,7 @@ func TestEndpointOfAProgramLeavesOnceItIsLetGo(t *testing.T) {
 	}
 }
 
-func TestMergedAddressLingersWhileItsApplicationDrains(t *testing.T) {
+func TestAddressThatIsBothManualAndRegisteredStaysUnhealthyWhileDraining(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -112,7 +113,7 @@ func TestMergedAddressLingersWhileItsApplicationDrains(t *testing.T) {
 	}
 }
 
-func TestMergedAddressKeepsLingeringAfterItLeavesTheManualList(t *testing.T) {
+func TestDrainingAddressStaysUnhealthyAfterItsManualEntryIsRemoved(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},

@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// fleetOf is a pool of n members of one service, as gossip lists it, all found good.
+// fleetOf returns the registry's input for n healthy members of one service.
 func fleetOf(n int) registry.Input {
 	in := registry.Input{Now: time.Unix(1, 0), Settled: true, Evidence: make(map[probe.Key]probe.Evidence), ChangedEvidence: map[probe.Key]bool{}}
 	for i := range n {
@@ -30,12 +30,11 @@ func fleetOf(n int) registry.Input {
 	return in
 }
 
-// mergeMost is how long that may take on a core that has nothing else to do.
-const mergeMost = 2 * time.Millisecond
+// mergeTarget is the target for one iteration of BenchmarkMergeToBytes on an idle core.
+const mergeTarget = 2 * time.Millisecond
 
-// BenchmarkMergeToBytes is what it takes from one of 10,000 members announcing
-// another weight to the bytes that every Envoy of its service is sent: registry.Decide,
-// Update, and the encoding.
+// BenchmarkMergeToBytes measures the time from a weight change of one of 10,000 members to the encoded response. It
+// covers registry.Decide, Update and the encoding.
 func BenchmarkMergeToBytes(b *testing.B) {
 	in := fleetOf(10_000)
 	r, s := registry.New(registry.Options{}), start(DefaultDepartureTimeout)
@@ -60,7 +59,7 @@ func BenchmarkMergeToBytes(b *testing.B) {
 		b.StartTimer()
 		began := time.Now()
 		if pass() == 0 {
-			b.Fatal("nothing is encoded")
+			b.Fatal("the encoded assignment is empty")
 		}
 		took = append(took, time.Since(began))
 	}
@@ -69,5 +68,5 @@ func BenchmarkMergeToBytes(b *testing.B) {
 	b.ReportMetric(float64(median.Microseconds())/1000, "ms-median")
 	b.ReportMetric(float64(most.Microseconds())/1000, "ms-p99")
 	verdict := map[bool]string{true: "reached", false: "NOT REACHED"}
-	b.Logf("median at most %s: %s, 99th percentile: %s", mergeMost, verdict[median <= mergeMost], verdict[most <= mergeMost])
+	b.Logf("median at most %s: %s, 99th percentile: %s", mergeTarget, verdict[median <= mergeTarget], verdict[most <= mergeTarget])
 }

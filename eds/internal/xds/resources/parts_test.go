@@ -21,7 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// apertureServer is a server whose clients receive parts of one service.
+// apertureServer is a server whose clients each receive a subset (a part) of one service.
 type apertureServer struct {
 	*Publisher
 	clients []*partClient
@@ -37,7 +37,7 @@ type partClient struct {
 	received int
 }
 
-func share(t *testing.T, opts PublisherOptions, service registry.Service) *apertureServer {
+func newApertureServer(t *testing.T, opts PublisherOptions, service registry.Service) *apertureServer {
 	opts.Logger, opts.DepartureTimeout = slog.New(slog.DiscardHandler), DefaultDepartureTimeout
 	opts.Cache, opts.Ledger = NewCache(until(0), opts.Logger), ledger.New(1000, 10)
 	s := &apertureServer{Publisher: NewPublisher(opts)}
@@ -46,7 +46,7 @@ func share(t *testing.T, opts PublisherOptions, service registry.Service) *apert
 	return s
 }
 
-// join connects so many clients in a zone.
+// join connects n clients in a zone.
 func (s *apertureServer) join(n int, zone string, alter ...func(*partClient)) {
 	for range n {
 		node := fmt.Sprint("envoy-", len(s.clients))
@@ -66,7 +66,7 @@ func (s *apertureServer) join(n int, zone string, alter ...func(*partClient)) {
 
 func (c *partClient) wake() { c.notified.Store(true) }
 
-// leave disconnects the last n.
+// leave disconnects the last n clients.
 func (s *apertureServer) leave(n int) {
 	for _, c := range s.clients[len(s.clients)-n:] {
 		s.Cache.RemoveWatcher(c.Watcher)
@@ -76,7 +76,7 @@ func (s *apertureServer) leave(n int) {
 	s.settle()
 }
 
-// step has a client receive and acknowledge what there is for it, and reports whether there was something.
+// step makes a client receive and acknowledge its pending response, and reports whether there was one.
 func (s *apertureServer) step(c *partClient) bool {
 	if c.hangs || !c.notified.Swap(false) {
 		return false
@@ -91,7 +91,7 @@ func (s *apertureServer) step(c *partClient) bool {
 	return true
 }
 
-// settle has the clients do so until there is nothing left, which takes less time than a farewell.
+// settle steps all clients until no response is pending, which takes less time than the departure timeout.
 func (s *apertureServer) settle() {
 	for busy := true; busy; {
 		time.Sleep(2 * ackDebounce)
@@ -103,8 +103,8 @@ func (s *apertureServer) settle() {
 	}
 }
 
-// change serves a service, and returns the clients that receive something for it.
-func (s *apertureServer) change(service registry.Service) (concerned []*partClient) {
+// change publishes a service, and returns the clients that receive a response as a result.
+func (s *apertureServer) change(service registry.Service) (affected []*partClient) {
 	for _, c := range s.clients {
 		c.received = 0
 	}
@@ -134,34 +134,35 @@ func without(s registry.Service, i int) registry.Service {
 	return s
 }
 
-func TestChangeReachesTheClientsThatHaveTheEndpointAndNoOthers(t *testing.T) {
+func TestEndpointChangeIsSentOnlyToClientsWhoseSubsetContainsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := crowd(100, 1)
-		s := share(t, PublisherOptions{Aperture: 25}, all)
+		all := largeService(100, 1)
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, all)
 		s.join(200, "")
 		addr := all.Endpoints[7].Addr
 		holders := s.holders(addr)
 		if h := s.Ledger.ServiceAcks("crowd").Holders(addr); h.Count != len(holders) || h.Total != 200 || len(h.Nodes) != h.Count || h.Count < 20 || h.Count > 75 {
-			t.Errorf("%d clients have it, and the ledger says %+v", len(holders), h)
+			t.Errorf("%d clients have the endpoint and the ledger reports %+v, want the same count, 20 to 75 of 200",
+				len(holders), h)
 		}
 		for _, next := range []registry.Service{without(all, 7), all} {
-			if concerned := s.change(next); !slices.Equal(concerned, holders) {
-				t.Errorf("%d clients receive a change, want the %d that have the endpoint", len(concerned), len(holders))
+			if affected := s.change(next); !slices.Equal(affected, holders) {
+				t.Errorf("%d clients receive a change, want the %d that have the endpoint", len(affected), len(holders))
 			}
 			if least, most := s.sizes(); least != 25 || most != 25 {
 				t.Errorf("clients have %d to %d endpoints, want 25", least, most)
 			}
 			if st := s.Ledger.ServiceAcks("crowd").StatusAt(addr); !st.Acked() || st.InService == st.Removed {
-				t.Errorf("the endpoint stands at %+v", st)
+				t.Errorf("the ACK status is %+v, want acknowledged, and either in service or removed", st)
 			}
 		}
 	})
 }
 
-func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
+func TestEndpointRemovalWaitsOnlyForClientsWhoseSubsetContainsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := crowd(100, 1)
-		s := share(t, PublisherOptions{Aperture: 25}, all)
+		all := largeService(100, 1)
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, all)
 		s.join(200, "")
 		hung := s.clients[0]
 		hung.hangs = true
@@ -169,7 +170,7 @@ func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
 		rest := without(all, own)
 		s.change(rest)
 		if st := s.Ledger.ServiceAcks("crowd").StatusAt(all.Endpoints[own].Addr); st.Removed || !slices.Equal(st.Behind, []string{"envoy-0"}) {
-			t.Errorf("an endpoint that a client has which hangs stands at %+v", st)
+			t.Errorf("an endpoint in the hung client's subset has the status %+v, want it waiting for envoy-0", st)
 		}
 		users := s.Ledger.ListSubscribers("crowd")
 		lacks := func(e *registry.Endpoint) bool {
@@ -178,27 +179,28 @@ func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
 		other := slices.IndexFunc(rest.Endpoints, lacks)
 		s.change(without(rest, other))
 		if st := s.Ledger.ServiceAcks("crowd").StatusAt(rest.Endpoints[other].Addr); !st.Removed || !st.Acked() || hung.holds(rest.Endpoints[other].Addr) {
-			t.Errorf("an endpoint that it does not have stands at %+v", st)
+			t.Errorf("an endpoint outside the hung client's subset has the status %+v, want removed and acknowledged",
+				st)
 		}
 	})
 }
 
-func TestPartsFollowTheNumberOfClientsAndTheOperator(t *testing.T) {
+func TestSubsetSizeDependsOnClientCountAndServiceSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := crowd(100, 1)
-		s := share(t, PublisherOptions{Aperture: 25}, all)
+		all := largeService(100, 1)
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, all)
 		have := func(when string, want int) {
 			t.Helper()
 			if least, most := s.sizes(); least != want || most != want {
-				t.Errorf("%s clients have %d to %d endpoints, want %d", when, least, most, want)
+				t.Errorf("%s: clients have %d to %d endpoints, want %d", when, least, most, want)
 			}
 		}
 		s.join(20, "")
-		have("few", 100)
+		have("with 20 clients", 100)
 		s.join(180, "")
-		have("many", 25)
+		have("with 200 clients", 25)
 		s.leave(110)
-		have("fewer", 57)
+		have("with 90 clients", 57)
 		for settings, want := range map[override.ServiceSettings]int{{Aperture: override.ApertureOff}: 100, {Aperture: 70}: 70, {Policy: "maglev"}: 100, {}: 57} {
 			all.ServiceSettings = settings
 			s.change(all)
@@ -207,13 +209,13 @@ func TestPartsFollowTheNumberOfClientsAndTheOperator(t *testing.T) {
 	})
 }
 
-func TestFewClientsOfAZoneUseAllOfItsEndpoints(t *testing.T) {
+func TestClientInAZoneWithFewClientsReceivesAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := crowd(100, 1)
+		all := largeService(100, 1)
 		for i, e := range all.Endpoints {
 			e.Locality.Zone = []string{"a", "b"}[i%2]
 		}
-		s := share(t, PublisherOptions{Aperture: 25}, all)
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, all)
 		s.join(200, "a")
 		s.join(5, "b")
 		if a, b := len(s.clients[0].has.Endpoints), len(s.clients[200].has.Endpoints); a != 26 || b != 100 {
@@ -222,13 +224,13 @@ func TestFewClientsOfAZoneUseAllOfItsEndpoints(t *testing.T) {
 	})
 }
 
-func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
+func TestDeniedClientsDoNotShrinkEndpointSubsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := share(t, PublisherOptions{Aperture: 25}, crowd(100, 1))
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, largeService(100, 1))
 		s.join(1, "")
 		s.join(199, "", func(c *partClient) { c.account.Acks.SetAccessCheck(func(string) string { return "denied" }) })
 		if n := len(s.clients[0].has.Endpoints); n != 100 {
-			t.Errorf("the only client that may read it has %d endpoints", n)
+			t.Errorf("the only allowed client has %d endpoints, want 100", n)
 		}
 		for _, c := range s.clients[1:] {
 			c.account.Acks.SetAccessCheck(nil)
@@ -236,46 +238,46 @@ func TestClientsThatMayNotReadAServiceDoNotMakeItsPartsSmaller(t *testing.T) {
 		}
 		s.settle()
 		if least, most := s.sizes(); least != 25 || most != 25 {
-			t.Errorf("once all may, they have %d to %d endpoints, want 25", least, most)
+			t.Errorf("once all clients are allowed, they have %d to %d endpoints, want 25", least, most)
 		}
 	})
 }
 
-func TestClientThatChoosesByFurtherTagsHasAllEndpoints(t *testing.T) {
+func TestClientThatUsesTagsBeyondTheSubsetKeysReceivesAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, crowd(100, 1))
+		s := newApertureServer(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, largeService(100, 1))
 		s.join(1, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "version"}) })
 		s.join(200, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "canary", "id"}) })
 		if further, known := len(s.clients[0].has.Endpoints), len(s.clients[1].has.Endpoints); further != 100 || known != 25 {
-			t.Errorf("it has %d endpoints and the others %d, want 100 and 25", further, known)
+			t.Errorf("the client with an extra tag has %d endpoints and the others %d, want 100 and 25", further, known)
 		}
 	})
 }
 
-// A server that has just started, and knows a part of the service, must not answer.
-func TestVersionOfAPartTellsTheSizeOfTheService(t *testing.T) {
+// A server that has just started uses this count to detect that it does not know the whole service yet.
+func TestSubsetVersionReflectsTheEndpointCountOfTheWholeService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := share(t, PublisherOptions{Aperture: 25}, crowd(100, 1))
+		s := newApertureServer(t, PublisherOptions{Aperture: 25}, largeService(100, 1))
 		s.join(200, "")
 		if version := s.clients[0].has.Version(); !exceedsKnown(version, 87, nil) || exceedsKnown(version, 100, nil) {
-			t.Errorf("the version is %s", version)
+			t.Errorf("the version is %s, want an endpoint count of 88 to 100", version)
 		}
 	})
 }
 
-func TestEachPartHasWhatRequestsChooseBy(t *testing.T) {
+func TestEverySubsetCoversEachCanaryTagSplitAndZoneGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := crowd(100, 1)
+		all := largeService(100, 1)
 		all.Endpoints[1].Canary = true
 		all.Endpoints[2].Tags = map[string]string{"stage": "test"}
 		all.Endpoints[3].Tags = map[string]string{"version": "2"}
 		all.Endpoints[4].Locality.Zone = "b"
 		all.Split = &registry.Split{Override: &override.Override{Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}, {Rest: true}}}}}
-		s := share(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, all)
+		s := newApertureServer(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, all)
 		s.join(200, "")
 		for _, e := range all.Endpoints[1:5] {
 			if n := len(s.holders(e.Addr)); n != 200 {
-				t.Errorf("%d clients have %s, the only one of its kind", n, e.Addr)
+				t.Errorf("%d clients have %s, the only endpoint in its group, want 200", n, e.Addr)
 			}
 		}
 		if has := s.clients[0].has.Endpoints; len(has) > 30 || has[len(has)-1].Weight < 3*has[slices.IndexFunc(has, func(e assignment.Endpoint) bool { return e.Canary })].Weight {
@@ -284,12 +286,12 @@ func TestEachPartHasWhatRequestsChooseBy(t *testing.T) {
 	})
 }
 
-// Clients receive while their parts are compared, and while the next change comes.
-func TestClientsEndWithWhatANewServerWouldSendThem(t *testing.T) {
+// Clients collect responses while the server is comparing their subsets, and while the next change arrives.
+func TestSubsetsAfterRandomChangesMatchAFreshServer(t *testing.T) {
 	for seed := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) {
-			random, all := rand.New(rand.NewPCG(seed, 1)), crowd(60, 1)
-			s, now := share(t, PublisherOptions{Aperture: 25}, all), all
+			random, all := rand.New(rand.NewPCG(seed, 1)), largeService(60, 1)
+			s, now := newApertureServer(t, PublisherOptions{Aperture: 25}, all), all
 			s.join(120, "")
 			for range 40 {
 				now = without(without(all, random.IntN(4)), random.IntN(4))
@@ -299,7 +301,7 @@ func TestClientsEndWithWhatANewServerWouldSendThem(t *testing.T) {
 				}
 			}
 			s.settle()
-			fresh := share(t, PublisherOptions{Aperture: 25}, now)
+			fresh := newApertureServer(t, PublisherOptions{Aperture: 25}, now)
 			fresh.join(120, "")
 			for i, c := range s.clients {
 				if got, want := c.has.Version(), fresh.clients[i].has.Version(); got != want || c.account.Acks.AckedSeq("crowd") != s.Cache.Seq() {

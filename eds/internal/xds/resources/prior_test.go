@@ -14,10 +14,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-const priorsTest = 10 * time.Second
+const startupPeriod = 10 * time.Second
 
-// five is a service of n of its five endpoints.
-func five(n int) registry.Service {
+// webService returns the service web with n endpoints. The complete service has five in these tests.
+func webService(n int) registry.Service {
 	s := registry.Service{Name: "web"}
 	for i := range n {
 		s.Endpoints = append(s.Endpoints, host(fmt.Sprintf("10.0.0.%d:80", i+1)))
@@ -25,16 +25,16 @@ func five(n int) registry.Service {
 	return s
 }
 
-// versionOfFive returns the version of five(n).
-func versionOfFive(n int) string {
-	return assignment.New("web", assignment.WrapEndpoints(five(n).Endpoints), nil).Version()
+// webVersion returns the version of webService(n).
+func webVersion(n int) string {
+	return assignment.New("web", assignment.WrapEndpoints(webService(n).Endpoints), nil).Version()
 }
 
 // withNewServer runs a test in virtual time, with a server that has just started.
 func withNewServer(t *testing.T, f func(s *server, log *bytes.Buffer)) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		s := startWithPriors(0, priorsTest, slog.New(slog.NewTextHandler(&log, nil)))
+		s := startWithPriors(0, startupPeriod, slog.New(slog.NewTextHandler(&log, nil)))
 		defer s.Close()
 		f(s, &log)
 	})
@@ -49,52 +49,52 @@ func connectWithPrior(s *server, ch WatchRequest, names ...string) *atomic.Int32
 	return n
 }
 
-// priorsIn are the ways in which a stream says what it has of "web".
-var priorsIn = map[string]func(version string) WatchRequest{
+// priorRequests builds, for each protocol, the request in which a client reports its version of web.
+var priorRequests = map[string]func(version string) WatchRequest{
 	"state of the world": func(v string) WatchRequest { return WatchRequest{MustRespond: true, Prior: v} },
 	"delta": func(v string) WatchRequest {
 		return WatchRequest{InitialIsPrior: true, Initial: map[string]string{"web": v}}
 	},
 }
 
-func TestClientWithMoreEndpointsIsNotAnsweredUntilAsManyAreKnown(t *testing.T) {
-	for name, prior := range priorsIn {
+func TestStartingServerWithholdsAServiceUntilItKnowsAsManyEndpointsAsTheClient(t *testing.T) {
+	for name, prior := range priorRequests {
 		t.Run(name, func(t *testing.T) {
 			withNewServer(t, func(s *server, _ *bytes.Buffer) {
 				s.Update(settled())
-				answers := connectWithPrior(s, prior(versionOfFive(5)), "web")
+				answers := connectWithPrior(s, prior(webVersion(5)), "web")
 				for n := range 5 {
-					s.Update(settled(five(n)))
+					s.Update(settled(webService(n)))
 					time.Sleep(time.Second)
 					if answers.Load() != 0 {
-						t.Fatalf("answered with %d of 5 endpoints", n)
+						t.Fatalf("the server responded with %d of 5 endpoints, want no response", n)
 					}
 				}
-				more := five(5)
-				more.Endpoints[0].Weight = 7 // else there is nothing to send over delta
+				more := webService(5)
+				more.Endpoints[0].Weight = 7 // Without a change, there is nothing to send over delta.
 				s.Update(settled(more))
 				time.Sleep(2 * reviewInterval)
 				if answers.Load() != 1 {
-					t.Errorf("answered %d times once all are known, want once", answers.Load())
+					t.Errorf("got %d responses once all endpoints are known, want 1", answers.Load())
 				}
 			})
 		})
 	}
 }
 
-func TestPriorEndsTenSecondsAfterTheStart(t *testing.T) {
-	for name, prior := range priorsIn {
-		for _, version := range []string{versionOfFive(5), "1-999999999-0123456789abcdef", "0123456789abcdef", "of another server"} {
+func TestServerStopsWithholdingEndpointsTenSecondsAfterStartup(t *testing.T) {
+	for name, prior := range priorRequests {
+		for _, version := range []string{webVersion(5), "1-999999999-0123456789abcdef", "0123456789abcdef", "of another server"} {
 			t.Run(name+" "+version, func(t *testing.T) {
 				withNewServer(t, func(s *server, log *bytes.Buffer) {
-					s.Update(settled(five(2)))
+					s.Update(settled(webService(2)))
 					time.Sleep(4 * time.Second)
 					first := connectWithPrior(s, prior(version), "web")
 					time.Sleep(5900 * time.Millisecond)
-					again := connectWithPrior(s, prior(version), "web") // its stream broke
+					again := connectWithPrior(s, prior(version), "web") // Reconnecting does not extend the deadline.
 					synctest.Wait()
 					if first.Load()+again.Load() != 0 {
-						t.Error("answered too early")
+						t.Error("got a response before the deadline, want none")
 					}
 					time.Sleep(200 * time.Millisecond)
 					late := connectWithPrior(s, prior(version), "web")
@@ -103,7 +103,7 @@ func TestPriorEndsTenSecondsAfterTheStart(t *testing.T) {
 						t.Errorf("answered %d, %d and %d times, want each once", first.Load(), again.Load(), late.Load())
 					}
 					if !strings.Contains(log.String(), "level=WARN") || !strings.Contains(log.String(), "services=web") || !strings.Contains(log.String(), "now=2 ") {
-						t.Errorf("no warning with the counts:\n%s", log)
+						t.Errorf("the log has no warning with the endpoint counts:\n%s", log)
 					}
 				})
 			})
@@ -111,32 +111,32 @@ func TestPriorEndsTenSecondsAfterTheStart(t *testing.T) {
 	}
 }
 
-func TestClientIsAnsweredAtOnce(t *testing.T) {
-	fewer := five(5)
+func TestStartingServerRespondsAtOnceIfNoClientEndpointIsUnaccountedFor(t *testing.T) {
+	fewer := webService(5)
 	fewer.Endpoints[4].Served, fewer.Endpoints[4].State = false, registry.StateDead
-	left := five(4)
+	left := webService(4)
 	left.Departed = []*registry.Endpoint{{State: registry.StateLeft}}
 	for _, tt := range []struct {
 		name    string
 		version string
 		known   registry.Service
 	}{
-		{"that holds nothing", "", five(2)},
-		{"that holds as much", versionOfFive(2), five(2)},
-		{"that holds less", versionOfFive(1), five(2)},
-		{"that holds the same by an older version", "0123456789abcdef", registry.Service{}},
-		{"that holds one that is proven dead", versionOfFive(5), fewer},
-		{"that holds one that has left", versionOfFive(5), left},
-		{"that an operator's pin decides about", versionOfFive(5), registry.Service{Name: "web", Mode: "pin", Endpoints: five(1).Endpoints}},
+		{"client has no version", "", webService(2)},
+		{"client has as many endpoints", webVersion(2), webService(2)},
+		{"client has fewer endpoints", webVersion(1), webService(2)},
+		{"client has the same content in the old version format", "0123456789abcdef", registry.Service{}},
+		{"client has an endpoint that is known to be dead", webVersion(5), fewer},
+		{"client has an endpoint that has left", webVersion(5), left},
+		{"an operator has pinned the service", webVersion(5), registry.Service{Name: "web", Mode: "pin", Endpoints: webService(1).Endpoints}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withNewServer(t, func(s *server, _ *bytes.Buffer) {
 				if tt.known.Name == "" {
-					tt.known = five(2)
-					_, tt.version, _ = assignment.ParseVersion(versionOfFive(2))
+					tt.known = webService(2)
+					_, tt.version, _ = assignment.ParseVersion(webVersion(2))
 				}
 				s.Update(settled(tt.known))
-				answers := connectWithPrior(s, priorsIn["state of the world"](tt.version), "web")
+				answers := connectWithPrior(s, priorRequests["state of the world"](tt.version), "web")
 				synctest.Wait()
 				if answers.Load() != 1 {
 					t.Errorf("answered %d times, want once", answers.Load())
@@ -147,37 +147,37 @@ func TestClientIsAnsweredAtOnce(t *testing.T) {
 }
 
 // The version that a stream came with does not cover the names that it adds later.
-func TestNamesAddedLaterAreNotPartOfAPrior(t *testing.T) {
+func TestLaterSubscriptionDoesNotReleaseAServiceWithheldAtStartup(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, MustRespond: true, Prior: versionOfFive(5)}, notify)
-		other := five(5)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, MustRespond: true, Prior: webVersion(5)}, notify)
+		other := webService(5)
 		other.Name = "other"
 		w.Names = NamesOf([]string{"other", "web"})
-		s.cache.Watch(w, WatchRequest{Add: []string{"other"}}, notify) // before gossip has settled
-		s.Update(settled(five(1), other))
+		s.cache.Watch(w, WatchRequest{Add: []string{"other"}}, notify) // Gossip has not settled yet.
+		s.Update(settled(webService(1), other))
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if *answers != 0 {
-			t.Fatal("answered with 1 of the 5 endpoints that it holds of web")
+			t.Fatal("the server responded with 1 of the client's 5 endpoints of web, want no response")
 		}
-		s.Update(settled(five(5), other))
+		s.Update(settled(webService(5), other))
 		time.Sleep(2 * reviewInterval)
 		synctest.Wait()
 		if *answers != 1 {
-			t.Errorf("answered %d times once all are known, want once", *answers)
+			t.Errorf("got %d responses once all endpoints are known, want 1", *answers)
 		}
 	})
 }
 
-// A client that unsubscribed from a service and subscribes again has nothing of it.
+// A client drops a service's endpoints when it unsubscribes, so its initial version no longer applies.
 func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, InitialIsPrior: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, InitialIsPrior: true, Initial: map[string]string{"web": webVersion(5)}}, notify)
 		s.cache.Watch(w, WatchRequest{Remove: []string{"web"}}, notify)
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}}, notify)
-		s.Update(settled(five(5)))
+		s.Update(settled(webService(5)))
 		synctest.Wait()
 		if *answers != 1 {
 			t.Errorf("answered %d times, want once", *answers)
@@ -185,27 +185,27 @@ func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	})
 }
 
-func TestDeltaClientIsAnsweredAboutItsOtherServices(t *testing.T) {
+func TestWithholdingOneServiceDoesNotDelayOtherServicesOverDelta(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
-		other := five(1)
+		other := webService(1)
 		other.Name = "other"
 		s.Update(settled(other))
 		w, _, notify, answers := countingWatcher(false, "other", "web")
-		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, InitialIsPrior: true, Initial: map[string]string{"web": versionOfFive(5)}}, notify)
+		s.cache.Watch(w, WatchRequest{Add: []string{"other", "web"}, InitialIsPrior: true, Initial: map[string]string{"web": webVersion(5)}}, notify)
 		if *answers != 1 {
-			t.Fatal("not answered about a service that it holds nothing of")
+			t.Fatal("got no response for a service that is new to the client, want one")
 		}
 		if p := s.cache.Collect(w, false); len(p.Assignments) != 1 || p.Assignments[0].Name != "other" {
-			t.Errorf("answered with %v", p.Assignments)
+			t.Errorf("the response has %v, want only the service other", p.Assignments)
 		}
 		s.cache.Watch(w, WatchRequest{}, notify)
-		more := five(5)
+		more := webService(5)
 		more.Endpoints[0].Weight = 7
 		s.Update(settled(more, other))
 		time.Sleep(2 * reviewInterval)
 		synctest.Wait()
 		if p := s.cache.Collect(w, false); *answers != 2 || len(p.Assignments) != 1 || p.Assignments[0].Name != "web" {
-			t.Errorf("answered %d times, at last with %v", *answers, p.Assignments)
+			t.Errorf("got %d responses, the last with %v, want 2, the last with only web", *answers, p.Assignments)
 		}
 	})
 }

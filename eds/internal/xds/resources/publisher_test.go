@@ -12,7 +12,7 @@ import (
 func TestPushIsInTheLedgerBeforeStreamsAreNotified(t *testing.T) {
 	s := start(0)
 	defer s.Close()
-	large := crowd(5000, 1)
+	large := largeService(5000, 1)
 	s.Update(settled(large))
 
 	names := []string{large.Name}

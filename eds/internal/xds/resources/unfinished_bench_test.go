@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// BenchmarkAcknowledgementOfManyThatLeave is about a client with 1,000 services, each of which loses
-// an endpoint: a zone is lost.
+// BenchmarkAcknowledgementOfManyThatLeave measures an ACK from a client with 1,000 services that each lose an endpoint,
+// as they do when a zone fails.
 func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 	logger := slog.New(slog.DiscardHandler)
 	l := ledger.New(10, 1000)
@@ -28,7 +28,7 @@ func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 		after.Services = append(after.Services, registrytest.Service(names[i], "10.0.0.1:80"))
 	}
 	c, _ := l.Open(ledger.TransportADS, "10.0.0.1:2", time.Now())
-	c.Acks.Subscribe(names) // it keeps what leaves from being removed
+	c.Acks.Subscribe(names) // This subscriber keeps the leaving endpoints from being removed.
 	p.Update(before)
 	p.Update(after)
 	w := NewWatcher(&c.Acks)
