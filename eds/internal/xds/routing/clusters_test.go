@@ -22,7 +22,8 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 	}
 	chosen, plain := read(t, table.Clusters.Resources[0], new(clusterv3.Cluster)), read(t, table.Clusters.Resources[1], new(clusterv3.Cluster))
 	if chosen.GetLbPolicy() != clusterv3.Cluster_LEAST_REQUEST || plain.GetLbPolicy() != clusterv3.Cluster_ROUND_ROBIN {
-		t.Errorf("policies are %s and %s", chosen.GetLbPolicy(), plain.GetLbPolicy())
+		t.Errorf("the policies are %s and %s, want LEAST_REQUEST and ROUND_ROBIN",
+			chosen.GetLbPolicy(), plain.GetLbPolicy())
 	}
 	for cluster, wantHTTP2 := range map[*clusterv3.Cluster]bool{chosen: true, plain: false} {
 		var options httpv3.HttpProtocolOptions
@@ -32,7 +33,7 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 			}
 		}
 		if isHTTP2 := options.GetExplicitHttpConfig().GetHttp2ProtocolOptions() != nil; isHTTP2 != wantHTTP2 {
-			t.Errorf("the protocol of %s is %v", cluster.GetName(), &options)
+			t.Errorf("the protocol of %s is %v, want HTTP/2 only for the h2 service", cluster.GetName(), &options)
 		}
 	}
 	var sets []string
@@ -47,7 +48,7 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after.Clusters.Resources[0] == table.Clusters.Resources[0] || after.Clusters.Resources[1] != table.Clusters.Resources[1] {
-		t.Error("other clusters were made than the one that changed")
+		t.Error("the wrong clusters were rebuilt, want only the changed cluster")
 	}
 	named := after.NamedClusters([]string{"new", "unknown"}, nil, table.NamedClusters([]string{"new", "unknown"}, nil, Set{}))
 	if named.Resources[0] != after.Clusters.Resources[0] {
@@ -55,7 +56,7 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 	}
 }
 
-func TestEnvoysFollowTheWeightsOfLocalitiesWhereZonesComeFirst(t *testing.T) {
+func TestClusterUsesLocalityWeightsOnlyWithZoneOrRegionPreference(t *testing.T) {
 	for _, tt := range []struct {
 		fleet, service zoneaware.Scope
 		follow         bool
@@ -68,7 +69,8 @@ func TestEnvoysFollowTheWeightsOfLocalitiesWhereZonesComeFirst(t *testing.T) {
 		}
 		c := read(t, table.Clusters.Resources[0], new(clusterv3.Cluster))
 		if follows := c.GetCommonLbConfig().GetLocalityWeightedLbConfig() != nil; follows != tt.follow {
-			t.Errorf("%+v: %v", tt, c.GetCommonLbConfig())
+			t.Errorf("%+v: the load balancer config is %v, want locality weights only with a preference",
+				tt, c.GetCommonLbConfig())
 		}
 	}
 }
@@ -76,7 +78,7 @@ func TestEnvoysFollowTheWeightsOfLocalitiesWhereZonesComeFirst(t *testing.T) {
 // subsetsOf returns the sets of keys by which Envoy sorts the endpoints of the first cluster.
 func subsetsOf(t *testing.T, opts Options) (*clusterv3.Cluster_LbSubsetConfig, []string) {
 	t.Helper()
-	config := read(t, after(t, New(opts), "web").Clusters.Resources[0], new(clusterv3.Cluster)).GetLbSubsetConfig()
+	config := read(t, nextTable(t, New(opts), "web").Clusters.Resources[0], new(clusterv3.Cluster)).GetLbSubsetConfig()
 	var sets []string
 	for _, s := range config.GetSubsetSelectors() {
 		sets = append(sets, strings.Join(s.GetKeys(), "+"))
@@ -84,10 +86,11 @@ func subsetsOf(t *testing.T, opts Options) (*clusterv3.Cluster_LbSubsetConfig, [
 	return config, sets
 }
 
-func TestHeadersChooseTogether(t *testing.T) {
+func TestSubsetSelectorsIncludeCombinationsOfKeysUpToALimit(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"version"}, {"stage"}, {"az", "region"}}})
 	equal(t, "subsets", sets, "az+region", "az+region+stage", "az+region+stage+version", "az+region+version", "stage", "stage+version", "version")
-	for tags, want := range map[int]int{3: 7, 4: 10, 5: 15, 6: 6} { // all combinations, pairs, or none
+	// Three keys get all combinations, four or five get pairs, and six get no combinations.
+	for tags, want := range map[int]int{3: 7, 4: 10, 5: 15, 6: 6} {
 		var many [][]string
 		for i := range tags {
 			many = append(many, []string{fmt.Sprintf("tag-%d", i)})
@@ -98,17 +101,18 @@ func TestHeadersChooseTogether(t *testing.T) {
 	}
 }
 
-// A header is text, and "canary" is a boolean for the routes of users.
-func TestCanaryHasAKeyForItsHeader(t *testing.T) {
+// A header value is a string, but users' own routes match "canary" as a boolean, so the header needs its own key.
+func TestCanaryHeaderUsesASeparateSubsetKey(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"canary"}, {"version"}}})
 	equal(t, "subsets", sets, "canary", "version", "version+x-rollcall-tag-canary", "x-rollcall-tag-canary")
 }
 
-func TestSubsetsFollowTheWeightsOfLocalities(t *testing.T) {
+func TestSubsetsUseLocalityWeightsOnlyWithZonePreference(t *testing.T) {
 	for scope, follow := range map[zoneaware.Scope]bool{zoneaware.Zone: true, zoneaware.Off: false} {
 		config, _ := subsetsOf(t, Options{Near: scope, Subsets: [][]string{{"version"}}})
 		if config.GetLocalityWeightAware() != follow || config.GetScaleLocalityWeight() != follow {
-			t.Errorf("near %s: %v", scope, config)
+			t.Errorf("with near %s, the subset config is %v, want locality weights only with a preference",
+				scope, config)
 		}
 	}
 }
@@ -116,19 +120,19 @@ func TestSubsetsFollowTheWeightsOfLocalities(t *testing.T) {
 func TestReservedNamesHaveNoClusterAndNoRoute(t *testing.T) {
 	table, err := New(Options{Reserved: []string{"otel"}}).Next(routed(rule("otel", "otel"), rule("shop", "shop"), rule("shop.example", "otel", "shop")))
 	if err == nil || !strings.Contains(err.Error(), "reserved") {
-		t.Errorf("the error is %v", err)
+		t.Errorf("the error is %v, want it to mention the reserved name", err)
 	}
 	for _, table := range []*Table{table, table.Filter(func(service string) bool { return service != "shop" })} {
 		for _, name := range append(names(table.Clusters), hosts(t, table)...) {
 			if strings.Contains(name, "otel") {
-				t.Errorf("it has %s", name)
+				t.Errorf("the table contains %s, want nothing with the reserved name", name)
 			}
 		}
 	}
 	equal(t, "clusters by name", names(table.NamedClusters([]string{"otel", "shop"}, nil, Set{})), "shop")
 }
 
-func TestEnvoysWaitLongerWhereThereAreMoreServices(t *testing.T) {
+func TestInitialFetchTimeoutGrowsWithTheNumberOfServices(t *testing.T) {
 	table := New(Options{})
 	for _, tt := range []struct {
 		services int
@@ -138,7 +142,7 @@ func TestEnvoysWaitLongerWhereThereAreMoreServices(t *testing.T) {
 		for i := range tt.services {
 			all = append(all, fmt.Sprintf("service-%d", i))
 		}
-		table = after(t, table, all...)
+		table = nextTable(t, table, all...)
 		for _, r := range table.Clusters.Resources {
 			if got := read(t, r, new(clusterv3.Cluster)).GetEdsClusterConfig().GetEdsConfig().GetInitialFetchTimeout().AsDuration(); got != tt.want {
 				t.Fatalf("with %d services Envoy waits for %s, want %s", tt.services, got, tt.want)
@@ -147,23 +151,24 @@ func TestEnvoysWaitLongerWhereThereAreMoreServices(t *testing.T) {
 	}
 }
 
-// An Envoy may ask before the pool has settled: a cluster that then changes has to wait for its endpoints again.
-func TestClusterOfAnUnknownServiceStaysAsItIsOnceTheServiceIsThere(t *testing.T) {
+// An Envoy may request a cluster before gossip has settled. If the cluster changed afterwards, it would have to wait
+// for its endpoints again.
+func TestClusterOfAnUnknownServiceKeepsItsVersionWhenTheServiceAppears(t *testing.T) {
 	table := New(Options{})
 	early := table.NamedClusters([]string{"web"}, nil, Set{})
-	if late := after(t, table, "web").NamedClusters([]string{"web"}, nil, early); late.Version != early.Version {
-		t.Errorf("its version is %s, and was %s", late.Version, early.Version)
+	if late := nextTable(t, table, "web").NamedClusters([]string{"web"}, nil, early); late.Version != early.Version {
+		t.Errorf("the cluster's version is %s, want %s as before", late.Version, early.Version)
 	}
 }
 
-func TestClustersOfGRPCClientsHaveNoSettings(t *testing.T) {
+func TestClustersForGRPCClientsOmitEnvoySpecificSettings(t *testing.T) {
 	set := APIClusters([]string{"a", "a/b", "unknown"}, Set{})
 	equal(t, "clusters", names(set), "a", "unknown")
 	if c := read(t, set.Resources[0], new(clusterv3.Cluster)); c.GetLbPolicy() != clusterv3.Cluster_ROUND_ROBIN || c.GetLbSubsetConfig() != nil ||
 		c.GetTypedExtensionProtocolOptions() != nil || c.GetUpstreamConnectionOptions() != nil {
-		t.Errorf("it is %v", c)
+		t.Errorf("the cluster is %v, want ROUND_ROBIN without subset, protocol or connection options", c)
 	}
 	if again := APIClusters([]string{"a"}, set); again.Resources[0] != set.Resources[0] {
-		t.Error("a cluster is made again")
+		t.Error("an unchanged cluster was rebuilt, want it reused")
 	}
 }

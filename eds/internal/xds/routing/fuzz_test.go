@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// claims are services with their routes, "SERVICE ROUTE ROUTE": those that are hard to take. The real
-// Envoy gets them, too, in e2e.
+// claims returns edge cases of services and their routes, in the form "SERVICE ROUTE ROUTE". The end-to-end tests send
+// the same cases to a real Envoy.
 func claims(t testing.TB) []string {
 	t.Helper()
 	b, err := os.ReadFile("testdata/claims.txt")
@@ -30,8 +30,8 @@ func claims(t testing.TB) []string {
 	return strings.Split(strings.TrimSpace(string(b)), "\n")
 }
 
-// claimant is a member that announces a service and routes, as it would be received.
-func claimant(n byte, claims string) (*fleet.Member, error) {
+// announcingMember returns a member that announces a service and its routes, decoded as if it came from gossip.
+func announcingMember(n byte, claims string) (*fleet.Member, error) {
 	words := strings.Split(claims, " ")
 	meta, err := json.Marshal(map[string]any{"v": 1, "r": "upstream", "t": 1, "s": words[0], "a": fmt.Sprintf("10.0.0.%d:80", n), "u": words[1:]})
 	if err != nil {
@@ -42,19 +42,19 @@ func claimant(n byte, claims string) (*fleet.Member, error) {
 	return &m, err
 }
 
-// tableOf is what Envoys get of these members.
+// tableOf returns the snapshot and the routing table for these members.
 func tableOf(t *testing.T, members ...*fleet.Member) (*registry.Snapshot, *Table) {
 	t.Helper()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Unix(1, 0), Settled: true, Members: members})
 	table, err := New(Options{}).Next(snap)
 	if err != nil {
-		t.Fatalf("what a member may announce is left out: %v", err)
+		t.Fatalf("a valid announcement was omitted from the table: %v", err)
 	}
 	return snap, table
 }
 
-// FuzzRoute holds what two services may announce against Envoy's rules: it takes or rejects all
-// virtual hosts together.
+// FuzzRoute checks that any routes that two services can announce satisfy Envoy's rules, because Envoy accepts or
+// rejects all virtual hosts together.
 func FuzzRoute(f *testing.F) {
 	for _, line := range claims(f) {
 		f.Add(line, "shop shop.example.org/api signs.example")
@@ -63,7 +63,7 @@ func FuzzRoute(f *testing.F) {
 	f.Fuzz(func(t *testing.T, one, other string) {
 		var members []*fleet.Member
 		for i, claims := range []string{one, other} {
-			if m, err := claimant(byte(i+1), claims); err == nil {
+			if m, err := announcingMember(byte(i+1), claims); err == nil {
 				members = append(members, m)
 			}
 		}
@@ -76,18 +76,18 @@ func FuzzRoute(f *testing.F) {
 			domains = append(domains, h.GetDomains()...)
 			for _, r := range forwardingRoutes(h) {
 				if to := r.GetRoute().GetCluster(); !slices.Contains(clusters, to) {
-					t.Errorf("a route leads to %q, and the clusters are %q", to, clusters)
+					t.Errorf("a route leads to %q, want one of the clusters %q", to, clusters)
 				}
 				prefixes = append(prefixes, h.GetName()+r.GetMatch().GetPathSeparatedPrefix())
 			}
 		}
 		for i, d := range domains {
 			if d != strings.ToLower(d) || strings.Contains(d, "*") || slices.Contains(domains[:i], d) {
-				t.Errorf("domain %q is not in lower case, stands for several, or is there twice", d)
+				t.Errorf("got the domain %q, want it in lower case, unique and without a wildcard", d)
 			}
 		}
 		if n := len(slices.Compact(prefixes)); n != len(snap.Routes.Rules) {
-			t.Errorf("Envoy has %d routes of %d", n, len(snap.Routes.Rules))
+			t.Errorf("Envoy receives %d routes, want %d", n, len(snap.Routes.Rules))
 		}
 		for _, m := range members {
 			for _, claimed := range m.Routes {
@@ -107,16 +107,16 @@ func hasRuleOrConflict(table *route.Table, service string, claimed fleet.Route) 
 	return slices.ContainsFunc(table.Rules, isRule) || slices.ContainsFunc(table.Conflicts, isConflict)
 }
 
-func TestHardClaimsAreFollowed(t *testing.T) {
+func TestEdgeCaseRouteAnnouncementsAreAcceptedWithoutConflicts(t *testing.T) {
 	var members []*fleet.Member
 	for i, line := range claims(t) {
-		m, err := claimant(byte(i+1), line)
+		m, err := announcingMember(byte(i+1), line)
 		if err != nil {
-			t.Errorf("%s: %v", line, err)
+			t.Errorf("the announcement %s was rejected: %v", line, err)
 		}
 		members = append(members, m)
 	}
 	if snap, _ := tableOf(t, members...); len(snap.Routes.Conflicts) > 0 {
-		t.Errorf("conflicts: %+v", snap.Routes.Conflicts)
+		t.Errorf("got the conflicts %+v, want none", snap.Routes.Conflicts)
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-func TestOnlyAFullScanEjectsUnreachableEndpoints(t *testing.T) {
+func TestFullScanPolicyEnablesOutlierDetectionAndAdaptiveDoesNot(t *testing.T) {
 	for _, scope := range []zoneaware.Scope{zoneaware.Zone, zoneaware.Region, zoneaware.Off} {
 		for policy, want := range map[string]bool{override.PolicyFullScan: true, override.PolicyAdaptive: false} {
-			table := after(t, New(Options{Near: scope, Policy: policy}), "web")
+			table := nextTable(t, New(Options{Near: scope, Policy: policy}), "web")
 			detection := read(t, table.Clusters.Resources[0], new(clusterv3.Cluster)).GetOutlierDetection()
 			if got := detection != nil; got != want {
-				t.Errorf("with near %s and %s, the outlier detection is %v", scope, policy, detection)
+				t.Errorf("with near %s and %s, the outlier detection is %v, want it only for a full scan",
+					scope, policy, detection)
 			}
 		}
 	}

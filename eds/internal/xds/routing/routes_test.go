@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// rule leads a route to services of equal weight.
+// rule returns a rule that splits a route equally between the services.
 func rule(at string, to ...string) route.Rule {
 	host, prefix, _ := strings.Cut(at, "/")
 	r := route.Rule{Route: fleet.Route{Host: host, Prefix: "/" + prefix}}
@@ -23,7 +23,7 @@ func rule(at string, to ...string) route.Rule {
 	return r
 }
 
-// routed is a Snapshot with these rules, which are in order, and the services that they name.
+// routed returns a Snapshot with these rules, which must be sorted, and their target services.
 func routed(rules ...route.Rule) *registry.Snapshot {
 	var services []string
 	for _, r := range rules {
@@ -36,7 +36,7 @@ func routed(rules ...route.Rule) *registry.Snapshot {
 	return snap
 }
 
-func TestLongestPrefixOfAHostIsFirst(t *testing.T) {
+func TestRoutesOfAHostAreOrderedByLongestPrefix(t *testing.T) {
 	split := rule("shop.example/api", "old", "new")
 	split.To[0].Weight = 95
 	table, err := new(Table).Next(routed(rule("cart.example", "cart"), rule("shop.example/api/v1", "v1"), split, rule("shop.example", "web")))
@@ -47,7 +47,7 @@ func TestLongestPrefixOfAHostIsFirst(t *testing.T) {
 	equal(t, "clusters of the host", table.Hosts.Resources[1].Clusters, "new", "old", "v1", "web")
 }
 
-func TestRoutesCutNoStreamAndRepeatNoPost(t *testing.T) {
+func TestRoutesAllowLongStreamsAndRetryPOSTOnlyIfUnprocessed(t *testing.T) {
 	table, err := new(Table).Next(routed(rule("shop.example/api", "shop")))
 	if err != nil {
 		t.Fatal(err)
@@ -59,21 +59,21 @@ func TestRoutesCutNoStreamAndRepeatNoPost(t *testing.T) {
 			t.Errorf("timeout %v, idle timeout %v: want none and 1 h", a.GetTimeout(), a.GetIdleTimeout())
 		}
 		if len(a.GetUpgradeConfigs()) != 1 || a.GetUpgradeConfigs()[0].GetUpgradeType() != "websocket" {
-			t.Errorf("upgrades: %v", a.GetUpgradeConfigs())
+			t.Errorf("the upgrades are %v, want only websocket", a.GetUpgradeConfigs())
 		}
 	}
 	if last := routes[len(routes)-1]; len(last.GetMatch().GetHeaders()) > 0 || last.GetRoute().GetRetryPolicy().GetRetryOn() != "connect-failure,refused-stream,reset-before-request" {
-		t.Errorf("requests of any method have the route %v", last)
+		t.Errorf("the last route is %v, want it to match any method and retry only unprocessed requests", last)
 	}
 }
 
-func TestRouteThatEnvoyWouldRejectIsLeftOutAlone(t *testing.T) {
+func TestInvalidRouteIsOmittedWithoutAffectingOtherRoutes(t *testing.T) {
 	heavy := rule("b.example/heavy", "good", "x")
 	heavy.To[0].Weight = 1<<32 - 1
 	snap := routed(rule("a.example", "xds_cluster"), rule("b\n.example", "good"), rule("b.example/a?b", "good"), heavy, rule("b.example/none"), rule("b.example/ok", "good"), rule("c.example", "good"))
 	table, err := new(Table).Next(snap)
 	if err == nil {
-		t.Fatal("no error")
+		t.Fatal("Next returned no error, want the invalid routes reported")
 	}
 	for _, named := range []string{`route a.example: service name "xds_cluster" is reserved for the cluster`, "b.example/a?b: ", "b.example/heavy: the weights of its services add up to 4294967296", "b.example/none: ", "route b\n.example: "} {
 		if !strings.Contains(err.Error(), named) {
@@ -85,11 +85,11 @@ func TestRouteThatEnvoyWouldRejectIsLeftOutAlone(t *testing.T) {
 	again := *snap
 	again.Routes = &route.Table{Rules: slices.Concat(snap.Routes.Rules, []route.Rule{rule("d.example", "good")})}
 	if _, err = table.Next(&again); err != nil {
-		t.Errorf("reported again: %v", err)
+		t.Errorf("the next update returned %v, want each invalid route reported only once", err)
 	}
 }
 
-func TestChangedRouteMakesOneVirtualHost(t *testing.T) {
+func TestRouteChangeRebuildsOnlyItsVirtualHost(t *testing.T) {
 	before, _ := new(Table).Next(routed(rule("a.example", "a"), rule("b.example", "b"), rule("c.example", "c")))
 	after, err := before.Next(routed(rule("a.example", "a"), rule("b.example", "c"), rule("c.example", "c")))
 	if err != nil {
@@ -101,11 +101,11 @@ func TestChangedRouteMakesOneVirtualHost(t *testing.T) {
 			made = append(made, h.Name)
 		}
 	}
-	equal(t, "made again", made, "b.example")
+	equal(t, "rebuilt virtual hosts", made, "b.example")
 	equal(t, "routes", hosts(t, after), "a.example -> a", "b.example -> c", "c.example -> c")
 }
 
-func TestServiceThatOnlyARouteNamesHasACluster(t *testing.T) {
+func TestUnregisteredRouteTargetGetsACluster(t *testing.T) {
 	snap := snapshot("known")
 	snap.Routes = &route.Table{Rules: []route.Rule{rule("a.example", "planned"), rule("b.example", "planned", "known")}}
 	table, err := new(Table).Next(snap)
@@ -115,7 +115,7 @@ func TestServiceThatOnlyARouteNamesHasACluster(t *testing.T) {
 	equal(t, "clusters", names(table.Clusters), "known", "planned")
 }
 
-func TestOutsideCallersGetThePublicRoutesOfWhatTheirEnvoyMayRead(t *testing.T) {
+func TestPublicTableContainsOnlyPublicRoutesToAllowedServices(t *testing.T) {
 	snap := routed(rule("a.example", "a"), rule("b.example", "b"), rule("c.example", "c"))
 	table, err := new(Table).Next(snap)
 	if err != nil {

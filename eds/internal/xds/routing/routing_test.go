@@ -28,8 +28,8 @@ func snapshot(names ...string) *registry.Snapshot {
 	return registrytest.Settled(services...)
 }
 
-// after returns the table that follows t once these services exist.
-func after(t *testing.T, table *Table, names ...string) *Table {
+// nextTable returns the successor of table for a snapshot with these services.
+func nextTable(t *testing.T, table *Table, names ...string) *Table {
 	t.Helper()
 	next, err := table.Next(snapshot(names...))
 	if err != nil {
@@ -54,7 +54,7 @@ func read[M interface {
 		}
 	}
 	if d := delta.GetResources()[0]; !proto.Equal(d.GetResource(), sotw.GetResources()[0]) || d.GetName() != r.Name || d.GetVersion() != r.Version {
-		t.Errorf("delta has %v", d)
+		t.Errorf("the delta resource is %v, want the same name, version and content as in state of the world", d)
 	}
 	return m
 }
@@ -96,13 +96,14 @@ func equal(t *testing.T, what string, got []string, want ...string) {
 	}
 }
 
-func TestEachServiceHasAClusterAndItsNameAsHost(t *testing.T) {
-	table := after(t, new(Table), "shop", "Cart")
+func TestEachServiceGetsAClusterAndAVirtualHostWithItsName(t *testing.T) {
+	table := nextTable(t, new(Table), "shop", "Cart")
 	equal(t, "clusters", names(table.Clusters), "Cart", "shop")
 	equal(t, "routes", hosts(t, table), "cart -> Cart", "shop -> shop")
 	cluster := read(t, table.Clusters.Resources[1], new(clusterv3.Cluster))
 	if cluster.GetEdsClusterConfig().GetEdsConfig().GetAds() == nil || cluster.GetEdsClusterConfig().GetEdsConfig().GetInitialFetchTimeout().AsDuration() != time.Second {
-		t.Errorf("the cluster asks for its endpoints by %v", cluster.GetEdsClusterConfig())
+		t.Errorf("the cluster's EDS config is %v, want ADS with an initial fetch timeout of 1s",
+			cluster.GetEdsClusterConfig())
 	}
 	for _, r := range read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts()[0].GetRoutes() {
 		if a := r.GetRoute(); a.GetTimeout() == nil || a.GetTimeout().AsDuration() != 0 || a.GetIdleTimeout().AsDuration() != time.Hour {
@@ -111,48 +112,48 @@ func TestEachServiceHasAClusterAndItsNameAsHost(t *testing.T) {
 	}
 }
 
-func TestNamesThatCannotBeAHostHaveAClusterAlone(t *testing.T) {
+func TestServiceNameThatIsNotAValidHostGetsAClusterButNoRoute(t *testing.T) {
 	odd := []string{"a:b", "ä", "*.x", "a,b", strings.Repeat("x", 64), "a..b", "[::1]"}
-	table := after(t, new(Table), append(odd, "ok")...)
+	table := nextTable(t, new(Table), append(odd, "ok")...)
 	equal(t, "clusters", names(table.Clusters), slices.Sorted(slices.Values(append(odd, "ok")))...)
 	equal(t, "routes", hosts(t, table), "ok -> ok")
 }
 
-func TestHostOfNamesThatDifferInCaseIsThatInLowerCase(t *testing.T) {
-	equal(t, "routes", hosts(t, after(t, new(Table), "SHOP", "Shop", "shop")), "shop -> shop")
-	equal(t, "routes", hosts(t, after(t, new(Table), "SHOP", "Shop")), "shop -> SHOP")
+func TestLowerCaseServiceGetsTheHostWhenNamesDifferOnlyInCase(t *testing.T) {
+	equal(t, "routes", hosts(t, nextTable(t, new(Table), "SHOP", "Shop", "shop")), "shop -> shop")
+	equal(t, "routes", hosts(t, nextTable(t, new(Table), "SHOP", "Shop")), "shop -> SHOP")
 }
 
-func TestTableFollowsTheServices(t *testing.T) {
+func TestTableIsRebuiltForServiceChangesButNotForEndpointChanges(t *testing.T) {
 	snap := snapshot("cart", "shop")
 	table, _ := new(Table).Next(snap)
 	moved := *snap
 	moved.Services = slices.Clone(snap.Services)
 	moved.Services[0].Endpoints = nil
 	if again, _ := table.Next(&moved); again != table {
-		t.Error("the table is made again although only endpoints have changed")
+		t.Error("the table was rebuilt although only endpoints have changed")
 	}
-	later := after(t, table, "cart", "later")
+	later := nextTable(t, table, "cart", "later")
 	equal(t, "clusters", names(later.Clusters), "cart", "later")
 	equal(t, "routes", hosts(t, later), "cart -> cart", "later -> later")
-	equal(t, "clusters without services", names(after(t, later).Clusters))
+	equal(t, "clusters without services", names(nextTable(t, later).Clusters))
 }
 
 func TestVersionsAreDerivedFromContent(t *testing.T) {
-	a := after(t, after(t, new(Table), "b"), "a", "b")
-	b := after(t, new(Table), "a", "b")
+	a := nextTable(t, nextTable(t, new(Table), "b"), "a", "b")
+	b := nextTable(t, new(Table), "a", "b")
 	if a.Clusters.Version != b.Clusters.Version || a.Routes.Version != b.Routes.Version {
-		t.Error("two servers with the same services have other versions")
+		t.Error("two servers with the same services have different versions, want the same versions")
 	}
 	if n := ServiceCount(a.Clusters.Version); n != 2 {
-		t.Errorf("the version stands for %d services, want 2", n)
+		t.Errorf("the version of the clusters encodes %d services, want 2", n)
 	}
 	if n := ServiceCount(a.Routes.Version); n != 2 {
-		t.Errorf("the version of the routes stands for %d services, want 2", n)
+		t.Errorf("the version of the routes encodes %d services, want 2", n)
 	}
 }
 
-func TestClientSeesOnlyWhatItMayRead(t *testing.T) {
+func TestFilteredTableOmitsClustersAndRoutesOfDeniedServices(t *testing.T) {
 	snap := routed(rule("a.example/api", "mine"), rule("a.example", "theirs"), rule("b.example", "mine", "theirs"), rule("c.example", "mine"))
 	whole, err := new(Table).Next(snap)
 	if err != nil {
@@ -162,23 +163,23 @@ func TestClientSeesOnlyWhatItMayRead(t *testing.T) {
 	equal(t, "clusters", names(table.Clusters), "mine")
 	equal(t, "routes", hosts(t, table), "a.example/api -> mine", "c.example -> mine")
 	if all := whole.Filter(func(string) bool { return true }); all != whole {
-		t.Error("a client that may read everything has a table of its own")
+		t.Error("a client that may read everything got a copy of the table, want the shared table")
 	}
 	equal(t, "clusters by name", names(table.NamedClusters([]string{"mine", "other", "theirs"}, func(s string) bool { return s != "theirs" }, Set{})), "mine", "other", "theirs")
 }
 
-func TestSinceHasWhatAClientLacks(t *testing.T) {
-	table := after(t, new(Table), "a", "b", "c")
+func TestDiffReturnsChangedAndRemovedResources(t *testing.T) {
+	table := nextTable(t, new(Table), "a", "b", "c")
 	held := SetOfVersions(map[string]string{"a": table.Clusters.Resources[0].Version, "b": "1-1-old", "gone": "x"})
 	changed, removed := table.Clusters.Diff(held)
 	equal(t, "changed", names(Set{Resources: changed}), "b", "c")
 	equal(t, "removed", removed, "gone")
 	changed, removed = table.Clusters.Diff(table.Clusters.Invalidate([]string{"a", "nope", "nope", Wildcard}))
-	equal(t, "changed of those asked for again", names(Set{Resources: changed}), "a")
-	equal(t, "removed of those asked for again", removed, "nope")
+	equal(t, "changed after Invalidate", names(Set{Resources: changed}), "a")
+	equal(t, "removed after Invalidate", removed, "nope")
 }
 
-func TestListenersTakeTheirRoutesFromDiscovery(t *testing.T) {
+func TestListenersAreNamedAfterAndBoundToTheRequestedAddresses(t *testing.T) {
 	set, err := Listeners([]netip.AddrPort{netip.MustParseAddrPort("[::]:80"), netip.MustParseAddrPort("127.0.0.1:10000"), netip.MustParseAddrPort("[::ffff:127.0.0.1]:10001")}, envoyconfig.ListenerSettings{}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -186,14 +187,14 @@ func TestListenersTakeTheirRoutesFromDiscovery(t *testing.T) {
 	equal(t, "listeners", names(set), "127.0.0.1:10000", "[::]:80", "[::ffff:127.0.0.1]:10001")
 	l := read(t, set.Resources[0], new(listenerv3.Listener))
 	if a := l.GetAddress().GetSocketAddress(); a.GetAddress() != "127.0.0.1" || a.GetPortValue() != 10000 {
-		t.Errorf("it listens at %v", a)
+		t.Errorf("the listener's address is %v, want 127.0.0.1:10000", a)
 	}
 	if a := read(t, set.Resources[2], new(listenerv3.Listener)).GetAddress().GetSocketAddress(); a.GetAddress() != "127.0.0.1" {
-		t.Errorf("an IPv4 address in IPv6 form is %v", a)
+		t.Errorf("an IPv4-mapped address became %v, want 127.0.0.1", a)
 	}
 }
 
-func TestTargetsOfGRPCClientsLeadToTheirService(t *testing.T) {
+func TestGRPCListenerRoutesToTheServiceInItsTargetName(t *testing.T) {
 	set := APIListeners([]string{"payments", "payments:80", "a/b"}, Set{})
 	equal(t, "listeners", names(set), "payments", "payments:80")
 	for _, r := range set.Resources {
@@ -203,11 +204,11 @@ func TestTargetsOfGRPCClientsLeadToTheirService(t *testing.T) {
 		}
 		host := manager.GetRouteConfig().GetVirtualHosts()[0]
 		if to := host.GetRoutes()[0].GetRoute().GetCluster(); to != "payments" || host.GetDomains()[0] != "*" {
-			t.Errorf("%s: %s leads to %q", r.Name, host.GetDomains(), to)
+			t.Errorf("%s: %s leads to %q, want * to lead to payments", r.Name, host.GetDomains(), to)
 		}
 	}
 	if again := APIListeners([]string{"payments"}, set); again.Resources[0] != set.Resources[0] {
-		t.Error("a listener is made again")
+		t.Error("an unchanged listener was rebuilt, want it reused")
 	}
 }
 
@@ -220,7 +221,7 @@ func BenchmarkUnchangedServices(b *testing.B) {
 	table, _ := new(Table).Next(snap)
 	for b.Loop() {
 		if next, _ := table.Next(snap); next != table {
-			b.Fatal("it changed")
+			b.Fatal("the table was rebuilt although nothing has changed")
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestHoldChangesOnlyItsOwnClustersAndOnlyForEnvoysThatCanHold(t *testing.T) {
+func TestRequestHoldChangesOnlyItsServicesClusterAndOnlyForEnvoysThatSupportIt(t *testing.T) {
 	held, plain, set := registrytest.Service("held"), registrytest.Service("plain"), registrytest.Service("set")
 	build := func() *Table {
 		table, err := New(Options{}).Next(registrytest.Settled(held, plain, set))

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-func TestOnlyServicesThatAreForwardedAsTCPEjectForZonePreference(t *testing.T) {
+func TestZonePreferenceEnablesOutlierDetectionOnlyForTCPForwardedServices(t *testing.T) {
 	ejecting := func(clusters Set) (names []string) {
 		for _, r := range clusters.Resources {
 			if read(t, r, new(clusterv3.Cluster)).GetOutlierDetection() != nil {
@@ -18,8 +18,8 @@ func TestOnlyServicesThatAreForwardedAsTCPEjectForZonePreference(t *testing.T) {
 		return names
 	}
 	forwarded := []string{"cache", "unknown"}
-	near := after(t, New(Options{Near: zoneaware.Zone}), "api", "cache", "web")
+	near := nextTable(t, New(Options{Near: zoneaware.Zone}), "api", "cache", "web")
 	equal(t, "with near", ejecting(near.ClustersForwardingTCP(forwarded)), "cache")
 	equal(t, "for other Envoys", ejecting(near.Clusters))
-	equal(t, "without near", ejecting(after(t, New(Options{}), "cache").ClustersForwardingTCP(forwarded)))
+	equal(t, "without near", ejecting(nextTable(t, New(Options{}), "cache").ClustersForwardingTCP(forwarded)))
 }
