@@ -20,13 +20,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// tally counts refusals.
-type tally struct {
+// refusalCounter counts refused requests by reason.
+type refusalCounter struct {
 	mu sync.Mutex
 	by map[string]int
 }
 
-func (c *tally) add(reason string) {
+func (c *refusalCounter) add(reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.by == nil {
@@ -35,52 +35,53 @@ func (c *tally) add(reason string) {
 	c.by[reason]++
 }
 
-func (c *tally) of(reason string) int {
+func (c *refusalCounter) of(reason string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.by[reason]
 }
 
-func wantEnd(t *testing.T, c subscriber, code codes.Code, words string) {
+func expectStreamError(t *testing.T, c subscriber, code codes.Code, words string) {
 	t.Helper()
 	if r, err := c.recv(); status.Code(err) != code || !strings.Contains(err.Error(), words) {
 		t.Errorf("got %v, %v, want %s with %q", r.hosts, err, code, words)
 	}
 }
 
-func TestServiceThatAClientMayNotReadHasNoEndpointsForItAndAllOthersHave(t *testing.T) {
+func TestDeniedServiceIsSentEmptyWhileAllowedServicesKeepTheirEndpoints(t *testing.T) {
 	allows := func(id, service string) bool { return id == "envoy-1" && service == "mine" }
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
-			var refused tally
-			s := start(t, Options{Policy: always(allows), Refused: refused.add})
+			var refused refusalCounter
+			s := start(t, Options{Policy: fixedPolicy(allows), Refused: refused.add})
 			s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 			c := open(t, s.conn)
 			c.subscribe("mine", "theirs")
 			c.ack(next(t, c, "1", "mine: "+hostA, "theirs:"))
 			client := s.eventually(t, "acknowledged", acked("theirs"))
 			if client.Services[0].Denied != "" || client.Services[1].Denied != deniedByPolicy || refused.of(refusedPolicy) != 1 {
-				t.Errorf("the client is %+v, %d refusals were counted", client, refused.of(refusedPolicy))
+				t.Errorf("got client %+v and %d refusals, want only the second service denied and 1 refusal",
+					client, refused.of(refusedPolicy))
 			}
 			all := open(t, s.conn)
 			all.subscribe("*")
-			next(t, all, "1", "mine: "+hostA) // it does not even learn the names of others
+			next(t, all, "1", "mine: "+hostA) // A wildcard does not reveal the names of denied services.
 		})
 	}
 }
 
-func TestChangesOfAServiceThatAClientMayNotReadAreNeitherSentNorWaitedFor(t *testing.T) {
+func TestChangeToADeniedServiceIsNotSentAndNeedsNoACK(t *testing.T) {
 	allows := func(_, service string) bool { return service == "mine" }
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, New(Options{Policy: always(allows)}))
+			s := serve(t, New(Options{Policy: fixedPolicy(allows)}))
 			s.Update(settled(service("mine", hostA), service("theirs", hostA, hostB)))
 			c := open(t, s.conn)
 			c.subscribe("mine", "theirs")
 			c.ack(next(t, c, "1", "mine: "+hostA, "theirs:"))
 			s.eventually(t, "acknowledged", acked("theirs"))
 			s.Update(settled(service("mine", hostA), service("theirs", hostA)))
-			s.standsAt(t, "theirs", hostB, "out 1/1")
+			s.awaitAckStatusIn(t, "theirs", hostB, "out 1/1")
 			s.Update(settled(service("mine", hostA, hostC), service("theirs", hostA)))
 			want := []string{"mine: " + hostA + ", " + hostC, "theirs:"}
 			if _, delta := c.(*deltaClient); delta {
@@ -91,20 +92,20 @@ func TestChangesOfAServiceThatAClientMayNotReadAreNeitherSentNorWaitedFor(t *tes
 	}
 }
 
-func TestNameThatIsTooLongCostsAClientNoOtherService(t *testing.T) {
+func TestOverlongResourceNameDoesNotAffectOtherSubscriptions(t *testing.T) {
 	long := strings.Repeat("x", 5000)
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("mine", hostA)))
 		c.subscribe("mine", long)
 		c.ack(next(t, c, "1", "mine: "+hostA, long+":"))
 		if client := s.eventually(t, "acknowledged", acked(long)); client.Services[1].Denied != deniedByLength {
-			t.Errorf("the client is %+v", client)
+			t.Errorf("the client is %+v, want the second name denied for its length", client)
 		}
 	})
 }
 
 func TestPollWithoutReadPermissionIsForbidden(t *testing.T) {
-	s := New(Options{Policy: always(func(id, service string) bool { return id == "envoy-1" && service == "mine" })})
+	s := New(Options{Policy: fixedPolicy(func(id, service string) bool { return id == "envoy-1" && service == "mine" })})
 	s.Update(settled(service("mine", "10.0.0.1:80"), service("theirs", "10.0.0.2:80")))
 	for body, want := range map[string]int{
 		`{"node":{"id":"envoy-1"},"resource_names":["mine"]}`:          200,
@@ -140,7 +141,7 @@ func TestMaxNamesIsConfigurable(t *testing.T) {
 	s.Update(settled())
 	c := openADS(t, s.conn)
 	c.subscribe("a", "b", "c")
-	wantEnd(t, c, codes.InvalidArgument, "at most 2 are allowed")
+	expectStreamError(t, c, codes.InvalidArgument, "at most 2 are allowed")
 }
 
 func TestClusterNamesThatEndInAWildcardCountTowardsTheLimit(t *testing.T) {
@@ -173,20 +174,20 @@ func TestRepeatedNACKsAreNotAnswered(t *testing.T) {
 		}
 		other := openDeltaADS(t, s.conn)
 		other.subscribe("mine")
-		next(t, other, "1", "mine: 10.0.0.1:80") // others are served meanwhile
+		next(t, other, "1", "mine: 10.0.0.1:80") // Other clients are still served.
 		s.Update(settled(service("mine", "10.0.0.2:80")))
-		next(t, c, "2", "mine: 10.0.0.2:80") // the nonce counts: nothing came in between
+		next(t, c, "2", "mine: 10.0.0.2:80") // Nonce 2 proves that nothing was sent in between.
 	})
 }
 
-func TestConnectionWithoutAHandshakeIsCutOff(t *testing.T) {
+func TestConnectionWithoutAnHTTP2HandshakeIsClosed(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	s := newWithoutDepartures(Options{})
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx, lis) }()
-	t.Cleanup(func() { // after the parallel parts
+	t.Cleanup(func() { // This runs after the parallel subtests.
 		stop()
 		must(t, <-served)
 	})
@@ -200,7 +201,7 @@ func TestConnectionWithoutAHandshakeIsCutOff(t *testing.T) {
 			must(t, err)
 			must(t, conn.SetReadDeadline(time.Now().Add(4*handshakeTimeout)))
 			if _, err := io.Copy(io.Discard, conn); err != nil && strings.Contains(err.Error(), "timeout") {
-				t.Errorf("still open after %s", 4*handshakeTimeout)
+				t.Errorf("the connection is still open after %s, want it closed", 4*handshakeTimeout)
 			}
 		})
 	}

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-func TestPollAcknowledgesTheAnswerBeforeIt(t *testing.T) {
+func TestRESTPollAcknowledgesTheVersionThatItCarries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithoutDepartures(Options{})
-		is := func(what, want string) {
+		expectStatus := func(what, want string) {
 			t.Helper()
-			if got := goneFrom(s); got != want {
+			if got := ackStatusOfHostA(s); got != want {
 				t.Errorf("%s: %q, want %q", what, got, want)
 			}
 		}
@@ -26,32 +26,32 @@ func TestPollAcknowledgesTheAnswerBeforeIt(t *testing.T) {
 			return next
 		}
 		s.Update(settled(service("web", hostA, hostB)))
-		is("no client polls", "in 0/0")
+		expectStatus("no client polls", "in 0/0")
 		old := poll("")
-		is("it was answered, and may not take it", "in 0/1")
+		expectStatus("after the first response, which the client may still reject", "in 0/1")
 		poll(old)
-		is("it polls with that version", "in 1/1")
+		expectStatus("after a poll with the first version", "in 1/1")
 
 		s.Update(settled(service("web", hostB)))
-		is("it has not polled since", "out 0/1")
+		expectStatus("after the removal, before the next poll", "out 0/1")
 		current := poll(old)
-		is("it polled with the version of before", "out 0/1")
+		expectStatus("after a poll with the old version", "out 0/1")
 		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)); len(st.Behind) != 1 || st.Behind[0] != "envoy-1" {
-			t.Errorf("behind are %q", st.Behind)
+			t.Errorf("the lagging clients are %q, want only envoy-1", st.Behind)
 		}
 		poll(old)
-		is("it rejects what it is answered with, and polls as before", "out 0/1")
+		expectStatus("after the client rejects the response and repeats the old version", "out 0/1")
 		poll(current)
-		is("it polls with the new version", "out 1/1")
+		expectStatus("after a poll with the new version", "out 1/1")
 
 		s.Update(settled(service("web", hostC)))
-		time.Sleep(minPollLife)
+		time.Sleep(minPollerTTL)
 		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.NumAcked != 0 || st.Total != 1 {
-			t.Errorf("it may still poll: %+v", st)
+			t.Errorf("before the poller expires, the ACK status is %+v, want 0 of 1", st)
 		}
 		time.Sleep(time.Nanosecond)
 		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.Total != 0 {
-			t.Errorf("it has stopped polling: %+v", st)
+			t.Errorf("after the poller expires, the ACK status is %+v, want no clients", st)
 		}
 	})
 }

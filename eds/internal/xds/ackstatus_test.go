@@ -13,29 +13,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-var someID = uuid.MustParse("00000000-0000-4000-8000-000000000001") // of every host here
+var testEndpointID = uuid.MustParse("00000000-0000-4000-8000-000000000001") // The ID of every test endpoint.
 
-// stands waits until the standing of addr at web is as wanted: in, leaving or out,
-// and how many clients have acknowledged that.
-func (s *runningServer) stands(t *testing.T, addr, want string) {
+// awaitAckStatus waits until the ACK status of addr in the service web equals want. For example, "out 1/2" means that
+// the endpoint was removed, and that one of two clients has acknowledged the removal. The other states are "in" and
+// "leaving".
+func (s *runningServer) awaitAckStatus(t *testing.T, addr, want string) {
 	t.Helper()
-	s.standsAt(t, "web", addr, want)
+	s.awaitAckStatusIn(t, "web", addr, want)
 }
 
-func (s *runningServer) standsAt(t *testing.T, service, addr, want string) {
+func (s *runningServer) awaitAckStatusIn(t *testing.T, service, addr, want string) {
 	t.Helper()
 	var have string
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		st := s.ledger.ServiceAcks(service).StatusAt(netip.MustParseAddrPort(addr))
-		if have = describe(st); have == want {
+		if have = formatAckStatus(st); have == want {
 			return
 		}
 	}
-	t.Fatalf("%s of %s is %q, want %q", addr, service, have, want)
+	t.Fatalf("the ACK status of %s in %s is %q, want %q", addr, service, have, want)
 }
 
-func describe(st ledger.AckStatus) string {
+func formatAckStatus(st ledger.AckStatus) string {
 	what := "leaving"
 	switch {
 	case st.InService:
@@ -46,59 +47,59 @@ func describe(st ledger.AckStatus) string {
 	return fmt.Sprintf("%s %d/%d", what, st.NumAcked, st.Total)
 }
 
-// stays fails when the standing of addr at web changes.
-func (s *runningServer) stays(t *testing.T, addr, want string) {
+// expectStableAckStatus waits for an ACK status of addr in the service web, and checks it again after a pause.
+func (s *runningServer) expectStableAckStatus(t *testing.T, addr, want string) {
 	t.Helper()
-	s.stands(t, addr, want)
-	time.Sleep(10 * ackedTogether) // The standing must not change for ten batches of acknowledgements.
-	s.stands(t, addr, want)
+	s.awaitAckStatus(t, addr, want)
+	time.Sleep(10 * ackDebounce) // The status must not change for ten batches of acknowledgements.
+	s.awaitAckStatus(t, addr, want)
 }
 
-func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
+func TestAckStatusTracksEachStepOfAddingAndRemovingAnEndpoint(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostB)))
 		c := open()
 		c.subscribe("web")
 		first := next(t, c, "1", "web: "+hostB)
-		s.stands(t, hostA, "out 0/1") // it may have connected with any content
+		s.awaitAckStatus(t, hostA, "out 0/1") // Until its first ACK, the client may have any endpoints.
 		c.ack(first)
-		s.stands(t, hostA, "out 1/1")
+		s.awaitAckStatus(t, hostA, "out 1/1")
 		s.Update(settled(service("web", hostA, hostB)))
 		second := next(t, c, "2", "web: "+hostA+", "+hostB)
-		s.stays(t, hostA, "in 0/1")
-		s.stands(t, hostB, "in 1/1")
+		s.expectStableAckStatus(t, hostA, "in 0/1")
+		s.awaitAckStatus(t, hostB, "in 1/1")
 		c.ack(second)
-		s.stands(t, hostA, "in 1/1")
-		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != someID {
-			t.Errorf("it is of %q", id)
+		s.awaitAckStatus(t, hostA, "in 1/1")
+		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != testEndpointID {
+			t.Errorf("the ACK status has the ID %q, want the ID of the current endpoint", id)
 		}
 		s.Update(settled(service("web", hostB)))
 		third := next(t, c, "3", "web: "+hostA+" leaves, "+hostB)
-		s.stays(t, hostA, "leaving 0/1")
+		s.expectStableAckStatus(t, hostA, "leaving 0/1")
 		release := s.holdDeparturesOpen(t, "web")
 		c.ack(third)
 		fourth := next(t, c, "4", "web: "+hostB)
 		release()
-		s.stays(t, hostA, "out 0/1")
+		s.expectStableAckStatus(t, hostA, "out 0/1")
 		c.ack(fourth)
-		s.stands(t, hostA, "out 1/1")
+		s.awaitAckStatus(t, hostA, "out 1/1")
 	})
 }
 
-func TestNewWeightIsAcknowledgedSeparately(t *testing.T) {
+func TestWeightChangeNeedsANewACKOnlyForTheChangedEndpoint(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 		heavier := service("web", hostA, hostB)
 		heavier.Endpoints[0].Weight++
 		s.Update(settled(heavier))
 		second := next(t, c, "2", "web: "+hostA+", "+hostB)
-		s.stays(t, hostA, "in 0/1")
-		s.stands(t, hostB, "in 1/1") // it is unchanged
+		s.expectStableAckStatus(t, hostA, "in 0/1")
+		s.awaitAckStatus(t, hostB, "in 1/1") // This endpoint has not changed.
 		c.ack(second)
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 	})
 }
 
@@ -107,105 +108,107 @@ func TestNACKIsNotAnAcknowledgement(t *testing.T) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 		s.Update(settled(service("web", hostB)))
 		c.nack(next(t, c, "2", "web: "+hostB), "no")
-		s.eventually(t, "the NACK is noted", func(c ledger.Client) bool { return c.NACK != nil })
-		s.stays(t, hostA, "out 0/1")
+		s.eventually(t, "the NACK is recorded", func(c ledger.Client) bool { return c.NACK != nil })
+		s.expectStableAckStatus(t, hostA, "out 0/1")
 		if behind := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).Behind; len(behind) != 1 || behind[0] != node.Id {
-			t.Errorf("behind are %q", behind)
+			t.Errorf("the lagging clients are %q, want only envoy-1", behind)
 		}
 		s.Update(settled(service("web", hostB, hostC)))
 		c.ack(next(t, c, "3", "web: "+hostB+", "+hostC))
-		s.stands(t, hostA, "out 1/1") // a later push says it, too
+		s.awaitAckStatus(t, hostA, "out 1/1") // The later push also contains the removal.
 	})
 }
 
-func TestOnlyAcknowledgedContentCountsWhenItReturns(t *testing.T) {
+func TestRevertingToAnAcknowledgedVersionNeedsANewACK(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 		s.Update(settled(service("web", hostB)))
 		second := next(t, c, "2", "web: "+hostB)
 		s.Update(settled(service("web", hostA)))
-		s.stays(t, hostA, "in 0/1") // the version is the one acknowledged before, the push is not
+		// The client has acknowledged this version before, but not this push.
+		s.expectStableAckStatus(t, hostA, "in 0/1")
 		c.ack(second)
 		third := next(t, c, "3", "web: "+hostA)
-		s.stays(t, hostB, "out 0/1")
+		s.expectStableAckStatus(t, hostB, "out 0/1")
 		c.ack(third)
-		s.stands(t, hostA, "in 1/1")
-		s.stands(t, hostB, "out 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostB, "out 1/1")
 	})
 }
 
-func TestStandingsOfTwoServicesAreIndependent(t *testing.T) {
+func TestAckStatusOfAnAddressIsTrackedPerService(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA), service("api", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
-		s.stands(t, hostA, "in 1/1")
-		s.standsAt(t, "api", hostA, "in 0/0")
+		s.awaitAckStatus(t, hostA, "in 1/1")
+		s.awaitAckStatusIn(t, "api", hostA, "in 0/0")
 		s.Update(settled(service("web", hostA), service("api", hostB)))
-		s.standsAt(t, "api", hostA, "out 0/0")
-		s.stays(t, hostA, "in 1/1")
+		s.awaitAckStatusIn(t, "api", hostA, "out 0/0")
+		s.expectStableAckStatus(t, hostA, "in 1/1")
 		s.Update(settled(service("web", hostA), service("api", hostA)))
-		s.stays(t, hostA, "in 1/1")
-		s.standsAt(t, "none", hostA, "out 0/0")
+		s.expectStableAckStatus(t, hostA, "in 1/1")
+		s.awaitAckStatusIn(t, "none", hostA, "out 0/0")
 	})
 }
 
 // An endpoint's metadata holds the ID of its process, so clients get a push when another process takes the address.
-func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
+func TestNewProcessAtTheSameAddressIsPushedAndAcknowledged(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA))
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 		again := service("web", hostA)
 		again.Endpoints[0].ID = uuid.MustParse("00000000-0000-4000-8000-000000000002")
-		s.Update(settled(again, service("api", hostB))) // another service moves the count of pushes
+		s.Update(settled(again, service("api", hostB))) // The second service advances the push sequence number.
 		c.ack(next(t, c, "2", "web: "+hostA))
-		s.stands(t, hostA, "in 1/1")
+		s.awaitAckStatus(t, hostA, "in 1/1")
 		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
-			t.Errorf("it is of %q", id)
+			t.Errorf("the ACK status has the ID %q, want the ID of the current endpoint", id)
 		}
 	})
 }
 
-func TestStandingsWithClientsThatConnectAndLeave(t *testing.T) {
+func TestAckStatusIncludesNewClientsAndClientsWithBrokenStreams(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA, hostB)))
 	stays := openDeltaADS(t, s.conn)
 	stays.subscribe("web")
 	stays.ack(next(t, stays, "1", "web: "+hostA+", "+hostB))
-	s.stands(t, hostA, "in 1/1")
+	s.awaitAckStatus(t, hostA, "in 1/1")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	goes := openDeltaADSWith(ctx, t, s)
 	goes.subscribe("web")
-	next(t, goes, "1", "web: "+hostA+", "+hostB) // and never acknowledges
-	s.stays(t, hostA, "in 1/2")
+	next(t, goes, "1", "web: "+hostA+", "+hostB) // This client never sends an ACK.
+	s.expectStableAckStatus(t, hostA, "in 1/2")
 
 	s.Update(settled(service("web", hostB)))
 	stays.ack(next(t, stays, "2", "web: "+hostB))
-	s.stays(t, hostA, "out 1/2")
+	s.expectStableAckStatus(t, hostA, "out 1/2")
 	between := openDeltaADS(t, s.conn)
 	between.subscribe("web")
 	answer := next(t, between, "1", "web: "+hostB)
-	s.stays(t, hostA, "out 1/3")
+	s.expectStableAckStatus(t, hostA, "out 1/3")
 	between.ack(answer)
-	s.stands(t, hostA, "out 2/3")
-	cancel()                     // half-way
-	s.stays(t, hostA, "out 2/3") // it may still route to hostA, and the others came before
+	s.awaitAckStatus(t, hostA, "out 2/3")
+	cancel() // The stream breaks during the removal.
+	// The client may still route to hostA, and no newer stream has replaced it.
+	s.expectStableAckStatus(t, hostA, "out 2/3")
 	again := openDeltaADS(t, s.conn)
 	again.subscribe("web")
 	answer = next(t, again, "1", "web: "+hostB)
-	s.stays(t, hostA, "out 2/3")
+	s.expectStableAckStatus(t, hostA, "out 2/3")
 	again.ack(answer)
-	s.stands(t, hostA, "out 3/3")
+	s.awaitAckStatus(t, hostA, "out 3/3")
 }
 
 func openDeltaADSWith(ctx context.Context, t *testing.T, s *runningServer) *deltaClient {

@@ -17,7 +17,7 @@ import (
 
 func TestBacklogOfLoadReportsDoesNotEndADrain(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
-		updates(s, "web")
+		publishServices(s, "web")
 		synctest.Wait()
 		r := loadReporter{server: s, requestInterval: func(time.Duration) {}, loadReport: loadReport{buffers: &s.reportBuffers}}
 		defer r.leave()

@@ -11,12 +11,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// opened is a stream of a node that asked for "web" and acknowledged it as of seq.
-func opened(t *testing.T, s *Server, node string, seq uint64) *ledger.Account {
+// openAccount records a stream that subscribes to web and has acknowledged push seq, or nothing if seq is 0.
+func openAccount(t *testing.T, s *Server, node string, seq uint64) *ledger.Account {
 	t.Helper()
 	c, ok := s.ledger.Open(ledger.TransportADS, "127.0.0.1:1", time.Now())
 	if !ok {
-		t.Fatal("no room")
+		t.Fatal("the ledger has no room for another client")
 	}
 	s.ledger.RecordRequest(c, node, false, time.Now())
 	c.Acks.Subscribe([]string{"web"})
@@ -26,56 +26,56 @@ func opened(t *testing.T, s *Server, node string, seq uint64) *ledger.Account {
 	return c
 }
 
-// goneFrom returns what clients have acknowledged of hostA having left, as receipts see it.
-func goneFrom(s *Server) string {
-	return describe(s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)))
+// ackStatusOfHostA returns the ACK status of hostA in the service web.
+func ackStatusOfHostA(s *Server) string {
+	return formatAckStatus(s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)))
 }
 
-// left is a server whose one client, of the node "a", has hostA and hostB, or only
-// hostB, when hostA has left.
-func left(t *testing.T, knows bool) (*Server, *ledger.Account) {
+// serverAfterRemoval returns a server that has just removed hostA, and its only client, whose node ID is "a". If
+// hasAcked is true, the client has acknowledged the removal.
+func serverAfterRemoval(t *testing.T, hasAcked bool) (*Server, *ledger.Account) {
 	t.Helper()
 	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA, hostB)))
-	c := opened(t, s, "a", s.cache.Seq())
+	c := openAccount(t, s, "a", s.cache.Seq())
 	s.Update(settled(service("web", hostB)))
-	if knows {
+	if hasAcked {
 		c.Acks.MarkCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
 	}
 	return s, c
 }
 
-func TestStreamThatBreaksDuringADepartureIsWaitedFor(t *testing.T) {
+func TestEndpointRemovalWaitsForABrokenStreamDuringTheReconnectGrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		is := func(s *Server, what, want string) {
+		expectStatus := func(s *Server, what, want string) {
 			t.Helper()
-			if got := goneFrom(s); got != want {
+			if got := ackStatusOfHostA(s); got != want {
 				t.Errorf("%s: %q, want %q", what, got, want)
 			}
 		}
-		s, c := left(t, false)
-		is(s, "it was sent the departure", "out 0/1")
+		s, c := serverAfterRemoval(t, false)
+		expectStatus(s, "before the ACK of the removal", "out 0/1")
 		s.ledger.Close(c, true, time.Now())
-		is(s, "it broke", "out 0/1")
-		time.Sleep(comeBack / 2)
-		again := opened(t, s, "a", 0)
-		is(s, "it is back", "out 0/1")
+		expectStatus(s, "after the stream breaks", "out 0/1")
+		time.Sleep(reconnectGrace / 2)
+		again := openAccount(t, s, "a", 0)
+		expectStatus(s, "after the client reconnects", "out 0/1")
 		again.Acks.MarkCurrent(s.cache.Seq(), []ledger.Item{{Name: "web", Version: "v"}})
-		is(s, "it has acknowledged on its new stream", "out 1/1")
+		expectStatus(s, "after an ACK on the new stream", "out 1/1")
 
-		s, c = left(t, false)
+		s, c = serverAfterRemoval(t, false)
 		s.ledger.Close(c, true, time.Now())
-		time.Sleep(comeBack - 1)
-		is(s, "it may still come back", "out 0/1")
+		time.Sleep(reconnectGrace - 1)
+		expectStatus(s, "just before the grace period expires", "out 0/1")
 		time.Sleep(time.Nanosecond)
-		is(s, "it never came back", "out 0/0")
+		expectStatus(s, "after the grace period expires", "out 0/0")
 
-		s, c = left(t, true)
+		s, c = serverAfterRemoval(t, true)
 		s.ledger.Close(c, true, time.Now())
-		is(s, "it had acknowledged, it is not waited for", "out 1/1")
+		expectStatus(s, "when the stream breaks after the ACK", "out 1/1")
 		s.Update(settled(service("web", hostC)))
 		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.Acked() {
-			t.Error("what left after it broke is not known to it")
+			t.Error("a removal after the stream broke is acknowledged, want it pending")
 		}
 	})
 }
@@ -99,24 +99,24 @@ func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
 				e.answer(t, routing.RoutesURL, false)
 				return e
 			}
-			updates(s, "a")
+			publishServices(s, "a")
 			e := connect()
 			time.Sleep(time.Second)
 			s.ledger.Close(e.client, true, time.Now())
 			s.feed.removeSubscriber(e.configSubscriber)
 			expect("nothing has changed", "a", 1, 1)
-			updates(s, "a", "b")
-			expect("it has missed a change", "b", 0, 1)
+			publishServices(s, "a", "b")
+			expect("the Envoy has missed a change", "b", 0, 1)
 			if returns {
 				connect()
-				expect("it has reconnected", "b", 1, 1)
+				expect("the Envoy has reconnected", "b", 1, 1)
 				return
 			}
 			<-s.ledger.Progressed()
-			time.Sleep(comeBack)
-			expect("it has not returned", "b", 0, 0)
+			time.Sleep(reconnectGrace)
+			expect("the Envoy has not reconnected in time", "b", 0, 0)
 			if len(s.ledger.Progressed()) == 0 {
-				t.Error("nothing wakes a wait when the Envoy no longer counts")
+				t.Error("the ledger did not signal progress when the grace period expired")
 			}
 		})
 	}
@@ -128,7 +128,7 @@ func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamClosedBeforeAnyResponse(t *te
 		e := open()
 		s.ledger.Close(e.client, true, time.Now())
 		s.feed.removeSubscriber(e.configSubscriber)
-		updates(s, "a")
+		publishServices(s, "a")
 		synctest.Wait()
 		route := s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"})
 		for _, st := range []ledger.AckStatus{route, s.ClusterAckStatus("a")} {

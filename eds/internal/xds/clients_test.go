@@ -9,11 +9,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestCountsEqualTheList(t *testing.T) {
+func TestClientCountsMatchTheClientList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithoutDepartures(Options{})
 		s.Update(settled(service("web", hostA)))
-		same := func(what string, nacking int, transports map[string]int) {
+		expectCounts := func(what string, nacking int, transports map[string]int) {
 			t.Helper()
 			maps.DeleteFunc(transports, func(_ string, n int) bool { return n == 0 })
 			got := s.ledger.Count()
@@ -26,20 +26,21 @@ func TestCountsEqualTheList(t *testing.T) {
 				}
 			}
 			if got.NACKing != nacking || !maps.Equal(got.Transports, transports) || listed.NACKing != nacking || !maps.Equal(listed.Transports, transports) {
-				t.Errorf("%s: counted %+v, listed %+v", what, got, listed)
+				t.Errorf("%s: Count returned %+v and the list adds up to %+v, want both to match the connected clients",
+					what, got, listed)
 			}
 		}
-		same("nobody", 0, map[string]int{})
+		expectCounts("no clients", 0, map[string]int{})
 		post(s.ServeRESTv3, pollBody("", "web"))
-		c := opened(t, s, "a", 0)
-		same("both", 0, map[string]int{ledger.TransportREST: 1, ledger.TransportADS: 1})
+		c := openAccount(t, s, "a", 0)
+		expectCounts("a poller and a stream", 0, map[string]int{ledger.TransportREST: 1, ledger.TransportADS: 1})
 		for range 2 {
 			post(s.ServeRESTv3, `{"node":{"id":"envoy-1"},"resource_names":["web"],"error_detail":{"message":"no"}}`)
 		}
-		same("one refused, twice", 1, map[string]int{ledger.TransportREST: 1, ledger.TransportADS: 1})
+		expectCounts("the poller sent two NACKs", 1, map[string]int{ledger.TransportREST: 1, ledger.TransportADS: 1})
 		s.ledger.Close(c, true, time.Now())
-		same("the stream broke", 1, map[string]int{ledger.TransportREST: 1})
-		time.Sleep(2 * minPollLife)
-		same("the other stopped", 0, map[string]int{})
+		expectCounts("the stream broke", 1, map[string]int{ledger.TransportREST: 1})
+		time.Sleep(2 * minPollerTTL)
+		expectCounts("the poller expired", 0, map[string]int{})
 	})
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// pushOf makes up a push of so many assignments.
-func pushOf(seed uint64, assignments, hosts uint8) resources.Push {
+// randomPush generates a push with fewer than 8 assignments, each with the given number of endpoints.
+func randomPush(seed uint64, assignments, hosts uint8) resources.Push {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := resources.Push{}
 	for i := range assignments % 8 {
@@ -65,8 +65,7 @@ func (s sendingDelta) Send(*discoveryv3.DeltaDiscoveryResponse) error { return n
 
 func (s sendingDelta) Recv() (*discoveryv3.DeltaDiscoveryRequest, error) { return nil, nil }
 
-// What goes out is, byte for byte, what gRPC's own codec makes of the messages
-// with the resources in them.
+// A response must have exactly the bytes that gRPC's own codec produces for the same message.
 func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 	f.Add(uint64(1), uint8(0), uint8(0), "1")
 	f.Add(uint64(2), uint8(1), uint8(0), "2")
@@ -74,7 +73,7 @@ func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 	f.Add(uint64(4), uint8(7), uint8(3), "18446744073709551615")
 	c := newCodec(DefaultMaxNames)
 	f.Fuzz(func(t *testing.T, seed uint64, assignments, hosts uint8, nonce string) {
-		p := pushOf(seed, assignments, hosts)
+		p := randomPush(seed, assignments, hosts)
 		sotw := &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
 		delta := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL, Nonce: nonce}
 		out := new(recordingStream)
@@ -84,13 +83,13 @@ func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 		gotDelta := marshal(t, c, out.sent)
 
 		for _, a := range p.Assignments {
-			b, err := proto.MarshalOptions{Deterministic: true}.Marshal(decoded(t, a))
+			b, err := proto.MarshalOptions{Deterministic: true}.Marshal(decodeAssignment(t, a))
 			must(t, err)
 			res := &anypb.Any{TypeUrl: assignment.TypeURL, Value: b}
 			sotw.Resources = append(sotw.Resources, res)
 			delta.Resources = append(delta.Resources, &discoveryv3.Resource{Name: a.Name, Version: a.Version(), Resource: res})
 		}
-		if _, err := proto.Marshal(sotw); err != nil { // a nonce that is not UTF-8: ours are numbers
+		if _, err := proto.Marshal(sotw); err != nil { // The nonce is not UTF-8. Real nonces are numbers.
 			t.Skip(err)
 		}
 		if want := marshal(t, c, sotw); !bytes.Equal(gotSotw, want) {
@@ -102,8 +101,8 @@ func FuzzResponsesAreEncodedAsProtobufWould(f *testing.F) {
 	})
 }
 
-// decoded is an assignment as a client reads it.
-func decoded(t *testing.T, a *assignment.Assignment) *endpointv3.ClusterLoadAssignment {
+// decodeAssignment decodes an assignment as a client would.
+func decodeAssignment(t *testing.T, a *assignment.Assignment) *endpointv3.ClusterLoadAssignment {
 	t.Helper()
 	var resp discoveryv3.DeltaDiscoveryResponse
 	must(t, proto.Unmarshal(a.Delta().Materialize(), &resp))
@@ -119,14 +118,14 @@ func marshal(t *testing.T, c codec, v any) []byte {
 	return b.Materialize()
 }
 
-func TestResponseCopiesNoAssignment(t *testing.T) {
-	p := pushOf(1, 1, 200)
+func TestEncodingAResponseDoesNotCopyTheAssignment(t *testing.T) {
+	p := randomPush(1, 1, 200)
 	shared := p.Assignments[0].Sotw()
 	f := encodeResponse(p.Version, assignment.TypeURL, "1", shared)
 	if &f[1].ReadOnlyData()[0] != &shared[0].ReadOnlyData()[0] {
 		t.Error("the assignment was copied")
 	}
 	if allocs := testing.AllocsPerRun(100, func() { encodeResponse(p.Version, assignment.TypeURL, "1", shared) }); allocs > 8 {
-		t.Errorf("a response makes %.0f allocations", allocs)
+		t.Errorf("encoding a response makes %.0f allocations, want at most 8", allocs)
 	}
 }

@@ -19,14 +19,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// sent is a response with clusters, routes or listeners.
-type sent struct {
+// configReply is a response with clusters, routes or listeners.
+type configReply struct {
 	typeURL, nonce, version, names string
-	hosts                          []string // of the routes
+	hosts                          []string // Domains of the virtual hosts.
 }
 
-// read notes a resource.
-func (s *sent) read(t *testing.T, any *anypb.Any) {
+// read records the name of a resource, and its domains if it is a route configuration.
+func (s *configReply) read(t *testing.T, any *anypb.Any) {
 	m, err := any.UnmarshalNew()
 	must(t, err)
 	s.names = strings.TrimSpace(s.names + " " + m.(interface{ GetName() string }).GetName())
@@ -37,29 +37,31 @@ func (s *sent) read(t *testing.T, any *anypb.Any) {
 	}
 }
 
-// router is a client of an aggregated stream that asks for them.
-type router interface {
-	// ask asks for names of a type, without any for all.
+// configClient is an ADS client that requests clusters, routes and listeners.
+type configClient interface {
+	// ask subscribes to the named resources of a type, or to all of them if there are no names.
 	ask(typeURL string, names ...string)
-	answer(s sent, refusal string)
-	receive() sent
+	answer(s configReply, refusal string)
+	receive() configReply
 }
 
-// onEachRouter runs a test over both aggregated streams.
-func onEachRouter(t *testing.T, opts Options, test func(t *testing.T, s *runningServer, open func() router)) {
-	for name, open := range map[string]func(*testing.T, *grpc.ClientConn) router{
-		"ads":       func(t *testing.T, conn *grpc.ClientConn) router { return sotwRouter{openADS(t, conn)} },
-		"delta-ads": func(t *testing.T, conn *grpc.ClientConn) router { return deltaRouter{openDeltaADS(t, conn)} },
+// onEachADSStream runs a test over state-of-the-world ADS and over delta ADS.
+func onEachADSStream(t *testing.T, opts Options, test func(t *testing.T, s *runningServer, open func() configClient)) {
+	for name, open := range map[string]func(*testing.T, *grpc.ClientConn) configClient{
+		"ads": func(t *testing.T, conn *grpc.ClientConn) configClient { return sotwConfigClient{openADS(t, conn)} },
+		"delta-ads": func(t *testing.T, conn *grpc.ClientConn) configClient {
+			return deltaConfigClient{openDeltaADS(t, conn)}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, opts)
-			test(t, s, func() router { return open(t, s.conn) })
+			test(t, s, func() configClient { return open(t, s.conn) })
 		})
 	}
 }
 
-// listening is an Envoy that asks for a listener.
-var listening = func() *corev3.Node {
+// listenerNode is an Envoy node that requests one valid and one invalid listener.
+var listenerNode = func() *corev3.Node {
 	metadata, err := structpb.NewStruct(map[string]any{"else": "x", "rollcall": map[string]any{"listen": []any{"127.0.0.1:10000", "no address"}}})
 	if err != nil {
 		panic(err)
@@ -67,13 +69,13 @@ var listening = func() *corev3.Node {
 	return &corev3.Node{Id: "envoy-1", Metadata: metadata}
 }()
 
-type sotwRouter struct{ *sotwClient }
+type sotwConfigClient struct{ *sotwClient }
 
-func (r sotwRouter) ask(typeURL string, names ...string) {
-	must(r.t, r.stream.Send(&discoveryv3.DiscoveryRequest{Node: listening, TypeUrl: typeURL, ResourceNames: names}))
+func (r sotwConfigClient) ask(typeURL string, names ...string) {
+	must(r.t, r.stream.Send(&discoveryv3.DiscoveryRequest{Node: listenerNode, TypeUrl: typeURL, ResourceNames: names}))
 }
 
-func (r sotwRouter) answer(s sent, refusal string) {
+func (r sotwConfigClient) answer(s configReply, refusal string) {
 	req := &discoveryv3.DiscoveryRequest{TypeUrl: s.typeURL, ResponseNonce: s.nonce, VersionInfo: s.version}
 	if s.typeURL == routing.RoutesURL {
 		req.ResourceNames = []string{routing.RoutesName}
@@ -84,23 +86,23 @@ func (r sotwRouter) answer(s sent, refusal string) {
 	must(r.t, r.stream.Send(req))
 }
 
-func (r sotwRouter) receive() sent {
+func (r sotwConfigClient) receive() configReply {
 	resp, err := r.stream.Recv()
 	must(r.t, err)
-	s := sent{typeURL: resp.GetTypeUrl(), nonce: resp.GetNonce(), version: resp.GetVersionInfo()}
+	s := configReply{typeURL: resp.GetTypeUrl(), nonce: resp.GetNonce(), version: resp.GetVersionInfo()}
 	for _, res := range resp.GetResources() {
 		s.read(r.t, res)
 	}
 	return s
 }
 
-type deltaRouter struct{ *deltaClient }
+type deltaConfigClient struct{ *deltaClient }
 
-func (r deltaRouter) ask(typeURL string, names ...string) {
-	must(r.t, r.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: listening, TypeUrl: typeURL, ResourceNamesSubscribe: names}))
+func (r deltaConfigClient) ask(typeURL string, names ...string) {
+	must(r.t, r.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: listenerNode, TypeUrl: typeURL, ResourceNamesSubscribe: names}))
 }
 
-func (r deltaRouter) answer(s sent, refusal string) {
+func (r deltaConfigClient) answer(s configReply, refusal string) {
 	req := &discoveryv3.DeltaDiscoveryRequest{TypeUrl: s.typeURL, ResponseNonce: s.nonce}
 	if refusal != "" {
 		req.ErrorDetail = &statusv1.Status{Message: refusal}
@@ -108,10 +110,10 @@ func (r deltaRouter) answer(s sent, refusal string) {
 	must(r.t, r.stream.Send(req))
 }
 
-func (r deltaRouter) receive() sent {
+func (r deltaConfigClient) receive() configReply {
 	resp, err := r.stream.Recv()
 	must(r.t, err)
-	s := sent{typeURL: resp.GetTypeUrl(), nonce: resp.GetNonce(), version: resp.GetSystemVersionInfo()}
+	s := configReply{typeURL: resp.GetTypeUrl(), nonce: resp.GetNonce(), version: resp.GetSystemVersionInfo()}
 	for _, res := range resp.GetResources() {
 		s.read(r.t, res.GetResource())
 	}
@@ -122,9 +124,9 @@ func (r deltaRouter) receive() sent {
 }
 
 // expectResponse receives a response and checks its type and resource names.
-func expectResponse(t *testing.T, r router, typeURL, names string) sent {
+func expectResponse(t *testing.T, r configClient, typeURL, names string) configReply {
 	t.Helper()
-	got := make(chan sent, 1)
+	got := make(chan configReply, 1)
 	go func() { got <- r.receive() }()
 	select {
 	case s := <-got:
@@ -134,16 +136,16 @@ func expectResponse(t *testing.T, r router, typeURL, names string) sent {
 		return s
 	case <-time.After(patience):
 		t.Fatalf("no response, want %q of %s", names, typeURL)
-		return sent{}
+		return configReply{}
 	}
 }
 
 func TestClustersListenersAndRoutesAreSent(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(unsettled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
-		s.Update(settled()) // an answer to what came before would have a cluster
+		s.Update(settled()) // A response to the unsettled snapshot would contain a cluster.
 		c.answer(expectResponse(t, c, routing.ClusterURL, ""), "")
 		c.ask(routing.ListenerURL)
 		c.answer(expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
@@ -155,8 +157,8 @@ func TestClustersListenersAndRoutesAreSent(t *testing.T) {
 	})
 }
 
-func TestRoutesWaitForTheirClusters(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+func TestRoutesAreSentAfterTheirClustersAreAcknowledged(t *testing.T) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("cart", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
@@ -169,27 +171,27 @@ func TestRoutesWaitForTheirClusters(t *testing.T) {
 		answered := time.AfterFunc(100*time.Millisecond, func() { c.answer(clusters, "") })
 		c.answer(expectResponse(t, c, routing.RoutesURL, routing.RoutesName), "")
 		if answered.Stop() || time.Since(began) > maxRouteDelay {
-			t.Errorf("routes were sent after %s, not with the answer to their clusters", time.Since(began))
+			t.Errorf("routes were sent after %s, want them right after the ACK of their clusters", time.Since(began))
 		}
 	})
 }
 
-func TestClientThatAsksForAllClustersIsListedSo(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+func TestClientListShowsWildcardClusterSubscriptions(t *testing.T) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		open().ask(routing.ClusterURL, "shop")
-		s.eventually(t, "it asks by name", func(c ledger.Client) bool { return len(c.Kinds) == 1 && !c.All })
+		s.eventually(t, "the client subscribes by name", func(c ledger.Client) bool { return len(c.Kinds) == 1 && !c.All })
 	})
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		open().ask(routing.ClusterURL)
-		s.eventually(t, "it asks for all", func(c ledger.Client) bool { return c.All })
+		s.eventually(t, "the client subscribes to all clusters", func(c ledger.Client) bool { return c.All })
 	})
 }
 
-// An Envoy takes or rejects all virtual hosts together.
-func TestRejectedRouteKeepsNoOtherBack(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+// Envoy accepts or rejects all virtual hosts together.
+func TestRejectedVirtualHostDoesNotBlockOtherRoutes(t *testing.T) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("bad", hostA), service("cart", hostA)))
 		c := open()
 		c.ask(routing.RoutesURL, routing.RoutesName)
@@ -209,18 +211,18 @@ func TestRejectedRouteKeepsNoOtherBack(t *testing.T) {
 		hosts("cart")
 		s.Update(settled(service("bad", hostA), service("cart", hostA), service("shop", hostA)))
 		hosts("cart", "shop")
-		list := s.eventually(t, "what it rejects is listed", func(c ledger.Client) bool {
+		list := s.eventually(t, "the rejected virtual host is listed", func(c ledger.Client) bool {
 			return len(c.Kinds) == 1 && slices.Equal(c.Kinds[0].Refused, []string{"bad"}) && c.Kinds[0].Sent == c.Kinds[0].Acked
 		})
 		if list.Kinds[0].Reason != "what is bad?" || list.Kinds[0].Name != "routes" {
-			t.Errorf("listed as %+v", list.Kinds[0])
+			t.Errorf("the rejection is listed as %+v, want the type routes and the client's reason", list.Kinds[0])
 		}
 	})
 }
 
-func TestRoutesDoNotWaitForEver(t *testing.T) {
+func TestRoutesAreEventuallySentWithoutAClusterACK(t *testing.T) {
 	t.Parallel()
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled())
 		c := open()
 		c.ask(routing.ClusterURL)
@@ -230,29 +232,29 @@ func TestRoutesDoNotWaitForEver(t *testing.T) {
 		s.Update(settled(service("shop", hostA)))
 		expectResponse(t, c, routing.ClusterURL, "shop")
 		expectResponse(t, c, routing.RoutesURL, routing.RoutesName)
-		c.ask(routing.RoutesURL, routing.RoutesName) // before it has answered
+		c.ask(routing.RoutesURL, routing.RoutesName) // The client has not acknowledged the routes yet.
 		c.ask(routing.ListenerURL)
 		for again := c.receive(); again.typeURL != routing.ListenerURL; again = c.receive() {
 			if !slices.Contains(again.hosts, "shop") {
-				t.Errorf("the route was taken back: %q", again.hosts)
+				t.Errorf("the routes were rolled back to %q, want them to include shop", again.hosts)
 			}
 		}
 	})
 }
 
-func TestRejectedClustersAreNotRepeated(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+func TestRejectedClustersAreNotResent(t *testing.T) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("bad", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL)
 		c.answer(expectResponse(t, c, routing.ClusterURL, "bad"), "no such thing")
-		c.ask(routing.ListenerURL) // the next response is to this
+		c.ask(routing.ListenerURL) // The next response must answer this request.
 		expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000")
 	})
 }
 
-func TestClusterOfAnUnknownServiceIsSentToAClientThatNamesIt(t *testing.T) {
-	onEachRouter(t, Options{}, func(t *testing.T, s *runningServer, open func() router) {
+func TestClusterOfAnUnknownServiceIsSentWhenRequestedByName(t *testing.T) {
+	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
 		c.ask(routing.ClusterURL, "later")
@@ -260,16 +262,16 @@ func TestClusterOfAnUnknownServiceIsSentToAClientThatNamesIt(t *testing.T) {
 	})
 }
 
-// A server that starts may know less than its clients for a while.
-func TestClientThatKnowsMoreServicesIsNotAnswered(t *testing.T) {
+// A server that has just started may know fewer services than its clients.
+func TestStartingServerDelaysClustersForAClientThatKnowsMoreServices(t *testing.T) {
 	const priors = 500 * time.Millisecond
 	began := time.Now()
 	s := start(t, Options{PriorsEnd: func() time.Time { return began.Add(priors) }})
 	s.Update(settled(service("a", hostA)))
 	versions := map[string]string{"a": "1-1-0000000000000000", "b": "1-1-0000000000000000"}
-	delta := deltaRouter{openDeltaADS(t, s.conn)}
+	delta := deltaConfigClient{openDeltaADS(t, s.conn)}
 	must(t, delta.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, InitialResourceVersions: versions}))
-	sotw := sotwRouter{openADS(t, s.conn)}
+	sotw := sotwConfigClient{openADS(t, s.conn)}
 	must(t, sotw.stream.Send(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, VersionInfo: "1-2-0000000000000000"}))
 	expectResponse(t, delta, routing.ClusterURL, "a -b")
 	expectResponse(t, sotw, routing.ClusterURL, "a")
@@ -278,29 +280,29 @@ func TestClientThatKnowsMoreServicesIsNotAnswered(t *testing.T) {
 	}
 }
 
-func TestClientThatReconnectsIsSentWhatItLacks(t *testing.T) {
+func TestReconnectingDeltaClientReceivesOnlyMissingClusters(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("a", hostA), service("b", hostB)))
-	first := deltaRouter{openDeltaADS(t, s.conn)}
+	first := deltaConfigClient{openDeltaADS(t, s.conn)}
 	first.ask(routing.ClusterURL)
 	expectResponse(t, first, routing.ClusterURL, "a b")
 	versions := make(map[string]string)
 	for _, r := range s.feed.currentTable().Clusters.Resources {
 		versions[r.Name] = r.Version
 	}
-	again := deltaRouter{openDeltaADS(t, s.conn)}
+	again := deltaConfigClient{openDeltaADS(t, s.conn)}
 	must(t, again.stream.Send(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: routing.ClusterURL, InitialResourceVersions: versions}))
 	again.ask(routing.RoutesURL, routing.RoutesName)
-	expectResponse(t, again, routing.RoutesURL, routing.RoutesName) // and no clusters before
+	expectResponse(t, again, routing.RoutesURL, routing.RoutesName) // No clusters are sent first.
 	s.Update(settled(service("a", hostA), service("b", hostB), service("c", hostC)))
 	expectResponse(t, again, routing.ClusterURL, "c")
 }
 
-// Envoy 1.40.0 says of some responses only with its next ACK that it has rejected them.
-func TestErrorOfAnOlderResponseRejectsNoLaterOne(t *testing.T) {
+// Envoy 1.40.0 reports some rejections only together with its next ACK.
+func TestErrorDetailWithTheCurrentVersionIsNotANACK(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("a", hostA)))
-	c := sotwRouter{openADS(t, s.conn)}
+	c := sotwConfigClient{openADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
 	got := expectResponse(t, c, routing.ClusterURL, "a")
 	must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{
@@ -309,7 +311,7 @@ func TestErrorOfAnOlderResponseRejectsNoLaterOne(t *testing.T) {
 	s.Update(settled(service("a", hostA), service("c", hostA)))
 	expectResponse(t, c, routing.ClusterURL, "a c")
 	if k := s.ledger.Clients()[0]; k.NACK != nil {
-		t.Errorf("it counts as a rejection: %+v", k.NACK)
+		t.Errorf("the request was recorded as the NACK %+v, want an ACK", k.NACK)
 	}
 }
 
@@ -317,39 +319,39 @@ func TestInvalidListenerIsLogged(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled())
-	c := sotwRouter{openADS(t, s.conn)}
+	c := sotwConfigClient{openADS(t, s.conn)}
 	c.ask(routing.ListenerURL)
 	c.answer(expectResponse(t, c, routing.ListenerURL, "127.0.0.1:10000"), "")
 	c.ask(routing.ClusterURL)
 	expectResponse(t, c, routing.ClusterURL, "")
 	if found := log.with("client requested an invalid listener", "no address"); len(found) != 1 {
-		t.Errorf("logged %q", found)
+		t.Errorf("logged %q, want one line about the invalid listener", found)
 	}
 }
 
-func TestClientThatAsksForManyClustersDelaysNoOther(t *testing.T) {
-	going, made := make(chan struct{}), make(chan struct{})
-	var begun atomic.Bool // they are made once
-	onEachRouter(t, Options{Policy: always(func(_, service string) bool {
+func TestBuildingClustersForOneClientDoesNotBlockOtherClients(t *testing.T) {
+	building, resume := make(chan struct{}), make(chan struct{})
+	var begun atomic.Bool // Only the first policy check blocks.
+	onEachADSStream(t, Options{Policy: fixedPolicy(func(_, service string) bool {
 		if service == "many" && begun.CompareAndSwap(false, true) {
-			going <- struct{}{}
-			<-made
+			building <- struct{}{}
+			<-resume
 		}
 		return true
-	})}, func(t *testing.T, s *runningServer, open func() router) {
+	})}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		slow, other := open(), open()
 		slow.ask(routing.ClusterURL, "many")
-		<-going // its clusters are being made
+		<-building // The server is now building the slow client's clusters.
 		other.ask(routing.ClusterURL, "shop")
 		expectResponse(t, other, routing.ClusterURL, "shop")
-		made <- struct{}{}
+		resume <- struct{}{}
 		expectResponse(t, slow, routing.ClusterURL, "many")
 		begun.Store(false)
 	})
 }
 
-func TestEachTypeHasAServiceOfItsOwn(t *testing.T) {
+func TestCDSAndLDSAndRDSAreServedWithoutADS(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("shop", hostA)))
 	open := func(method string) grpc.ClientStream {
@@ -367,15 +369,15 @@ func TestEachTypeHasAServiceOfItsOwn(t *testing.T) {
 			asks = []string{tt.asks}
 		}
 		sotw := &grpc.GenericClientStream[discoveryv3.DiscoveryRequest, discoveryv3.DiscoveryResponse]{ClientStream: open(tt.service + "/Stream" + tt.method)}
-		must(t, sotw.Send(&discoveryv3.DiscoveryRequest{Node: listening, ResourceNames: asks}))
-		expectResponse(t, sotwRouter{&sotwClient{t: t, stream: sotw}}, tt.typeURL, tt.names)
+		must(t, sotw.Send(&discoveryv3.DiscoveryRequest{Node: listenerNode, ResourceNames: asks}))
+		expectResponse(t, sotwConfigClient{&sotwClient{t: t, stream: sotw}}, tt.typeURL, tt.names)
 		delta := &grpc.GenericClientStream[discoveryv3.DeltaDiscoveryRequest, discoveryv3.DeltaDiscoveryResponse]{ClientStream: open(tt.service + "/Delta" + tt.method)}
-		must(t, delta.Send(&discoveryv3.DeltaDiscoveryRequest{Node: listening, ResourceNamesSubscribe: asks}))
-		expectResponse(t, deltaRouter{&deltaClient{t: t, stream: delta}}, tt.typeURL, tt.names)
+		must(t, delta.Send(&discoveryv3.DeltaDiscoveryRequest{Node: listenerNode, ResourceNamesSubscribe: asks}))
+		expectResponse(t, deltaConfigClient{&deltaClient{t: t, stream: delta}}, tt.typeURL, tt.names)
 	}
 }
 
-func TestNoClustersAreMadeForClientsOfEndpointsAlone(t *testing.T) {
+func TestClustersAreNotBuiltWhenClientsRequestOnlyEndpoints(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	c := openDeltaADS(t, s.conn)
@@ -383,6 +385,6 @@ func TestNoClustersAreMadeForClientsOfEndpointsAlone(t *testing.T) {
 	c.ack(next(t, c, "1", "web: "+hostA))
 	s.eventually(t, "acknowledged", acked("web"))
 	if len(s.feed.pendingSnapshot) == 0 {
-		t.Error("the snapshot was taken to make clusters of")
+		t.Error("the feed consumed the snapshot, want it pending until a client requests clusters")
 	}
 }

@@ -12,38 +12,38 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// walk is a client to which things happen in a random order.
-type walk struct {
+// randomWalk applies random events to one client and its server.
+type randomWalk struct {
 	*envoy
 	t      *testing.T
 	s      *Server
 	r      *rand.Rand
 	policy atomic.Pointer[staticPolicy]
 
-	exist, allowed, rejected []string // services
+	exist, allowed, rejected []string // Service names.
 }
 
-var walked = []string{routing.ClusterURL, routing.RoutesURL}
+var walkedTypes = []string{routing.ClusterURL, routing.RoutesURL}
 
-func (w *walk) some() []string {
+func (w *randomWalk) randomServices() []string {
 	all := []string{"a", "b", "c", "d", "e", "f"}
 	return slices.DeleteFunc(all, func(string) bool { return w.r.IntN(3) == 0 })
 }
 
-func (w *walk) update() {
-	w.exist = w.some()
-	updates(w.s, w.exist...)
+func (w *randomWalk) update() {
+	w.exist = w.randomServices()
+	publishServices(w.s, w.exist...)
 }
 
-func (w *walk) allow() {
-	list := w.some()
+func (w *randomWalk) allow() {
+	list := w.randomServices()
 	w.allowed = list
 	w.policy.Store(&staticPolicy{func(_, service string) bool { return slices.Contains(list, service) }})
-	w.s.feed.policyChanged.Set() // as readers do
+	w.s.feed.policyChanged.Set() // The server sends this signal when the policy changes.
 }
 
-// reply answers the response of a type, and reports whether there was one.
-func (w *walk) reply(typeURL string) bool {
+// reply accepts or rejects the pending response of a type, and reports whether there was one.
+func (w *randomWalk) reply(typeURL string) bool {
 	synctest.Wait()
 	w.mu.Lock()
 	got, had := w.got[typeURL]
@@ -55,12 +55,12 @@ func (w *walk) reply(typeURL string) bool {
 	return had
 }
 
-// reconnect has the client open another stream, with what it has.
-func (w *walk) reconnect(delta bool) {
+// reconnect opens a new stream that reports the versions that the client has accepted.
+func (w *randomWalk) reconnect(delta bool) {
 	before := w.envoy
 	w.s.feed.removeSubscriber(before.configSubscriber)
-	w.envoy = follows(w.s)
-	for _, typeURL := range walked {
+	w.envoy = newFakeEnvoy(w.s)
+	for _, typeURL := range walkedTypes {
 		has, i := before.subscriptionFor(typeURL).accepted, w.subscriptionFor(typeURL)
 		i.selection.typeURL = typeURL
 		versions := map[string]string{routing.RoutesName: has.Version}
@@ -79,8 +79,8 @@ func (w *walk) reconnect(delta bool) {
 	}
 }
 
-func (w *walk) step() {
-	switch typeURL := walked[w.r.IntN(len(walked))]; w.r.IntN(9) {
+func (w *randomWalk) step() {
+	switch typeURL := walkedTypes[w.r.IntN(len(walkedTypes))]; w.r.IntN(9) {
 	case 0:
 		w.allow()
 	case 1, 2:
@@ -88,10 +88,10 @@ func (w *walk) step() {
 	case 3:
 		time.Sleep(time.Duration(w.r.IntN(3000)) * time.Millisecond)
 	case 4:
-		w.watch(typeURL)                                        // asks again
-		w.s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"}) // which is computed once for each state
+		w.watch(typeURL)                                        // The client repeats its request.
+		w.s.RouteAckStatus(fleet.Route{Host: "a", Prefix: "/"}) // This caches the status.
 	case 5:
-		if len(w.rejected) == 0 { // another server would not know what it rejects
+		if len(w.rejected) == 0 { // Another server would not know which clusters the client rejects.
 			w.reconnect(w.r.IntN(2) == 0)
 		}
 	default:
@@ -100,40 +100,42 @@ func (w *walk) step() {
 	synctest.Wait()
 }
 
-// ends checks what the client has once there is nothing more to send.
-func (w *walk) ends() {
+// expectConverged answers all remaining responses, and then checks the client's clusters and routes.
+func (w *randomWalk) expectConverged() {
 	for quiet := 0; quiet < 3; time.Sleep(maxRouteDelay) {
-		if quiet++; w.reply(walked[0]) || w.reply(walked[1]) {
+		if quiet++; w.reply(walkedTypes[0]) || w.reply(walkedTypes[1]) {
 			quiet = 0
 		}
 	}
 	want := slices.DeleteFunc(slices.Clone(w.exist), func(name string) bool {
 		return !slices.Contains(w.allowed, name) || slices.Contains(w.rejected, name)
 	})
-	for _, typeURL := range walked {
+	for _, typeURL := range walkedTypes {
 		var has []string
 		for _, r := range w.subscriptionFor(typeURL).accepted.Resources {
-			if typeURL == routing.ClusterURL || !slices.Contains(w.rejected, r.Name) { // sent before the cluster was rejected
+			// A route may have been sent before its cluster was rejected.
+			if typeURL == routing.ClusterURL || !slices.Contains(w.rejected, r.Name) {
 				has = append(has, r.Name)
 			}
 		}
 		if !slices.Equal(has, want) {
-			w.t.Errorf("it has %q of %s, want %q", has, typeURL, want)
+			w.t.Errorf("the client has %q of type %s, want %q", has, typeURL, want)
 		}
 	}
 	for _, name := range want {
 		if st := w.s.RouteAckStatus(fleet.Route{Host: name, Prefix: "/"}); st.NumAcked != 1 || st.Total != 1 {
-			w.t.Errorf("%d of %d clients have the route to %s", st.NumAcked, st.Total, name)
+			w.t.Errorf("%d of %d clients have the route to %s, want 1 of 1", st.NumAcked, st.Total, name)
 		}
 	}
 }
 
-// Services and the policy change; the client rejects, is late, asks again or reconnects.
-func TestClientEndsWithAllThatItMayReadAndAccepts(t *testing.T) {
+// The services and the policy change at random, while the client rejects responses, answers late, repeats requests and
+// reconnects.
+func TestClientConvergesOnAllAllowedClustersAndRoutesThatItAccepts(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-			w := &walk{t: t, s: s, r: rand.New(rand.NewPCG(seed, 0))}
+			w := &randomWalk{t: t, s: s, r: rand.New(rand.NewPCG(seed, 0))}
 			if seed%2 == 0 {
 				w.rejected = []string{"b", "d"}
 			}
@@ -144,8 +146,8 @@ func TestClientEndsWithAllThatItMayReadAndAccepts(t *testing.T) {
 			for range 30 {
 				w.step()
 			}
-			if w.ends(); t.Failed() {
-				t.Fatalf("with seed %d", seed)
+			if w.expectConverged(); t.Failed() {
+				t.Fatalf("failed with seed %d", seed)
 			}
 		})
 	}

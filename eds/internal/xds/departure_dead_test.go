@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// without is a service whose endpoints at addrs are no longer served, in a state.
-func without(s registry.Service, state string, addrs ...string) registry.Service {
+// withUnserved returns a copy of s in which the endpoints at addrs have the given state and are not served.
+func withUnserved(s registry.Service, state string, addrs ...string) registry.Service {
 	out := registry.Service{Name: s.Name}
 	for _, h := range s.Endpoints {
 		for _, addr := range addrs {
@@ -24,9 +24,9 @@ func without(s registry.Service, state string, addrs ...string) registry.Service
 	return out
 }
 
-// Where fewer than half of its endpoints are healthy, Envoy sends requests to the others
-// too: the dead must not be among them.
-func TestDeadEndpointsAreSentOnlyIfHalfAreHealthy(t *testing.T) {
+// When fewer than half of the endpoints are healthy, Envoy enters panic mode and also sends requests to unhealthy
+// endpoints. Dead endpoints must not be in the assignment then.
+func TestDeadEndpointsAreSentAsUnhealthyOnlyIfAtLeastHalfAreHealthy(t *testing.T) {
 	const hostD = "10.0.0.4:80"
 	all := service("web", hostA, hostB, hostC, hostD)
 	for _, tt := range []struct {
@@ -34,22 +34,22 @@ func TestDeadEndpointsAreSentOnlyIfHalfAreHealthy(t *testing.T) {
 		now  registry.Service
 		want string
 	}{
-		{"one of four dies", without(all, registry.StateDead, hostA), hostA + " leaves, " + hostB + ", " + hostC + ", " + hostD},
-		{"half die", without(all, registry.StateDead, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
-		{"most die", without(all, registry.StateDead, hostA, hostB, hostC), hostD},
-		{"most hang", without(all, registry.StateHanging, hostA, hostB, hostC), hostD},
-		{"most are unhealthy", without(all, registry.StateUnhealthy, hostA, hostB, hostC), hostD},
-		{"all die", without(all, registry.StateDead, hostA, hostB, hostC, hostD), ""},
-		{"half drain", without(all, registry.StateDraining, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
-		{"half are excluded", without(all, registry.StateHealthy, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
-		{"one dies, two drain", without(without(all, registry.StateDraining, hostA, hostB), registry.StateDead, hostC), hostA + " leaves, " + hostB + " leaves, " + hostD},
+		{"one of four dies", withUnserved(all, registry.StateDead, hostA), hostA + " leaves, " + hostB + ", " + hostC + ", " + hostD},
+		{"half die", withUnserved(all, registry.StateDead, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
+		{"most die", withUnserved(all, registry.StateDead, hostA, hostB, hostC), hostD},
+		{"most hang", withUnserved(all, registry.StateHanging, hostA, hostB, hostC), hostD},
+		{"most are unhealthy", withUnserved(all, registry.StateUnhealthy, hostA, hostB, hostC), hostD},
+		{"all die", withUnserved(all, registry.StateDead, hostA, hostB, hostC, hostD), ""},
+		{"half drain", withUnserved(all, registry.StateDraining, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
+		{"half are excluded", withUnserved(all, registry.StateHealthy, hostA, hostB), hostA + " leaves, " + hostB + " leaves, " + hostC + ", " + hostD},
+		{"one dies, two drain", withUnserved(withUnserved(all, registry.StateDraining, hostA, hostB), registry.StateDead, hostC), hostA + " leaves, " + hostB + " leaves, " + hostD},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			web := "web: " + tt.want
 			if tt.want == "" {
 				web = "web:"
 			}
-			synctest.Test(t, func(t *testing.T) { // a poller, which may poll rarely
+			synctest.Test(t, func(t *testing.T) { // A REST client may poll long after the change.
 				s := New(Options{})
 				s.Update(settled(all))
 				version := s.poll(t, "", "web: "+hostA+", "+hostB+", "+hostC+", "+hostD)
@@ -72,8 +72,8 @@ func TestDeadEndpointsAreSentOnlyIfHalfAreHealthy(t *testing.T) {
 	}
 }
 
-// How many are healthy depends on what this client has, not on what another one has.
-func TestHealthyShareIsComputedForEachClient(t *testing.T) {
+// The share of healthy endpoints depends on which removals each client has acknowledged.
+func TestShareOfHealthyEndpointsIsComputedPerClient(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		all := service("web", hostA, hostB, hostC)
 		s.Update(settled(all))
@@ -82,21 +82,21 @@ func TestHealthyShareIsComputedForEachClient(t *testing.T) {
 			c.subscribe("web")
 			c.ack(next(t, c, "1", "web: "+hostA+", "+hostB+", "+hostC))
 		}
-		first := without(all, registry.StateDead, hostA)
+		first := withUnserved(all, registry.StateDead, hostA)
 		s.Update(settled(first))
 		quick.ack(next(t, quick, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC))
 		slow.nack(next(t, slow, "2", "web: "+hostA+" leaves, "+hostB+", "+hostC), "no")
 		quick.ack(next(t, quick, "3", "web: "+hostB+", "+hostC))
 		s.eventuallyAcked(t, "web", 1)
 
-		s.Update(settled(without(first, registry.StateDead, hostB)))
+		s.Update(settled(withUnserved(first, registry.StateDead, hostB)))
 		quick.ack(next(t, quick, "4", "web: "+hostB+" leaves, "+hostC))
 		next(t, slow, "3", "web: "+hostC)
 		quick.ack(next(t, quick, "5", "web: "+hostC))
 	})
 }
 
-// eventuallyAcked waits until so many clients have acknowledged what they were sent.
+// eventuallyAcked waits until at least want clients have acknowledged the last version that they were sent.
 func (s *runningServer) eventuallyAcked(t *testing.T, name string, want int) {
 	t.Helper()
 	// The sleep paces a bounded poll.
@@ -111,5 +111,5 @@ func (s *runningServer) eventuallyAcked(t *testing.T, name string, want int) {
 			return
 		}
 	}
-	t.Fatalf("fewer than %d clients have acknowledged all", want)
+	t.Fatalf("timed out waiting for %d clients to acknowledge their last response", want)
 }

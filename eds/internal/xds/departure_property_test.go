@@ -21,60 +21,59 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// The answers of a visitor to a push.
+// These are the ways in which a simulated client reacts to a push.
 const (
 	accepts = "accepts"
 	rejects = "rejects"
-	stalls  = "stalls" // never asks again
+	stalls  = "stalls" // The client sends no further request.
 )
 
-// habits are how a visitor behaves, in milliseconds of virtual time.
-type habits struct {
-	Comes, Reads, Replies, Leaves int
-	Polls                         int // 0 for a stream
-	Holds                         int // so long may a poll be held
-	Answer                        string
-	Delta                         bool
-	In                            string // the zone of this host
+// clientBehavior describes a simulated client. Times are in milliseconds of virtual time.
+type clientBehavior struct {
+	ConnectAt, ReadDelay, ReplyDelay, Lifetime int
+	PollInterval                               int // Zero for a stream.
+	LongPoll                                   int // Maximum duration of a long poll.
+	Answer                                     string
+	Delta                                      bool
+	ZoneOf                                     string // Address of an endpoint in the client's zone.
 }
 
-func drawHabits(answers ...string) *rapid.Generator[habits] {
-	return rapid.Custom(func(t *rapid.T) habits {
-		return habits{
-			Comes:   rapid.IntRange(0, 500).Draw(t, "comes"),
-			Reads:   rapid.IntRange(0, 40).Draw(t, "reads"),
-			Replies: rapid.IntRange(0, 40).Draw(t, "replies"),
-			Leaves:  rapid.IntRange(500, 5_000).Draw(t, "leaves"),
-			Polls:   rapid.OneOf(rapid.Just(0), rapid.IntRange(100, 4_000)).Draw(t, "polls"),
-			Holds:   rapid.SampledFrom([]int{0, 500, 5_000}).Draw(t, "holds"),
-			Answer:  rapid.SampledFrom(answers).Draw(t, "answer"),
-			Delta:   rapid.Bool().Draw(t, "delta"),
-			In:      rapid.SampledFrom([]string{"", hostA, hostB, hostC}).Draw(t, "in"),
+func drawBehavior(answers ...string) *rapid.Generator[clientBehavior] {
+	return rapid.Custom(func(t *rapid.T) clientBehavior {
+		return clientBehavior{
+			ConnectAt:    rapid.IntRange(0, 500).Draw(t, "comes"),
+			ReadDelay:    rapid.IntRange(0, 40).Draw(t, "reads"),
+			ReplyDelay:   rapid.IntRange(0, 40).Draw(t, "replies"),
+			Lifetime:     rapid.IntRange(500, 5_000).Draw(t, "leaves"),
+			PollInterval: rapid.OneOf(rapid.Just(0), rapid.IntRange(100, 4_000)).Draw(t, "polls"),
+			LongPoll:     rapid.SampledFrom([]int{0, 500, 5_000}).Draw(t, "holds"),
+			Answer:       rapid.SampledFrom(answers).Draw(t, "answer"),
+			Delta:        rapid.Bool().Draw(t, "delta"),
+			ZoneOf:       rapid.SampledFrom([]string{"", hostA, hostB, hostC}).Draw(t, "in"),
 		}
 	})
 }
 
-// visitor is a client in virtual time: a stream that uses the server as
-// go-control-plane does, without a connection, or one that polls. It checks what it
-// receives.
-type visitor struct {
-	habits
+// simulatedClient is a stream or a REST poller that runs in virtual time and checks what it receives. A stream calls
+// the server as go-control-plane does, but has no connection.
+type simulatedClient struct {
+	clientBehavior
 	server  *Server
-	dropped map[string]time.Time // when a host was last taken from the wanted ones
+	dropped map[string]time.Time // When each endpoint was last removed from the snapshot.
 	fail    func(format string, args ...any)
 
-	mu      sync.Mutex // held by what a stream's goroutine would do
+	mu      sync.Mutex // Serializes the work of a real stream's goroutine.
 	stream  *stream
 	nonce   int
 	gone    bool
-	version string          // a poller's
-	healthy map[string]bool // by the last collected assignment: healthy or leaving
+	version string          // Last version that a poller accepted.
+	healthy map[string]bool // Endpoints of the last assignment. False means leaving.
 }
 
-func (v *visitor) enter() {
+func (v *simulatedClient) connect() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.Polls > 0 {
+	if v.PollInterval > 0 {
 		go v.poll()
 		return
 	}
@@ -83,51 +82,51 @@ func (v *visitor) enter() {
 	v.stream.watcher.Zone = v.server.clientZone(v.locality())
 	v.stream.subscribed.set([]string{"web"})
 	v.ask(resources.WatchRequest{Add: []string{"web"}, MustRespond: true})
-	time.AfterFunc(ms(v.Leaves), v.leave)
+	time.AfterFunc(ms(v.Lifetime), v.leave)
 }
 
-func (v *visitor) locality() *corev3.Locality {
-	return &corev3.Locality{Region: zones[v.In].Region, Zone: zones[v.In].Zone}
+func (v *simulatedClient) locality() *corev3.Locality {
+	return &corev3.Locality{Region: zones[v.ZoneOf].Region, Zone: zones[v.ZoneOf].Zone}
 }
 
-func (v *visitor) ask(ch resources.WatchRequest) {
-	_, err := v.stream.watchEndpoints(ch, func() { time.AfterFunc(ms(v.Reads), v.read) })
+func (v *simulatedClient) ask(ch resources.WatchRequest) {
+	_, err := v.stream.watchEndpoints(ch, func() { time.AfterFunc(ms(v.ReadDelay), v.read) })
 	if err != nil {
 		v.fail("%v", err)
 	}
 }
 
-// learns takes what the visitor is sent. An endpoint that it had as healthy may be absent
-// only if it was dropped at least that long ago.
-func (v *visitor) learns(p resources.Push, after time.Duration) {
+// checkPush records a push. An endpoint that was healthy in the previous push may be missing only if it was dropped at
+// least the given duration ago.
+func (v *simulatedClient) checkPush(p resources.Push, after time.Duration) {
 	now := make(map[string]bool)
 	for _, h := range p.Assignments[0].Endpoints {
 		now[h.Addr.String()] = !h.Leaving
 	}
 	for addr, healthy := range v.healthy {
 		if _, there := now[addr]; healthy && !there && time.Since(v.dropped[addr]) < after {
-			v.fail("%s is absent without a farewell, %s after it was dropped", addr, time.Since(v.dropped[addr]))
+			v.fail("%s disappeared %s after it was dropped, want it sent as unhealthy first", addr, time.Since(v.dropped[addr]))
 		}
 	}
 	v.healthy = now
 }
 
-// read collects and answers.
-func (v *visitor) read() {
+// read collects the pending push and schedules the reply.
+func (v *simulatedClient) read() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.gone {
 		return
 	}
-	v.learns(v.stream.collect(!v.Delta), resources.DefaultDepartureTimeout)
+	v.checkPush(v.stream.collect(!v.Delta), resources.DefaultDepartureTimeout)
 	v.nonce++
 	v.stream.recordSent(fmt.Sprint(v.nonce), !v.Delta)
 	if v.Answer != stalls {
-		time.AfterFunc(ms(v.Replies), v.reply)
+		time.AfterFunc(ms(v.ReplyDelay), v.reply)
 	}
 }
 
-func (v *visitor) reply() {
+func (v *simulatedClient) reply() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.gone {
@@ -143,21 +142,21 @@ func (v *visitor) reply() {
 	v.stream.staged = stagedRequest{}
 }
 
-// poll asks until it leaves. One that rejects keeps what it has.
-func (v *visitor) poll() {
-	for begin := time.Now(); time.Since(begin) < ms(v.Leaves); time.Sleep(ms(v.Polls)) {
+// poll polls until the client leaves. A client that rejects updates keeps its first version.
+func (v *simulatedClient) poll() {
+	for begin := time.Now(); time.Since(begin) < ms(v.Lifetime); time.Sleep(ms(v.PollInterval)) {
 		req := &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "envoy-1", Locality: v.locality()}, ResourceNames: []string{"web"}, VersionInfo: v.version}
 		c, _ := v.server.ledger.Poll(restV3.poller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
-		p, _ := v.server.handlePoll(context.Background(), c, req, ms(v.Holds))
+		p, _ := v.server.handlePoll(context.Background(), c, req, ms(v.LongPoll))
 		if (v.Answer == rejects && v.version != "") || p.Version == v.version {
 			continue
 		}
-		v.learns(p, goneFor)
+		v.checkPush(p, departureRetention)
 		v.version = p.Version
 	}
 }
 
-func (v *visitor) leave() {
+func (v *simulatedClient) leave() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.gone = true
@@ -170,7 +169,7 @@ func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 // step is one snapshot and the time until the next.
 type step struct {
 	Hosts []string
-	Pause int // ms
+	Pause int // In milliseconds.
 }
 
 func drawSteps() *rapid.Generator[[]step] {
@@ -181,19 +180,19 @@ func drawSteps() *rapid.Generator[[]step] {
 	}), 1, 12)
 }
 
-// play serves the steps to the visitors, and then waits for quiet.
-func play(t *testing.T, fail func(string, ...any), steps []step, visitors []habits, quiet time.Duration) {
+// runScenario publishes the steps to the clients, waits for the quiet period, and checks the final assignment.
+func runScenario(t *testing.T, fail func(string, ...any), steps []step, clients []clientBehavior, quiet time.Duration) {
 	synctest.Test(t, func(*testing.T) {
 		s := New(Options{Near: zoneaware.Zone})
 		s.Update(settled())
 		dropped := make(map[string]time.Time)
-		for _, h := range visitors {
-			v := &visitor{habits: h, server: s, dropped: dropped, fail: fail}
-			time.AfterFunc(ms(h.Comes), v.enter)
+		for _, h := range clients {
+			v := &simulatedClient{clientBehavior: h, server: s, dropped: dropped, fail: fail}
+			time.AfterFunc(ms(h.ConnectAt), v.connect)
 		}
 		var wanted []string
 		for _, step := range steps {
-			synctest.Wait() // dropped is read by visitors
+			synctest.Wait() // The clients read dropped.
 			for _, h := range wanted {
 				if !slices.Contains(step.Hosts, h) {
 					dropped[h] = time.Now()
@@ -210,34 +209,33 @@ func play(t *testing.T, fail func(string, ...any), steps []step, visitors []habi
 		time.Sleep(quiet)
 		synctest.Wait()
 		if got, want := s.lines("web"), strings.Join(wanted, ", "); got != want {
-			fail("after %s of quiet the assignment is %q, want %q", quiet, got, want)
+			fail("%s after the last step, the assignment is %q, want %q", quiet, got, want)
 		}
 		time.Sleep(time.Minute)
 	})
 }
 
-// Whatever endpoints and clients join and leave, no stream loses an endpoint within a
-// second of its removal without having received it as unhealthy, and no poller within a
-// minute; when all is quiet, the assignment is what is wanted.
-func TestEveryDepartureIsSentAndEnds(t *testing.T) {
+// Endpoints and clients join and leave at random. A client may lose an endpoint without first receiving it as unhealthy
+// only after a second (streams) or a minute (pollers). In the end, the assignment must match the last snapshot.
+func TestLeavingEndpointIsSentAsUnhealthyAndThenRemovedUnderRandomChurn(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := drawSteps().Draw(rt, "steps")
-		visitors := rapid.SliceOfN(drawHabits(accepts, rejects, stalls), 0, 4).Draw(rt, "visitors")
-		play(t, rt.Errorf, steps, visitors, resources.DefaultDepartureTimeout)
+		clients := rapid.SliceOfN(drawBehavior(accepts, rejects, stalls), 0, 4).Draw(rt, "visitors")
+		runScenario(t, rt.Errorf, steps, clients, resources.DefaultDepartureTimeout)
 	})
 }
 
-// Where every client acknowledges, no endpoint waits for a full second: only for the last
-// push, and the one under way before it, to be read and acknowledged.
-func TestDeparturesEndWithTheLastAcknowledgement(t *testing.T) {
+// If every client sends ACKs, a removal does not wait for the timeout. It waits at most for two round trips: the push
+// that was already in flight, and the last push.
+func TestEndpointRemovalFinishesAsSoonAsAllClientsAcknowledge(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := drawSteps().Draw(rt, "steps")
-		visitors := rapid.SliceOfN(drawHabits(accepts), 0, 4).Draw(rt, "visitors")
+		clients := rapid.SliceOfN(drawBehavior(accepts), 0, 4).Draw(rt, "visitors")
 		slowest := 0
-		for i := range visitors {
-			visitors[i].Comes = 0
-			slowest = max(slowest, visitors[i].Reads+visitors[i].Replies)
+		for i := range clients {
+			clients[i].ConnectAt = 0
+			slowest = max(slowest, clients[i].ReadDelay+clients[i].ReplyDelay)
 		}
-		play(t, rt.Errorf, steps, visitors, 2*ms(slowest)+ackedTogether)
+		runScenario(t, rt.Errorf, steps, clients, 2*ms(slowest)+ackDebounce)
 	})
 }

@@ -20,7 +20,7 @@ func resubscribe(c subscriber, name string) {
 	}
 }
 
-func TestStreamThatReconnectsReceivesTheDeparturesThatItMissed(t *testing.T) {
+func TestReconnectingStreamReceivesRecentlyRemovedEndpointsAsUnhealthy(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
@@ -35,7 +35,7 @@ func TestStreamThatReconnectsReceivesTheDeparturesThatItMissed(t *testing.T) {
 	})
 }
 
-func TestMissedDeparturesDoNotMakeEnvoyPanic(t *testing.T) {
+func TestReplayedEndpointRemovalsDoNotTriggerEnvoyPanicMode(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB, hostC)))
 		s.Update(settled(service("web", hostB, hostC)))

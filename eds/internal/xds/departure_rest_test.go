@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// poll asks for web over REST and compares the answer, "" for not modified, with want. It
-// returns the version that the poller has then.
+// poll requests the service web over REST and compares the response with want, where "" means not modified. It returns
+// the version that the client has afterwards.
 func (s *Server) poll(t *testing.T, version, want string) string {
 	t.Helper()
 	w := post(s.ServeRESTv3, pollBody(version, "web"))
@@ -37,7 +37,8 @@ func pollResult(t *testing.T, w *httptest.ResponseRecorder) (version, lines stri
 	return version, strings.Join(r.lines(), "; ")
 }
 
-// In virtual time, after the server's second update: web has lost hostA.
+// withPoller runs a test in virtual time, just after hostA was removed from the service web. The test receives the
+// version that a poller got before the removal.
 func withPoller(t *testing.T, test func(t *testing.T, s *Server, version string)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})
@@ -50,25 +51,25 @@ func withPoller(t *testing.T, test func(t *testing.T, s *Server, version string)
 
 func TestPollerReceivesAnEndpointThatLeftLongAgoAsUnhealthy(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
-		s.assigns(t, "with only a poller", hostB)
-		time.Sleep(goneFor / 2)
+		s.expectAssignment(t, "with only a poller", hostB)
+		time.Sleep(departureRetention / 2)
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
 		version = s.poll(t, version, "web: "+hostB)
 		s.poll(t, version, "")
 	})
 }
 
-func TestPollerReceivesADepartureUntilItAccepts(t *testing.T) {
+func TestPollerReceivesARemovedEndpointAsUnhealthyUntilRetentionExpires(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		for range 3 {
 			s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
 		}
-		time.Sleep(goneFor + 2*resources.DefaultDepartureTimeout)
+		time.Sleep(departureRetention + 2*resources.DefaultDepartureTimeout)
 		s.poll(t, version, "web: "+hostB)
 	})
 }
 
-func TestPollerReceivesALaterChangeWithTheDeparture(t *testing.T) {
+func TestPollerReceivesNewAndLeavingEndpointsInOneResponse(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled(service("web", hostB, hostC)))
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB+", "+hostC)
@@ -78,7 +79,7 @@ func TestPollerReceivesALaterChangeWithTheDeparture(t *testing.T) {
 	})
 }
 
-func TestPollerDoesNotReceiveTheDepartureOfAnEndpointThatReturned(t *testing.T) {
+func TestPollerReceivesAnEndpointThatLeftAndReturnedAsHealthy(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled(service("web", hostA, hostB, hostC)))
 		version = s.poll(t, version, "web: "+hostA+", "+hostB+", "+hostC)
@@ -86,7 +87,7 @@ func TestPollerDoesNotReceiveTheDepartureOfAnEndpointThatReturned(t *testing.T) 
 	})
 }
 
-func TestPollerReceivesTheDepartureOfAWholeService(t *testing.T) {
+func TestPollerReceivesTheEndpointsOfARemovedServiceAsUnhealthyFirst(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled())
 		s.Update(settled())
@@ -96,36 +97,36 @@ func TestPollerReceivesTheDepartureOfAWholeService(t *testing.T) {
 	})
 }
 
-func TestNewPollerReceivesNoDeparture(t *testing.T) {
+func TestNewPollerDoesNotReceiveRemovedEndpoints(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, _ string) {
 		s.poll(t, "", "web: "+hostB)
 	})
 }
 
-// The version of the poller is unknown here, and may be older.
-func TestPollerOfAnotherServerReceivesADeparture(t *testing.T) {
+// This server does not know the poller's version, which may predate the removal.
+func TestPollerWithAnUnknownVersionReceivesARemovedEndpointAsUnhealthy(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, _ string) {
 		version := s.poll(t, "0123456789abcdef", "web: "+hostA+" leaves, "+hostB)
 		s.poll(t, version, "web: "+hostB)
 	})
 }
 
-func TestOnePollDuringADepartureIsEnough(t *testing.T) {
+func TestPollerCompletesAnEndpointRemovalWithoutWaitingForOtherClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := silent()
+		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
 		version := s.poll(t, "", "web: "+hostA+", "+hostB)
 		s.Update(settled(service("web", hostB)))
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
 		version = s.poll(t, version, "web: "+hostB)
-		s.assigns(t, "for others", hostA+" leaves, "+hostB)
+		s.expectAssignment(t, "for other clients", hostA+" leaves, "+hostB)
 		time.Sleep(resources.DefaultDepartureTimeout)
-		s.assigns(t, "after a second", hostB)
+		s.expectAssignment(t, "after a second", hostB)
 		s.poll(t, version, "")
 	})
 }
 
-func TestStreamsDoNotWaitForAPoller(t *testing.T) {
+func TestStreamCompletesAnEndpointRemovalWithoutWaitingForAPoller(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		s.poll(t, "", "web: "+hostA+", "+hostB)
@@ -138,9 +139,9 @@ func TestStreamsDoNotWaitForAPoller(t *testing.T) {
 	})
 }
 
-func TestAcknowledgingPollIsSignaledAtOnce(t *testing.T) {
+func TestPollSignalsProgressOnlyWhenItAcknowledgesANewVersion(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
-		heard := func() bool {
+		signaled := func() bool {
 			select {
 			case <-s.ledger.Progressed():
 				return true
@@ -148,22 +149,22 @@ func TestAcknowledgingPollIsSignaledAtOnce(t *testing.T) {
 				return false
 			}
 		}
-		heard() // drains the signals so far
+		signaled() // This discards earlier signals.
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
-		heard()
+		signaled()
 		version = s.poll(t, version, "web: "+hostB)
-		if !heard() {
-			t.Error("no signal that it has what it was sent")
+		if !signaled() {
+			t.Error("a poll that acknowledges a version did not signal progress")
 		}
 		s.poll(t, version, "")
-		heard()
-		if s.poll(t, version, ""); heard() {
-			t.Error("a repeated poll is signaled")
+		signaled()
+		if s.poll(t, version, ""); signaled() {
+			t.Error("a repeated poll signaled progress, want no signal")
 		}
 		s.Update(settled(service("web", hostB), service("other", hostA)))
-		heard()
-		if s.poll(t, version, ""); heard() {
-			t.Error("it is once another service has changed")
+		signaled()
+		if s.poll(t, version, ""); signaled() {
+			t.Error("a repeated poll signaled progress after another service changed, want no signal")
 		}
 	})
 }

@@ -20,13 +20,13 @@ import (
 func onEachDepartureStream(t *testing.T, test func(t *testing.T, s *runningServer, open func() subscriber)) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
-			s := serve(t, patient())
+			s := serve(t, newWithLongDepartures())
 			test(t, s, func() subscriber { return open(t, s.conn) })
 		})
 	}
 }
 
-func patient() *Server { return newServer(Options{}, 10*patience) }
+func newWithLongDepartures() *Server { return newServer(Options{}, 10*patience) }
 
 // holdDeparturesOpen adds a client that acknowledges nothing, so that no departure of the service finishes until release.
 //
@@ -45,42 +45,42 @@ func (s *Server) holdDeparturesOpen(t *testing.T, service string) (release func(
 	}
 }
 
-func TestEndpointIsRemovedOnceItsDepartureIsAcknowledged(t *testing.T) {
+func TestLeavingEndpointIsRemovedOnceTheClientAcknowledgesItAsUnhealthy(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.eventually(t, "the first is acknowledged", acked("web"))
+		s.eventually(t, "the first response is acknowledged", acked("web"))
 		s.Update(settled(service("web", hostB)))
 		c.ack(next(t, c, "2", "web: "+hostA+" leaves, "+hostB))
 		next(t, c, "3", "web: "+hostB)
 	})
 }
 
-func TestEndpointThatReturnsIsNotRemoved(t *testing.T) {
+func TestEndpointThatReturnsWhileLeavingIsNotRemoved(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.eventually(t, "the first is acknowledged", acked("web"))
+		s.eventually(t, "the first response is acknowledged", acked("web"))
 		s.Update(settled(service("web", hostB)))
 		r := next(t, c, "2", "web: "+hostA+" leaves, "+hostB)
 		s.Update(settled(service("web", hostA, hostB)))
 		c.ack(r)
 		c.ack(next(t, c, "3", "web: "+hostA+", "+hostB))
-		s.eventually(t, "the last is acknowledged", acked("web"))
+		s.eventually(t, "the last response is acknowledged", acked("web"))
 	})
 }
 
-func TestSecondDepartureIsSentAgain(t *testing.T) {
+func TestEndpointThatLeavesTwiceIsSentAsUnhealthyBothTimes(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.eventually(t, "the first is acknowledged", acked("web"))
+		s.eventually(t, "the first response is acknowledged", acked("web"))
 		s.holdDeparturesOpen(t, "web")
 		s.Update(settled(service("web", hostB)))
 		c.ack(next(t, c, "2", "web: "+hostA+" leaves, "+hostB))
@@ -93,7 +93,7 @@ func TestSecondDepartureIsSentAgain(t *testing.T) {
 	})
 }
 
-func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
+func TestEndpointRemovalFinishesOnlyAfterEverySubscriberAcknowledges(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		quick, slow := open(), open()
@@ -104,34 +104,34 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		s.Update(settled(service("web", hostB)))
 		quick.ack(next(t, quick, "2", "web: "+hostA+" leaves, "+hostB))
 		last := next(t, slow, "2", "web: "+hostA+" leaves, "+hostB)
-		quick.ack(next(t, quick, "3", "web: "+hostB)) // it need not wait
-		s.stillLeaves(t, "web", hostA+" leaves, "+hostB)
+		quick.ack(next(t, quick, "3", "web: "+hostB)) // The quick client does not wait for the slow client.
+		s.expectStillLeaving(t, "web", hostA+" leaves, "+hostB)
 		release := s.holdDeparturesOpen(t, "web")
 		slow.ack(last)
 		removal := next(t, slow, "3", "web: "+hostB)
 		release()
 		slow.ack(removal)
-		s.leaves(t, "web", hostB)
-		standing := func() ledger.AckStatus {
+		s.awaitAssignment(t, "web", hostB)
+		ackStatus := func() ledger.AckStatus {
 			return s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr)
 		}
 		isRemovedEverywhere := func() bool {
-			st := standing()
+			st := ackStatus()
 			return st.Removed && st.Acked()
 		}
 		for deadline := time.Now().Add(patience); !isRemovedEverywhere() && time.Now().Before(deadline); {
 			time.Sleep(time.Millisecond) // This paces the poll until the ledger has the removal and the last ACK.
 		}
-		if st := standing(); !st.Removed || !st.Acked() {
-			t.Errorf("with all of it acknowledged the host stands at %+v", st)
+		if st := ackStatus(); !st.Removed || !st.Acked() {
+			t.Errorf("after the last ACK, the status is %+v, want removed and acknowledged", st)
 		}
 		s.Update(settled(service("web", hostB, hostC)))
-		next(t, quick, "4", "web: "+hostB+", "+hostC) // nothing was sent to it in between
+		next(t, quick, "4", "web: "+hostB+", "+hostC) // Nonce 4 proves that nothing was sent in between.
 		next(t, slow, "4", "web: "+hostB+", "+hostC)
 	})
 }
 
-func TestDeparturesOfServicesAreIndependent(t *testing.T) {
+func TestEndpointRemovalsInDifferentServicesAreIndependent(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("api", hostC), service("web", hostA)))
 		api, web := open(), open()
@@ -143,56 +143,56 @@ func TestDeparturesOfServicesAreIndependent(t *testing.T) {
 		last := next(t, web, "2", "web: "+hostA+" leaves")
 		api.ack(next(t, api, "2", "api: "+hostC+" leaves"))
 		next(t, api, "3", "api:")
-		s.stillLeaves(t, "web", hostA+" leaves")
+		s.expectStillLeaving(t, "web", hostA+" leaves")
 		web.ack(last)
 		next(t, web, "3", "web:")
 	})
 }
 
-func TestRejectedDepartureIsNotAcknowledged(t *testing.T) {
+func TestNACKDoesNotFinishAnEndpointRemoval(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
-		s.eventually(t, "the first is acknowledged", acked("web"))
+		s.eventually(t, "the first response is acknowledged", acked("web"))
 		s.Update(settled(service("web", hostB)))
 		c.nack(next(t, c, "2", "web: "+hostA+" leaves, "+hostB), "no")
 		s.eventually(t, "rejected", func(c ledger.Client) bool { return c.NACK != nil })
-		s.stillLeaves(t, "web", hostA+" leaves, "+hostB)
+		s.expectStillLeaving(t, "web", hostA+" leaves, "+hostB)
 	})
 }
 
-func TestDepartureWaitsForAClientThatConnectsMeanwhile(t *testing.T) {
+func TestEndpointRemovalWaitsForANewlyConnectedClient(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		early, late := open(), open()
 		early.subscribe("web")
 		early.ack(next(t, early, "1", "web: "+hostA+", "+hostB))
 		s.Update(settled(service("web", hostB)))
-		told := next(t, early, "2", "web: "+hostA+" leaves, "+hostB)
+		unhealthy := next(t, early, "2", "web: "+hostA+" leaves, "+hostB)
 		late.subscribe("web")
 		last := next(t, late, "1", "web: "+hostA+" leaves, "+hostB)
-		early.ack(told)
-		s.stillLeaves(t, "web", hostA+" leaves, "+hostB)
+		early.ack(unhealthy)
+		s.expectStillLeaving(t, "web", hostA+" leaves, "+hostB)
 		late.ack(last)
 		next(t, early, "3", "web: "+hostB)
 		next(t, late, "2", "web: "+hostB)
 	})
 }
 
-// stillLeaves fails the test if a leaving endpoint is removed though some client has not
-// acknowledged that it leaves.
-func (s *Server) stillLeaves(t *testing.T, name, want string) {
+// expectStillLeaving fails the test if a leaving endpoint is removed before every client has acknowledged it as
+// unhealthy.
+func (s *Server) expectStillLeaving(t *testing.T, name, want string) {
 	t.Helper()
-	time.Sleep(10 * ackedTogether) // The assignment must not change while an acknowledgement is missing.
+	time.Sleep(10 * ackDebounce) // The assignment must not change while an acknowledgement is missing.
 	if got := s.lines(name); got != want {
 		t.Fatalf("with a client that has not acknowledged, the assignment is %q, want %q", got, want)
 	}
 }
 
-// leaves waits until the assignment is want.
-func (s *Server) leaves(t *testing.T, name, want string) {
+// awaitAssignment waits until the assignment is want.
+func (s *Server) awaitAssignment(t *testing.T, name, want string) {
 	t.Helper()
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); s.lines(name) != want; time.Sleep(time.Millisecond) {
@@ -202,7 +202,7 @@ func (s *Server) leaves(t *testing.T, name, want string) {
 	}
 }
 
-// lines is what a client of a service is sent that has acknowledged nothing.
+// lines returns the endpoints that a client would receive if it had acknowledged nothing.
 func (s *Server) lines(name string) string {
 	w := resources.NewWatcher(&ledger.Acks{})
 	w.Names = resources.NamesOf([]string{name})
@@ -219,16 +219,16 @@ func (s *Server) lines(name string) string {
 	return strings.Join(lines, ", ")
 }
 
-// silent is a server with one client that asked for web and acknowledges nothing.
-func silent() *Server {
+// newWithStalledClient returns a server with one client that subscribes to web and never sends an ACK.
+func newWithStalledClient() *Server {
 	s := New(Options{})
 	c, _ := s.ledger.Open(ledger.TransportEDS, "peer", time.Now())
 	c.Acks.Subscribe([]string{"web"})
 	return s
 }
 
-// assigns compares the assignment of web with want.
-func (s *Server) assigns(t *testing.T, when, want string) {
+// expectAssignment compares the assignment of web with want.
+func (s *Server) expectAssignment(t *testing.T, when, want string) {
 	t.Helper()
 	synctest.Wait()
 	if got := s.lines("web"); got != want {
@@ -236,26 +236,26 @@ func (s *Server) assigns(t *testing.T, when, want string) {
 	}
 }
 
-func TestDepartureDoesNotWaitForADisconnectedClient(t *testing.T) {
+func TestEndpointRemovalDoesNotWaitForAClientThatDisconnectsOrUnsubscribes(t *testing.T) {
 	for name, open := range transports {
 		for how, end := range map[string]func(t *testing.T, c subscriber, last reply, hangUp func()){
 			"disconnects":  func(_ *testing.T, _ subscriber, _ reply, hangUp func()) { hangUp() },
 			"unsubscribes": func(_ *testing.T, c subscriber, last reply, _ func()) { switchService(c, last) },
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
-				s := serve(t, patient())
+				s := serve(t, newWithLongDepartures())
 				s.Update(settled(service("web", hostA, hostB)))
 				stays := open(t, s.conn)
 				stays.subscribe("web")
 				stays.ack(next(t, stays, "1", "web: "+hostA+", "+hostB))
-				goes, hangUp := s.stranger(t, open)
-				goes.subscribe("web")
-				goes.ack(next(t, goes, "1", "web: "+hostA+", "+hostB))
+				leaver, hangUp := s.openOnNewConn(t, open)
+				leaver.subscribe("web")
+				leaver.ack(next(t, leaver, "1", "web: "+hostA+", "+hostB))
 				s.Update(settled(service("web", hostB)))
 				stays.ack(next(t, stays, "2", "web: "+hostA+" leaves, "+hostB))
-				last := next(t, goes, "2", "web: "+hostA+" leaves, "+hostB)
-				s.stillLeaves(t, "web", hostA+" leaves, "+hostB)
-				end(t, goes, last, hangUp)
+				last := next(t, leaver, "2", "web: "+hostA+" leaves, "+hostB)
+				s.expectStillLeaving(t, "web", hostA+" leaves, "+hostB)
+				end(t, leaver, last, hangUp)
 				next(t, stays, "3", "web: "+hostB)
 			})
 		}
@@ -272,8 +272,8 @@ func switchService(c subscriber, last reply) {
 	}
 }
 
-// stranger opens a stream on a connection of its own.
-func (s *runningServer) stranger(t *testing.T, open func(*testing.T, *grpc.ClientConn) subscriber) (subscriber, func()) {
+// openOnNewConn opens a stream on a new connection, and returns a function that closes the connection.
+func (s *runningServer) openOnNewConn(t *testing.T, open func(*testing.T, *grpc.ClientConn) subscriber) (subscriber, func()) {
 	conn, err := grpc.NewClient(s.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })

@@ -16,21 +16,21 @@ func tableOf(t *testing.T, names ...string) *routing.Table {
 	t.Helper()
 	s := New(Options{})
 	defer s.publisher.Close()
-	updates(s, names...)
+	publishServices(s, names...)
 	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	return s.feed.currentTable()
 }
 
 // reconnect subscribes to one resource type as a client that already has the given version.
 func reconnect(s *Server, typeURL, version string) *envoy {
-	e := follows(s)
+	e := newFakeEnvoy(s)
 	sub := e.subscriptionFor(typeURL)
 	sub.initialVersion, sub.priorServices = version, routing.ServiceCount(version)
 	e.watch(typeURL)
 	return e
 }
 
-func TestWithheldRoutesAreLoggedAndAcknowledgedAfterTheWait(t *testing.T) {
+func TestRoutesWithheldAtStartupAreLoggedAndSentAfterTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log lines
 		end := time.Now().Add(2 * time.Minute)
@@ -42,7 +42,7 @@ func TestWithheldRoutesAreLoggedAndAcknowledgedAfterTheWait(t *testing.T) {
 		version := tableOf(t, "a", "added-after-the-backup").Routes.Version
 		clients := []*envoy{reconnect(s, routing.RoutesURL, version), reconnect(s, routing.RoutesURL, version)}
 		go s.feed.run(ctx)
-		updates(s, "a")
+		publishServices(s, "a")
 		requireAcked := func(want int) {
 			t.Helper()
 			synctest.Wait()
@@ -57,7 +57,7 @@ func TestWithheldRoutesAreLoggedAndAcknowledgedAfterTheWait(t *testing.T) {
 
 		time.Sleep(time.Until(end) - time.Second)
 		requireAcked(0)
-		clients[0].routes(t)
+		clients[0].expectRoutes(t)
 		if found := log.with("withholding updates", "type=routes before=2 now=1 until="+end.Format(time.RFC3339)); len(found) != 1 {
 			t.Errorf("logged %q, want one line about the withheld routes", found)
 		}
@@ -77,7 +77,7 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 	e := reconnect(s, routing.ClusterURL, tableOf(t, "a").Clusters.Version)
 
 	// The test takes the steps of configFeed.run itself, so that a query can come between them and be cached.
-	updates(s, "a")
+	publishServices(s, "a")
 	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	s.ClusterAckStatus("a")
 	s.feed.lockAndOffer(e.configSubscriber)
@@ -88,7 +88,7 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 }
 
 // The deadline depends on whether another server is reachable, and losing that server is also what brings its clients.
-func TestRoutesAreNotWithheldAgainWhenAPassedDeadlineMoves(t *testing.T) {
+func TestRoutesAreNotWithheldAgainWhenAnExpiredStartupDeadlineIsExtended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[time.Time]
 		end.Store(new(time.Now().Add(10 * time.Second)))
@@ -97,9 +97,9 @@ func TestRoutesAreNotWithheldAgainWhenAPassedDeadlineMoves(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer synctest.Wait()
 		defer cancel()
-		follows(s) // The feed starts with its first subscriber.
+		newFakeEnvoy(s) // The feed starts with its first subscriber.
 		go s.feed.run(ctx)
-		updates(s, "a")
+		publishServices(s, "a")
 		time.Sleep(11 * time.Second)
 
 		end.Store(new(time.Now().Add(20 * time.Second)))

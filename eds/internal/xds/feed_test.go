@@ -15,13 +15,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// envoy follows clusters and routes without a network, and answers when it is told to.
+// envoy subscribes to clusters and routes without a network. The test decides when it answers.
 type envoy struct {
 	*configSubscriber
-	got map[string]routing.Set // responses that it has not answered, by type
+	got map[string]routing.Set // Unanswered responses by type URL.
 }
 
-func follows(s *Server) *envoy {
+func newFakeEnvoy(s *Server) *envoy {
 	account, _ := s.ledger.Open(ledger.TransportADS, "10.0.0.1:1", time.Now())
 	e := &envoy{&configSubscriber{feed: s.feed, client: account}, make(map[string]routing.Set)}
 	s.feed.addSubscriber(e.configSubscriber)
@@ -38,7 +38,7 @@ func withFeed(t *testing.T, test func(t *testing.T, s *Server, open func() *envo
 		defer cancel()
 		go s.feed.run(ctx)
 		test(t, s, func() *envoy {
-			e := follows(s)
+			e := newFakeEnvoy(s)
 			e.watch(routing.ClusterURL)
 			e.watch(routing.RoutesURL)
 			return e
@@ -48,7 +48,7 @@ func withFeed(t *testing.T, test func(t *testing.T, s *Server, open func() *envo
 
 func (e *envoy) watch(typeURL string) {
 	e.feed.watch(e.configSubscriber, typeURL, func(i *configSubscription) { i.setSelection(selection{typeURL: typeURL, all: true}) }, func(next routing.Set) {
-		go func() { // as the stream's goroutine does
+		go func() { // This stands in for the stream's goroutine.
 			e.buildResponse(typeURL, next)
 			e.mu.Lock()
 			defer e.mu.Unlock()
@@ -57,19 +57,19 @@ func (e *envoy) watch(typeURL string) {
 	})
 }
 
-// answer accepts or rejects the response of a type that has come by now.
+// answer accepts or rejects the pending response of a type.
 func (e *envoy) answer(t *testing.T, typeURL string, rejects bool) {
 	t.Helper()
 	synctest.Wait()
 	if _, ok := e.got[typeURL]; !ok {
-		t.Fatalf("no response of %s", typeURL)
+		t.Fatalf("got no response of type %s, want one", typeURL)
 	}
 	delete(e.got, typeURL)
 	e.recordVerdict(typeURL, rejects, "no")
 	e.watch(typeURL)
 }
 
-// sent are the names of what the client would have of a type if it accepted what it was sent.
+// sent returns the names of the resources of a type that the client has if it accepts the last response.
 func (e *envoy) sent(typeURL string) (names []string) {
 	synctest.Wait()
 	e.mu.Lock()
@@ -80,14 +80,14 @@ func (e *envoy) sent(typeURL string) (names []string) {
 	return names
 }
 
-func (e *envoy) routes(t *testing.T, want ...string) {
+func (e *envoy) expectRoutes(t *testing.T, want ...string) {
 	t.Helper()
 	if hosts := e.sent(routing.RoutesURL); !slices.Equal(hosts, want) {
-		t.Errorf("sent routes of %q, want %q", hosts, want)
+		t.Errorf("sent routes for %q, want %q", hosts, want)
 	}
 }
 
-func updates(s *Server, names ...string) {
+func publishServices(s *Server, names ...string) {
 	var list []registry.Service
 	for _, name := range names {
 		list = append(list, service(name, hostA))
@@ -95,35 +95,35 @@ func updates(s *Server, names ...string) {
 	s.Update(settled(list...))
 }
 
-func TestOnlyRoutesToNewClustersWait(t *testing.T) {
+func TestOnlyRoutesToNewClustersWaitForAClusterACK(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a", "b")
+		publishServices(s, "a", "b")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
-		updates(s, "b", "c") // a leaves, c is new
-		e.routes(t, "b")
+		publishServices(s, "b", "c") // This removes a and adds c.
+		e.expectRoutes(t, "b")
 		e.answer(t, routing.RoutesURL, false)
-		e.routes(t, "b")
+		e.expectRoutes(t, "b")
 		e.answer(t, routing.ClusterURL, false)
-		e.routes(t, "b", "c")
+		e.expectRoutes(t, "b", "c")
 	})
 }
 
-func TestRoutesWaitForAClusterTwoSecondsAtMost(t *testing.T) {
+func TestRoutesWaitAtMostTwoSecondsForAClusterACK(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
-		updates(s, "a", "b")
-		for _, later := range []string{"c", "d", "e"} { // each change begins no wait of its own
+		publishServices(s, "a", "b")
+		for _, later := range []string{"c", "d", "e"} { // Later changes do not restart the wait.
 			time.Sleep(600 * time.Millisecond)
-			e.routes(t, "a")
-			updates(s, "a", "b", later)
+			e.expectRoutes(t, "a")
+			publishServices(s, "a", "b", later)
 		}
 		time.Sleep(200 * time.Millisecond)
-		e.routes(t, "a", "b", "e")
+		e.expectRoutes(t, "a", "b", "e")
 	})
 }
 
@@ -135,54 +135,55 @@ func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T
 				t.Errorf("sent clusters are %q, want %q", got, want)
 			}
 		}
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
-		updates(s, "bad") // a leaves
+		publishServices(s, "bad") // This removes a.
 		clusters(e, "bad")
 		time.Sleep(ackTimeout / 2)
-		updates(s, "bad", "c")
+		publishServices(s, "bad", "c")
 		clusters(e, "bad")
 		time.Sleep(ackTimeout)
 		clusters(e, "bad", "c")
 		time.Sleep(time.Minute)
-		updates(s, "bad", "c", "d")
+		publishServices(s, "bad", "c", "d")
 		clusters(e, "bad", "c", "d")
-		for synctest.Wait(); len(e.got) > 1; synctest.Wait() { // routes have no answer at all
+		for synctest.Wait(); len(e.got) > 1; synctest.Wait() { // The routes response stays unanswered.
 			e.answer(t, routing.ClusterURL, slices.Contains(e.sent(routing.ClusterURL), "bad"))
 		}
 		clusters(e, "c", "d")
 	})
 }
 
-// What such a client had from another server is unknown, and so which of its clusters it rejects.
-func TestRoutesFollowClustersThatWereRejectedTogether(t *testing.T) {
+// The server does not know which clusters the client got from another server, so it cannot isolate the rejected
+// cluster.
+func TestRoutesAreSentWhenTheRejectedClusterCannotBeIdentified(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		e := open()
 		e.subscriptionFor(routing.ClusterURL).initialVersion = "1-1-another"
 		for _, names := range [][]string{{"a", "bad"}, {"a", "b", "bad"}} {
-			updates(s, names...)
+			publishServices(s, names...)
 			e.answer(t, routing.ClusterURL, true)
-			e.routes(t, names...)
+			e.expectRoutes(t, names...)
 			e.answer(t, routing.RoutesURL, false)
-			reaches(t, s, "a", true)
+			expectReachable(t, s, "a", true)
 		}
 	})
 }
 
-// reaches checks whether the only client counts as one that cannot reach a service yet. It has not
-// asked for endpoints.
-func reaches(t *testing.T, s *Server, name string, want bool) {
+// expectReachable checks whether the only client is considered able to reach a service. The client has not subscribed
+// to endpoints, so only its clusters and routes matter.
+func expectReachable(t *testing.T, s *Server, name string, want bool) {
 	t.Helper()
 	synctest.Wait()
 	if st := s.ServiceAcks(name).StatusAt(service(name, hostA).Endpoints[0].Addr); st.Acked() != want {
-		t.Errorf("the client stands at %+v for %s, want %t", st, name, want)
+		t.Errorf("the ACK status is %+v for %s, want Acked() = %t", st, name, want)
 	}
 }
 
-func TestRouteThatWaitsForOneServiceKeepsNoOtherBack(t *testing.T) {
+func TestRejectedClusterInASplitRouteDoesNotDelayTheOtherService(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
@@ -191,32 +192,32 @@ func TestRouteThatWaitsForOneServiceKeepsNoOtherBack(t *testing.T) {
 		snap.Routes = &route.Table{Rules: append(slices.Clone(snap.Routes.Rules), both)}
 		s.Update(snap)
 		e.answer(t, routing.ClusterURL, true)
-		reaches(t, s, "a", true)
-		reaches(t, s, "bad", false)
+		expectReachable(t, s, "a", true)
+		expectReachable(t, s, "bad", false)
 	})
 }
 
-func TestRejectedClusterKeepsItsOwnRoutesBack(t *testing.T) {
+func TestRejectedClusterBlocksOnlyItsOwnRoutes(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
-		updates(s, "a", "bad")
+		publishServices(s, "a", "bad")
 		e.answer(t, routing.ClusterURL, true)
-		updates(s, "a", "bad", "c")
+		publishServices(s, "a", "bad", "c")
 		e.answer(t, routing.ClusterURL, false)
-		e.routes(t, "a", "c")
+		e.expectRoutes(t, "a", "c")
 		e.answer(t, routing.RoutesURL, false)
 		time.Sleep(time.Minute)
-		e.routes(t, "a", "c")
+		e.expectRoutes(t, "a", "c")
 	})
 }
 
-func TestHoldersOfARouteAreCounted(t *testing.T) {
+func TestRouteAckStatusCountsClientsThatAcknowledgedTheRoute(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
-		holders := func(host string, have, of int) {
+		publishServices(s, "a")
+		expectAcks := func(host string, have, of int) {
 			t.Helper()
 			synctest.Wait()
 			if st := s.RouteAckStatus(fleet.Route{Host: host, Prefix: "/"}); st.NumAcked != have || st.Total != of || len(st.Behind) != of-have {
@@ -224,41 +225,41 @@ func TestHoldersOfARouteAreCounted(t *testing.T) {
 			}
 		}
 		first, second := open(), open()
-		holders("a", 0, 2)
+		expectAcks("a", 0, 2)
 		for _, e := range []*envoy{first, second} {
 			e.answer(t, routing.ClusterURL, false)
 		}
 		first.answer(t, routing.RoutesURL, false)
-		holders("a", 1, 2)
+		expectAcks("a", 1, 2)
 		second.answer(t, routing.RoutesURL, false)
-		holders("a", 2, 2)
-		updates(s, "a", "b")
-		holders("a", 2, 2)
-		holders("b", 0, 2)
+		expectAcks("a", 2, 2)
+		publishServices(s, "a", "b")
+		expectAcks("a", 2, 2)
+		expectAcks("b", 0, 2)
 		s.feed.removeSubscriber(second.configSubscriber)
-		holders("b", 0, 1)
-		holders("none", 0, 0)
-		updates(s, "b")
-		holders("a", 0, 1) // it has yet to give it up
+		expectAcks("b", 0, 1)
+		expectAcks("none", 0, 0)
+		publishServices(s, "b")
+		expectAcks("a", 0, 1) // The client has not acknowledged the removal yet.
 		first.answer(t, routing.RoutesURL, false)
-		holders("a", 0, 0)
+		expectAcks("a", 0, 0)
 	})
 }
 
-func TestHoldersOfAClusterAreCounted(t *testing.T) {
+func TestClusterAckStatusCountsClientsThatAcknowledgedTheCurrentCluster(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
-		holders := func(have, of int) {
+		expectAcks := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
 			if st := s.ClusterAckStatus("a"); st.NumAcked != have || st.Total != of {
 				t.Errorf("%d of %d have the cluster, want %d of %d", st.NumAcked, st.Total, have, of)
 			}
 		}
-		holders(0, 1)
+		expectAcks(0, 1)
 		e.answer(t, routing.ClusterURL, false)
-		holders(1, 1)
+		expectAcks(1, 1)
 		another := service("a", hostA)
 		for what, change := range map[string]func(){
 			"protocol": func() { another.Protocol = fleet.ProtocolH2 },
@@ -267,21 +268,21 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 			change()
 			s.Update(settled(another))
 			if st := s.ClusterAckStatus("a"); st.Acked() {
-				t.Errorf("%s: all have the cluster at the moment in which it changes", what)
+				t.Errorf("%s: the cluster is acknowledged immediately after the change, want it pending", what)
 			}
-			holders(0, 1)
+			expectAcks(0, 1)
 			e.answer(t, routing.ClusterURL, false)
-			holders(1, 1)
+			expectAcks(1, 1)
 		}
 		if st := s.ClusterAckStatus("none"); st.Total != 0 {
-			t.Errorf("%d clients follow a cluster that does not exist", st.Total)
+			t.Errorf("%d clients subscribe to a cluster that does not exist, want 0", st.Total)
 		}
 	})
 }
 
-func TestChangedSettingIsAcknowledgedOnlyWithItsRoutes(t *testing.T) {
+func TestHTTPSettingChangeIsPendingUntilTheRoutesAreAcknowledged(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
@@ -302,22 +303,22 @@ func TestChangedSettingIsAcknowledgedOnlyWithItsRoutes(t *testing.T) {
 	})
 }
 
-func TestClientWithoutTheRouteIsBehind(t *testing.T) {
+func TestEndpointIsUnacknowledgedWhileAClientLacksItsRoute(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
-		updates(s, "a")
+		publishServices(s, "a")
 		e := open()
-		standing := func(have, of int) {
+		expectAcks := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
 			if st := s.ServiceAcks("a").StatusAt(service("a", hostA).Endpoints[0].Addr); st.NumAcked != have || st.Total != of {
 				t.Errorf("%d of %d have the endpoint, want %d of %d", st.NumAcked, st.Total, have, of)
 			}
 		}
-		standing(0, 1)
+		expectAcks(0, 1)
 		e.answer(t, routing.ClusterURL, false)
-		standing(0, 1)
+		expectAcks(0, 1)
 		e.answer(t, routing.RoutesURL, false)
-		standing(0, 0) // it has yet to ask for the endpoints
+		expectAcks(0, 0) // The client has not subscribed to the endpoints yet.
 	})
 }
 
@@ -331,7 +332,7 @@ func BenchmarkRouteStanding(b *testing.B) {
 	s.feed.update(settled(list...))
 	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	for range 1000 {
-		e := follows(s)
+		e := newFakeEnvoy(s)
 		s.feed.watch(e.configSubscriber, routing.RoutesURL, func(i *configSubscription) { i.setSelection(selection{typeURL: routing.RoutesURL, all: true}) }, func(next routing.Set) {})
 		e.buildResponse(routing.RoutesURL, s.feed.currentTable().Hosts)
 		e.recordVerdict(routing.RoutesURL, false, "")

@@ -24,9 +24,8 @@ import (
 // messagePrefix returns the start of a gRPC message of n bytes.
 func messagePrefix(n int) []byte { return binary.BigEndian.AppendUint32([]byte{0}, uint32(n)) }
 
-// halves writes frames as a client of HTTP/2 does, and says what it has written of
-// messages that are large and not complete.
-func halves(t *testing.T, write func(*http2.Framer)) []byte {
+// clientFrames returns the bytes that an HTTP/2 client sends: the preface, its settings, and the frames from write.
+func clientFrames(t *testing.T, write func(*http2.Framer)) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	b.WriteString(http2.ClientPreface)
@@ -48,7 +47,7 @@ func (readerConn) Close() error { return nil }
 
 func (readerConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 1} }
 
-// FuzzFrames checks that the meter passes on what is sent, and keeps nothing.
+// FuzzFrames checks that a metered connection passes data through unchanged, and releases its budget when closed.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte(http2.ClientPreface), uint64(1))
 	f.Add(append([]byte(http2.ClientPreface), 0, 0, 9, 0, 8, 0, 0, 0, 1, 3, 0, 0, 255, 255, 0, 0, 0, 0), uint64(2))
@@ -65,17 +64,17 @@ func FuzzFrames(f *testing.F) {
 			}
 		}
 		if m.err == nil && !bytes.Equal(got, sent) {
-			t.Error("what is read is not what was sent")
+			t.Error("the bytes read differ from the bytes sent")
 		}
 		must(t, m.Close())
 		if err := room.Acquire(t.Context(), m.machine, 1<<20); err != nil {
-			t.Errorf("something is kept: %v", err)
+			t.Errorf("the budget was not fully released after Close: %v", err)
 		}
 	})
 }
 
 // A client begins large messages on many streams and completes none.
-func TestIncompleteMessagesAreBounded(t *testing.T) {
+func TestConnectionIsClosedWhenIncompleteMessagesExceedTheMemoryBudget(t *testing.T) {
 	t.Parallel()
 	const room = 1 << 20
 	s := start(t, Options{MaxRequestBytes: room})
@@ -89,7 +88,7 @@ func TestIncompleteMessagesAreBounded(t *testing.T) {
 		{":authority", "x"}, {"content-type", "application/grpc"}, {"te", "trailers"}} {
 		must(t, enc.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]}))
 	}
-	sent := halves(t, func(f *http2.Framer) {
+	sent := clientFrames(t, func(f *http2.Framer) {
 		for i := range 60 {
 			stream := uint32(2*i + 1)
 			must(t, f.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: head.Bytes(), EndHeaders: true}))
@@ -100,11 +99,12 @@ func TestIncompleteMessagesAreBounded(t *testing.T) {
 	go func() { _, _ = conn.Write(sent) }()
 	must(t, conn.SetReadDeadline(time.Now().Add(3*budgetTimeout)))
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatal("the connection is not closed")
+		t.Fatal("the connection is still open, want it closed")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), budgetTimeout)
 	defer cancel()
-	must(t, s.requestBudget.Acquire(ctx, fleet.PartyOf("127.0.0.1:1"), room)) // all of it is there again
+	// The whole budget must be available again.
+	must(t, s.requestBudget.Acquire(ctx, fleet.PartyOf("127.0.0.1:1"), room))
 	s.requestBudget.Release(fleet.PartyOf("127.0.0.1:1"), room)
 	honest := openADS(t, s.conn)
 	honest.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{"a"}})

@@ -29,7 +29,7 @@ func (raw) Unmarshal(b mem.BufferSlice, v any) error { *v.(*[]byte) = b.Material
 
 func (raw) Name() string { return "proto" }
 
-// methods are the streams that are served.
+// methods lists the streaming gRPC methods that serve endpoints.
 var methods = []string{
 	"/envoy.service.endpoint.v3.EndpointDiscoveryService/StreamEndpoints",
 	"/envoy.service.endpoint.v3.EndpointDiscoveryService/DeltaEndpoints",
@@ -37,8 +37,8 @@ var methods = []string{
 	"/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources",
 }
 
-// FuzzStream sends messages of any content on a stream of each kind: the stream
-// ends, and others are served meanwhile.
+// FuzzStream sends arbitrary messages on each kind of stream. The stream must terminate, and the server must still
+// answer other clients.
 func FuzzStream(f *testing.F) {
 	node := &corev3.Node{Id: "envoy"}
 	for i, m := range []proto.Message{
@@ -76,7 +76,7 @@ func FuzzStream(f *testing.F) {
 			message = message[:min(uint64(len(message)), n)]
 			sent = sent[k+len(message):]
 			if st.SendMsg(message) != nil {
-				break // the server has ended it
+				break // The server has closed the stream.
 			}
 		}
 		_ = st.CloseSend()
@@ -87,12 +87,12 @@ func FuzzStream(f *testing.F) {
 			}
 		}
 		if ctx.Err() != nil {
-			t.Fatal("the stream does not end")
+			t.Fatal("timed out waiting for the stream to close")
 		}
 		w := httptest.NewRecorder()
 		s.ServeRESTv3(w, httptest.NewRequest(http.MethodPost, "/v3/discovery:endpoints", strings.NewReader(`{"node":{"id":"honest"},"resource_names":["mine"]}`)))
 		if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), "10.0.0.1") {
-			t.Errorf("another client is answered %d %s", w.Code, w.Body)
+			t.Errorf("another client got %d %s, want 200 with the endpoint", w.Code, w.Body)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// FuzzRegistration asks for services of any name.
+// FuzzRegistration requests arbitrary service names from the v1 API.
 func FuzzRegistration(f *testing.F) {
 	for _, seed := range []string{"mine", "", "a/b", "*", "\x00", strings.Repeat("a", 2000)} {
 		f.Add(seed)
@@ -19,7 +19,7 @@ func FuzzRegistration(f *testing.F) {
 		w := httptest.NewRecorder()
 		s.ServeRegistration(w, httptest.NewRequest(http.MethodGet, "/v1/registration/x", nil), name)
 		if w.Code != 200 || !json.Valid(w.Body.Bytes()) {
-			t.Errorf("%q: status %d: %s", name, w.Code, w.Body)
+			t.Errorf("%q: got status %d and %s, want 200 and valid JSON", name, w.Code, w.Body)
 		}
 	})
 }

@@ -29,24 +29,24 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// patience bounds every wait of a test.
+// patience is the timeout for every wait in these tests.
 const patience = time.Minute
 
-// What the ledger and the publisher wait for.
+// These constants mirror unexported timeouts of the ledger and the publisher.
 const (
-	comeBack      = 5 * time.Second      // for a stream that broke, and for missed polls
-	minPollLife   = 60 * time.Second     // for the second poll of a client
-	goneFor       = time.Minute          // before pollers no longer receive an endpoint that has left
-	ackedTogether = 5 * time.Millisecond // before acknowledgements are looked at
+	reconnectGrace     = 5 * time.Second      // Grace period after a broken stream or missed polls.
+	minPollerTTL       = 60 * time.Second     // Minimum wait for a client's second poll.
+	departureRetention = time.Minute          // How long pollers still receive a removed endpoint.
+	ackDebounce        = 5 * time.Millisecond // Delay before the publisher processes ACKs.
 )
 
-// Short names of what tests use most.
+// These are short names for the most common fixtures.
 var (
-	service   = registrytest.Service
-	crowd     = registrytest.LargeService
-	settled   = registrytest.Settled
-	unsettled = registrytest.Unsettled
-	varied    = registrytest.Varied
+	service      = registrytest.Service
+	largeService = registrytest.LargeService
+	settled      = registrytest.Settled
+	unsettled    = registrytest.Unsettled
+	varied       = registrytest.Varied
 )
 
 const (
@@ -59,7 +59,7 @@ const (
 type runningServer struct {
 	*Server
 	conn *grpc.ClientConn
-	stop func() error // ends Serve and returns what it returned
+	stop func() error // Stops Serve and returns its error.
 }
 
 // newWithoutDepartures is like New, but removes endpoints in one step, for tests that are not about departures.
@@ -81,7 +81,7 @@ func serve(t testing.TB, s *Server) *runningServer {
 	go func() { served <- s.Serve(ctx, lis) }()
 	stop := sync.OnceValue(func() error { cancel(); return <-served })
 	conn, err := grpc.NewClient(lis.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20))) // Envoy has no limit
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20))) // Envoy has no limit on the message size.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,8 +98,8 @@ func serve(t testing.TB, s *Server) *runningServer {
 type reply struct {
 	nonce   string
 	version string
-	items   []string            // "name@version", sorted; delta only
-	hosts   map[string][]string // by name: the addresses
+	items   []string            // Sorted "name@version" pairs, for delta only.
+	hosts   map[string][]string // Endpoint addresses by service name.
 }
 
 // subscriber is a client of one stream, whatever its protocol.
@@ -134,7 +134,7 @@ type sotwClient struct {
 	t      *testing.T
 	stream grpc.BidiStreamingClient[discoveryv3.DiscoveryRequest, discoveryv3.DiscoveryResponse]
 	names  []string
-	last   reply // accepted
+	last   reply // Last accepted response.
 }
 
 func openEDS(t *testing.T, conn *grpc.ClientConn) *sotwClient {
@@ -223,7 +223,7 @@ func (c *deltaClient) recv() (reply, error) {
 	}
 	r := reply{nonce: resp.GetNonce(), version: resp.GetSystemVersionInfo(), hosts: map[string][]string{}}
 	if len(resp.GetRemovedResources()) > 0 {
-		c.t.Errorf("resources removed: %v", resp.GetRemovedResources())
+		c.t.Errorf("the response removes the resources %v, want none removed", resp.GetRemovedResources())
 	}
 	for _, res := range resp.GetResources() {
 		r.items = append(r.items, res.GetName()+"@"+res.GetVersion())
@@ -254,9 +254,8 @@ func (r *reply) addAssignment(cla *endpointv3.ClusterLoadAssignment) {
 	r.hosts[cla.GetClusterName()] = addrs
 }
 
-// next receives a reply and compares it with the nonce, which counts the replies of a
-// stream and so shows that there was none in between, and with the endpoints, as
-// "name: address, address", sorted.
+// next receives a reply and checks its nonce and endpoints. Nonces number the replies of a stream, so the nonce proves
+// that no other reply came in between. want is sorted, and has the form "name: address, address".
 func next(t *testing.T, c subscriber, nonce string, want ...string) reply {
 	t.Helper()
 	type result struct {
@@ -293,16 +292,16 @@ func (r reply) lines() []string {
 	return lines
 }
 
-// eventually waits until the one client there is fits.
-func (s *runningServer) eventually(t *testing.T, what string, fits func(ledger.Client) bool) ledger.Client {
+// eventually waits until the server has exactly one client, and that client satisfies the condition.
+func (s *runningServer) eventually(t *testing.T, what string, matches func(ledger.Client) bool) ledger.Client {
 	t.Helper()
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		if list := s.ledger.Clients(); len(list) == 1 && fits(list[0]) {
+		if list := s.ledger.Clients(); len(list) == 1 && matches(list[0]) {
 			return list[0]
 		}
 	}
-	t.Fatalf("never: %s; the clients are %+v", what, s.ledger.Clients())
+	t.Fatalf("timed out waiting for the condition '%s'; the clients are %+v", what, s.ledger.Clients())
 	return ledger.Client{}
 }
 
@@ -331,7 +330,7 @@ func acked(name string) func(ledger.Client) bool {
 	}
 }
 
-// lines collects what is logged.
+// lines collects log lines.
 type lines struct {
 	mu  sync.Mutex
 	all []string

@@ -17,22 +17,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Envoy reports requests to endpoints that it has. One that may send requests to unhealthy endpoints loses the last one at once.
-func TestReportsClearTheLastEndpointOfAServiceWhereEnvoyKeepsItAsUnhealthy(t *testing.T) {
-	for threshold, sure := range map[string]bool{"0": true, "50": false, "": false} {
+// Envoy reports requests only for endpoints in its assignment. If it has panic mode enabled, it would send requests to
+// an unhealthy last endpoint, so that endpoint is removed at once.
+func TestLoadReportConfirmsTheLastEndpointIdleOnlyIfPanicModeIsDisabled(t *testing.T) {
+	for threshold, wantConfirmed := range map[string]bool{"0": true, "50": false, "": false} {
 		s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
-		program := &fleet.Member{
+		app := &fleet.Member{
 			ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "shop", Liveness: fleet.Alive,
 			Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
 		}
 		one := service("shop", hostA)
-		one.Endpoints[0].ID = program.ID
+		one.Endpoints[0].ID = app.ID
 		s.Update(settled(one))
 		envoy := &corev3.Node{Id: "envoy-1"}
 		if threshold != "" {
-			said, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": map[string]int{"0": 0, "50": 50}[threshold]}})
+			metadata, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": map[string]int{"0": 0, "50": 50}[threshold]}})
 			must(t, err)
-			envoy.Metadata = said
+			envoy.Metadata = metadata
 		}
 		c := openDeltaEDS(t, s.conn)
 		c.send(&discoveryv3.DeltaDiscoveryRequest{Node: envoy, ResourceNamesSubscribe: []string{"shop"}})
@@ -40,23 +41,25 @@ func TestReportsClearTheLastEndpointOfAServiceWhereEnvoyKeepsItAsUnhealthy(t *te
 		s.eventually(t, "acknowledged", acked("shop"))
 
 		drained := settled(service("shop"))
-		drained.Members = []*fleet.Member{program}
+		drained.Members = []*fleet.Member{app}
 		s.Update(drained)
 		r, err := c.recv()
 		must(t, err)
 		c.ack(r)
-		if has := len(r.hosts["shop"]) > 0; has != sure {
-			t.Errorf("with a panic threshold of %q it has %v", threshold, r.hosts["shop"])
+		if has := len(r.hosts["shop"]) > 0; has != wantConfirmed {
+			t.Errorf("with a panic threshold of %q, the client has %v, want the endpoint kept only at 0",
+				threshold, r.hosts["shop"])
 		}
-		stream, _ := reporter(t, s, envoy)
+		stream, _ := openLoadStream(t, s, envoy)
 		quiet := time.Now()
-		for range 2 { // the first may have been made before
+		for range 2 { // The first report may predate the drain.
 			must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("shop", "shop")}}))
 		}
-		s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
-		unsure := s.UnconfirmedMachines(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostA), ServedSince: quiet.Add(time.Minute), QuietSince: quiet})
-		if (len(unsure) == 0) != sure {
-			t.Errorf("with a panic threshold of %q its report leaves %v", threshold, unsure)
+		s.awaitLoad(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
+		unconfirmed := s.UnconfirmedMachines(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostA), ServedSince: quiet.Add(time.Minute), QuietSince: quiet})
+		if (len(unconfirmed) == 0) != wantConfirmed {
+			t.Errorf("with a panic threshold of %q, the unconfirmed machines are %v, want none only at 0",
+				threshold, unconfirmed)
 		}
 	}
 }

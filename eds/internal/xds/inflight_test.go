@@ -18,17 +18,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Envoy's reports lack the requests of a cluster that another one has replaced.
-func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T) {
+// Envoy's load reports omit the requests of a cluster that has been replaced.
+func TestLoadReportConfirmsIdleOnlyForEndpointsAddedAfterTheLastClusterUpdate(t *testing.T) {
 	s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
-	program := &fleet.Member{
+	app := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "shop", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
 	}
 	both := service("shop", hostA, hostB)
-	both.Endpoints[1].ID = program.ID
+	both.Endpoints[1].ID = app.ID
 	s.Update(settled(both))
-	c := deltaRouter{openDeltaADS(t, s.conn)}
+	c := deltaConfigClient{openDeltaADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
 	c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
 	c.subscribe("shop")
@@ -44,27 +44,28 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	one := service("shop", hostA)
 	one.Policy = "random"
 	drained := settled(one)
-	drained.Members = []*fleet.Member{program}
+	drained.Members = []*fleet.Member{app}
 	s.Update(drained)
-	stream, _ := reporter(t, s, node)
-	for range 2 { // the first may have been made before
+	stream, _ := openLoadStream(t, s, node)
+	for range 2 { // The first report may predate the drain.
 		must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("shop", "shop")}}))
 	}
-	s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
-	unsure := func(served time.Time) bool {
+	s.awaitLoad(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
+	isUnconfirmed := func(served time.Time) bool {
 		return len(s.UnconfirmedMachines(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostB), ServedSince: served, QuietSince: after})) > 0
 	}
-	if !unsure(before) || unsure(after.Add(clusterWarmupTime)) {
-		t.Errorf("a report without requests counts for an endpoint that came before the cluster: %v; after it: %v", !unsure(before), !unsure(after.Add(clusterWarmupTime)))
+	if !isUnconfirmed(before) || isUnconfirmed(after.Add(clusterWarmupTime)) {
+		t.Errorf("confirmed idle: %v for an endpoint older than the cluster, %v for a newer one, want false and true",
+			!isUnconfirmed(before), !isUnconfirmed(after.Add(clusterWarmupTime)))
 	}
 	s.StopLingering(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
-	if !unsure(after.Add(clusterWarmupTime)) {
-		t.Error("a report counts for an endpoint that the client no longer has")
+	if !isUnconfirmed(after.Add(clusterWarmupTime)) {
+		t.Error("an endpoint that the client no longer has is confirmed idle, want it unconfirmed")
 	}
 }
 
-// A file of clusters may add one and update another at the same time: Envoy then sends one request, with both names.
-func TestClusterFromElsewhereMayHaveChangedWhereAnotherIsNew(t *testing.T) {
+// A CDS file may add one cluster and update another at the same time. Envoy then sends one request with both names.
+func TestNewEDSSubscriptionMarksExistingClustersAsPossiblyReplaced(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	c := openADS(t, s.conn)
@@ -75,23 +76,23 @@ func TestClusterFromElsewhereMayHaveChangedWhereAnotherIsNew(t *testing.T) {
 	c.subscribe("other", "web")
 	next(t, c, "2", "other:", "web: "+hostA)
 	if users := s.ledger.ListSubscribers("web"); len(users) != 1 || !users[0].Since.After(before) {
-		t.Errorf("the clients are %+v, want one that may have another cluster since %v", users, before)
+		t.Errorf("the subscribers are %+v, want one whose cluster may have changed after %v", users, before)
 	}
 }
 
-func TestEnvoyThatReportsNewRequestsAloneIsKnownByItsVersion(t *testing.T) {
+func TestLoadCountingModeDependsOnTheEnvoyVersion(t *testing.T) {
 	for want, minor := range map[loadstats.CountingMode]uint32{loadstats.ByActiveEndpoint: 36, loadstats.ByEndpoint: 37} {
-		if got := countingIn(t, 1, minor); got != want {
-			t.Errorf("Envoy 1.%d counts as %v, want %v", minor, got, want)
+		if got := countingModeForVersion(t, 1, minor); got != want {
+			t.Errorf("Envoy 1.%d has the counting mode %v, want %v", minor, got, want)
 		}
 	}
-	if got := countingIn(t, 0, 0); got != loadstats.ByEndpoint {
-		t.Errorf("a client without a version counts as %v", got)
+	if got := countingModeForVersion(t, 0, 0); got != loadstats.ByEndpoint {
+		t.Errorf("a client without a version has the counting mode %v, want ByEndpoint", got)
 	}
 }
 
-// countingIn is how a client of this version counts.
-func countingIn(t *testing.T, major, minor uint32) loadstats.CountingMode {
+// countingModeForVersion returns the counting mode of an Envoy with the given version.
+func countingModeForVersion(t *testing.T, major, minor uint32) loadstats.CountingMode {
 	t.Helper()
 	n := &corev3.Node{Id: "envoy-1", UserAgentName: "envoy"}
 	if major > 0 {

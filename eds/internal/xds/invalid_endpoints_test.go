@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestBadEndpointsAreLeftOutAndLogged(t *testing.T) {
+func TestInvalidEndpointsAreOmittedAndLogged(t *testing.T) {
 	bad := []*registry.Endpoint{registrytest.Endpoint("0.0.0.0:80"), registrytest.Endpoint("10.0.0.4:0"), registrytest.Endpoint("10.0.0.5:80"), registrytest.Endpoint("10.0.0.6:80")}
 	bad[2].Weight = 0
 	bad[3].Tags = map[string]string{"tag": "\xff"}
@@ -27,15 +27,15 @@ func TestBadEndpointsAreLeftOutAndLogged(t *testing.T) {
 	next(t, c, "1", "web: "+hostA)
 	named := log.with("level=ERROR", "web")
 	if len(named) != 1 {
-		t.Fatalf("logged %d times: %q", len(named), named)
+		t.Fatalf("logged %d errors, want 1: %q", len(named), named)
 	}
 	for _, h := range bad {
 		if !strings.Contains(named[0], h.Addr.String()) {
-			t.Errorf("%s is not named in %q", h.Addr, named[0])
+			t.Errorf("the invalid endpoint %s is missing from the log line %q", h.Addr, named[0])
 		}
 	}
 	if got := log.with("level=ERROR", "no/service"); len(got) == 0 {
-		t.Error("the service with a slash is not named")
+		t.Error("no error was logged for the service name with a slash")
 	}
 }
 

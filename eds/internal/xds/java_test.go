@@ -10,10 +10,10 @@ import (
 )
 
 // grpc-java ignores an assignment without endpoints.
-func TestJavaClientReceivesNoAssignmentWithoutEndpoints(t *testing.T) {
+func TestGRPCJavaClientReceivesAPlaceholderEndpointForAnEmptyService(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web")))
-	c := sotwRouter{openADS(t, s.conn)}
+	c := sotwConfigClient{openADS(t, s.conn)}
 	must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Java"}, TypeUrl: routing.ListenerURL, ResourceNames: []string{"web"}}))
 	expectResponse(t, c, routing.ListenerURL, "web")
 	c.subscribe("web")

@@ -29,14 +29,14 @@ func nodeUsing(t *testing.T, keys []any) *corev3.Node {
 	return n
 }
 
-// tagged is a service whose endpoint has two tags.
+// tagged returns an assignment whose only endpoint has two tags.
 func tagged(weight uint32) *assignment.Assignment {
 	s := service("web", hostA)
 	s.Endpoints[0].Weight, s.Endpoints[0].Tags = weight, map[string]string{"stage": "prod", "version": "2"}
 	return assignment.New("web", assignment.WrapEndpoints(s.Endpoints), nil)
 }
 
-func (s *Server) serves(a *assignment.Assignment) {
+func (s *Server) publishAssignment(a *assignment.Assignment) {
 	web := service("web")
 	for _, e := range a.Endpoints {
 		web.Endpoints = append(web.Endpoints, e.Endpoint)
@@ -47,19 +47,19 @@ func (s *Server) serves(a *assignment.Assignment) {
 func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
 	for name, tt := range map[string]struct {
 		opts Options
-		keys []any // nil: it says nothing
+		keys []any // Nil if the node declares no keys.
 		want map[string]any
 	}{
-		"it says nothing":             {Options{}, nil, map[string]any{"canary": false, "stage": "prod", "version": "2"}},
-		"none":                        {Options{}, []any{}, nil},
-		"one tag":                     {Options{}, []any{"version"}, map[string]any{"version": "2"}},
-		"and clusters choose by one":  {Options{Subsets: [][]string{{"stage"}}}, []any{"version"}, map[string]any{"stage": "prod", "version": "2"}},
-		"all are lean":                {Options{Lean: true, Subsets: [][]string{{"stage"}}}, nil, map[string]any{"stage": "prod"}},
-		"all are lean, this one less": {Options{Lean: true}, []any{"version"}, map[string]any{"version": "2"}},
+		"no declaration":           {Options{}, nil, map[string]any{"canary": false, "stage": "prod", "version": "2"}},
+		"none":                     {Options{}, []any{}, nil},
+		"one tag":                  {Options{}, []any{"version"}, map[string]any{"version": "2"}},
+		"one tag and a subset key": {Options{Subsets: [][]string{{"stage"}}}, []any{"version"}, map[string]any{"stage": "prod", "version": "2"}},
+		"lean by default":          {Options{Lean: true, Subsets: [][]string{{"stage"}}}, nil, map[string]any{"stage": "prod"}},
+		"lean by default, one tag": {Options{Lean: true}, []any{"version"}, map[string]any{"version": "2"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, tt.opts)
-			s.serves(tagged(1))
+			s.publishAssignment(tagged(1))
 			check := func(who string, cla *endpointv3.ClusterLoadAssignment) {
 				t.Helper()
 				got := cla.GetEndpoints()[0].GetLbEndpoints()[0].GetMetadata().GetFilterMetadata()["envoy.lb"].AsMap()
@@ -77,7 +77,7 @@ func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
 			said, err := json.Marshal(map[string]any{"listen": []string{"127.0.0.1:80"}, "endpoint_metadata": tt.keys})
 			must(t, err)
 			metadata := fmt.Sprintf(`{"other":[1],"rollcall":%s}`, said)
-			for range 2 { // it is decoded once
+			for range 2 { // The second poll comes from the cache of decoded polls.
 				_, clas := decodeV3(t, post(s.ServeRESTv3, `{"node":{"id":"envoy-1","metadata":`+metadata+`},"resource_names":["web"]}`))
 				check("a poll", clas[0])
 			}
@@ -85,16 +85,17 @@ func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
 	}
 }
 
-// Each Envoy would read all endpoints of all services again with each restart of an EDS server.
-func TestClientThatGoesToAnotherServerReceivesNothingThatItHas(t *testing.T) {
+// Otherwise, every Envoy would parse all endpoints of all services again whenever an EDS server restarts.
+func TestSwitchingToALeanMetadataServerDoesNotResendEndpoints(t *testing.T) {
 	for name, tt := range map[string]struct {
 		old, new Options
 		keys     []any
-		again    bool // on its way back
+		again    bool // Whether the old server resends the endpoints when the client returns.
 	}{
 		"an older server sends all metadata": {Options{}, Options{}, []any{}, false},
-		"one server is lean for all":         {Options{}, Options{Lean: true}, nil, true}, // it may need the rest
-		"and one leaves a tag":               {Options{Lean: true, Subsets: [][]string{{"stage"}}}, Options{Lean: true}, nil, true},
+		// The client may need the omitted metadata.
+		"the new server is lean by default": {Options{}, Options{Lean: true}, nil, true},
+		"the new server omits a subset key": {Options{Lean: true, Subsets: [][]string{{"stage"}}}, Options{Lean: true}, nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, now := start(t, tt.old), start(t, tt.new)
@@ -105,48 +106,48 @@ func TestClientThatGoesToAnotherServerReceivesNothingThatItHas(t *testing.T) {
 				})
 				return c
 			}
-			old.serves(tagged(1))
-			now.serves(tagged(1))
+			old.publishAssignment(tagged(1))
+			now.publishAssignment(tagged(1))
 			whole := tagged(1).Version()
 			c := connect(now, whole)
 			if code := post(now.ServeRESTv3, pollBody(whole, "web")).Code; code != http.StatusNotModified {
-				t.Errorf("a poll is answered with %d", code)
+				t.Errorf("a poll with the current version got status %d, want 304", code)
 			}
-			now.serves(tagged(2)) // the first that it receives
+			now.publishAssignment(tagged(2)) // This must be the first version that the client receives.
 			r := next(t, c, "1", "web: "+hostA)
 			has := strings.TrimPrefix(r.items[0], "web@")
-			old.serves(tagged(2))
+			old.publishAssignment(tagged(2))
 			c = connect(old, has)
 			if !tt.again {
-				old.serves(tagged(3))
+				old.publishAssignment(tagged(3))
 			}
 			if r = next(t, c, "1", "web: "+hostA); !tt.again && r.items[0] == "web@"+tagged(2).Version() {
-				t.Error("back at the older server it receives what it has")
+				t.Error("the old server resent the version that the client already has")
 			}
 		})
 	}
 }
 
-func TestFormsOfAssignmentsAreBounded(t *testing.T) {
+func TestClientBeyondTheMetadataFilterLimitReceivesAllMetadata(t *testing.T) {
 	f := newMetadataFilters(Options{})
 	for i := range 2 * maxMetadataFilters {
 		u := f.forNode(nodeUsing(t, []any{fmt.Sprint("tag-", i)}))
 		if all := u == (assignment.MetadataFilter{}); all != (i >= maxMetadataFilters) {
-			t.Errorf("client %d receives all metadata: %t", i, all)
+			t.Errorf("client %d receives all metadata: %t, want true only beyond the limit", i, all)
 		}
 	}
 	if f.forNode(nodeUsing(t, []any{"tag-0"})) == (assignment.MetadataFilter{}) {
-		t.Error("a form that is known is refused")
+		t.Error("an existing filter was not reused after the limit was reached")
 	}
 }
 
 // An Envoy reads all endpoints again with each response.
-func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing.T) {
+func TestEndpointAdditionsAreCoalescedAfterASlowACKOfALargeService(t *testing.T) {
 	// attempt returns the number of endpoints in the next response, and the time from the ACK to the last update.
 	attempt := func(transport string) (int, time.Duration) {
 		s := start(t, Options{})
 		c := transports[transport](t, s.conn)
-		s.Update(settled(crowd(1_000, 1)))
+		s.Update(settled(largeService(1_000, 1)))
 		c.subscribe("crowd")
 		r, err := c.recv()
 		must(t, err)
@@ -155,7 +156,7 @@ func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing
 		c.ack(r)
 		s.eventually(t, "acknowledged", acked("crowd"))
 		for n := range 5 {
-			s.Update(settled(crowd(1_001+n, 1)))
+			s.Update(settled(largeService(1_001+n, 1)))
 			time.Sleep(time.Millisecond) // The updates are spaced so that they could be sent separately.
 		}
 		took := time.Since(ackedAt)
@@ -170,7 +171,7 @@ func TestClientThatTookLongWithALargeServiceReceivesWhatJoinsTogether(t *testing
 			got, took = attempt(transport)
 		}
 		if got != 1_005 {
-			t.Errorf("over %s it receives %d endpoints, want all; the updates took %s", transport, got, took)
+			t.Errorf("over %s, the client received %d endpoints, want 1005; the updates took %s", transport, got, took)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-func TestHealthStreamsAreBounded(t *testing.T) {
+func TestNumberOfHealthWatchStreamsIsLimited(t *testing.T) {
 	s := start(t, Options{MaxStreams: 2 * maxAuxiliaryStreams})
 	s.Update(settled())
 	client, in := healthv1.NewHealthClient(s.conn), 0
@@ -30,7 +30,7 @@ func TestHealthStreamsAreBounded(t *testing.T) {
 		}
 	}
 	if in != maxAuxiliaryStreams {
-		t.Errorf("%d are open, want %d", in, maxAuxiliaryStreams)
+		t.Errorf("%d health streams are open, want %d", in, maxAuxiliaryStreams)
 	}
 	c := openADS(t, s.conn)
 	c.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{"a"}})
@@ -38,24 +38,24 @@ func TestHealthStreamsAreBounded(t *testing.T) {
 	must(t, err)
 }
 
-// What is compressed may be small on the way and large in memory. gRPC has no other
-// decompressors than those that are linked in.
+// A compressed message can be small on the wire and huge in memory. gRPC can use only the decompressors that are linked
+// into the binary.
 func TestNoDecompressorIsLinkedIn(t *testing.T) {
 	for _, name := range []string{"gzip", "zstd", "snappy", "deflate"} {
 		if grpcencoding.GetCompressor(name) != nil {
-			t.Errorf("%s is", name)
+			t.Errorf("the %s decompressor is registered, want none", name)
 		}
 	}
 }
 
-func TestHeadersAndTypeURLsAreBounded(t *testing.T) {
+func TestOversizedHeadersAndTypeURLsAreRejected(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled())
 	long, err := discoveryv3.NewAggregatedDiscoveryServiceClient(s.conn).StreamAggregatedResources(t.Context())
 	must(t, err)
 	must(t, long.Send(&discoveryv3.DiscoveryRequest{TypeUrl: strings.Repeat("x", maxTypeURL+1)}))
 	if _, err := long.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "type URL") {
-		t.Errorf("a long type URL: %v", err)
+		t.Errorf("an overlong type URL got %v, want InvalidArgument that mentions the type URL", err)
 	}
 	ctx := grpcmetadata.AppendToOutgoingContext(t.Context(), "x-large", strings.Repeat("x", maxHeaderBytes+1))
 	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(s.conn).StreamAggregatedResources(ctx)
@@ -63,20 +63,20 @@ func TestHeadersAndTypeURLsAreBounded(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	if err == nil {
-		t.Error("a stream with large headers is answered")
+		t.Error("a stream with oversized headers got a response, want an error")
 	}
 }
 
-func TestNamesAreBoundedInBytes(t *testing.T) {
+func TestTotalSizeOfSubscribedNamesIsLimited(t *testing.T) {
 	s := start(t, Options{MaxNameBytes: 1000})
 	s.Update(settled())
 	sotw := openADS(t, s.conn)
 	sotw.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{strings.Repeat("x", 600), strings.Repeat("y", 600)}})
-	wantEnd(t, sotw, codes.InvalidArgument, "names of 1200 bytes")
+	expectStreamError(t, sotw, codes.InvalidArgument, "names of 1200 bytes")
 	delta := openDeltaADS(t, s.conn)
 	delta.send(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNamesSubscribe: []string{strings.Repeat("x", 600)}})
 	_, err := delta.recv()
 	must(t, err)
 	delta.send(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNamesSubscribe: []string{strings.Repeat("y", 600)}})
-	wantEnd(t, delta, codes.InvalidArgument, "names of 1200 bytes")
+	expectStreamError(t, delta, codes.InvalidArgument, "names of 1200 bytes")
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestOnlySilenceCountsAsATimeout(t *testing.T) {
+func TestConnectionIsReportedAsTimedOutOnlyIfTheClientStoppedResponding(t *testing.T) {
 	for name, c := range map[string]struct {
 		silence time.Duration
 		end     func(client net.Conn, server *livenessConn)

@@ -22,14 +22,14 @@ func socketAddress(addr string) *corev3.Address {
 	}}}
 }
 
-// loadOf is what an Envoy reports of a cluster with these endpoints.
+// loadOf returns the statistics that Envoy reports for a cluster with these endpoints.
 func loadOf(cluster, service string, endpoints ...*endpointv3.UpstreamEndpointStats) *endpointv3.ClusterStats {
 	return &endpointv3.ClusterStats{ClusterName: cluster, ClusterServiceName: service, UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{
 		{Locality: &corev3.Locality{Region: "eu", Zone: "a"}, TotalSuccessfulRequests: 100, UpstreamEndpointStats: endpoints},
 	}}
 }
 
-// sample is a report of an Envoy with a connect failure, and one of a gRPC client.
+// sample combines an Envoy's statistics, including a connect failure, with those of a gRPC client.
 var sample = &loadstatsv3.LoadStatsRequest{
 	Node: &corev3.Node{Id: "envoy-1"},
 	ClusterStats: []*endpointv3.ClusterStats{
@@ -45,7 +45,7 @@ var sample = &loadstatsv3.LoadStatsRequest{
 	},
 }
 
-func TestLoadReportIsRead(t *testing.T) {
+func TestLoadReportIsDecodedIntoEndpointAndLocalityCounts(t *testing.T) {
 	b, err := proto.Marshal(sample)
 	must(t, err)
 	var r loadReport
@@ -59,20 +59,20 @@ func TestLoadReportIsRead(t *testing.T) {
 		{Name: "idle", Targets: []loadstats.TargetCount{}},
 	}
 	if r.node.GetId() != "envoy-1" || !reflect.DeepEqual(r.services, want) {
-		t.Errorf("it is %s %+v, want %+v", r.node.GetId(), r.services, want)
+		t.Errorf("decoded node %s with %+v, want envoy-1 with %+v", r.node.GetId(), r.services, want)
 	}
 }
 
-// A message of a few megabytes must not become hundreds of them.
-func TestLoadReportIsLimitedInServicesToo(t *testing.T) {
+// A message of a few megabytes must not take hundreds of megabytes when decoded.
+func TestNumberOfServicesInALoadReportIsLimited(t *testing.T) {
 	var r loadReport
 	must(t, r.read(bytes.Repeat([]byte{0x12, 0}, 2*maxReportEntries)))
 	if len(r.services) != maxReportEntries {
-		t.Errorf("%d services are read", len(r.services))
+		t.Errorf("decoded %d services, want maxReportEntries", len(r.services))
 	}
 }
 
-// FuzzLoadReport compares what is read with what protobuf's own decoder says.
+// FuzzLoadReport compares the load report decoder with protobuf's own decoder.
 func FuzzLoadReport(f *testing.F) {
 	seed, err := proto.Marshal(sample)
 	if err != nil {
@@ -88,9 +88,9 @@ func FuzzLoadReport(f *testing.F) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("protobuf reads it: %v", err)
+			t.Fatalf("decoding failed for a message that protobuf accepts: %v", err)
 		}
-		if b, err = proto.Marshal(&whole); err != nil { // each field once
+		if b, err = proto.Marshal(&whole); err != nil { // Encoding again merges duplicate fields.
 			t.Fatal(err)
 		}
 		must(t, read.read(b))
@@ -103,7 +103,7 @@ func FuzzLoadReport(f *testing.F) {
 				endpoints += max(1, len(l.GetUpstreamEndpointStats()))
 			}
 			if s := read.services[i]; (c.GetClusterServiceName() != "" && len(c.GetClusterServiceName()) < maxNameLen && s.Name != c.GetClusterServiceName()) || len(s.Targets) > endpoints {
-				t.Errorf("%+v was read of %v", s, c)
+				t.Errorf("decoded %+v from %v, want the same name and no extra targets", s, c)
 			}
 		}
 	})

@@ -17,8 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
-// reporter opens a stream of load reports, and returns what the server asks for.
-func reporter(t *testing.T, s *runningServer, node *corev3.Node) (loadstatsv3.LoadReportingService_StreamLoadStatsClient, *loadstatsv3.LoadStatsResponse) {
+// openLoadStream opens a load reporting stream, and returns it with the server's first response.
+func openLoadStream(t *testing.T, s *runningServer, node *corev3.Node) (loadstatsv3.LoadReportingService_StreamLoadStatsClient, *loadstatsv3.LoadStatsResponse) {
 	t.Helper()
 	stream, err := loadstatsv3.NewLoadReportingServiceClient(s.conn).StreamLoadStats(t.Context())
 	must(t, err)
@@ -28,23 +28,23 @@ func reporter(t *testing.T, s *runningServer, node *corev3.Node) (loadstatsv3.Lo
 	return stream, asked
 }
 
-// reports waits until the load of a service fits.
-func (s *runningServer) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
+// awaitLoad waits until the load of a service satisfies the condition.
+func (s *runningServer) awaitLoad(t *testing.T, service string, matches func(loadstats.Loads) bool) {
 	t.Helper()
 	// The sleep paces a bounded poll.
-	for deadline := time.Now().Add(patience); !fits(s.loads.Loads(service)); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); !matches(s.loads.Loads(service)); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the load of %s is %+v", service, s.loads.Loads(service))
+			t.Fatalf("timed out waiting for the expected load of %s, which is %+v", service, s.loads.Loads(service))
 		}
 	}
 }
 
-func TestClientReportsOnlyEndpointsOfServicesThatItMayRead(t *testing.T) {
-	s := start(t, Options{Policy: always(func(id, service string) bool { return id == "envoy-1" && service != "theirs" })})
+func TestLoadReportsForDeniedServicesAndUnknownEndpointsAreIgnored(t *testing.T) {
+	s := start(t, Options{Policy: fixedPolicy(func(id, service string) bool { return id == "envoy-1" && service != "theirs" })})
 	s.Update(settled(service("mine", hostA), service("theirs", hostB)))
-	stream, asked := reporter(t, s, node)
+	stream, asked := openLoadStream(t, s, node)
 	if !asked.GetSendAllClusters() || !asked.GetReportEndpointGranularity() || asked.GetLoadReportingInterval().AsDuration() != time.Second {
-		t.Errorf("the server asks for %v", asked)
+		t.Errorf("the server requested %v, want all clusters, by endpoint, every second", asked)
 	}
 	count := func(addr string) *endpointv3.UpstreamEndpointStats {
 		return &endpointv3.UpstreamEndpointStats{Address: socketAddress(addr), TotalRequestsInProgress: 2}
@@ -52,47 +52,47 @@ func TestClientReportsOnlyEndpointsOfServicesThatItMayRead(t *testing.T) {
 	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{
 		loadOf("a", "theirs", count(hostB)), loadOf("b", "unknown", count(hostA)), loadOf("c", "mine", count(hostA), count(hostC)),
 	}}))
-	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 2 })
+	s.awaitLoad(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 2 })
 	for range 3 {
 		must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("c", "mine", count(hostA), count(hostA))}}))
 	}
-	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 4 })
+	s.awaitLoad(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 1 && l.Total.Active == 4 })
 	if all := s.loads.Totals(); len(all) != 1 {
-		t.Errorf("it believes %+v", all)
+		t.Errorf("the totals are %+v, want only the allowed service", all)
 	}
 	must(t, stream.CloseSend())
-	s.reports(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 0 })
+	s.awaitLoad(t, "mine", func(l loadstats.Loads) bool { return l.Clients == 0 })
 }
 
-func TestReportsThatComeTooOftenWait(t *testing.T) {
+func TestFrequentLoadReportsAreThrottled(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
-	stream, _ := reporter(t, s, node)
+	stream, _ := openLoadStream(t, s, node)
 	began := time.Now()
 	for range 5 {
 		must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{
 			loadOf("web", "web", &endpointv3.UpstreamEndpointStats{Address: socketAddress(hostA), TotalSuccessfulRequests: 1}),
 		}}))
 	}
-	s.reports(t, "web", func(loadstats.Loads) bool { return s.loads.Totals()["web"].Done == 5 })
+	s.awaitLoad(t, "web", func(loadstats.Loads) bool { return s.loads.Totals()["web"].Done == 5 })
 	if took := time.Since(began); took < 2*loadstats.FastInterval {
-		t.Errorf("5 reports were taken within %v", took)
+		t.Errorf("5 reports were processed within %v, want at least twice FastInterval", took)
 	}
 }
 
-func TestReporterWithAnUnusableNodeIsRefused(t *testing.T) {
+func TestLoadReportWithAnInvalidNodeIDIsRejected(t *testing.T) {
 	s := start(t, Options{})
 	stream, err := loadstatsv3.NewLoadReportingServiceClient(s.conn).StreamLoadStats(t.Context())
 	must(t, err)
 	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{Node: &corev3.Node{Id: "a\nb"}}))
 	if _, err := stream.Recv(); status.Code(err) != codes.InvalidArgument {
-		t.Errorf("the answer is %v", err)
+		t.Errorf("the stream closed with %v, want InvalidArgument", err)
 	}
 }
 
-// A gRPC program that is done ends its stream for discovery; some keep the one for reports, and do
-// not end while it stands. An Envoy keeps both.
-func TestReportsOfAProgramEndWithItsDiscovery(t *testing.T) {
+// A gRPC application closes its discovery stream when it is done. Some gRPC libraries leave the load reporting stream
+// open, which keeps the process from exiting. An Envoy keeps both streams.
+func TestLoadStreamClosesWithTheDiscoveryStreamOnlyForGRPCClients(t *testing.T) {
 	for agent, ends := range map[string]bool{"gRPC Node Pure JS": true, "envoy": false} {
 		t.Run(agent, func(t *testing.T) {
 			s := start(t, Options{})
@@ -103,7 +103,7 @@ func TestReportsOfAProgramEndWithItsDiscovery(t *testing.T) {
 			must(t, discovery.Send(&discoveryv3.DiscoveryRequest{Node: who, TypeUrl: resource.EndpointType, ResourceNames: []string{"web"}}))
 			_, err = discovery.Recv()
 			must(t, err)
-			reports, _ := reporter(t, s, who)
+			reports, _ := openLoadStream(t, s, who)
 			ended := make(chan error, 1)
 			go func() { _, err := reports.Recv(); ended <- err }()
 			must(t, discovery.CloseSend())
@@ -111,11 +111,12 @@ func TestReportsOfAProgramEndWithItsDiscovery(t *testing.T) {
 			select {
 			case got := <-ended:
 				if !ends || !errors.Is(got, io.EOF) {
-					t.Errorf("discovery ended with %v, and the reports with %v", err, got)
+					t.Errorf("discovery closed with %v and the load stream with %v, want EOF for gRPC and an open stream for Envoy",
+						err, got)
 				}
 			case <-time.After(map[bool]time.Duration{true: patience, false: 50 * time.Millisecond}[ends]):
 				if ends {
-					t.Error("the reports go on")
+					t.Error("the load stream is still open, want it closed")
 				}
 			}
 		})

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestManyRequestsAreOneLine(t *testing.T) {
+func TestStreamWithManyRequestsLogsOnlyConnectAndDisconnectAtInfo(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	s.Update(settled())
@@ -25,14 +25,15 @@ func TestManyRequestsAreOneLine(t *testing.T) {
 		c.send(&discoveryv3.DiscoveryRequest{TypeUrl: assignment.TypeURL, ResourceNames: []string{fmt.Sprint("s", i)}})
 	}
 	c.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "\n"}, TypeUrl: assignment.TypeURL})
-	for { // until all of them are read
+	for { // The invalid last request closes the stream, so all requests have been read by then.
 		if _, err := c.recv(); err != nil {
 			break
 		}
 	}
 	must(t, s.stop())
-	if got := log.with("level=INFO", "transport=ads"); len(got) != 2 { // it connected and disconnected
-		t.Errorf("%d lines for 500 requests: %q", len(got), got)
+	// One line is for the connect, and one for the disconnect.
+	if got := log.with("level=INFO", "transport=ads"); len(got) != 2 {
+		t.Errorf("logged %d lines for 500 requests, want 2: %q", len(got), got)
 	}
 }
 
@@ -42,21 +43,21 @@ func TestNodeIDWithControlCharactersIsRefused(t *testing.T) {
 	for _, id := range []string{"a\nb", "a\u009bb", "a\x00"} {
 		sotw := openADS(t, s.conn)
 		sotw.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: id}, TypeUrl: assignment.TypeURL, ResourceNames: []string{"web"}})
-		wantEnd(t, sotw, codes.InvalidArgument, "control characters")
+		expectStreamError(t, sotw, codes.InvalidArgument, "control characters")
 		delta := openDeltaADS(t, s.conn)
 		delta.send(&discoveryv3.DeltaDiscoveryRequest{Node: &corev3.Node{Id: id}, TypeUrl: assignment.TypeURL, ResourceNamesSubscribe: []string{"web"}})
-		wantEnd(t, delta, codes.InvalidArgument, "control characters")
+		expectStreamError(t, delta, codes.InvalidArgument, "control characters")
 		w := httptest.NewRecorder()
 		body := fmt.Sprintf(`{"node":{"id":%s},"resource_names":["web"]}`, strings.ReplaceAll(fmt.Sprintf("%q", id), `\x00`, `\u0000`))
 		s.ServeRESTv3(w, httptest.NewRequest(http.MethodPost, "/v3/discovery:endpoints", strings.NewReader(body)))
 		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "control characters") {
-			t.Errorf("%q over REST: %d %s", id, w.Code, w.Body)
+			t.Errorf("node ID %q over REST got %d %s, want 400 that mentions control characters", id, w.Code, w.Body)
 		}
 	}
 }
 
-// Each new stream may be another client.
-func TestLogLinesOfOneAddressAreBounded(t *testing.T) {
+// Each new stream may claim to be a different client, so the limit applies to the address.
+func TestClientLogLinesAreRateLimitedPerAddress(t *testing.T) {
 	var log lines
 	s := newWithoutDepartures(Options{Logger: log.logger()})
 	who := func(peer string) ledger.Identity {

@@ -25,11 +25,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// behind is a listener of which all connections come from one address, as from behind a
-// gateway. Loopback has no bound of its own.
-type behind struct{ net.Listener }
+// gatewayListener makes all connections appear to come from one address, as they do behind a gateway. The tests need it
+// because loopback addresses have no per-address limit.
+type gatewayListener struct{ net.Listener }
 
-func (b behind) Accept() (net.Conn, error) {
+func (b gatewayListener) Accept() (net.Conn, error) {
 	conn, err := b.Listener.Accept()
 	return gatewayConn{conn}, err
 }
@@ -40,8 +40,8 @@ func (gatewayConn) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort("203.0.113.7:1234"))
 }
 
-// serveBehind serves a settled fleet, and returns how to connect.
-func serveBehind(t *testing.T, opts Options) (connect func() *grpc.ClientConn) {
+// serveBehindGateway starts a server on a gatewayListener, and returns a function that connects to it.
+func serveBehindGateway(t *testing.T, opts Options) (connect func() *grpc.ClientConn) {
 	t.Helper()
 	s := newWithoutDepartures(opts)
 	s.Update(settled(service("a", hostA)))
@@ -49,7 +49,7 @@ func serveBehind(t *testing.T, opts Options) (connect func() *grpc.ClientConn) {
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
-	go func() { served <- s.Serve(ctx, behind{lis}) }()
+	go func() { served <- s.Serve(ctx, gatewayListener{lis}) }()
 	t.Cleanup(func() { cancel(); must(t, <-served) })
 	return func() *grpc.ClientConn {
 		conn, err := grpc.NewClient(lis.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -70,17 +70,17 @@ func askOnce(ctx context.Context, conn *grpc.ClientConn, node *corev3.Node) erro
 	return errors.Join(answer, err)
 }
 
-// An Envoy without ADS has a stream for each cluster, and sends its node, of 50 KB, on each.
-// All of them come back at once after a restart of the server.
+// An Envoy without ADS opens a stream for each cluster, and sends its 50 KB node on every stream. All streams reconnect
+// at once when the server restarts.
 func TestAThousandStreamsFromOneAddressAreAnswered(t *testing.T) {
 	extensions, err := structpb.NewStruct(map[string]any{"extensions": strings.Repeat("x", 50_000)})
 	must(t, err)
 	node := &corev3.Node{Id: "envoy", Metadata: extensions}
 	for name, conns := range map[string]int{"a thousand Envoys": 1000, "one Envoy": 1} {
 		t.Run(name, func(t *testing.T) {
-			connect := serveBehind(t, Options{Refused: func(why string) {
+			connect := serveBehindGateway(t, Options{Refused: func(why string) {
 				if why != refusedHandshake {
-					t.Errorf("the server refuses one: %s", why)
+					t.Errorf("the server refused a client for the reason %s, want all clients accepted", why)
 				}
 			}})
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -92,23 +92,24 @@ func TestAThousandStreamsFromOneAddressAreAnswered(t *testing.T) {
 				for range 1000 / conns {
 					all.Go(func() {
 						err := askOnce(ctx, conn, node)
-						for err != nil && ctx.Err() == nil { // a busy machine is late for a handshake or a ping: an Envoy asks again
+						// A busy machine may miss a handshake or ping deadline. Envoy would retry too.
+						for err != nil && ctx.Err() == nil {
 							err = askOnce(ctx, conn, node)
 						}
 						if err != nil {
-							t.Errorf("after %s: %v", time.Since(start), err)
+							t.Errorf("a stream failed after %s: %v", time.Since(start), err)
 						}
 					})
 				}
 			}
 			all.Wait()
-			t.Logf("all are answered after %s", time.Since(start))
+			t.Logf("all streams were answered after %s", time.Since(start))
 		})
 	}
 }
 
-func TestHeaderFieldsOfAllStreamsAreBounded(t *testing.T) {
-	connect := serveBehind(t, Options{})
+func TestTotalHeaderSizeAcrossStreamsIsLimited(t *testing.T) {
+	connect := serveBehindGateway(t, Options{})
 	conn := connect()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -126,7 +127,7 @@ func TestHeaderFieldsOfAllStreamsAreBounded(t *testing.T) {
 	if open < fit || open > fit+fit/10 {
 		t.Errorf("%d streams with large header fields are open, want about %d", open, fit)
 	}
-	for range 300 { // if they counted, the room that is left would be too small for them
+	for range 300 { // These streams would exceed the remaining budget if small headers used it.
 		if err := askOnce(ctx, conn, node); err != nil {
 			t.Fatalf("a stream without large header fields is refused: %v", err)
 		}

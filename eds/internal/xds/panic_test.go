@@ -18,7 +18,7 @@ func TestPanicInAStreamEndsThatStreamOnly(t *testing.T) {
 			var log bytes.Buffer
 			var counted atomic.Int32
 			s := start(t, Options{
-				Policy: always(func(_, service string) bool {
+				Policy: fixedPolicy(func(_, service string) bool {
 					if service == "faulty" {
 						panic("a bug")
 					}
@@ -36,15 +36,15 @@ func TestPanicInAStreamEndsThatStreamOnly(t *testing.T) {
 			for range 2 {
 				c := open(t, s.conn)
 				c.subscribe("faulty")
-				wantEnd(t, c, codes.Internal, "see this EDS server's log for the cause")
+				expectStreamError(t, c, codes.Internal, "see this EDS server's log for the cause")
 			}
 			s.Update(settled(service("mine", "10.0.0.1:80", "10.0.0.2:80")))
 			next(t, other, "2", "mine: 10.0.0.1:80, 10.0.0.2:80")
 			if counted.Load() != 2 {
-				t.Errorf("%d panics were counted", counted.Load())
+				t.Errorf("%d panics were counted, want 2", counted.Load())
 			}
 			if got := log.String(); strings.Count(got, "level=ERROR") != 2 || !strings.Contains(got, "panic_test.go") {
-				t.Errorf("the log is %s", got)
+				t.Errorf("the log is %s, want two errors and a stack trace", got)
 			}
 		})
 	}

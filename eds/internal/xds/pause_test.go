@@ -10,15 +10,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// paused is a snapshot of a server that has not heard yet what it missed.
+// paused returns a snapshot of a server whose process was paused, and that has not yet caught up with gossip.
 func paused(services ...registry.Service) *registry.Snapshot {
 	snap := settled(services...)
 	snap.Knowledge = registry.Conditions{Settled: true, Paused: true}.Knowledge()
 	return snap
 }
 
-// Between the end of a pause and the next snapshot, what is current is of before.
-func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing.T) {
+// Between the end of a pause and the next snapshot, the cache still holds the endpoints from before the pause.
+func TestPausedServerSendsNoEndpointsUntilItCatchesUpWithGossip(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		var slept atomic.Bool
 		s.cache.KnowledgeNow = func() registry.Knowledge {
@@ -31,7 +31,7 @@ func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing
 		unavailable := func(when string) {
 			t.Helper()
 			if w := post(s.ServeRESTv3, pollBody("", "web")); w.Code != http.StatusServiceUnavailable {
-				t.Errorf("%s: status %d", when, w.Code)
+				t.Errorf("%s: status %d, want 503", when, w.Code)
 			}
 		}
 		slept.Store(true)
@@ -40,27 +40,27 @@ func TestClientIsAnsweredAfterAPauseOnceTheServerHasHeardWhatItMissed(t *testing
 		unavailable("after the pause")
 		slept.Store(false)
 		s.Update(paused(service("web", hostA)))
-		unavailable("before the pool was heard")
+		unavailable("before catching up with gossip")
 		s.Update(settled(service("web", hostB)))
 		next(t, c, "1", "web: "+hostB)
 	})
 }
 
-func TestClustersAndRoutesOfBeforeAPauseAreNotSent(t *testing.T) {
+func TestPausedServerSendsNoClustersUntilItCatchesUpWithGossip(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		open()
-		updates(s, "web")
+		publishServices(s, "web")
 		synctest.Wait()
 		s.feed.update(paused())
 		late := open()
 		synctest.Wait()
 		if sent := late.sent(routing.ClusterURL); len(sent) > 0 {
-			t.Errorf("clusters %v are sent", sent)
+			t.Errorf("sent the clusters %v before catching up with gossip, want none", sent)
 		}
-		updates(s, "web")
+		publishServices(s, "web")
 		synctest.Wait()
 		if sent := late.sent(routing.ClusterURL); len(sent) != 1 {
-			t.Errorf("clusters %v are sent after the pool was heard", sent)
+			t.Errorf("sent the clusters %v after catching up with gossip, want one", sent)
 		}
 	})
 }

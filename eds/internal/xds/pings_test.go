@@ -17,9 +17,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 )
 
-// busyClient is the other end of a connection of the gRPC server.
+// busyClient is an HTTP/2 client that counts pings and does not answer them by itself.
 type busyClient struct {
-	net.Conn // of the server
+	net.Conn // The server's end of the connection.
 	framer   *http2.Framer
 
 	mu    sync.Mutex
@@ -40,7 +40,7 @@ func newBusyClient(t *testing.T) *busyClient {
 			f, err := c.framer.ReadFrame()
 			if err != nil {
 				if err != io.EOF {
-					t.Errorf("the client reads: %v", err)
+					t.Errorf("the client failed to read a frame: %v", err)
 				}
 				return
 			}
@@ -56,8 +56,8 @@ func newBusyClient(t *testing.T) *busyClient {
 	return c
 }
 
-// after returns how many pings it has received in a time.
-func (c *busyClient) after(d time.Duration) (pings int) {
+// pingsAfter sleeps for d, and returns the number of pings received since the last call.
+func (c *busyClient) pingsAfter(d time.Duration) (pings int) {
 	time.Sleep(d)
 	synctest.Wait()
 	c.mu.Lock()
@@ -79,32 +79,32 @@ func (c *busyClient) write(t *testing.T, b []byte) {
 	must(t, err)
 }
 
-func TestClientThatWasSentMuchIsPingedUntilItAnswers(t *testing.T) {
+func TestClientIsPingedAfterALargeResponseUntilItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBusyClient(t)
 		c.write(t, dataFrames(t, 10))
-		if n := c.after(time.Minute); n != 0 {
-			t.Errorf("%d pings after a small response", n)
+		if n := c.pingsAfter(time.Minute); n != 0 {
+			t.Errorf("got %d pings after a small response, want 0", n)
 		}
 		c.write(t, dataFrames(t, 20))
-		n := c.after(2 * time.Second)
+		n := c.pingsAfter(2 * time.Second)
 		if n != 5 {
 			t.Errorf("%d pings in 2 s after a large response, want 5", n)
 		}
 		for range n {
 			must(t, c.framer.WritePing(true, [8]byte{}))
 		}
-		if n := c.after(time.Minute); n != 0 {
-			t.Errorf("%d pings after its answers", n)
+		if n := c.pingsAfter(time.Minute); n != 0 {
+			t.Errorf("got %d pings after the client answered, want 0", n)
 		}
 		c.write(t, dataFrames(t, 20))
-		if n := c.after(time.Hour); n != maxUnansweredPings {
+		if n := c.pingsAfter(time.Hour); n != maxUnansweredPings {
 			t.Errorf("%d pings to a client that never answers, want %d", n, maxUnansweredPings)
 		}
 	})
 }
 
-func TestPingIsNeverWithinAFrameOrABlockOfHeaders(t *testing.T) {
+func TestPingNeverInterruptsAFrameOrAHeaderBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBusyClient(t)
 		var headers, rest bytes.Buffer
@@ -113,12 +113,12 @@ func TestPingIsNeverWithinAFrameOrABlockOfHeaders(t *testing.T) {
 		all := append(dataFrames(t, 20), headers.Bytes()...)
 		in := len(all) - headers.Len() - 100
 		for _, piece := range [][]byte{all[:in], all[in : in+104], all[in+104:]} {
-			if c.write(t, piece); c.after(time.Second) != 0 {
-				t.Error("a ping before the rest")
+			if c.write(t, piece); c.pingsAfter(time.Second) != 0 {
+				t.Error("a ping was sent inside a frame or a header block")
 			}
 		}
-		if c.write(t, rest.Bytes()); c.after(time.Second) == 0 {
-			t.Error("no ping after the rest")
+		if c.write(t, rest.Bytes()); c.pingsAfter(time.Second) == 0 {
+			t.Error("no ping was sent after the header block was complete")
 		}
 	})
 }

@@ -19,23 +19,23 @@ type staticPolicy struct {
 
 func (r *staticPolicy) Allows(id, service string) bool { return r.allows(id, service) }
 
-func always(allows func(id, service string) bool) func() Policy {
+func fixedPolicy(allows func(id, service string) bool) func() Policy {
 	policy := &staticPolicy{allows}
 	return func() Policy { return policy }
 }
 
-// only is one service that every client may read, and changes.
-type only struct{ atomic.Pointer[staticPolicy] }
+// singleServicePolicy lets every client read exactly one service, which the test can change.
+type singleServicePolicy struct{ atomic.Pointer[staticPolicy] }
 
-func (o *only) set(service string) {
+func (o *singleServicePolicy) set(service string) {
 	o.Store(&staticPolicy{func(_, name string) bool { return name == service }})
 }
 
-func (o *only) policy() Policy { return o.Load() }
+func (o *singleServicePolicy) policy() Policy { return o.Load() }
 
 func TestClientReceivesOnlyClustersThatItMayRead(t *testing.T) {
 	may := func(id, service string) bool { return id == "envoy-1" && service != "theirs" }
-	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{Policy: fixedPolicy(may)}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 		c := open()
 		c.ask(routing.ClusterURL)
@@ -43,11 +43,11 @@ func TestClientReceivesOnlyClustersThatItMayRead(t *testing.T) {
 	})
 }
 
-func TestClientReceivesTheClustersOfAChangedPolicy(t *testing.T) {
+func TestAccessPolicyChangeUpdatesTheClientsClusters(t *testing.T) {
 	t.Parallel()
-	var may only
+	var may singleServicePolicy
 	may.set("mine")
-	onEachRouter(t, Options{Policy: may.policy}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{Policy: may.policy}, func(t *testing.T, s *runningServer, open func() configClient) {
 		may.set("mine")
 		s.Update(settled(service("mine", hostA), service("theirs", hostB)))
 		c := open()
@@ -55,19 +55,19 @@ func TestClientReceivesTheClustersOfAChangedPolicy(t *testing.T) {
 		c.answer(expectResponse(t, c, routing.ClusterURL, "mine"), "")
 		may.set("theirs")
 		want := "theirs"
-		if _, delta := c.(deltaRouter); delta {
+		if _, delta := c.(deltaConfigClient); delta {
 			want = "theirs -mine"
 		}
 		expectResponse(t, c, routing.ClusterURL, want)
 	})
 }
 
-// An Envoy that asks for a cluster by name would keep the request for it until it has an answer.
-func TestClusterThatAClientMayNotReadLooksLikeThatOfAnUnknownService(t *testing.T) {
+// An Envoy that requests a cluster by name keeps waiting until it gets a response.
+func TestDeniedClusterIsIndistinguishableFromAnUnknownService(t *testing.T) {
 	may := func(_, service string) bool { return service != "theirs" }
 	theirs := service("theirs", hostB)
 	theirs.Protocol = "h2"
-	onEachRouter(t, Options{Policy: always(may)}, func(t *testing.T, s *runningServer, open func() router) {
+	onEachADSStream(t, Options{Policy: fixedPolicy(may)}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(theirs))
 		c := open()
 		c.ask(routing.ClusterURL, "theirs")
@@ -76,24 +76,24 @@ func TestClusterThatAClientMayNotReadLooksLikeThatOfAnUnknownService(t *testing.
 		unknown := open()
 		unknown.ask(routing.ClusterURL, "theirs")
 		if want := expectResponse(t, unknown, routing.ClusterURL, "theirs"); got.version != want.version {
-			t.Errorf("the version is %s, that of an unknown service %s", got.version, want.version)
+			t.Errorf("the denied cluster has version %s, want %s as for an unknown service", got.version, want.version)
 		}
 	})
 }
 
-// A gRPC client keeps the clusters that it may not read, an Envoy those in its own bootstrap.
-func TestClientReceivesTheEndpointsOfAChangedPolicy(t *testing.T) {
+// A gRPC client keeps the clusters that it may not read, and an Envoy keeps the clusters in its bootstrap.
+func TestAccessPolicyChangeUpdatesEndpointsWhenClustersAreUnchanged(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ agent, typeURL, names string }{
 		{"gRPC Go", routing.ClusterURL, "mine"},
 		{"envoy", routing.ClusterURL, "unknown"},
 	} {
 		t.Run(tt.agent, func(t *testing.T) {
-			var may only
+			var may singleServicePolicy
 			may.set("theirs")
 			s := start(t, Options{Policy: may.policy})
 			s.Update(settled(service("mine", hostA)))
-			c := sotwRouter{openADS(t, s.conn)}
+			c := sotwConfigClient{openADS(t, s.conn)}
 			must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "client", UserAgentName: tt.agent}, TypeUrl: tt.typeURL, ResourceNames: []string{tt.names}}))
 			expectResponse(t, c, tt.typeURL, tt.names)
 			c.subscribe("mine")
@@ -106,25 +106,25 @@ func TestClientReceivesTheEndpointsOfAChangedPolicy(t *testing.T) {
 	}
 }
 
-// An Envoy connects with what it has, and only then learns that it may no longer have it.
-func TestEnvoyWithAServiceThatItMayNoLongerReadKeepsItsStream(t *testing.T) {
-	var may only
+// An Envoy reconnects with its old subscriptions, before it learns that a service is now denied.
+func TestSubscribingToADeniedServiceDoesNotCloseTheADSStream(t *testing.T) {
+	var may singleServicePolicy
 	may.set("mine")
 	s := start(t, Options{Policy: may.policy})
 	s.Update(settled(service("mine", hostA), service("theirs", hostB)))
-	c := sotwRouter{openADS(t, s.conn)}
+	c := sotwConfigClient{openADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
 	c.answer(expectResponse(t, c, routing.ClusterURL, "mine"), "")
 	c.subscribe("mine", "theirs")
 	next(t, c, "2", "mine: "+hostA, "theirs:")
 }
 
-// gRPC clients ask for each target by name, and have one stream for all.
-func TestGRPCClientReceivesAnEmptyAssignmentOfWhatItMayNotRead(t *testing.T) {
+// A gRPC client requests each target by name, and uses one stream for all targets.
+func TestGRPCClientReceivesAnEmptyAssignmentForADeniedService(t *testing.T) {
 	may := func(_, service string) bool { return service == "mine" }
-	s := start(t, Options{Policy: always(may)})
+	s := start(t, Options{Policy: fixedPolicy(may)})
 	s.Update(settled(service("mine", hostA), service("theirs", hostB)))
-	c := sotwRouter{openADS(t, s.conn)}
+	c := sotwConfigClient{openADS(t, s.conn)}
 	program := &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}
 	for _, typeURL := range []string{routing.ListenerURL, routing.ClusterURL} {
 		must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{Node: program, TypeUrl: typeURL, ResourceNames: []string{"mine", "theirs", "unknown"}}))
@@ -132,18 +132,18 @@ func TestGRPCClientReceivesAnEmptyAssignmentOfWhatItMayNotRead(t *testing.T) {
 	}
 	c.subscribe("mine", "theirs", "unknown")
 	next(t, c, "3", "mine: "+hostA, "theirs:", "unknown:")
-	all := sotwRouter{openADS(t, s.conn)}
+	all := sotwConfigClient{openADS(t, s.conn)}
 	must(t, all.stream.Send(&discoveryv3.DiscoveryRequest{Node: program, TypeUrl: routing.ClusterURL}))
 	expectResponse(t, all, routing.ClusterURL, "mine")
 }
 
-func TestStreamFollowsAChangedPolicy(t *testing.T) {
+func TestAccessPolicyChangeAppliesToOpenStreams(t *testing.T) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var may only
+			var may singleServicePolicy
 			may.set("mine")
-			var refused tally
+			var refused refusalCounter
 			s := start(t, Options{Policy: may.policy, Refused: refused.add})
 			s.Update(settled(service("mine", hostA), service("theirs", hostB), service("others", hostC)))
 			c := open(t, s.conn)
@@ -156,7 +156,8 @@ func TestStreamFollowsAChangedPolicy(t *testing.T) {
 			may.set("theirs")
 			c.ack(next(t, c, "2", "mine:", "theirs: "+hostB))
 			all.ack(next(t, all, "2", "mine:", "theirs: "+hostB))
-			for deadline := time.Now().Add(patience); refused.of(refusedPolicy) < 3; time.Sleep(time.Millisecond) { // it counts them last
+			// The server counts refusals after it triggers the responses.
+			for deadline := time.Now().Add(patience); refused.of(refusedPolicy) < 3; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatalf("%d refusals were counted, want 3", refused.of(refusedPolicy))
 				}
@@ -165,9 +166,9 @@ func TestStreamFollowsAChangedPolicy(t *testing.T) {
 	}
 }
 
-// A client connects again with endpoints that it may no longer have.
-func TestClientLosesWhatItCameWithAndMayNotRead(t *testing.T) {
-	var may only
+// The policy changes between the client's two connections.
+func TestReconnectingClientLosesTheEndpointsOfANewlyDeniedService(t *testing.T) {
+	var may singleServicePolicy
 	may.set("mine")
 	s := start(t, Options{Policy: may.policy})
 	s.Update(settled(service("mine", hostA), service("theirs", hostB)))

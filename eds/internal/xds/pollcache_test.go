@@ -15,10 +15,10 @@ func TestRepeatedPollIsDecodedOnce(t *testing.T) {
 		body string
 		kept bool
 	}{
-		"what most say":     {pollBody("x", "web", "api"), true},
+		"a typical poll":    {pollBody("x", "web", "api"), true},
 		"a NACK":            {`{"resource_names":["web"],"error_detail":{"message":"no"}}`, false},
-		"nothing that does": {`{"resource_names":[]}`, false},
-		"much":              {pollBody("x", strings.Repeat("a", maxCachedPollSize)), false},
+		"no resource names": {`{"resource_names":[]}`, false},
+		"an oversized poll": {pollBody("x", strings.Repeat("a", maxCachedPollSize)), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want, err := decodePoll([]byte(tt.body), assignment.TypeURL)
@@ -29,7 +29,7 @@ func TestRepeatedPollIsDecodedOnce(t *testing.T) {
 				t.Errorf("errors are %v and %v, want %v", err1, err2, err)
 			}
 			if kept := err == nil && again == third; kept != tt.kept {
-				t.Errorf("kept is %t", kept)
+				t.Errorf("the poll was cached: %t, want the opposite", kept)
 			}
 			for _, req := range []interface {
 				GetResourceNames() []string
@@ -46,18 +46,18 @@ func TestRepeatedPollIsDecodedOnce(t *testing.T) {
 	}
 }
 
-func TestPollsOfTheTwoAPIsAreKeptApart(t *testing.T) {
+func TestPollCacheSeparatesV2AndV3Requests(t *testing.T) {
 	var r pollCache
 	body := []byte(`{"type_url":"` + assignment.TypeURL + `","resource_names":["web"]}`)
 	if _, err := r.decode(body, assignment.TypeURL); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.decode(body, typeV2); err == nil {
-		t.Error("a poll of v3 is answered over v2")
+		t.Error("the v2 API accepted a cached v3 poll, want an error")
 	}
 }
 
-func TestKeptPollsAreBounded(t *testing.T) {
+func TestPollCacheSizeIsLimited(t *testing.T) {
 	var r pollCache
 	for i := range maxCachedPolls + 10 {
 		if _, err := r.decode([]byte(pollBody(fmt.Sprint(i), "web")), assignment.TypeURL); err != nil {
@@ -65,6 +65,6 @@ func TestKeptPollsAreBounded(t *testing.T) {
 		}
 	}
 	if len(r.polls) > maxCachedPolls {
-		t.Errorf("%d are kept", len(r.polls))
+		t.Errorf("%d polls are cached, want at most maxCachedPolls", len(r.polls))
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestClientOfAnotherProtocolIsLoggedAndCounted(t *testing.T) {
+func TestTLSOrHTTP1ClientOnThePlaintextGRPCPortIsLoggedAndCounted(t *testing.T) {
 	for name, tt := range map[string]struct {
 		client func(net.Conn)
 		want   string
@@ -18,7 +18,7 @@ func TestClientOfAnotherProtocolIsLoggedAndCounted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log lines
-			var refused tally
+			var refused refusalCounter
 			s := start(t, Options{Logger: log.logger(), Refused: refused.add})
 			conn, err := net.Dial("tcp", s.conn.Target())
 			must(t, err)
@@ -27,11 +27,11 @@ func TestClientOfAnotherProtocolIsLoggedAndCounted(t *testing.T) {
 			// The sleep paces a bounded poll.
 			for deadline := time.Now().Add(patience); len(log.with("level=WARN", tt.want)) == 0; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
-					t.Fatalf("nothing with %q is logged: %q", tt.want, log.with(""))
+					t.Fatalf("timed out waiting for a warning with %q; the log is %q", tt.want, log.with(""))
 				}
 			}
 			if n := refused.of(refusedHandshake); n != 1 {
-				t.Errorf("%d are counted", n)
+				t.Errorf("%d failed handshakes were counted, want 1", n)
 			}
 		})
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-func TestPollOfAClientWithMoreEndpointsIsRefusedUntilAsManyAreKnown(t *testing.T) {
+func TestStartingServerReturns503ToAPollerThatKnowsMoreEndpoints(t *testing.T) {
 	const priors = 10 * time.Second
 	web := func(n int) registry.Service {
-		s := crowd(n, 1)
+		s := largeService(n, 1)
 		s.Name = "web"
 		return s
 	}
@@ -38,35 +38,36 @@ func TestPollOfAClientWithMoreEndpointsIsRefusedUntilAsManyAreKnown(t *testing.T
 		}
 		s.Update(settled(web(4)))
 		if got := poll(held(5)); got != http.StatusServiceUnavailable {
-			t.Errorf("status %d with 4 of 5 known, want 503", got)
+			t.Errorf("status %d when the server knows 4 of 5 endpoints, want 503", got)
 		}
 		if got := poll(""); got != http.StatusOK {
 			t.Errorf("status %d without a version, want 200", got)
 		}
 		s.Update(settled(web(5)))
 		if got := poll(held(4)); got != http.StatusOK {
-			t.Errorf("status %d with all known, want 200", got)
+			t.Errorf("status %d when the server knows all endpoints, want 200", got)
 		}
-		s.Update(settled(web(3))) // this server itself has sent the five: they are not from another one
+		// This server sent the version with five endpoints, so it knows that the version is outdated.
+		s.Update(settled(web(3)))
 		if got := poll(held(5)); got != http.StatusOK {
-			t.Errorf("status %d of a poll with a version of this server, want 200", got)
+			t.Errorf("status %d for a version that this server sent, want 200", got)
 		}
 		if got := poll("0123456789abcdef"); got != http.StatusServiceUnavailable {
-			t.Errorf("status %d with an older version, want 503", got)
+			t.Errorf("status %d for a version in the old format, want 503", got)
 		}
 		time.Sleep(priors + time.Second)
 		synctest.Wait()
 		if got := poll("0123456789abcdef"); got != http.StatusOK {
-			t.Errorf("status %d after the bound, want 200", got)
+			t.Errorf("status %d after the startup period, want 200", got)
 		}
 		if !strings.Contains(log.String(), "level=WARN") {
-			t.Errorf("no warning:\n%s", log.String())
+			t.Errorf("the log has no warning, want one:\n%s", log.String())
 		}
 	})
 }
 
 func TestRestoredServerDoesNotCountTheDeadEndpointsOfItsBackup(t *testing.T) {
-	running, remembered := crowd(2, 1), crowd(2, 1)
+	running, remembered := largeService(2, 1), largeService(2, 1)
 	running.Name, remembered.Name = "web", "web"
 	for i, ep := range remembered.Endpoints {
 		dead := *ep
@@ -89,7 +90,7 @@ func TestRestoredServerDoesNotCountTheDeadEndpointsOfItsBackup(t *testing.T) {
 			if got := poll(); got != want {
 				t.Errorf("restored %t: status %d while all endpoints are dead, want %d", restored, got, want)
 			}
-			more := crowd(3, 1)
+			more := largeService(3, 1)
 			more.Name = "web"
 			s.Update(settled(more))
 			if got := poll(); got != http.StatusOK {

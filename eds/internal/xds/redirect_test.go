@@ -31,13 +31,13 @@ func awaitCondition(t *testing.T, what string, done func() bool) {
 	}
 }
 
-func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
+func TestStartingServerRedirectsWaitingEnvoysWhenAPeerIsReady(t *testing.T) {
 	t.Parallel()
-	var others atomic.Bool
+	var peerReady atomic.Bool
 	var rounds atomic.Int64
 	s := start(t, Options{HasReadyPeer: func() bool {
 		rounds.Add(1)
-		return others.Load()
+		return peerReady.Load()
 	}})
 	awaitThreeRounds := func() {
 		t.Helper()
@@ -48,24 +48,24 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	c := openADS(t, s.conn)
 	c.subscribe("web")
 	s.eventually(t, "subscribed", subscribed("web"))
-	program := openADS(t, s.conn) // comes back to the same server
-	program.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}, TypeUrl: assignment.TypeURL, ResourceNames: []string{"web"}})
+	grpcClient := openADS(t, s.conn) // A gRPC client would only reconnect to the same server.
+	grpcClient.send(&discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "program", UserAgentName: "gRPC Go"}, TypeUrl: assignment.TypeURL, ResourceNames: []string{"web"}})
 	awaitCondition(t, "both subscriptions", func() bool { return s.ledger.Subscribers("web") == 2 })
 	awaitThreeRounds()
-	others.Store(true)
+	peerReady.Store(true)
 	if _, err := c.recv(); status.Code(err) != codes.Unavailable {
-		t.Errorf("an Envoy receives %v", err)
+		t.Errorf("the Envoy got %v, want Unavailable", err)
 	}
 	left := time.Now()
-	for s.ledger.Subscribers("web") > 1 { // the program
+	for s.ledger.Subscribers("web") > 1 { // The gRPC client stays subscribed.
 		// The sleep paces a bounded poll.
 		if time.Sleep(time.Millisecond); time.Since(left) > 4*time.Second {
-			t.Fatal("an upstream that stops waits for the Envoy 4 s later")
+			t.Fatal("the redirected Envoy is still a subscriber after 4 s, which would delay drains")
 		}
 	}
 	s.Update(settled(service("web", hostA)))
-	if _, err := program.recv(); err != nil {
-		t.Errorf("a gRPC program receives %v", err)
+	if _, err := grpcClient.recv(); err != nil {
+		t.Errorf("the gRPC client got %v, want a response", err)
 	}
 	c = openADS(t, s.conn)
 	c.subscribe("web")
@@ -75,8 +75,8 @@ func TestEnvoyThatWaitsIsSentToAnotherServerThatIsReady(t *testing.T) {
 	next(t, c, "2", "web: "+hostB)
 }
 
-// It may know no other one.
-func TestEnvoyThatComesBackAfterSomeSecondsWaits(t *testing.T) {
+// The Envoy may not know any other EDS server.
+func TestEnvoyIsNotRedirectedAfterTheStartupPeriod(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{HasReadyPeer: func() bool { return true }})
 	awaitCondition(t, "the end of the start-up period", func() bool { return !s.isRedirecting() })

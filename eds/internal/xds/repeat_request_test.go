@@ -11,7 +11,7 @@ import (
 
 // Envoy repeats a request, with the nonce that it acknowledged, when a cluster needs its
 // endpoints again.
-func TestRepeatedRequestIsAnsweredAndAVerdictIsNot(t *testing.T) {
+func TestRepeatedRequestGetsAResponseButAnACKOrNACKDoesNot(t *testing.T) {
 	for name, open := range map[string]func(*testing.T, *runningServer) *sotwClient{
 		ledger.TransportEDS: func(t *testing.T, s *runningServer) *sotwClient { return openEDS(t, s.conn) },
 		ledger.TransportADS: func(t *testing.T, s *runningServer) *sotwClient { return openADS(t, s.conn) },
@@ -25,20 +25,20 @@ func TestRepeatedRequestIsAnsweredAndAVerdictIsNot(t *testing.T) {
 			c.subscribe("api", "web")
 			first := next(t, c, "1", both...)
 			c.ack(first)
-			c.ack(first) // no ACK any more: it repeats the nonce
+			c.ack(first) // This repeats the nonce, so it is a request and not an ACK.
 			second := next(t, c, "2", both...)
 			if second.version != first.version {
-				t.Errorf("the same content has version %q, and %q before", second.version, first.version)
+				t.Errorf("the same content has version %q, want %q as before", second.version, first.version)
 			}
 			c.ack(second)
 			c.subscribe("api", "web")
 			c.ack(next(t, c, "3", both...))
-			c.subscribe("web") // a cluster removed, and maybe another one updated in the same breath
+			c.subscribe("web") // Envoy removed a cluster, and may have updated another at the same time.
 			c.ack(next(t, c, "4", both[1]))
 			c.subscribe("api", "web")
 			third := next(t, c, "5", both...)
 			c.nack(third, "no")
-			c.nack(third, "no") // not answered
+			c.nack(third, "no") // A repeated NACK gets no response.
 			c.subscribe("api", "web")
 			c.ack(next(t, c, "6", both...))
 
@@ -49,8 +49,8 @@ func TestRepeatedRequestIsAnsweredAndAVerdictIsNot(t *testing.T) {
 	}
 }
 
-// A client that leaves version_info out would otherwise be answered for ever.
-func TestVerdictWithoutAVersionIsNotAnswered(t *testing.T) {
+// A client that omits version_info would otherwise cause an endless loop of responses.
+func TestRepeatedNonceWithoutAVersionGetsNoResponse(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	c := openADS(t, s.conn)
@@ -65,24 +65,24 @@ func TestVerdictWithoutAVersionIsNotAnswered(t *testing.T) {
 	next(t, c, "2", "web: "+hostB)
 }
 
-func TestRequestWithoutNamesAsksForNothing(t *testing.T) {
+func TestEDSRequestWithoutNamesSubscribesToNothing(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe()
-		s.eventually(t, "heard", func(c ledger.Client) bool { return c.Node == node.GetId() })
+		s.eventually(t, "the request is recorded", func(c ledger.Client) bool { return c.Node == node.GetId() })
 		s.Update(settled(service("web", hostB)))
 		if st := s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr); st.Total != 0 {
-			t.Errorf("the removal of a host waits for %d clients that ask for nothing", st.Total)
+			t.Errorf("the removal waits for %d clients without subscriptions, want 0", st.Total)
 		}
 		c.subscribe("web")
-		c.ack(next(t, c, "1", "web: "+hostB)) // the first response: nothing was sent before
+		c.ack(next(t, c, "1", "web: "+hostB)) // Nonce 1 proves that nothing was sent before.
 		s.eventually(t, "acknowledged", acked("web"))
 	})
 }
 
-// What a wildcard client has received no longer counts once it asks for one service.
-func TestClientThatUnsubscribesTheWildcardIsNoLongerWaitedFor(t *testing.T) {
-	give := map[string]func(subscriber){
+// Once a wildcard client subscribes to a single service, it is no longer a subscriber of the other services.
+func TestEndpointRemovalDoesNotWaitForAFormerWildcardSubscriber(t *testing.T) {
+	unsubscribers := map[string]func(subscriber){
 		ledger.TransportADS: func(c subscriber) { c.subscribe("web") },
 		ledger.TransportDeltaADS: func(c subscriber) {
 			c.(*deltaClient).send(&discoveryv3.DeltaDiscoveryRequest{
@@ -90,19 +90,19 @@ func TestClientThatUnsubscribesTheWildcardIsNoLongerWaitedFor(t *testing.T) {
 			})
 		},
 	}
-	for transport, up := range give {
+	for transport, unsubscribe := range unsubscribers {
 		t.Run(transport, func(t *testing.T) {
 			s := start(t, Options{})
 			s.Update(settled(service("api", hostA), service("web", hostB)))
 			c := transports[transport](t, s.conn)
 			c.subscribe("*")
 			c.ack(next(t, c, "1", "api: "+hostA, "web: "+hostB))
-			up(c)
+			unsubscribe(c)
 			c.ack(next(t, c, "2", "web: "+hostB))
-			s.eventually(t, "client of one service", subscribed("web"))
+			s.eventually(t, "subscribed only to web", subscribed("web"))
 			s.Update(settled(service("web", hostB)))
 			if st := s.ledger.ServiceAcks("api").StatusAt(registrytest.Endpoint(hostA).Addr); st.Total != 0 {
-				t.Errorf("the removal of a host waits for %d clients", st.Total)
+				t.Errorf("the removal waits for %d clients, want 0", st.Total)
 			}
 		})
 	}
@@ -135,8 +135,8 @@ func TestFirstRequestWithANACKIsAnswered(t *testing.T) {
 	})
 }
 
-// gRPC's clients do not answer a response of a type that they no longer ask for.
-func TestNameGivenUpWhileAResponseIsOnItsWayIsNotWaitedFor(t *testing.T) {
+// gRPC clients do not acknowledge a response of a type that they no longer subscribe to.
+func TestUnsubscribingTakesEffectWhileAResponseIsUnacknowledged(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("api", hostA), service("web", hostB)))
 	c := openADS(t, s.conn)
@@ -145,14 +145,14 @@ func TestNameGivenUpWhileAResponseIsOnItsWayIsNotWaitedFor(t *testing.T) {
 	s.eventually(t, "acknowledged", acked("web"))
 	s.Update(settled(service("api", hostB), service("web", hostC)))
 	missed := next(t, c, "2", "api: "+hostB, "web: "+hostC)
-	c.subscribe("web") // with the first nonce
-	s.eventually(t, "client of one service", subscribed("web"))
-	c.ack(missed) // is not answered
+	c.subscribe("web") // This request carries the first nonce.
+	s.eventually(t, "subscribed only to web", subscribed("web"))
+	c.ack(missed) // This ACK gets no response.
 	s.eventually(t, "acknowledged", acked("web"))
 	s.Update(settled(service("web", hostA)))
 	next(t, c, "3", "web: "+hostA)
 	c.subscribe()
-	s.eventually(t, "client of nothing", subscribed())
-	c.subscribe("api") // still with the second nonce
+	s.eventually(t, "no subscriptions", subscribed())
+	c.subscribe("api") // This request still carries the second nonce.
 	next(t, c, "4", "api:")
 }

@@ -35,13 +35,13 @@ func longestNames() (names []string, versions map[string]string) {
 	return names, versions
 }
 
-func TestClientMayReconnectWithTheMaximumOfNames(t *testing.T) {
+func TestClientCanReconnectWithTheMaximumNumberOfResourceNames(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{MaxNameBytes: DefaultMaxNames * fleet.MaxServiceName})
 	s.Update(settled())
 	names, versions := longestNames()
 	fat := &corev3.Node{Id: "envoy-1"}
-	for i := range 500 { // as Envoy has
+	for i := range 500 { // A real Envoy lists hundreds of extensions.
 		fat.Extensions = append(fat.Extensions, &corev3.Extension{Name: fmt.Sprintf("envoy.filters.http.number_%d", i), Category: "envoy.filters.http"})
 	}
 	delta := openDeltaADS(t, s.conn)
@@ -65,31 +65,31 @@ func TestTooLargeRequestIsRefused(t *testing.T) {
 	s.Update(settled())
 	c := openADS(t, s.conn)
 	c.send(&discoveryv3.DiscoveryRequest{ResourceNames: []string{strings.Repeat("x", maxRequestSize(10, DefaultMaxNameBytes))}})
-	wantEnd(t, c, codes.ResourceExhausted, "larger than max")
+	expectStreamError(t, c, codes.ResourceExhausted, "larger than max")
 }
 
-// What Envoy says about itself is 150 KB, of which its id and locality are used.
-func TestOnlyTheIDAndTheLocalityOfANodeAreKept(t *testing.T) {
+// Envoy's node description takes 150 KB, and the server needs very little of it.
+func TestDecodedNodeKeepsItsIDAndLocalityButDropsUnusedFields(t *testing.T) {
 	node := &corev3.Node{Id: "envoy-1", Cluster: "c", Extensions: []*corev3.Extension{{Name: "x"}}, Locality: &corev3.Locality{Region: "eu", Zone: "a"}}
 	sotw, delta := new(discoveryv3.DiscoveryRequest), new(discoveryv3.DeltaDiscoveryRequest)
 	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: node, VersionInfo: "1", ResourceNames: []string{"a"}}, sotw)
 	roundTrip(t, &discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: assignment.TypeURL}, delta)
 	for _, got := range []*corev3.Node{sotw.GetNode(), delta.GetNode()} {
 		if got.GetId() != "envoy-1" || got.GetLocality().GetRegion() != "eu" || got.GetLocality().GetZone() != "a" || got.GetCluster() != "" || len(got.GetExtensions()) > 0 {
-			t.Errorf("kept %v", got)
+			t.Errorf("the decoded node is %v, want only its ID and locality", got)
 		}
 	}
 	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: strings.Repeat("x", 1<<20)}}, sotw)
 	if n := len(sotw.GetNode().GetId()); n > maxNameLen {
-		t.Errorf("an id of %d bytes is kept", n)
+		t.Errorf("the decoded ID has %d bytes, want at most maxNameLen", n)
 	}
 	roundTrip(t, &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Locality: &corev3.Locality{Zone: strings.Repeat("x", 1<<20)}}}, sotw)
 	if sotw.GetNode().GetLocality() != nil {
-		t.Error("a locality of 1 MB is kept")
+		t.Error("a locality of 1 MB was kept, want it dropped")
 	}
 	roundTrip(t, &discoveryv3.DiscoveryRequest{VersionInfo: "1"}, sotw)
 	if sotw.GetNode() != nil {
-		t.Error("no node became one: go-control-plane would forget the first one")
+		t.Error("a request without a node was decoded with one, which makes go-control-plane forget the first node")
 	}
 }
 
@@ -101,8 +101,8 @@ func roundTrip(t *testing.T, in, out proto.Message) {
 	must(t, newCodec(DefaultMaxNames).Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, out))
 }
 
-// A request is read as protobuf reads it, except for its node and for what is cut: what
-// protobuf refuses or accepts elsewhere stays so.
+// The codec must decode every request that protobuf accepts, with the same result apart from the node and the truncated
+// fields.
 func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 	node := &corev3.Node{Id: "a", Cluster: "b", Extensions: []*corev3.Extension{{Name: "c"}}}
 	for _, m := range []proto.Message{
@@ -124,10 +124,10 @@ func FuzzRequestsAreReadAsProtobufWould(f *testing.F) {
 		} {
 			got, want := make(), make()
 			if err := proto.Unmarshal(b, want); err != nil {
-				continue // a node that is never read may be wrong
+				continue // The codec may accept invalid data in fields that it skips.
 			}
 			must(t, newCodec(DefaultMaxNames).Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, got))
-			switch want := want.(type) { // what is cut is cut here, too
+			switch want := want.(type) { // The expected message is truncated in the same way.
 			case *discoveryv3.DiscoveryRequest:
 				truncateRequest(want)
 				want.ErrorDetail, want.ResourceLocators = keptErrorDetail(want.GetErrorDetail()), nil
@@ -154,7 +154,7 @@ func keptErrorDetail(d *rpcstatus.Status) *rpcstatus.Status {
 }
 
 // An empty message takes 2 bytes on the wire and 100 in memory.
-func TestNoRequestTakesManyTimesItsBytes(t *testing.T) {
+func TestDecodingARequestAllocatesAtMostTwiceItsSize(t *testing.T) {
 	const n = 500_000
 	field := func(num protowire.Number, content []byte) []byte {
 		return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), content)
@@ -177,16 +177,17 @@ func TestNoRequestTakesManyTimesItsBytes(t *testing.T) {
 		err := newCodec(10).Unmarshal(mem.BufferSlice{mem.SliceBuffer(tt.request)}, tt.into)
 		runtime.ReadMemStats(&after)
 		if broken := name == "broken at its end"; broken != (err != nil) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got the error %v, want an error only for the broken request", name, err)
 		}
 		if got := after.TotalAlloc - before.TotalAlloc; got > 2*uint64(len(tt.request)) {
-			t.Errorf("%s: %d bytes are read for %d", name, got, len(tt.request))
+			t.Errorf("%s: allocated %d bytes for a request of %d, want at most twice as many",
+				name, got, len(tt.request))
 		}
 	}
 }
 
-// With the wildcard each name that is unsubscribed is answered.
-func TestUnsubscribedNamesAreBounded(t *testing.T) {
+// The limit is needed because a wildcard client gets a response for every name that it unsubscribes from.
+func TestNumberAndSizeOfUnsubscribedNamesAreLimited(t *testing.T) {
 	s := start(t, Options{MaxNames: 10, MaxNameBytes: 100})
 	s.Update(settled())
 	for what, names := range map[string][]string{"too many": make([]string, 11), "too long": {strings.Repeat("x", 101)}} {
@@ -197,12 +198,12 @@ func TestUnsubscribedNamesAreBounded(t *testing.T) {
 		}
 		c.send(&discoveryv3.DeltaDiscoveryRequest{ResourceNamesUnsubscribe: names})
 		if _, err := c.recv(); status.Code(err) != codes.InvalidArgument {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want InvalidArgument", what, err)
 		}
 	}
 }
 
-func TestKeptPartsOfARequestAreBounded(t *testing.T) {
+func TestOversizedRequestFieldsAreTruncated(t *testing.T) {
 	long := strings.Repeat("ü", 10_000)
 	sotw, delta := new(discoveryv3.DiscoveryRequest), new(discoveryv3.DeltaDiscoveryRequest)
 	detail := &rpcstatus.Status{Code: 3, Message: long, Details: []*anypb.Any{{TypeUrl: long}}}
@@ -210,17 +211,17 @@ func TestKeptPartsOfARequestAreBounded(t *testing.T) {
 	roundTrip(t, &discoveryv3.DeltaDiscoveryRequest{ResponseNonce: long, TypeUrl: long, ErrorDetail: detail, InitialResourceVersions: map[string]string{"x": long}}, delta)
 	for _, m := range []proto.Message{sotw, delta} {
 		if n := proto.Size(m); n > 4000 {
-			t.Errorf("%d bytes are kept", n)
+			t.Errorf("the decoded request has %d bytes, want at most 4000", n)
 		}
 	}
 	if sotw.GetErrorDetail() == nil || delta.GetErrorDetail() == nil || len(delta.GetInitialResourceVersions()) != 1 {
-		t.Error("more is gone than was to be")
+		t.Error("the error detail or the initial versions were dropped, want them truncated")
 	}
 	m := &discoveryv3.DiscoveryRequest{VersionInfo: "1"}
 	m.ProtoReflect().SetUnknown(protowire.AppendTag(nil, 1000, protowire.BytesType))
 	truncateRequest(m)
 	if len(m.ProtoReflect().GetUnknown()) > 0 {
-		t.Error("fields that are not known are kept")
+		t.Error("unknown fields were kept, want them dropped")
 	}
 }
 
@@ -233,12 +234,11 @@ func withoutNode(m proto.Message) proto.Message {
 	return m
 }
 
-// An Envoy's first request is of a size for which gRPC's pool has only buffers of 1 MB, and
-// Envoys come back all at once.
-func TestRequestIsReadIntoABufferOfItsSize(t *testing.T) {
+// gRPC's own pool would use a 1 MB buffer for an Envoy's first request, and all Envoys may reconnect at once.
+func TestRequestBufferIsProportionalToTheRequestSize(t *testing.T) {
 	for size := 8 << 10; size <= 1<<20; size += 4 << 10 {
 		if got := cap(*newCodec(DefaultMaxNames).requestPool.Get(size)); got > 64<<10 && got >= 2*size {
-			t.Fatalf("%d bytes are read into %d", size, got)
+			t.Fatalf("a request of %d bytes got a buffer of %d, want less than twice its size", size, got)
 		}
 	}
 }

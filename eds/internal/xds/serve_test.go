@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestServeEndsPromptlyWithOpenStreams(t *testing.T) {
+func TestServeStopsPromptlyWithOpenStreams(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	var streams []interface{ recv() (reply, error) }
@@ -38,19 +38,19 @@ func TestServeEndsPromptlyWithOpenStreams(t *testing.T) {
 	began := time.Now()
 	must(t, s.stop())
 	if took := time.Since(began); took > stopTimeout {
-		t.Errorf("took %s, which means that it was forced", took)
+		t.Errorf("stopping took %s, want a graceful stop within stopTimeout", took)
 	}
 	for _, c := range streams {
 		if _, err := c.recv(); err == nil {
-			t.Error("a stream goes on")
+			t.Error("a stream is still open after the server stopped")
 		}
 	}
 	if list := s.ledger.Clients(); len(list) != 0 {
-		t.Errorf("clients that are gone: %+v", list)
+		t.Errorf("the clients after the stop are %+v, want none", list)
 	}
 }
 
-func TestServeEndsThoughAClientIsSilent(t *testing.T) {
+func TestServeStopsEvenIfAClientNeverSendsItsPreface(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{})
 	conn, err := net.Dial("tcp", s.conn.Target())
@@ -63,29 +63,29 @@ func TestServeEndsThoughAClientIsSilent(t *testing.T) {
 	began := time.Now()
 	must(t, s.stop())
 	if took := time.Since(began); took > 10*handshakeTimeout { // Without handshakeTimeout, gRPC would wait for two minutes.
-		t.Errorf("took %s", took)
+		t.Errorf("stopping took %s, want at most ten times the timeout", took)
 	}
 }
 
-func TestServeEndsThoughAStreamCannotWrite(t *testing.T) {
+func TestServeStopsEvenIfAStreamIsBlockedOnFlowControl(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{})
-	s.Update(settled(crowd(1_500, 1)))
+	s.Update(settled(largeService(1_500, 1)))
 	conn, err := grpc.NewClient(s.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithStaticStreamWindowSize(64<<10)) // one that does not grow with what the connection carries
+		grpc.WithStaticStreamWindowSize(64<<10)) // A static window does not grow with the traffic.
 	must(t, err)
 	defer func() { _ = conn.Close() }()
 	c := openEDS(t, conn)
 	c.subscribe("crowd")
-	// It acknowledges and never reads: the first response does not fit the window.
+	// The client acknowledges without reading, and the first response does not fit in the window.
 	first := s.eventually(t, "pushed", sentAfter("")).Services[0].Sent
-	s.Update(settled(crowd(1_500, 2)))
+	s.Update(settled(largeService(1_500, 2)))
 	c.send(&discoveryv3.DiscoveryRequest{ResourceNames: []string{"crowd"}, ResponseNonce: "1"})
 	s.eventually(t, "pushed once more", sentAfter(first))
 	began := time.Now()
 	must(t, s.stop())
 	if took := time.Since(began); took > 10*stopTimeout {
-		t.Errorf("took %s", took)
+		t.Errorf("stopping took %s, want at most ten times the timeout", took)
 	}
 }
 
@@ -101,11 +101,11 @@ func TestServeReportsABrokenListener(t *testing.T) {
 	must(t, err)
 	must(t, lis.Close())
 	if err := New(Options{}).Serve(t.Context(), lis); err == nil {
-		t.Error("no error")
+		t.Error("Serve returned nil for a closed listener, want an error")
 	}
 }
 
-func TestHealthIsServingOnceSettled(t *testing.T) {
+func TestHealthCheckReportsServingOnceGossipSettles(t *testing.T) {
 	s := start(t, Options{})
 	health := healthv1.NewHealthClient(s.conn)
 	status := func() healthv1.HealthCheckResponse_ServingStatus {
@@ -115,11 +115,11 @@ func TestHealthIsServingOnceSettled(t *testing.T) {
 	}
 	s.Update(unsettled())
 	if got := status(); got != healthv1.HealthCheckResponse_NOT_SERVING {
-		t.Errorf("before: %s", got)
+		t.Errorf("the status before gossip settles is %s, want NOT_SERVING", got)
 	}
 	s.Update(settled())
 	if got := status(); got != healthv1.HealthCheckResponse_SERVING {
-		t.Errorf("after: %s", got)
+		t.Errorf("the status after gossip settles is %s, want SERVING", got)
 	}
 }
 
@@ -141,8 +141,8 @@ func TestReflectionListsTheServices(t *testing.T) {
 	}
 }
 
-// The stream's end must not be seen as an error of the client's making.
-func TestStreamsOfOneConnectionAreSeparate(t *testing.T) {
+// A canceled stream must not be treated as an error of the whole client.
+func TestCancelingAStreamDoesNotAffectOtherStreamsOnTheConnection(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -159,14 +159,14 @@ func TestStreamsOfOneConnectionAreSeparate(t *testing.T) {
 	next(t, whole, "2", "web: "+hostB)
 }
 
-// tapped is a connection that keeps a copy of what was read from it.
-type tapped struct {
+// recordingConn is a connection that keeps a copy of what was read from it.
+type recordingConn struct {
 	net.Conn
 	mu   sync.Mutex
 	read bytes.Buffer
 }
 
-func (c *tapped) Read(p []byte) (int, error) {
+func (c *recordingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -174,10 +174,10 @@ func (c *tapped) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestARequestCausesNoPing(t *testing.T) {
+func TestDiscoveryRequestDoesNotTriggerAnHTTP2Ping(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
-	tap := new(tapped)
+	tap := new(recordingConn)
 	conn, err := grpc.NewClient(s.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
 		var err error
 		tap.Conn, err = net.Dial("tcp", address)
@@ -202,7 +202,7 @@ func TestARequestCausesNoPing(t *testing.T) {
 		}
 		must(t, err)
 		if ping, ok := f.(*http2.PingFrame); ok && !ping.IsAck() {
-			t.Errorf("the client received %v", ping)
+			t.Errorf("the client received %v, want no ping", ping)
 		}
 	}
 }

@@ -56,13 +56,13 @@ func TestClientStopsCountingAsNACKingOnceItAcceptsAnUpdate(t *testing.T) {
 		post(s.ServeRESTv3, fmt.Sprintf(
 			`{"version_info":%q,"node":{"id":"envoy-1"},"resource_names":["web"],"error_detail":{"message":"no"}}`, version))
 		if n := s.ledger.Count().NACKing; n != 1 {
-			t.Errorf("%d clients count as NACKing after a NACK", n)
+			t.Errorf("%d clients count as NACKing after a NACK, want 1", n)
 		}
 		version = pollVersion(t, s, pollVersion(t, s, version))
 		s.Update(settled(service("web", hostB)))
 		pollVersion(t, s, version)
 		if n := s.ledger.Count().NACKing; n != 0 {
-			t.Errorf("%d clients count as NACKing after an ACK, while the next update is on its way", n)
+			t.Errorf("%d clients count as NACKing after an ACK, with the next update in flight, want 0", n)
 		}
 	})
 }

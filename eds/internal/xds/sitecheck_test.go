@@ -8,11 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestPublicEnvoyWithTheNewMarkIsUpToDateAfterItsStreamBreaks(t *testing.T) {
+func TestPublicEnvoyThatAcknowledgedANewSiteMarkStaysUpToDateAfterItsStreamBreaks(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
 		s.SetSiteMark("1")
-		updates(s, "a.test")
-		e := follows(s)
+		publishServices(s, "a.test")
+		e := newFakeEnvoy(s)
 		e.client.Public.Store(true)
 		e.setPublic()
 		for _, typeURL := range []string{routing.ClusterURL, routing.RoutesURL} {

@@ -13,7 +13,7 @@ func TestResponsesAreCounted(t *testing.T) {
 	s.Update(settled(service("web", hostA)))
 	w := post(s.ServeRESTv3, pollBody("", "web"))
 	version, _ := decodeV3(t, w)
-	post(s.ServeRESTv3, pollBody(version, "web")) // 304 is no push
+	post(s.ServeRESTv3, pollBody(version, "web")) // A 304 response is not counted.
 	if n, bytes := s.ResponseStats(); n != 1 || bytes == 0 {
 		t.Errorf("%d responses with %d bytes, want 1", n, bytes)
 	}
@@ -28,11 +28,11 @@ func TestResponsesAreCounted(t *testing.T) {
 	})
 }
 
-func TestMetricsSayWhatClientsAskFor(t *testing.T) {
+func TestMetricsCountSubscribersPushesAndUnknownServices(t *testing.T) {
 	s, snap := newWithoutDepartures(Options{}), settled(service("api", hostA), service("web", hostA))
 	s.Update(snap)
 	post(s.ServeRESTv3, pollBody("", "web"))
-	post(s.ServeRESTv3, pollBody("", "unknown")) // has no series
+	post(s.ServeRESTv3, pollBody("", "unknown")) // An unknown service gets no series of its own.
 	for name, want := range map[string]map[string]float64{
 		"rollcall_xds_clients_asking": {"api": 0, "web": 1}, "rollcall_xds_pushes_total": {"": 2}, "rollcall_services_asked_only": {"": 1},
 	} {

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestStreamIsSilentUntilSettled(t *testing.T) {
+func TestStreamGetsNoResponseUntilGossipSettles(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(unsettled(service("web", hostA)))
 		c.subscribe("web", "nobody")
@@ -27,7 +27,7 @@ func TestStreamIsSilentUntilSettled(t *testing.T) {
 	})
 }
 
-func TestChangeIsPushedAndEqualContentIsNot(t *testing.T) {
+func TestEndpointsArePushedOnlyWhenTheyChange(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
@@ -45,7 +45,7 @@ func TestChangeIsPushedAndEqualContentIsNot(t *testing.T) {
 	})
 }
 
-func TestShareThatIsDroppedIsPushedThoughEndpointsStay(t *testing.T) {
+func TestDropPercentageChangeIsPushedEvenIfEndpointsAreUnchanged(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
@@ -70,11 +70,11 @@ func TestUnknownServiceIsEmptyUntilItExists(t *testing.T) {
 	})
 }
 
-// Envoy acknowledges removed_resources, and an answer that leaves a service out, and
-// continues to send requests to the endpoints that it has (1.36 and 1.40).
-func TestServiceIsEmptiedOnlyByAnEmptyAssignment(t *testing.T) {
+// If a response omits a service or lists it in removed_resources, Envoy (1.36 and 1.40) acknowledges the response but
+// keeps sending requests to the old endpoints.
+func TestRemovedOrEmptyServiceIsSentAsAnEmptyAssignment(t *testing.T) {
 	for how, after := range map[string]*registry.Snapshot{
-		"without hosts": settled(service("web"), service("api", hostC)), "vanished": settled(service("api", hostC)),
+		"without endpoints": settled(service("web"), service("api", hostC)), "vanished": settled(service("api", hostC)),
 	} {
 		t.Run(how, func(t *testing.T) {
 			onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
@@ -83,7 +83,7 @@ func TestServiceIsEmptiedOnlyByAnEmptyAssignment(t *testing.T) {
 				c.ack(next(t, c, "1", "web: "+hostA+", "+hostB))
 				version := s.poll(t, "", "web: "+hostA+", "+hostB)
 				s.Update(after)
-				c.ack(next(t, c, "2", "web:")) // recv fails on removed_resources
+				c.ack(next(t, c, "2", "web:")) // recv fails the test on removed_resources.
 				s.poll(t, version, "web:")
 			})
 		})
@@ -98,10 +98,10 @@ func TestNACKIsNotAnsweredWithTheSameContent(t *testing.T) {
 		c.nack(first, "no such port")
 		client := s.eventually(t, "rejected", func(c ledger.Client) bool { return c.NACK != nil })
 		if client.NACK.Detail != "no such port" || client.NACK.Version != first.version || client.NACK.At.IsZero() {
-			t.Errorf("the NACK is %+v", client.NACK)
+			t.Errorf("the NACK is %+v, want the client's reason, the rejected version and a time", client.NACK)
 		}
 		if client.Services[0].Acked != "" || client.Services[0].AckedSeq != 0 {
-			t.Errorf("a NACK acknowledged something: %+v", client.Services[0])
+			t.Errorf("the progress after a NACK is %+v, want nothing acknowledged", client.Services[0])
 		}
 		c.nack(first, "no such port")
 		s.Update(settled(service("web", hostA)))
@@ -111,31 +111,31 @@ func TestNACKIsNotAnsweredWithTheSameContent(t *testing.T) {
 	})
 }
 
-func TestSlowStreamReceivesTheLatestAndDelaysNoOther(t *testing.T) {
+func TestSlowStreamSkipsToTheLatestVersionWithoutDelayingOtherStreams(t *testing.T) {
 	t.Parallel()
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
-		quick := openEDS(t, s.conn) // over the same connection
-		s.Update(settled(crowd(1_500, 1), service("web", hostA)))
-		c.subscribe("crowd") // and does not read: one assignment is larger than the window of a stream
+		quick := openEDS(t, s.conn) // Both streams share one connection.
+		s.Update(settled(largeService(1_500, 1), service("web", hostA)))
+		c.subscribe("crowd") // This client does not read, and the assignment exceeds its flow control window.
 		quick.subscribe("web")
 		quick.ack(next(t, quick, "1", "web: "+hostA))
 		for i := range 5 {
 			addr := fmt.Sprintf("10.0.0.1:%d", i+100)
-			s.Update(settled(crowd(1_500, uint32(i+2)), service("web", addr)))
+			s.Update(settled(largeService(1_500, uint32(i+2)), service("web", addr)))
 			quick.ack(next(t, quick, fmt.Sprint(i+2), "web: "+addr))
 		}
 		s.Update(settled(service("crowd", hostC)))
 		r, err := c.recv()
 		must(t, err)
 		if n := len(r.hosts["crowd"]); n != 1_500 {
-			t.Fatalf("the reply that waited has %d hosts", n)
+			t.Fatalf("the blocked response has %d endpoints, want 1500", n)
 		}
 		c.ack(r)
 		next(t, c, "2", "crowd: "+hostC)
 	})
 }
 
-func TestStateOfTheWorldContainsEveryNameAsked(t *testing.T) {
+func TestStateOfTheWorldResponseContainsEverySubscribedService(t *testing.T) {
 	s := start(t, Options{})
 	c := openEDS(t, s.conn)
 	s.Update(settled(service("api", hostA), service("web", hostB)))
@@ -148,13 +148,13 @@ func TestStateOfTheWorldContainsEveryNameAsked(t *testing.T) {
 	c.ack(next(t, c, "3", "api: "+hostC, "more:", "web: "+hostB))
 	c.subscribe("web")
 	c.ack(next(t, c, "4", "web: "+hostB))
-	s.eventually(t, "subscribed to one", subscribed("web"))
+	s.eventually(t, "subscribed only to web", subscribed("web"))
 	s.Update(settled(service("api", hostA), service("web", hostB)))
 	s.Update(settled(service("web", hostA)))
 	next(t, c, "5", "web: "+hostA)
 }
 
-func TestDeltaSendsOnlyWhatChanged(t *testing.T) {
+func TestDeltaSendsOnlyChangedOrNewlySubscribedServices(t *testing.T) {
 	s := start(t, Options{})
 	c := openDeltaADS(t, s.conn)
 	s.Update(settled(service("api", hostA), service("web", hostB)))
@@ -165,7 +165,7 @@ func TestDeltaSendsOnlyWhatChanged(t *testing.T) {
 	c.ack(next(t, c, "2", "api: "+hostC))
 	c.subscribe("more")
 	c.ack(next(t, c, "3", "more:"))
-	c.subscribe("web") // it may have dropped it
+	c.subscribe("web") // A client that subscribes again may have dropped the resource.
 	c.ack(next(t, c, "4", "web: "+hostB))
 	c.send(&discoveryv3.DeltaDiscoveryRequest{ResourceNamesUnsubscribe: []string{"api"}})
 	s.eventually(t, "unsubscribed", subscribed("more", "web"))
@@ -173,7 +173,7 @@ func TestDeltaSendsOnlyWhatChanged(t *testing.T) {
 	next(t, c, "5", "web: "+hostA)
 }
 
-func TestDeltaReconnectWithCurrentVersionsSendsNothing(t *testing.T) {
+func TestReconnectingDeltaClientReceivesOnlyOutdatedServices(t *testing.T) {
 	for _, when := range []string{"before it settled", "after it settled"} {
 		t.Run(when, func(t *testing.T) {
 			first := start(t, Options{})
@@ -201,7 +201,7 @@ func TestDeltaReconnectWithCurrentVersionsSendsNothing(t *testing.T) {
 			client := second.eventually(t, "acknowledged", acked("api"))
 			for _, s := range client.Services {
 				if s.AckedSeq != second.cache.Seq() || s.Acked != s.Sent {
-					t.Errorf("what the client came with does not count: %+v", s)
+					t.Errorf("the progress is %+v, want the current version acknowledged", s)
 				}
 			}
 		})
@@ -217,7 +217,7 @@ func TestWildcardGetsAllServices(t *testing.T) {
 		c.ack(next(t, c, "2", "api: "+hostA))
 		s.Update(settled())
 		c.ack(next(t, c, "3", "api:"))
-		s.Update(settled(service("web"))) // known, but without endpoints
+		s.Update(settled(service("web"))) // The service exists but has no endpoints.
 		next(t, c, "4", "web:")
 	})
 }
@@ -237,7 +237,7 @@ func TestNameUnsubscribedUnderTheWildcardIsSentAgain(t *testing.T) {
 	next(t, c, "4", "web: "+hostB)
 }
 
-func TestTypesThatAreNotServedCostNoEndpoints(t *testing.T) {
+func TestRequestForAnUnsupportedTypeDoesNotInterruptEndpointUpdates(t *testing.T) {
 	const secrets = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
@@ -257,7 +257,7 @@ func TestTypesThatAreNotServedCostNoEndpoints(t *testing.T) {
 	next(t, delta, "2", "web: "+hostB)
 }
 
-func TestStreamSizeIsBounded(t *testing.T) {
+func TestStreamIsRejectedBeyondTheNameTypeOrClientLimit(t *testing.T) {
 	many := make([]string, DefaultMaxNames+1)
 	for i := range many {
 		many[i] = fmt.Sprint("service-", i)
@@ -298,7 +298,7 @@ func TestStreamSizeIsBounded(t *testing.T) {
 	})
 }
 
-func TestStreamThatEndsIsForgotten(t *testing.T) {
+func TestClosedStreamIsRemovedFromTheClientListAndTheCache(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -311,15 +311,15 @@ func TestStreamThatEndsIsForgotten(t *testing.T) {
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); len(s.ledger.Clients()) > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the client is still there")
+			t.Fatal("timed out waiting for the client to be removed")
 		}
 	}
 	if names, interests := s.cache.Size(); names != 1 || interests > 0 {
-		t.Errorf("the cache remembers the stream: %d names, %d interests", names, interests)
+		t.Errorf("the cache has %d names and %d subscriptions, want 1 and 0", names, interests)
 	}
 }
 
-func TestClientIsListed(t *testing.T) {
+func TestClientListShowsIdentityAndSentAndAcknowledgedVersions(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
@@ -327,15 +327,15 @@ func TestClientIsListed(t *testing.T) {
 		got := s.ledger.Clients()[0]
 		if got.Node != "envoy-1" || got.Transport == "" || !strings.HasPrefix(got.Peer, "127.0.0.1:") ||
 			got.Connected.IsZero() || got.Seen.Before(got.Connected) {
-			t.Errorf("the client is %+v", got)
+			t.Errorf("the client is %+v, want envoy-1 with its transport, address and times", got)
 		}
 		if sv := got.Services[0]; sv.Sent != r.version || sv.Acked != "" || sv.AckedSeq != 0 {
-			t.Errorf("before the ACK: %+v", sv)
+			t.Errorf("the progress before the ACK is %+v, want the version sent but not acknowledged", sv)
 		}
 		c.ack(r)
 		got = s.eventually(t, "acknowledged", acked("web"))
 		if sv := got.Services[0]; sv.Acked != r.version || sv.AckedSeq != s.cache.Seq() {
-			t.Errorf("after the ACK: %+v", sv)
+			t.Errorf("the progress after the ACK is %+v, want the version acknowledged", sv)
 		}
 	})
 }
@@ -354,7 +354,7 @@ func TestLogShowsClientsAndRejections(t *testing.T) {
 					t.Errorf("%d lines with %q, want %d: %q", len(got), parts, n, got)
 				}
 			}
-			c, hangUp := s.stranger(t, open)
+			c, hangUp := s.openOnNewConn(t, open)
 			s.Update(settled(service("web", hostA)))
 			c.subscribe("web")
 			first := next(t, c, "1", "web: "+hostA)

@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// go-control-plane knows the rules of the protocol.
-func TestSubscriptionEqualsGoControlPlanes(t *testing.T) {
+// go-control-plane is the reference for the protocol's subscription rules.
+func TestSubscriptionTrackingMatchesGoControlPlane(t *testing.T) {
 	some := rapid.SliceOfN(rapid.SampledFrom([]string{"*", "a", "b", "c", "d"}), 0, 4)
 	rapid.Check(t, func(t *rapid.T) {
 		var s subscription
@@ -45,14 +45,14 @@ func TestSubscriptionEqualsGoControlPlanes(t *testing.T) {
 				t.Fatalf("names are %q, want %q", got, want)
 			}
 			if s.all != want.IsWildcard() {
-				t.Fatalf("wildcard is %t", s.all)
+				t.Fatalf("wildcard is %t, want the opposite", s.all)
 			}
 			if !slices.Equal(before, kept) {
-				t.Fatal("what is watched was written to")
+				t.Fatal("the previous name list was modified in place, although a watcher may still use it")
 			}
 			both := slices.DeleteFunc(s.names.Minus(nil), func(n string) bool { return !before.Has(n) })
 			if all := slices.Sorted(slices.Values(slices.Concat(both, s.names.Minus(before)))); !slices.Equal(all, s.names.Minus(nil)) {
-				t.Fatalf("%q are new", s.names.Minus(before))
+				t.Fatalf("Minus returned %q, want exactly the added names", s.names.Minus(before))
 			}
 		}
 	})
@@ -72,10 +72,10 @@ func TestStreamsWithTheSameNamesShareOneList(t *testing.T) {
 		if list := &st.watcher.Names[0]; first == nil {
 			first = list
 		} else if list != first {
-			t.Error("a stream has a list of its own")
+			t.Error("a stream has its own name list, want the shared list")
 		}
 		if &st.subscribed.names[0] != first {
-			t.Error("a stream keeps another list beside it")
+			t.Error("the subscription has a copy of the name list, want the shared list")
 		}
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// Over delta an Envoy does not ask for the endpoints of a cluster again that has changed, and does
-// not use it without them.
-func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
+// Over delta xDS, Envoy does not request the endpoints of a changed cluster again, but the cluster keeps warming until
+// they arrive.
+func TestDeltaResendsEndpointsAfterTheirClusterChanges(t *testing.T) {
 	s := start(t, Options{})
 	shop, cart := service("shop", hostA), service("cart", hostB)
 	s.Update(settled(cart, shop))
-	c := deltaRouter{openDeltaADS(t, s.conn)}
+	c := deltaConfigClient{openDeltaADS(t, s.conn)}
 	c.ask(routing.ClusterURL)
 	clusters := expectResponse(t, c, routing.ClusterURL, "cart shop")
 	c.answer(clusters, "")
@@ -28,7 +28,7 @@ func TestEndpointsFollowAChangedClusterUnasked(t *testing.T) {
 	c.answer(expectResponse(t, c, routing.ClusterURL, "shop"), "")
 	c.ack(next(t, c, "4", "shop: "+hostA))
 
-	again := deltaRouter{openDeltaADS(t, s.conn)} // with what it received of the cluster first
+	again := deltaConfigClient{openDeltaADS(t, s.conn)} // The client reconnects with outdated clusters.
 	versions := make(map[string]string)
 	for _, r := range s.feed.currentTable().Clusters.Resources {
 		versions[r.Name] = r.Version

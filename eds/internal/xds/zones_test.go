@@ -16,12 +16,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The zones of hostA, hostB and hostC.
+// zones holds the locality of each test endpoint.
 var zones = map[string]fleet.Locality{
 	hostA: {Region: "eu", Zone: "a"}, hostB: {Region: "eu", Zone: "b"}, hostC: {Region: "us", Zone: "a"},
 }
 
-// zoned is service with endpoints in these zones.
+// zoned returns a service whose endpoints have their localities from zones.
 func zoned(name string, hosts ...string) registry.Service {
 	s := service(name, hosts...)
 	for _, h := range s.Endpoints {
@@ -30,7 +30,7 @@ func zoned(name string, hosts ...string) registry.Service {
 	return s
 }
 
-// subscribeFrom is subscribe for a client in the zone of a host.
+// subscribeFrom subscribes as a client in the same zone as host.
 func subscribeFrom(c subscriber, host string, names ...string) {
 	node := &corev3.Node{Id: "envoy-1", Locality: &corev3.Locality{Region: zones[host].Region, Zone: zones[host].Zone}}
 	switch c := c.(type) {
@@ -42,19 +42,19 @@ func subscribeFrom(c subscriber, host string, names ...string) {
 	}
 }
 
-// versionFor is that of web for a client in the zone of a host.
+// versionFor returns the version of web for a client in the same zone as host.
 func (s *Server) versionFor(host string) string {
 	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{Zone: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
 	return p.Version
 }
 
-func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
+func TestClientReceivesTheAssignmentForItsZone(t *testing.T) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, newServer(Options{Near: zoneaware.Zone}, 10*patience))
 			s.Update(settled(zoned("web", hostA, hostB, hostC)))
 			if s.versionFor(hostA) == s.versionFor("") || s.versionFor(hostA) == s.versionFor(hostC) {
-				t.Fatal("two zones have one version")
+				t.Fatal("two zones have the same version, want different versions")
 			}
 			c := open(t, s.conn)
 			subscribeFrom(c, hostA, "web")
@@ -63,7 +63,7 @@ func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
 				t.Errorf("the version is %s, want %s", r.version, s.versionFor(hostA))
 			}
 			c.ack(r)
-			s.eventually(t, "the first is acknowledged", acked("web"))
+			s.eventually(t, "the first response is acknowledged", acked("web"))
 
 			s.holdDeparturesOpen(t, "web")
 			s.Update(settled(zoned("web", hostA, hostC)))
@@ -76,7 +76,7 @@ func TestClientFollowsTheAssignmentOfItsZone(t *testing.T) {
 	}
 }
 
-func TestClientThatReturnsWithTheVersionOfItsZoneIsSentNothing(t *testing.T) {
+func TestReconnectingClientWithTheCurrentVersionForItsZoneIsSentNothing(t *testing.T) {
 	s := start(t, Options{Near: zoneaware.Zone})
 	s.Update(settled(zoned("web", hostA, hostB)))
 	c := openDeltaADS(t, s.conn)
@@ -84,13 +84,13 @@ func TestClientThatReturnsWithTheVersionOfItsZoneIsSentNothing(t *testing.T) {
 		Node:                   &corev3.Node{Locality: &corev3.Locality{Region: "eu", Zone: "a"}},
 		ResourceNamesSubscribe: []string{"web"}, InitialResourceVersions: map[string]string{"web": s.versionFor(hostA)},
 	})
-	s.eventually(t, "it has what is current", func(c ledger.Client) bool { return len(c.Services) == 1 && c.Services[0].Acked != "" })
+	s.eventually(t, "the initial version is recorded as acknowledged", func(c ledger.Client) bool { return len(c.Services) == 1 && c.Services[0].Acked != "" })
 	s.Update(settled(zoned("web", hostB)))
 	next(t, c, "1", "web: "+hostB)
 }
 
-// What an operator sets for a service comes before what the server is told.
-func TestClientFollowsTheScopeOfTheService(t *testing.T) {
+// An operator's setting for a service takes precedence over the server's option.
+func TestZonePreferenceOfAServiceOverridesTheServerDefault(t *testing.T) {
 	s := start(t, Options{Near: zoneaware.Off})
 	web := zoned("web", hostA, hostB)
 	s.Update(settled(web))
@@ -102,7 +102,7 @@ func TestClientFollowsTheScopeOfTheService(t *testing.T) {
 	s.Update(settled(web))
 	zone := next(t, c, "2", "web: "+hostA+", "+hostB)
 	if zone.version == r.version {
-		t.Error("the client is sent what it had")
+		t.Error("the version is unchanged after enabling zone preference, want a new version")
 	}
 	c.ack(zone)
 	web.Near = zoneaware.Off
@@ -112,7 +112,7 @@ func TestClientFollowsTheScopeOfTheService(t *testing.T) {
 	}
 }
 
-func TestPollerReceivesTheEndpointsOfItsZoneFirst(t *testing.T) {
+func TestPollerReceivesItsOwnZoneAtTheHighestPriority(t *testing.T) {
 	s := newWithoutDepartures(Options{Near: zoneaware.Zone})
 	body := func(version string) string {
 		return strings.Replace(pollBody(version, "web"), `"node":{`, `"node":{"locality":{"region":"us","zone":"a"},`, 1)
@@ -124,15 +124,15 @@ func TestPollerReceivesTheEndpointsOfItsZoneFirst(t *testing.T) {
 		priorities[l.GetLocality().GetRegion()] = l.GetPriority()
 	}
 	if len(priorities) != 2 || priorities["us"] != 0 || priorities["eu"] != 1 {
-		t.Errorf("the priorities are %v", priorities)
+		t.Errorf("the priorities are %v, want 0 for us and 1 for eu", priorities)
 	}
 	if w := post(s.ServeRESTv3, body(version)); w.Code != http.StatusNotModified {
-		t.Errorf("nothing has changed, and the answer is %d %s", w.Code, w.Body)
+		t.Errorf("an unchanged service got %d %s, want 304", w.Code, w.Body)
 	}
 }
 
 // go-control-plane keeps the first node for the life of a stream.
-func TestPlaceOfAClientIsKeptOnce(t *testing.T) {
+func TestClientLocalityIsMovedFromTheNodeToTheWatcher(t *testing.T) {
 	s := New(Options{Near: zoneaware.Zone})
 	c, _ := s.ledger.Open(ledger.TransportADS, "peer", time.Time{})
 	st := s.newStream(c, "")
@@ -141,6 +141,7 @@ func TestPlaceOfAClientIsKeptOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if node.Locality != nil || st.watcher.Zone.Locality != zones[hostA] {
-		t.Errorf("the node has %v, the watcher %v", node.GetLocality(), st.watcher.Zone)
+		t.Errorf("the node has the locality %v and the watcher %v, want it only in the watcher",
+			node.GetLocality(), st.watcher.Zone)
 	}
 }
