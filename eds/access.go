@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/httplog"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
@@ -50,7 +51,7 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 	ac.refused = metric.NewCounts("rollcall_refused_total",
 		"Rejected requests, streams and subscriptions, by reason.", "reason",
 		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals,
-			middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
+			middleware.Refusals, []string{httplog.RefusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error
 	var identifyMachine func(id string) (auth.Identity, bool)
 	if verifier != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
@@ -38,29 +39,29 @@ type exclusiveResources struct {
 
 // acquire opens the exclusive resources, and registers their release with stops. Its error lists everything that is in
 // use, so that a second server on the same machine can be configured in one step.
-func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a exclusiveResources, err error) {
+func acquire(opts Options, stops *shutdown.Stopper, catcher panics.Catcher) (a exclusiveResources, err error) {
 	var errs [6]error
-	if a.http, errs[0] = listen(stops.host, "HTTP", opts.HTTP); errs[0] == nil {
-		stops.add("http port", closeFunc(a.http))
+	if a.http, errs[0] = listen(stops.Host, "HTTP", opts.HTTP); errs[0] == nil {
+		stops.Add("http port", closeFunc(a.http))
 	}
-	if a.xds, errs[1] = listen(stops.host, "XDS", opts.XDS); errs[1] == nil {
-		stops.add("xds port", closeFunc(a.xds))
+	if a.xds, errs[1] = listen(stops.Host, "XDS", opts.XDS); errs[1] == nil {
+		stops.Add("xds port", closeFunc(a.xds))
 	}
-	if a.dnsUDP, a.dnsTCP, errs[2] = listenDNS(stops.host, opts.DNS.Address); a.dnsTCP != nil {
-		stops.add("dns port", func() error { return errors.Join(closeFunc(a.dnsUDP)(), closeFunc(a.dnsTCP)()) })
+	if a.dnsUDP, a.dnsTCP, errs[2] = listenDNS(stops.Host, opts.DNS.Address); a.dnsTCP != nil {
+		stops.Add("dns port", func() error { return errors.Join(closeFunc(a.dnsUDP)(), closeFunc(a.dnsTCP)()) })
 	}
 	if opts.ConsulHTTP.IsValid() {
-		if a.consul, errs[3] = listen(stops.host, "ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
-			stops.add("consul's port", closeFunc(a.consul))
+		if a.consul, errs[3] = listen(stops.Host, "ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
+			stops.Add("consul's port", closeFunc(a.consul))
 		}
 	}
-	errs[4] = checkPortFree(stops.host, "Gossip", opts.Gossip)
+	errs[4] = checkPortFree(stops.Host, "Gossip", opts.Gossip)
 	wait := dbLockTimeout
 	if errors.Join(errs[:5]...) != nil {
 		wait = shortDBLockTimeout
 	}
-	if a.db, errs[5] = openDB(stops.host, opts, wait, catcher); errs[5] == nil {
-		stops.add("database", a.db.Close)
+	if a.db, errs[5] = openDB(stops.Host, opts, wait, catcher); errs[5] == nil {
+		stops.Add("database", a.db.Close)
 	}
 	return a, errors.Join(errs[:]...)
 }

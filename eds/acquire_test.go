@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
@@ -18,7 +19,7 @@ func TestSecondServerReportsEveryPortAndDataDirInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	var first, second stopper
+	var first, second shutdown.Stopper
 	acquired, err := acquire(Options{
 		HTTP: netip.MustParseAddrPort(free.HTTP), XDS: netip.MustParseAddrPort(free.XDS),
 		Gossip: netip.MustParseAddrPort(free.Gossip), DataDir: dir,
@@ -48,19 +49,19 @@ func TestSecondServerReportsEveryPortAndDataDirInUse(t *testing.T) {
 	if took := time.Since(began); took >= dbLockTimeout {
 		t.Errorf("acquire took %s, want less than the database's lock timeout", took)
 	}
-	if err := first.stop(); err != nil {
+	if err := first.Stop(); err != nil {
 		t.Error(err)
 	}
 	if err := gossip.Close(); err != nil {
 		t.Error(err)
 	}
-	if err := second.stop(); err != nil {
+	if err := second.Stop(); err != nil {
 		t.Error(err)
 	}
 	if _, err := acquire(taken, &second, panics.Catcher{}); err != nil {
 		t.Errorf("acquire failed after the first server released its resources: %v", err)
 	}
-	if err := second.stop(); err != nil {
+	if err := second.Stop(); err != nil {
 		t.Error(err)
 	}
 }

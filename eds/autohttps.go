@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts/acmeca"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts/dnscheck"
@@ -59,7 +60,7 @@ func (a AutoHTTPS) roots() (*x509.CertPool, error) {
 }
 
 // openSiteCerts adds the manager of the automatic certificates and its component to cluster, if the feature is on.
-func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *stopper) error {
+func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *shutdown.Stopper) error {
 	config, joinHandler := base.opts.AutoHTTPS, cluster.joinHandler
 	if config.Directory == "" {
 		return nil
@@ -86,7 +87,7 @@ func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *stopper) erro
 		Directory:  config.Directory,
 		Thumbprint: thumbprint,
 		CA:         ca,
-		Check:      dnscheck.Checker{Thumbprint: thumbprint, Lookup: stops.host.LookupNetIP, Dial: stops.host.Dial}.Check,
+		Check:      dnscheck.Checker{Thumbprint: thumbprint, Lookup: stops.Host.LookupNetIP, Dial: stops.Host.Dial}.Check,
 		Routes: func() (*route.Table, bool) {
 			snap := base.feed.Snapshot()
 			return snap.Routes, snap.Knowledge.MayDenyExistence()

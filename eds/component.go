@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
@@ -37,10 +38,10 @@ func wireComponents(components []component, feed *decide.Feed, ports []httpPort)
 }
 
 // startComponents starts each component that has a run function.
-func startComponents(components []component, stops *stopper) {
+func startComponents(components []component, stops *shutdown.Stopper) {
 	for _, c := range components {
 		if c.run != nil {
-			stops.goRun(c.name, c.run)
+			stops.Go(c.name, c.run)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestMultiDocumentYAMLFailsCheckFilesButOnlyWarnsAtStartup(t *testing.T) {
 	policy, routes, notify := write("policy", "envoy-1: [web]"), write("routes", "web: [web.test]"), write("notify", "webhook: https://hooks.test")
 	var log bytes.Buffer
 	s := startServer(t, Options{Access: Access{Policy: policy}, Trust: Trust{RoutePolicy: routes}, Notifications: notify, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
-	if err := s.stops.stop(); err != nil {
+	if err := s.stops.Stop(); err != nil {
 		t.Error(err)
 	}
 	for _, o := range []Options{{Access: Access{Policy: policy}}, {Trust: Trust{RoutePolicy: routes}}, {Notifications: notify}} {

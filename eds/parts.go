@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
@@ -37,7 +38,7 @@ type parts struct {
 // newParts creates the parts in the order in which data flows: first the stores and the evidence about endpoints, then
 // the decision loop, and then everything that reads its Snapshots. Each constructor receives the parts that it depends
 // on, so the compiler checks that order. Whatever has to be released is registered with stops, even after an error.
-func newParts(opts Options, stops *stopper) (*parts, error) {
+func newParts(opts Options, stops *shutdown.Stopper) (*parts, error) {
 	base, err := openBase(opts, stops)
 	if err != nil {
 		return nil, err
@@ -46,7 +47,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
-	stores, err := openStores(stops.host, base, cluster)
+	stores, err := openStores(stops.Host, base, cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	registrars := newRegistration(base, cluster, stores, evidence, acks, loop.KnowledgeSince)
 	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
 	revocation := newRevocation(base, cluster, stores)
-	sites, err := openSiteChecks(stops.host, base, cluster, readers)
+	sites, err := openSiteChecks(stops.Host, base, cluster, readers)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -24,14 +23,6 @@ func ownMachine(host hostos.OS, base *baseParts, cluster *clusterParts) regstore
 		PeerConfirms: func(ctx context.Context, r regstore.Registration) bool {
 			return cluster.otherServers.KeptWatching(ctx, base.remembered, r)
 		},
-	}
-}
-
-func newMachineCheck(reach reachChecker, evidence probe.EvidenceFunc) agentserver.MachineCheck {
-	return agentserver.MachineCheck{
-		Pool:          reach.pool,
-		Connect:       reach.connect,
-		AnswersOthers: func(ctx context.Context, m *fleet.Member) bool { return reach.relays.Reach(ctx, m, evidence) },
 	}
 }
 

@@ -58,7 +58,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		WaitForAcks:         p.ackWaiter.Wait,
 		PreviewAssignment:   p.discovery.Preview,
 		Probe:               p.prober.Lookup,
-		RefusesConnections:  p.reach.refuses,
+		RefusesConnections:  p.reach.Refuses,
 		Events:              p.eventHub.Subscribe,
 		History:             p.stateHistory.List,
 		TimeSeries:          p.series,

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
@@ -60,7 +61,7 @@ type baseParts struct {
 }
 
 // openBase acquires the ports and the database, registers their release with stops, and loads the stored state.
-func openBase(opts Options, stops *stopper) (*baseParts, error) {
+func openBase(opts Options, stops *shutdown.Stopper) (*baseParts, error) {
 	zoneScope, feed := zoneaware.Scope(opts.Near), decide.NewFeed()
 	self := fleet.Member{
 		ID:      uuid.New(),
@@ -72,7 +73,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 	}
 	panicCount, unreadableRecords := newPanicCounter(), newUnreadableCounter()
 	catcher := panics.Catcher{Logger: opts.Logger, Count: panicCount.Add}
-	fdBudget := descriptors.New(descriptors.Options{Dial: stops.host.Dial, Logger: opts.Logger})
+	fdBudget := descriptors.New(descriptors.Options{Dial: stops.Host.Dial, Logger: opts.Logger})
 	reloader := &reload.Watcher{Logger: opts.Logger}
 
 	resources, err := acquire(opts, stops, catcher)
@@ -142,8 +143,8 @@ type clusterParts struct {
 
 // openCluster opens the gossip pool and registers its shutdown with stops. The pool is only joined once all components
 // exist.
-func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
-	transport, err := hostos.GossipTransport[memberlist.Transport](stops.host, base.opts.Gossip)
+func openCluster(base *baseParts, stops *shutdown.Stopper) (*clusterParts, error) {
+	transport, err := hostos.GossipTransport[memberlist.Transport](stops.Host, base.opts.Gossip)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +171,7 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 	if err != nil {
 		return nil, opterr.Rename(err, map[string]string{"Bind": "option Gossip"})
 	}
-	stops.addWithTimeout("gossip", leaveTimeout+stopTimeout, func() error { return leavePool(pool) })
+	stops.AddWithTimeout("gossip", leaveTimeout+shutdown.ComponentTimeout, func() error { return leavePool(pool) })
 	publicIP := base.opts.Machines.PublicIP
 	selfAddrs := joinclient.Server{
 		HTTP:   withIP(advertisedAddr(base.resources.http.Addr(), pool.Self().Gossip), publicIP),

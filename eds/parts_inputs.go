@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reach"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
@@ -102,7 +103,7 @@ type evidenceParts struct {
 	keyRemovedForMembers, keyRemovedForAgents latest.Signal
 
 	admission    *admit.Admission
-	reach        reachChecker
+	reach        reach.Checker
 	machines     agentserver.MachineCheck
 	probeTimes   metric.Durations
 	prober       *probe.Prober
@@ -135,18 +136,18 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 	if err != nil {
 		return nil, Mistake{err}
 	}
-	reach := newReachChecker(cluster.pool, base.fdBudget, func(ctx context.Context, endpoint probe.Key) bool {
+	checker := reach.New(cluster.pool, base.fdBudget, func(ctx context.Context, endpoint probe.Key) bool {
 		return cluster.otherServers.IsRegisteredAlive(ctx, endpoint, stores.registrations)
 	})
 	probeTimes := probe.NewDurationMetric()
 	prober := probe.New(probe.Options{
 		Interval:            base.opts.ProbeInterval,
 		Dial:                base.fdBudget.Dial,
-		Ping:                reach.ping,
-		Challenge:           reach.challenge,
-		ChallengeIndirectly: reach.challengeIndirectly,
+		Ping:                checker.Ping,
+		Challenge:           checker.Challenge,
+		ChallengeIndirectly: checker.ChallengeIndirectly,
 		ReachedByPeer:       cluster.otherServers.ReachedByPeer(),
-		Stream:              reach.openHealthStream,
+		Stream:              checker.OpenHealthStream,
 		OnProbe:             probeTimes.Add,
 	})
 	clients, loadReports := ledger.New(base.opts.Access.Clients, base.opts.Access.Names), loadstats.New(time.Now())
@@ -175,8 +176,8 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		keyRemovedForMembers: keyRemovedForMembers,
 		keyRemovedForAgents:  keyRemovedForAgents,
 		admission:            admission,
-		reach:                reach,
-		machines:             newMachineCheck(reach, prober.Evidence),
+		reach:                checker,
+		machines:             checker.MachineCheck(prober.Evidence),
 		probeTimes:           probeTimes,
 		prober:               prober,
 		clients:              clients,

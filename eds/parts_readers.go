@@ -132,7 +132,7 @@ func newControllers(
 	stores *storeParts,
 	evidence *evidenceParts,
 ) *controllerParts {
-	links := membersync.NewLinks(evidence.reach.openOptionalStream, func(m *fleet.Member, closedCleanly bool) {
+	links := membersync.NewLinks(evidence.reach.OpenOptionalStream, func(m *fleet.Member, closedCleanly bool) {
 		evidence.prober.Check(probe.KeyOf(m), closedCleanly)
 	}, base.opts.Logger)
 	orphans := reconcile.NewOrphans(stores.overrides, base.opts.Logger)

@@ -42,7 +42,7 @@ func newRegistration(
 		Roster:        cluster.roster,
 		ServiceAcks:   acks.serviceAcks,
 		Acked:         acks.ackedForApps,
-		Accepts:       evidence.reach.accepts,
+		Accepts:       evidence.reach.Accepts,
 		LocalAddr:     cluster.pool.Self().Gossip.Addr(),
 		AskPeers:      cluster.otherServers.AskToReach,
 		Barrier:       acks.barrier,

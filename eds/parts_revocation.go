@@ -5,7 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/api"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/keyring"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -26,11 +28,11 @@ type revocationParts struct {
 func newRevocation(base *baseParts, cluster *clusterParts, stores *storeParts) *revocationParts {
 	r := &revocationParts{base: base, cluster: cluster, stores: stores}
 	if cluster.joinHandler != nil {
-		r.rotator = &joinserver.Rotator{Handler: cluster.joinHandler, Pool: rotationPool{
+		r.rotator = &joinserver.Rotator{Handler: cluster.joinHandler, Pool: keyring.RotationPool{
 			Pool:   cluster.pool,
-			feed:   base.feed,
-			audit:  stores.overrides.RecordEvent,
-			logger: base.opts.Logger,
+			Feed:   base.feed,
+			Audit:  stores.overrides.RecordEvent,
+			Logger: base.opts.Logger,
 		}}
 		r.lockout = joinserver.NewLockout(base.verifier, r.endRegistrations)
 	}
@@ -105,4 +107,12 @@ func (r *revocationParts) machineStatus(now time.Time) (s status.JoinedMachines)
 	}
 	s.RevocationsLostSince = r.cluster.joinHandler.RevocationsLostSince()
 	return s
+}
+
+// newKeyring returns the keyring behind `rollcall keys`.
+func (r *revocationParts) newKeyring() api.Keyring {
+	if r.rotator == nil {
+		return keyring.New(r.cluster.pool)
+	}
+	return keyring.NewRotating(r.cluster.pool, r.rotator)
 }

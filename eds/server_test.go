@@ -2,6 +2,8 @@ package eds
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -9,6 +11,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/gossip"
@@ -21,7 +24,7 @@ func startServer(t *testing.T, opts Options) *server {
 	opts.HTTP, opts.XDS, opts.Gossip, opts.DataDir = free, free, free, t.TempDir()
 	opts.Profile, opts.Logger = gossip.LAN, cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	s := newServer(opts)
-	t.Cleanup(func() { _ = s.stops.stop() })
+	t.Cleanup(func() { _ = s.stops.Stop() })
 	if err := s.start(); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +73,7 @@ func TestShutdownAnswersOpenLongPollsWithNotModified(t *testing.T) {
 	case <-time.After(time.Second): // The server would answer the poll after 5 s.
 	}
 	stopped := make(chan error, 1)
-	go func() { stopped <- s.stops.stop() }()
+	go func() { stopped <- s.stops.Stop() }()
 	if status := <-answered; status != http.StatusNotModified { // Any other result means that the shutdown aborted the poll.
 		t.Errorf("the poll returned %d, want 304", status)
 	}
@@ -78,4 +81,22 @@ func TestShutdownAnswersOpenLongPollsWithNotModified(t *testing.T) {
 		t.Error(err)
 	}
 	http.DefaultClient.CloseIdleConnections()
+}
+
+func TestFailingServersStopWhenNobodyReadsTheirErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(Options{})
+		first := errors.New("first failure")
+		s.stops.GoServe("first", s.failed, func(context.Context) error { return first })
+		synctest.Wait()
+		for range cap(s.failed) + 1 {
+			s.stops.GoServe("later", s.failed, func(context.Context) error { return errors.New("later failure") })
+		}
+		if err := s.stops.Stop(); err != nil {
+			t.Errorf("stop returned %v, want every server to have stopped", err)
+		}
+		if err := <-s.failed; !errors.Is(err, first) {
+			t.Errorf("the reported error is %v, want %v", err, first)
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/httplog"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
@@ -66,9 +67,9 @@ func newHTTPServer(
 		MaxHeaderBytes:    64 << 10,
 		// This limits what is buffered before a body is charged to the budget.
 		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10},
-		ErrorLog: newHTTPErrorLog(opts.Logger, access.countRefusal),
+		ErrorLog: httplog.NewErrorLog(opts.Logger, access.countRefusal),
 	}
-	(&badRequestLogger{logger: opts.Logger}).attach(srv)
+	httplog.WarnAboutBadRequests(srv, opts.Logger)
 	return srv
 }
 
@@ -111,7 +112,7 @@ func newTunnelServer(
 		ReadHeaderTimeout: 5 * time.Second,
 		MaxHeaderBytes:    64 << 10,
 		Protocols:         new(http.Protocols),
-		ErrorLog:          newHTTPErrorLog(opts.Logger, access.countRefusal),
+		ErrorLog:          httplog.NewErrorLog(opts.Logger, access.countRefusal),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxTunnelRequests,
 			SendPingTimeout:      agentserver.PingInterval,

@@ -32,6 +32,8 @@ list_units() {
 # Succeeds if a package has tests and shares state between goroutines. One-time initialisation with sync.Once and its
 # variants does not count.
 needs_race_detector() { # package
+	# These packages start goroutines or are called from many, although they do not import sync.
+	case $1 in ./eds/internal/keyring | ./eds/internal/reach | ./eds/internal/shutdown) return 0 ;; esac
 	compgen -G "$1/*_test.go" >/dev/null &&
 		grep -qE --exclude='*_test.go' '^(import |\s)"sync(/atomic)?"$' "$1"/*.go &&
 		grep -qE --exclude='*_test.go' '\bsync\.[A-NP-Z]|"sync/atomic"' "$1"/*.go

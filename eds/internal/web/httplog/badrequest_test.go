@@ -1,4 +1,4 @@
-package eds
+package httplog
 
 import (
 	"bytes"
@@ -86,7 +86,7 @@ func TestGRPCOnTheHTTPPortIsLogged(t *testing.T) {
 	} {
 		var log syncBuffer
 		server := httptest.NewUnstartedServer(http.NotFoundHandler())
-		(&badRequestLogger{logger: slog.New(slog.NewTextHandler(&log, nil))}).attach(server.Config)
+		WarnAboutBadRequests(server.Config, slog.New(slog.NewTextHandler(&log, nil)))
 		server.Start()
 		t.Cleanup(server.Close)
 		conn, err := net.Dial("tcp", server.Listener.Addr().String())

@@ -1,4 +1,4 @@
-package eds
+package keyring
 
 import (
 	"context"
@@ -17,33 +17,33 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// rotationPool implements joinserver.Pool.
-type rotationPool struct {
+// RotationPool implements joinserver.Pool, through which an EDS server changes the members' keys after a revocation.
+type RotationPool struct {
 	*gossip.Pool
-	feed   *decide.Feed
-	audit  func(override.AuditEvent) error
-	logger *slog.Logger
+	Feed   *decide.Feed
+	Audit  func(override.AuditEvent) error
+	Logger *slog.Logger
 }
 
 // Settled implements joinserver.Pool.
-func (p rotationPool) Settled() bool { return p.feed.Snapshot().Knowledge.HasSettled() }
+func (p RotationPool) Settled() bool { return p.Feed.Snapshot().Knowledge.HasSettled() }
 
 // ListKeys implements joinserver.Pool.
-func (p rotationPool) ListKeys(ctx context.Context, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+func (p RotationPool) ListKeys(ctx context.Context, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
 	return p.query(ctx, gossip.KeyQuery{Op: gossip.ListKeys}, skip)
 }
 
 // UseKey implements joinserver.Pool.
-func (p rotationPool) UseKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+func (p RotationPool) UseKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
 	return p.change(ctx, gossip.UseKey, override.KeyUsed, fingerprint, skip)
 }
 
 // RemoveKey implements joinserver.Pool.
-func (p rotationPool) RemoveKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+func (p RotationPool) RemoveKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
 	return p.change(ctx, gossip.RemoveKey, override.KeyRemoved, fingerprint, skip)
 }
 
-func (p rotationPool) change(
+func (p RotationPool) change(
 	ctx context.Context,
 	op gossip.KeyOp,
 	action override.Action,
@@ -52,16 +52,16 @@ func (p rotationPool) change(
 ) map[uuid.UUID][]string {
 	f, err := gossip.ParseFingerprint(fingerprint)
 	if err != nil {
-		p.logger.Error("cannot rotate the gossip key", "err", err)
+		p.Logger.Error("cannot rotate the gossip key", "err", err)
 		return nil
 	}
-	if err := p.audit(override.AuditEvent{Action: action, Key: fingerprint, Actor: override.SystemActor}); err != nil {
-		p.logger.Warn("cannot write to the audit log: check the disk of --data-dir", "err", err)
+	if err := p.Audit(override.AuditEvent{Action: action, Key: fingerprint, Actor: override.SystemActor}); err != nil {
+		p.Logger.Warn("cannot write to the audit log: check the disk of --data-dir", "err", err)
 	}
 	return p.query(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}, skip)
 }
 
-func (p rotationPool) query(ctx context.Context, q gossip.KeyQuery, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+func (p RotationPool) query(ctx context.Context, q gossip.KeyQuery, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
 	ctx, cancel := context.WithTimeout(ctx, keyQueryTimeout)
 	defer cancel()
 	keys := make(map[uuid.UUID][]string)
@@ -75,14 +75,6 @@ func (p rotationPool) query(ctx context.Context, q gossip.KeyQuery, skip map[uui
 	return keys
 }
 
-// newKeyring returns the keyring behind `rollcall keys`.
-func (r *revocationParts) newKeyring() api.Keyring {
-	if r.rotator == nil {
-		return keyring{r.cluster.pool}
-	}
-	return rotatingKeyring{keyring: keyring{r.cluster.pool}, gossip: r.cluster.pool, rotator: r.rotator}
-}
-
 // rotatingKeyring is the keyring of a fleet in which the EDS servers rotate the key after a revocation. An operator
 // uses it to force a rotation that is blocked. In earlier releases, `rollcall machines revoke` uses it to perform the
 // same steps as the servers.
@@ -90,6 +82,11 @@ type rotatingKeyring struct {
 	keyring
 	gossip  *gossip.Pool
 	rotator *joinserver.Rotator
+}
+
+// NewRotating returns the keyring of a fleet in which rotator replaces the key after each revocation.
+func NewRotating(pool *gossip.Pool, rotator *joinserver.Rotator) api.Keyring {
+	return rotatingKeyring{keyring: keyring{pool}, gossip: pool, rotator: rotator}
 }
 
 // forChanges returns a keyring that ignores the members of revoked machines, which can never have the new key.
@@ -111,18 +108,18 @@ func (k rotatingKeyring) Remove(ctx context.Context, fingerprint string, exclude
 	return changed, keys, err
 }
 
-// poolWithout is a keyringPool in which some members count as dead.
+// poolWithout is a Pool in which some members count as dead.
 type poolWithout struct {
 	pool *gossip.Pool
 	skip map[uuid.UUID]bool
 }
 
-// AskKeys implements keyringPool.
+// AskKeys implements Pool.
 func (p poolWithout) AskKeys(ctx context.Context, q gossip.KeyQuery) []gossip.KeyAnswer {
 	return p.pool.AskKeysExcept(ctx, q, p.skip)
 }
 
-// Members implements keyringPool.
+// Members implements Pool.
 func (p poolWithout) Members() []*fleet.Member {
 	members := slices.Clone(p.pool.Members())
 	for i, m := range members {

@@ -1,4 +1,6 @@
-package eds
+// Package keyring lists and changes the gossip keys of all members, for `rollcall keys` and for the key rotation that
+// follows a machine's revocation.
+package keyring
 
 import (
 	"context"
@@ -18,8 +20,8 @@ import (
 // keyQueryTimeout limits how long members may take to answer a query about their keys.
 const keyQueryTimeout = 5 * time.Second
 
-// keyringPool is the part of the gossip pool that a keyring uses.
-type keyringPool interface {
+// Pool is the part of the gossip pool that a keyring uses.
+type Pool interface {
 	AskKeys(ctx context.Context, q gossip.KeyQuery) []gossip.KeyAnswer
 	Members() []*fleet.Member
 }
@@ -29,7 +31,10 @@ type keyringPool interface {
 //
 // A member that lacks the key that the others use is locked out of the gossip pool. The keyring rejects a change that
 // could cause this, unless the operator lists that member's ID in the argument named excluded.
-type keyring struct{ pool keyringPool }
+type keyring struct{ pool Pool }
+
+// New returns the keyring of a fleet in which only operators change the keys.
+func New(pool Pool) api.Keyring { return keyring{pool} }
 
 // List implements api.Keyring.
 func (k keyring) List(ctx context.Context) (client.Keys, error) {

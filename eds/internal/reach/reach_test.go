@@ -1,4 +1,4 @@
-package eds
+package reach
 
 import (
 	"log/slog"
@@ -15,17 +15,17 @@ import (
 )
 
 func TestRefusesReportsAClosedPortButNotAnOpenPort(t *testing.T) {
-	r := reachChecker{fdBudget: descriptors.New(descriptors.Options{})}
+	r := Checker{fdBudget: descriptors.New(descriptors.Options{})}
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	addr := netip.MustParseAddrPort(lis.Addr().String())
-	if r.refuses(t.Context(), addr) {
+	if r.Refuses(t.Context(), addr) {
 		t.Error("an open port is reported as refusing connections")
 	}
 	_ = lis.Close()
-	if !r.refuses(t.Context(), addr) {
+	if !r.Refuses(t.Context(), addr) {
 		t.Error("a closed port is not reported as refusing connections")
 	}
 }
@@ -45,7 +45,7 @@ func TestMachineWithoutAnAgentIsUpIfAContainerAcceptsConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lis.Close()
-	check := newMachineCheck(newReachChecker(pool, descriptors.New(descriptors.Options{}), nil), nil)
+	check := New(pool, descriptors.New(descriptors.Options{}), nil).MachineCheck(nil)
 	if !check.IsUp(t.Context(), uuid.New(), []netip.AddrPort{netip.MustParseAddrPort(lis.Addr().String())}) {
 		t.Error("IsUp is false although a container accepts connections, want true")
 	}

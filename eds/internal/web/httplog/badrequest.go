@@ -1,4 +1,6 @@
-package eds
+// Package httplog logs the failures on an HTTP port that the API's handlers cannot report: failed TLS handshakes,
+// malformed requests, and gRPC clients that use the wrong port.
+package httplog
 
 import (
 	"log/slog"
@@ -24,6 +26,12 @@ type badRequestLogger struct {
 
 // badRequestLogInterval limits how often the warning is logged, because any client can send such requests.
 const badRequestLogInterval = time.Minute
+
+// WarnAboutBadRequests makes srv log malformed requests and attempts to use gRPC. It wraps srv.Handler, and replaces
+// srv.ConnState and srv.ConnContext. The latter becomes sender.WithConn.
+func WarnAboutBadRequests(srv *http.Server, logger *slog.Logger) {
+	(&badRequestLogger{logger: logger}).attach(srv)
+}
 
 // attach hooks the logger into the connections and requests of srv.
 func (b *badRequestLogger) attach(srv *http.Server) {

@@ -1,4 +1,6 @@
-package eds
+// Package reach implements the network checks that the prober and other components ask for, on top of the gossip pool
+// and the budget of file descriptors. This keeps those components independent of memberlist.
+package reach
 
 import (
 	"context"
@@ -11,13 +13,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// reachChecker adapts the gossip pool and the budget of file descriptors to the network checks that the prober and other
-// components ask for.
-type reachChecker struct {
+// Checker checks whether members and endpoints can be reached. It is safe for concurrent use.
+type Checker struct {
 	pool     *gossip.Pool
 	fdBudget *descriptors.Budget
 	relays   *probe.Relays
@@ -26,12 +28,13 @@ type reachChecker struct {
 	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool
 }
 
-func newReachChecker(
+// New returns a Checker. isRegisteredAlive takes the place of an indirect challenge for endpoints that do not gossip.
+func New(
 	pool *gossip.Pool,
 	fdBudget *descriptors.Budget,
 	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool,
-) reachChecker {
-	return reachChecker{
+) Checker {
+	return Checker{
 		pool:              pool,
 		fdBudget:          fdBudget,
 		relays:            probe.NewRelays(pool.Self().Gossip.Addr(), pool.Members, pool.Elsewhere),
@@ -39,20 +42,20 @@ func newReachChecker(
 	}
 }
 
-// ping reports whether the process at t's gossip address answers a ping.
-func (r reachChecker) ping(ctx context.Context, t probe.Target) bool {
+// Ping reports whether the process at t's gossip address answers a ping.
+func (r Checker) Ping(ctx context.Context, t probe.Target) bool {
 	return t.Gossip.IsValid() && r.pool.Ping(ctx, t.ID, t.Gossip)
 }
 
-// challenge asks the process at t's gossip address to prove that it is the member with t's ID, by echoing a random
+// Challenge asks the process at t's gossip address to prove that it is the member with t's ID, by echoing a random
 // value.
-func (r reachChecker) challenge(ctx context.Context, t probe.Target) bool {
+func (r Checker) Challenge(ctx context.Context, t probe.Target) bool {
 	return t.ID != uuid.Nil && t.Gossip.IsValid() && r.pool.Vouch(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 }
 
-// challengeIndirectly asks other members to challenge the member at t's gossip address. An application that registered
+// ChallengeIndirectly asks other members to challenge the member at t's gossip address. An application that registered
 // over HTTP does not gossip and cannot be challenged, so other evidence is used for it.
-func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, evidence probe.EvidenceFunc) bool {
+func (r Checker) ChallengeIndirectly(ctx context.Context, t probe.Target, evidence probe.EvidenceFunc) bool {
 	if t.Registered {
 		return r.isRegisteredAlive(ctx, t.Key)
 	}
@@ -60,7 +63,7 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, e
 }
 
 // connect opens a connection to addr and closes it again.
-func (r reachChecker) connect(ctx context.Context, addr netip.AddrPort) error {
+func (r Checker) connect(ctx context.Context, addr netip.AddrPort) error {
 	conn, err := r.fdBudget.Dial(ctx, "tcp", addr.String())
 	if err == nil {
 		_ = conn.Close()
@@ -68,18 +71,27 @@ func (r reachChecker) connect(ctx context.Context, addr netip.AddrPort) error {
 	return err
 }
 
-// accepts reports whether addr accepts a connection.
-func (r reachChecker) accepts(ctx context.Context, addr netip.AddrPort) bool {
+// Accepts reports whether addr accepts a connection.
+func (r Checker) Accepts(ctx context.Context, addr netip.AddrPort) bool {
 	return r.connect(ctx, addr) == nil
 }
 
-// refuses reports whether addr refuses a connection.
-func (r reachChecker) refuses(ctx context.Context, addr netip.AddrPort) bool {
+// Refuses reports whether addr refuses a connection.
+func (r Checker) Refuses(ctx context.Context, addr netip.AddrPort) bool {
 	return errors.Is(r.connect(ctx, addr), syscall.ECONNREFUSED)
 }
 
-// openHealthStream opens a stream on which the target's member reports the health of its endpoint.
-func (r reachChecker) openHealthStream(ctx context.Context, t probe.Target) (probe.Stream, error) {
+// MachineCheck returns the check that decides whether an agent's machine is still up.
+func (r Checker) MachineCheck(evidence probe.EvidenceFunc) agentserver.MachineCheck {
+	return agentserver.MachineCheck{
+		Pool:          r.pool,
+		Connect:       r.connect,
+		AnswersOthers: func(ctx context.Context, m *fleet.Member) bool { return r.relays.Reach(ctx, m, evidence) },
+	}
+}
+
+// OpenHealthStream opens a stream on which the target's member reports the health of its endpoint.
+func (r Checker) OpenHealthStream(ctx context.Context, t probe.Target) (probe.Stream, error) {
 	if t.ID == uuid.Nil {
 		return nil, probe.ErrNoStream
 	}
@@ -125,9 +137,9 @@ func (s *healthStream) Close() error {
 	return s.link.Close()
 }
 
-// openOptionalStream opens a stream to a member if enough file descriptors are left. Such a stream only speeds up
+// OpenOptionalStream opens a stream to a member if enough file descriptors are left. Such a stream only speeds up
 // noticing that the member has exited, so health checks take priority.
-func (r reachChecker) openOptionalStream(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
+func (r Checker) OpenOptionalStream(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
 	release, err := r.fdBudget.AcquireOptional()
 	if err != nil {
 		return nil, err
