@@ -20,6 +20,22 @@
 //
 // The rest of the server is described in docs/internals/architecture.md.
 //
+// # The files of this package
+//
+// This package wires together the packages in eds/internal. Start with server.go, which has [Run], and parts.go, which
+// creates the parts of the server in roughly this order:
+//
+//   - startup*.go opens the ports and the database, and loads the saved state. access.go adds TLS and authentication.
+//   - gossip_pool.go connects to the members and the other EDS servers, and machines*.go lets machines join.
+//   - stores.go replicates overrides and registrations, and health_evidence.go gathers health checks and load reports.
+//   - decision_loop.go turns those inputs into Snapshots.
+//   - xds*.go, snapshot_readers.go and controllers.go serve the Snapshots, record them and act on them.
+//   - registration*.go accepts endpoints from applications and agents.
+//   - status*.go collects the inputs of the status report.
+//   - http_api.go and http_servers.go serve the API.
+//
+// The tests in sim_*_test.go run gossip and the decision loop in virtual time, on an in-memory network.
+//
 // # Embedding
 //
 // Import this package to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options

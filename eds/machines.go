@@ -28,6 +28,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // Machines configures a fleet whose machines join by invitation.
@@ -279,4 +280,24 @@ func (k gossipKeys) Replace(keys ...string) error {
 		return errors.New("another EDS server has no gossip key")
 	}
 	return gossip.WriteKeyFile(k.file, list)
+}
+
+// saveAuthorityInterval is how often Machines.SaveAuthority is called. It can be long, because the secrets change only
+// when a successor to the CA is created, and the successor signs nothing for months.
+const saveAuthorityInterval = time.Hour
+
+// keepAuthoritySaved passes the CA's secrets to Machines.SaveAuthority, at once and then regularly until ctx is done.
+func keepAuthoritySaved(ctx context.Context, opts Options, authority *joinserver.Authority) {
+	if opts.Machines.SaveAuthority == nil {
+		return
+	}
+	for {
+		if err := opts.Machines.SaveAuthority(authority.Export()); err != nil {
+			opts.Logger.Warn("cannot update or protect this machine's copy of the CA's key", "err", err,
+				"do", "make the server's user the owner of the file, and set its mode to 0600")
+		}
+		if backoff.Sleep(ctx, saveAuthorityInterval) != nil {
+			return
+		}
+	}
 }

@@ -17,8 +17,8 @@ import (
 
 // parts holds all parts of an EDS server, after they have been created and before they are started. At their center is
 // the decision loop, which combines the members, the operators' overrides and the health evidence into Snapshots:
-// immutable lists of all services and of the endpoints that get traffic. Each embedded group of parts is built in one
-// of the parts_*.go files.
+// immutable lists of all services and of the endpoints that get traffic. Each embedded group of parts is built in a file
+// that is named after its job. The package comment lists them.
 type parts struct {
 	*baseParts
 	*clusterParts

@@ -2,14 +2,17 @@ package eds
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
+	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/debug"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/httplog"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
@@ -19,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
@@ -131,16 +135,42 @@ const (
 	maxTunnelRequests = 1000             // Limit on the concurrent requests of one agent.
 )
 
-// advertisedAddr returns the address at which other machines reach a listener, or "" if they cannot.
-func advertisedAddr(listenAddr net.Addr, gossip netip.AddrPort) string {
-	addr, err := netip.ParseAddrPort(listenAddr.String())
-	switch {
-	// A loopback listener is only usable if the whole fleet is on this machine, and so gossips on loopback too.
-	case err != nil, addr.Addr().IsLoopback() && !gossip.Addr().IsLoopback():
-		return ""
-	case addr.Addr().IsUnspecified():
-		return netip.AddrPortFrom(gossip.Addr(), addr.Port()).String()
-	default:
-		return addr.String()
+// serveDebug opens the debug port, which accepts only loopback connections.
+func serveDebug(stops *shutdown.Stopper, failed chan<- error, opts Options, catcher panics.Catcher) error {
+	lis, err := listen(stops.Host, "Debug", opts.Debug)
+	if err != nil {
+		return err
 	}
+	stops.Add("debug port", closeFunc(lis))
+	server := debug.NewServer(middleware.Options{Listen: opts.Debug.Addr(), Logger: opts.Logger, Panics: catcher})
+	stops.GoServe("debug server", failed, func(ctx context.Context) error { return serveHTTP(ctx, server, lis) })
+	opts.Logger.Info("debug port is open to this machine", "address", lis.Addr())
+	return nil
+}
+
+// httpShutdownTimeout limits how long requests in flight may delay the shutdown of an HTTP server.
+const httpShutdownTimeout = 3 * time.Second
+
+// serveHTTP serves until ctx is done, and then lets requests in flight finish.
+func serveHTTP(ctx context.Context, srv *http.Server, lis net.Listener) error {
+	stopped := make(chan error, 1)
+	stop := context.AfterFunc(ctx, func() {
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpShutdownTimeout)
+		defer cancel()
+		err := srv.Shutdown(shutdownCtx)
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = srv.Close()
+		}
+		stopped <- err
+	})
+	defer stop()
+	srv.BaseContext = func(net.Listener) context.Context { return hostos.From(ctx).Context(context.Background()) }
+	serve := srv.Serve
+	if srv.TLSConfig != nil {
+		serve = func(lis net.Listener) error { return srv.ServeTLS(lis, "", "") }
+	}
+	if err := serve(lis); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve http: %w", err)
+	}
+	return <-stopped
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // registrationParts serves the applications and agents that register endpoints over HTTP, unlike upstreams, which
@@ -121,4 +122,20 @@ func newRegistration(
 		outages:             newOutageWatcher(base, cluster, stores, evidence, knowledgeSince),
 		renames:             newRenameTracker(stores.overrides),
 	}
+}
+
+// incidentResolver returns the component that clears an incident once its service has registered successfully, which
+// may happen at another EDS server.
+func incidentResolver(incidents *registration.Incidents) component {
+	snapshots := latest.New[*registry.Snapshot]()
+	return component{name: "registration incidents", onSnapshot: snapshots.Put, run: func(ctx context.Context) {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case snap := <-snapshots:
+				incidents.ForgetResolved(snap)
+			}
+		}
+	}}
 }

@@ -4,10 +4,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/verdict"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
@@ -123,4 +126,43 @@ func openStatus(
 		notifier:            notifier,
 		notificationMetrics: notificationMetrics,
 	}, nil
+}
+
+// openNotifier creates the notifier that the given file configures. It returns nil if file is empty.
+func openNotifier(file string, o notify.Options) (*notify.Notifier, error) {
+	if file == "" {
+		return nil, nil
+	}
+	o.File = file
+	return notify.New(o)
+}
+
+// reloadProblems returns the files that cannot be used. The gossip pool reloads its key file itself, so it is asked
+// separately.
+func reloadProblems(files *reload.Watcher, pool *gossip.Pool, keyFile string) []reload.Problem {
+	problems := files.Problems()
+	if text := pool.KeyFileProblem(); text != "" {
+		problems = append(problems, reload.Problem{Files: keyFile, Text: text})
+	}
+	return problems
+}
+
+// clonedMachines returns the machines that share a key, for the status report. joinHandler may be nil.
+func clonedMachines(joinHandler *joinserver.Handler, now time.Time) (clones []status.Clone) {
+	for _, c := range joinHandler.Clones(now) {
+		clones = append(clones, status.Clone(c))
+	}
+	return clones
+}
+
+// otherFleet returns the evidence that this server has founded a second fleet by mistake, for the status report.
+func (b *baseParts) otherFleet(now time.Time) status.OtherFleet {
+	if b.verifier == nil {
+		return status.OtherFleet{}
+	}
+	foundedAt := b.verifier.Authority.FoundedAt()
+	return status.OtherFleet{
+		FoundedAt: foundedAt,
+		Senders:   b.foreignGossip.UnknownSenders(now, foundedAt, b.opts.Gossip.Addr(), b.verifier.Store.Machines),
+	}
 }

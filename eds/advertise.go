@@ -1,6 +1,23 @@
 package eds
 
-import "net/netip"
+import (
+	"net"
+	"net/netip"
+)
+
+// advertisedAddr returns the address at which other machines reach a listener, or "" if they cannot.
+func advertisedAddr(listenAddr net.Addr, gossip netip.AddrPort) string {
+	addr, err := netip.ParseAddrPort(listenAddr.String())
+	switch {
+	// A loopback listener is only usable if the whole fleet is on this machine, and so gossips on loopback too.
+	case err != nil, addr.Addr().IsLoopback() && !gossip.Addr().IsLoopback():
+		return ""
+	case addr.Addr().IsUnspecified():
+		return netip.AddrPortFrom(gossip.Addr(), addr.Port()).String()
+	default:
+		return addr.String()
+	}
+}
 
 // withIP replaces the IP address in addr, which is an ip:port, to translate it across 1:1 NAT. It returns addr unchanged
 // if ip is the zero value or addr is empty.

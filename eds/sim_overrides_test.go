@@ -1,11 +1,14 @@
 package eds
 
 import (
+	"context"
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
@@ -100,6 +103,32 @@ func TestNewServerServesNothingBeforeItKnowsTheOverrides(t *testing.T) {
 			if n := served(snap); snap.Knowledge.HasSettled() && n != 1 {
 				t.Fatalf("the new server serves %d endpoints, want 1", n)
 			}
+		}
+	})
+}
+
+func TestSnapshotIncludesAnOverrideOnceWaitReturns(t *testing.T) {
+	db := openTestDB(t)
+	simulate(t, func(t *testing.T, w *world) {
+		s := w.eds(gossip.Options{}, db)
+		_, revision, err := s.Overrides.Edit(override.Edit{Key: override.Key{Service: service}, Change: func(o override.Override, _ bool) (override.Override, error) {
+			o.Mode = override.Merge
+			o.Endpoints = []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("127.0.0.1:18080"), Weight: 1, Health: fleet.Healthy}}}
+			return o, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Wait(t.Context(), revision); err != nil {
+			t.Fatal(err)
+		}
+		if n := served(s.Snapshot()); n != 1 {
+			t.Errorf("%d endpoints are served, want only the manual endpoint", n)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := s.Wait(ctx, revision+1); err == nil {
+			t.Error("Wait succeeded for a revision that does not exist, want a timeout")
 		}
 	})
 }

@@ -9,12 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
-
-// trustClientsAfterRestore is how long a restored server withholds a service's endpoints from a client that already has
-// more of them.
-const trustClientsAfterRestore = joinserver.RejoinPeriod
 
 // restoreMonitor returns nil unless machines join by invitation.
 func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {
@@ -22,15 +17,6 @@ func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {
 		return nil
 	}
 	return b.verifier.Restore
-}
-
-// extendTrustAfterRestore returns deadline, but extended to trustClientsAfterRestore if this server has started from a
-// backup.
-func (b *baseParts) extendTrustAfterRestore(deadline func() time.Time, isRestored bool) func() time.Time {
-	if !isRestored {
-		return deadline
-	}
-	return func() time.Time { return cmpx.Later(deadline(), b.self.Started.Add(trustClientsAfterRestore)) }
 }
 
 // monitorRestore runs the RestoreMonitor, if there is one, until ctx is done.

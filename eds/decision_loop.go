@@ -1,0 +1,55 @@
+package eds
+
+import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// newDecisionLoop creates the loop that turns the members, the stores and the evidence into Snapshots.
+func newDecisionLoop(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+) *decide.Loop {
+	return decide.New(decide.Options{
+		Self:          base.self.ID,
+		Pool:          cluster.pool,
+		Registrations: stores.registrations,
+		Overrides:     stores.overrides,
+		// Despite their names, these two options cover both replicated stores.
+		OverridesBehind: func() bool {
+			return stores.overrideReplicator.IsBehind() || stores.registrationReplicator.IsBehind()
+		},
+		SyncOverrides: func() {
+			stores.overrideReplicator.Resync()
+			stores.registrationReplicator.Resync()
+		},
+		Prober:    evidence.prober,
+		Outliers:  evidence.outliers,
+		Admission: evidence.admission,
+		Registry: registry.Options{
+			Guard:     base.opts.Guard,
+			GuardHold: base.opts.GuardHold,
+			// Every reachable endpoint answers within two probe intervals, plus a margin.
+			ProbeRound:  max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
+			PriorStates: base.priorStates,
+			// Only the first start after a restore reads the backup's states, even if the restore is still unconfirmed later.
+			IsRestored:    stores.registrations.IsRestored(),
+			Near:          base.zoneScope,
+			Policy:        base.opts.LBPolicy,
+			EjectOutliers: base.opts.BelieveEnvoys,
+			ReportWindow:  loadstats.MaxEvidenceAge,
+		},
+		HasSeeds:      len(base.opts.Seeds) > 0,
+		Remembered:    base.remembered,
+		Departed:      base.departed,
+		ForgetAfter:   base.opts.Forget,
+		SettleAfter:   stores.registrations.ContainersChecked(),
+		ProbeInterval: base.opts.ProbeInterval,
+		Store:         base.memberStore.Update,
+		Feed:          base.feed,
+		Logger:        base.opts.Logger,
+	})
+}

@@ -1,0 +1,119 @@
+package eds
+
+import (
+	"context"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/trace"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+)
+
+// readerParts holds the parts that serve, export or record the decision loop's Snapshots without influencing them.
+type readerParts struct {
+	discovery        *xds.Server
+	dnsServer        *dns.Server // Nil if DNS is disabled.
+	persistDNSNames  func(context.Context)
+	tracer           *trace.Tracer // Nil unless a collector is configured.
+	stateHistory     *history.History
+	series           *timeseries.Store
+	seriesComponents []component
+	eventHub         *events.Hub
+}
+
+func openReaders(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+	loop *decide.Loop,
+) (*readerParts, error) {
+	discovery := newXDSServer(base, cluster, stores, evidence, loop)
+	dnsServer, persistDNSNames, err := base.opts.DNS.open(base.db, base.unreadableRecords.Add,
+		dns.Options{
+			Started: base.self.Started,
+			Refused: base.access.countRefusal,
+			Panics:  base.catcher,
+			Logger:  base.opts.Logger,
+		})
+	if err != nil {
+		return nil, err
+	}
+	tracer := openTracer(base.opts, base.self.ID, evidence.clients, base.reloader)
+	stateHistory, err := history.New(history.Options{
+		DB:           base.db,
+		Unreadable:   base.unreadableRecords.Add,
+		Logger:       base.opts.Logger,
+		Removals:     evidence.clients.TakeRemovals,
+		EnvoyChanges: evidence.fleetClients.reports.TakeChanges,
+	})
+	if err != nil {
+		return nil, err
+	}
+	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.unreadableRecords.Add,
+		evidence.loadReports, evidence.fleetClients.outcomes, cluster.otherServers, cluster.pool)
+	if err != nil {
+		return nil, err
+	}
+	eventHub := events.New(events.Options{
+		Overrides:  stores.overrides.Active,
+		Clients:    evidence.clients.Connected,
+		Rollouts:   evidence.clients,
+		MaxReaders: base.opts.Access.Readers,
+	})
+	return &readerParts{
+		discovery:        discovery,
+		dnsServer:        dnsServer,
+		persistDNSNames:  persistDNSNames,
+		tracer:           tracer,
+		stateHistory:     stateHistory,
+		series:           series,
+		seriesComponents: seriesComponents,
+		eventHub:         eventHub,
+	}, nil
+}
+
+// openTimeSeries creates the component that keeps the last hour of statistics for each service, and the one that writes
+// outages to disk.
+func openTimeSeries(
+	opts Options,
+	db database.Transactor,
+	onUnreadable func(kind string),
+	reports *loadstats.Table,
+	callers *outcomes.Tracker,
+	otherServers *peers.Peers,
+	pool *gossip.Pool,
+) (*timeseries.Store, []component, error) {
+	outages := checkpoint.NewOutages(db, onUnreadable, opts.Logger)
+	priorOutages, err := outages.Load()
+	if err != nil {
+		return nil, nil, err
+	}
+	store := timeseries.New(timeseries.Options{
+		TakeRequests: reports.DrainCounts,
+		TakeCallers:  callers.CloseInterval,
+		Servers:      otherServers.Alive,
+		QueryPeer:    pool.Ask,
+		MaxFailed:    opts.MaxFailed,
+		PastOutages:  priorOutages,
+		SaveOutages:  outages.Update,
+	})
+	return store, []component{
+		{name: "outages", run: outages.Run},
+		{
+			name:        "figures",
+			run:         store.Run,
+			onSnapshot:  store.Update,
+			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return store.Answer(query) },
+		},
+	}, nil
+}
