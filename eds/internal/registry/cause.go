@@ -106,7 +106,7 @@ func (ep *Endpoint) describeStateOrSuccessor() string {
 	if ep.Served || ep.State != StateHealthy {
 		return ep.describeState()
 	}
-	return "a later registration at its address has ended, so it must be registered again"
+	return "a later registration took its address and is now gone, so it must be registered again"
 }
 
 // WhyNotServed explains why a member's endpoint is not in service.

@@ -219,7 +219,7 @@ func TestCauseSaysWhyAKilledRegistrarsEndpointIsOutAfterItsSuccessorHasLeft(t *t
 		`
 	for _, ending := range []string{"", "force a"} {
 		s, _ := play(t, story+ending).snap.Find("s")
-		if got := s.Cause(s.Endpoints[0]); !strings.Contains(got, "a later registration at its address has ended") {
+		if got := s.Cause(s.Endpoints[0]); !strings.Contains(got, "a later registration took its address and is now gone") {
 			t.Fatalf("the cause is %q", got)
 		}
 	}

@@ -68,10 +68,10 @@ func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 func (s Service) describeListEffect(ep *Endpoint) string {
 	switch {
 	case ep.Source == Manual:
-		return string(s.Mode) + " list includes it" + attribution(s.List)
+		return "it is in the " + string(s.Mode) + " list that was set" + attribution(s.List)
 	case s.Mode == "pin":
-		return "pin leaves it out" + attribution(s.List)
+		return "it is not in the pin list that was set" + attribution(s.List)
 	default:
-		return string(s.Mode) + " keeps it in addition to the list" + attribution(s.List)
+		return "it is kept in addition to the " + string(s.Mode) + " list that was set" + attribution(s.List)
 	}
 }

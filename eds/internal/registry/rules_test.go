@@ -19,7 +19,7 @@ func TestRulesAreListedInTheOrderInWhichTheyApply(t *testing.T) {
 	}{
 		{"nothing but evidence", Service{}, Endpoint{State: StateDead}, []string{"evidence: its ports refuse connections"}},
 		{"an override comes last", Service{Mode: override.Pin, List: &override.Override{Actor: "bob"}}, Endpoint{State: StateHealthy, Source: Gossip, Override: ann}, []string{
-			"evidence: it answers", "list: pin leaves it out by bob", "override: exclude by ann: disk errors",
+			"evidence: it answers", "list: it is not in the pin list that was set by bob", "override: exclude by ann: disk errors",
 		}},
 		{"a guard", Service{}, Endpoint{State: StateSilent, Served: true, Held: true}, []string{
 			"evidence: none of its ports answer", "guard: kept in service: there is no proof that its process has exited",
