@@ -149,7 +149,8 @@ func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration,
 		return reg, nil
 	}
 	// The extra tag may have exceeded a limit of the metadata. Try again without it, so that only errors in the
-	// application's own settings are reported.
+	// application's own settings are reported. Without the mark, the trial's departure looks like a normal stop, so the
+	// status no longer reports an earlier crash at this address. The history still has that crash.
 	return upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
 }
 
