@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // manualCommands maps the commands on pages to the tests that run them. TestOperatorPagesWorkAsDocumented runs all of other pages.
@@ -58,7 +58,7 @@ const (
 
 // sectionTests maps the sections of docs.DrainPage that need a fleet of their own to the tests that run them.
 var sectionTests = map[string]string{
-	maintenanceSection: "TestMaintenancePageLeavesTheRouteAloneAndEndsByItself",
+	maintenanceSection: "TestMaintenancePageOutlivesTheApplicationAndEndsByItself",
 	retireSection:      "TestServiceAndMachineAreRetired",
 }
 
@@ -134,34 +134,43 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	}
 }
 
-func TestMaintenancePageLeavesTheRouteAloneAndEndsByItself(t *testing.T) {
+// The test stands in for Docker. It runs the container's command directly, on a free port.
+func TestMaintenancePageOutlivesTheApplicationAndEndsByItself(t *testing.T) {
 	harness.Parallel(t)
-	const host, text = "shop.example.org", "back soon"
-	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprint(w, text)
-	}))
-	t.Cleanup(page.Close)
+	prereq.Program(t, "caddy", "caddy")
+	const host, text = "shop.example.org", "We will be back soon."
 	h := harness.New(t)
 	h.Service = "shop"
-	h.AddEDS()
+	eds := h.AddEDS()
 	h.AddDynamicEnvoy(envoy.DeltaADS)
-	shop := h.AddUpstream()
-	h.Rollcall("route", "set", host, "shop")
+	shop := h.AddUpstream("--route", host)
 	h.AwaitPathUpstreams(host, "/", shop)
+
+	commands := sectionCommands(t, docs.DrainPage, maintenanceSection, 5)
+	setRoute, startPage, pin, unpin := commands[0], commands[1], commands[2], commands[3]
+	run := func(line string) { h.Rollcall(strings.Fields(line)[1:]...) }
+	run(setRoute)
 	overrides := h.AwaitWords(host, "export")
 
-	commands := sectionCommands(t, docs.DrainPage, maintenanceSection, 2)
-	pin := strings.Replace(commands[0], "10.0.0.5:9100", page.Listener.Addr().String(), 1)
-	run := func(line string) { h.Rollcall(strings.Fields(line)[1:]...) }
+	_, server, found := strings.Cut(startPage, " -p 10.0.0.5:9100:80 caddy:2 ")
+	if !found || !strings.Contains(server, " :80 ") {
+		t.Fatalf("%s does not publish the server's port at the pinned address", startPage)
+	}
+	page := localfleet.LoopbackAddr(harness.FreePort(t))
+	harness.Terminal(t, t.TempDir(), strings.Replace(server, ":80", page, 1))
+	pin = strings.Replace(pin, "10.0.0.5:9100", page, 1)
 	h.AwaitOutput(0, []string{"is not an endpoint that registered itself"}, strings.Fields(pin)[1:]...)
 	h.AwaitProxied(host, "/cart", http.StatusServiceUnavailable, text)
-	run(commands[1])
+	run(unpin)
 	h.AwaitPathUpstreams(host, "/", shop)
 
-	// The page stays while the application is replaced.
-	run(pin + " --wait")
+	// The page stays while the application is replaced, although a restart of the EDS server ends the claim to the route.
+	run(pin)
 	must.NoError(t, shop.Stop(harness.Context(t)))
+	h.AwaitProxied(host, "/cart", http.StatusServiceUnavailable, text)
+	must.NoError(t, eds.Stop(harness.Context(t)))
+	h.AddEDS()
+	h.AwaitWords(host, "routes")
 	h.AwaitProxied(host, "/cart", http.StatusServiceUnavailable, text)
 	shop = h.AddUpstream()
 	h.AwaitProxied(host, "/cart", http.StatusServiceUnavailable, text)
