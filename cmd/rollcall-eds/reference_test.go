@@ -40,10 +40,15 @@ type flagGroup struct {
 var flagGroups = []flagGroup{
 	{"Connection flags", "drain", "server ca cert key token-file output"},
 	{"Override flags", "weight", "actor ahead dry-run for if-match linger reason wait wait-timeout"},
+	{"Selection flags", "drain", "machine member-host region tag zone"},
 	{"Process flags", "run", "check insecure log-format log-level strict-files"},
 	{"Gossip flags", "run", "advertise allow-cidr eds-pub fleet gossip-key-file join max-gossip-bytes " +
 		"max-gossip-connections max-members max-members-per-address profile public-ip"},
 	{"Endpoint flags", "run", "az canary drain-timeout protocol region route service-key tag weight zone " + settingFlags()},
+	{"Health check flags", "run", "health health-interval health-timeout start-timeout"},
+	{"Bootstrap flags", "envoy bootstrap", "access-log access-log-format acme admin api connect-timeout dynamic eds " +
+		"grpc-web hsts listen no-retries node-cluster node-id proxy-protocol redirect refresh-delay region service " +
+		"subset-keys tcp tls-ca tls-cert tls-dir tls-key tls-name trusted-proxies zone"},
 }
 
 func settingFlags() string {
@@ -57,7 +62,7 @@ func settingFlags() string {
 // flags returns the group's flags, as its model command defines them.
 func (g flagGroup) flags(t *testing.T, root *cobra.Command) *pflag.FlagSet {
 	t.Helper()
-	model, _, err := root.Find([]string{g.model})
+	model, _, err := root.Find(strings.Fields(g.model))
 	if err != nil {
 		t.Fatal(err)
 	}
