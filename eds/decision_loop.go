@@ -1,6 +1,7 @@
 package eds
 
 import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -44,7 +45,7 @@ func newDecisionLoop(
 		},
 		HasSeeds:      len(base.opts.Seeds) > 0,
 		Remembered:    base.remembered,
-		Departed:      base.departed,
+		Departed:      checkpoint.CompleteDeparted(base.departed, stores.registrations.UnlistedMembers(), base.priorStates),
 		ForgetAfter:   base.opts.Forget,
 		SettleAfter:   stores.registrations.ContainersChecked(),
 		ProbeInterval: base.opts.ProbeInterval,
