@@ -73,7 +73,8 @@ func TestNewNormalizesServerAddressesAndRejectsInvalidURLs(t *testing.T) {
 	}
 }
 
-func TestSchemeDefaultsToHTTPSWithATLSConfigOrATokenForARemoteServer(t *testing.T) {
+// A TLS configuration requires encryption, and so does a token for a remote server.
+func TestSchemeDefaultsToHTTPSWhenOptionsRequireEncryption(t *testing.T) {
 	for _, tt := range []struct {
 		opts Options
 		want string
@@ -93,7 +94,7 @@ func TestSchemeDefaultsToHTTPSWithATLSConfigOrATokenForARemoteServer(t *testing.
 	}
 }
 
-func TestErrorExplainsAWrongSchemeOrPort(t *testing.T) {
+func TestRequestErrorIncludesAHintIfTheSchemeOrPortIsWrong(t *testing.T) {
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(secure.Close)
@@ -195,7 +196,7 @@ func TestRequestTimesOutIfEveryServerHangs(t *testing.T) {
 	}
 }
 
-func TestErrorResponseIsReturnedAsAProblemWithPrintableText(t *testing.T) {
+func TestProblemJSONResponseBecomesAnErrorWithoutControlCharacters(t *testing.T) {
 	for name, tt := range map[string]struct{ media, body, want string }{
 		"plain detail":          {"application/problem+json", `{"status":1,"detail":"no such host"}`, "no such host"},
 		"control character":     {"application/problem+json; charset=utf-8", `{"detail":"a\u001b[2Jb"}`, "a·[2Jb"},
@@ -378,7 +379,7 @@ func TestDryRunIsAnsweredWithAPreview(t *testing.T) {
 }
 
 // The time that the server waits for Envoys is added to the request's timeout.
-func TestWaitingForAcksExtendsTheRequestTimeout(t *testing.T) {
+func TestRequestTimeoutIsExtendedWhenWaitingForEnvoyAcks(t *testing.T) {
 	const body = `{"service":"s","served":0,"of":1,"acked":false,"behind":["edge-7"]}`
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }))
 	var left time.Duration

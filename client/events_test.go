@@ -66,7 +66,7 @@ func TestClosedEventStreamIsNotReportedAsAWrongPort(t *testing.T) {
 	}
 }
 
-func TestEventStreamResetsAfterFailoverToAnotherServer(t *testing.T) {
+func TestEventStreamEmitsAResetEventAfterServerFailover(t *testing.T) {
 	down := false
 	first := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		if down {
@@ -87,14 +87,14 @@ func TestEventStreamResetsAfterFailoverToAnotherServer(t *testing.T) {
 	}
 }
 
-func TestFollowReturnsAPermanentErrorWithoutRetrying(t *testing.T) {
+func TestEventSubscriptionFailsWithoutRetryingOnStatus404(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(404) }))
 	if p, ok := errors.AsType[*Problem](c.Follow(t.Context(), Listener{})); !ok || p.Status != 404 {
 		t.Errorf("Follow returns %+v, want a Problem with status 404", p)
 	}
 }
 
-func TestFollowFailsIfTheResponseIsNotAnEventStream(t *testing.T) {
+func TestEventSubscriptionFailsIfTheResponseIsNotAnEventStream(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }))
 	err := c.Follow(t.Context(), Listener{})
 	if !errors.Is(err, ErrNotTheAPI) || !strings.Contains(err.Error(), "200 OK") {
@@ -102,7 +102,7 @@ func TestFollowFailsIfTheResponseIsNotAnEventStream(t *testing.T) {
 	}
 }
 
-func TestEventStreamResetsAfterTheCallbackReturnsATemporaryError(t *testing.T) {
+func TestEventStreamEmitsAResetEventAfterATemporaryCallbackError(t *testing.T) {
 	c := newClient(t, serve(t, func(w http.ResponseWriter, r *http.Request) {
 		writeEvents(w, "id: 1\nevent: member\ndata: {}\n\n")
 	}))

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-func TestForwardedRequestsFailOverWhenAServerIsDown(t *testing.T) {
+func TestReverseProxyFailsOverWhenAServerIsDown(t *testing.T) {
 	var servers []*httptest.Server
 	for i := range 2 {
 		servers = append(servers, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

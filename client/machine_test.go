@@ -75,7 +75,8 @@ func (m joinedMachine) write(name, text string) {
 	}
 }
 
-func TestMachineOptionUsesTheSavedServerAndReloadsTheCertificate(t *testing.T) {
+// With Options.Machine, the server's address also comes from the machine directory.
+func TestClientReloadsTheSavedMachineCertificateAfterRenewal(t *testing.T) {
 	m := newJoinedMachine(t)
 	c, err := client.New(client.Options{Machine: true})
 	if err != nil {
@@ -93,7 +94,7 @@ func TestMachineOptionUsesTheSavedServerAndReloadsTheCertificate(t *testing.T) {
 	assertCallsAs("renewed")
 }
 
-func TestNewRejectsADamagedMachineDirectoryOnlyIfTheOptionsUseIt(t *testing.T) {
+func TestNewRejectsCorruptSavedCredentialsOnlyIfItNeedsThem(t *testing.T) {
 	for want, damage := range map[string]func(joinedMachine){
 		"machine.yaml: line 1":      func(m joinedMachine) { m.write("machine.yaml", "role: operator\n") },
 		"ca.pem has no certificate": func(m joinedMachine) { m.write("ca.pem", "") },

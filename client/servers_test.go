@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestClientFailsOverToServersThatItLearnsLater(t *testing.T) {
+func TestClientFailsOverToServersDiscoveredFromAResponseHeader(t *testing.T) {
 	newServer := func(list string) *httptest.Server {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get(fleet.ServersHeader) != "" && list != "" {
@@ -46,7 +46,7 @@ func TestClientFailsOverToServersThatItLearnsLater(t *testing.T) {
 	}
 }
 
-func TestTokenIsNeverSentToALearnedServerInTheClear(t *testing.T) {
+func TestTokenIsNeverSentToADiscoveredServerOverPlainHTTP(t *testing.T) {
 	c, err := New(Options{
 		Servers:     []string{"https://eds1.test"},
 		Token:       "secret",

@@ -35,7 +35,7 @@ func consulServer(t *testing.T) (s *server, ask func(method, path, body string) 
 }
 
 // Consul's API can have a port of its own, so that unconfigured Consul clients find it at their default address.
-func TestConsulPortServesConsulsAPIButNotRollcallsAPI(t *testing.T) {
+func TestConsulPortServesOnlyTheConsulCompatibleAPI(t *testing.T) {
 	s := startServer(t, Options{ConsulHTTP: netip.MustParseAddrPort("127.0.0.1:0")})
 	address := s.resources.consul.Addr().String()
 	program := httptest.NewServer(http.NotFoundHandler())
@@ -98,7 +98,7 @@ func TestShutdownAnswersOpenConsulBlockingQueries(t *testing.T) {
 }
 
 // A reader of Consul's API opts in with rollcall-ack=1. A write with wait=acked then waits for it as for an xDS client.
-func TestWaitForAcksIncludesConsulReadersThatOptIn(t *testing.T) {
+func TestWriteWaitsForAcksFromConsulClientsThatOptIn(t *testing.T) {
 	_, ask := consulServer(t)
 	hosts := func(port int) string { return fmt.Sprintf(`{"hosts":[{"ip_address":"10.0.0.1","port":%d}]}`, port) }
 	const list, reads = "/edsservice/web", "/v1/health/service/web?rollcall-ack=1"

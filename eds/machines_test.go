@@ -167,7 +167,8 @@ func TestRevokedMachineIsDisconnectedFromHTTPAndXDSOnEveryServer(t *testing.T) {
 	}
 }
 
-func TestEachMachineRoleHasOnlyItsPermissions(t *testing.T) {
+// The role also determines whether a machine receives the gossip key and the CA's key.
+func TestAPIAllowsOrDeniesRequestsAccordingToTheMachineRole(t *testing.T) {
 	s := startFleetServer(t, Options{}, nil)
 	program, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -301,7 +302,7 @@ func startRecordingProxy(t *testing.T, to string, sent io.Writer) (at string) {
 	return lis.Addr().String()
 }
 
-func TestJoinExposesNoSecretOnTheWireOrInTheLog(t *testing.T) {
+func TestMachineEnrollmentLeaksNoSecretToTheNetworkOrLog(t *testing.T) {
 	var seen captureBuffer
 	s := startFleetServer(t, Options{Logger: slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))}, nil)
 	invited, err := s.api.Invite(t.Context(), s.edsInvite(t))
@@ -330,7 +331,7 @@ func TestJoinExposesNoSecretOnTheWireOrInTheLog(t *testing.T) {
 	}
 }
 
-func TestRequestWithAnUnknownParameterCancelsNoInvitation(t *testing.T) {
+func TestDeletingAJoinTokenFailsIfAQueryParameterIsInvalid(t *testing.T) {
 	s := startFleetServer(t, Options{}, nil)
 	if _, err := s.api.Invite(t.Context(), client.Invite{Role: string(joinclient.Envoy)}); err != nil {
 		t.Fatal(err)

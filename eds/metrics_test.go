@@ -7,7 +7,7 @@ import (
 )
 
 // Prometheus measures an increase from the first sample, so an alert would miss a counter that first appears at 1.
-func TestMetricsThatAlertsNeedExistFromTheStart(t *testing.T) {
+func TestMetricsUsedByAlertsAreExportedAsZeroAtStartup(t *testing.T) {
 	s := startServer(t, Options{Version: "v1.2.3"})
 	resp, err := http.Get("http://" + s.resources.http.Addr().String() + "/metrics")
 	if err != nil {

@@ -75,7 +75,7 @@ func TestStatusReportsFilesThatFailToReloadUntilTheyAreFixed(t *testing.T) {
 	await(0)
 }
 
-func TestEmptyTokenOrPolicyFileFailsCheckFilesButNotStartup(t *testing.T) {
+func TestEmptyTokenOrPolicyFileFailsValidationButServerStillStarts(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "empty")
 	write(t, path, "# nothing yet")
 	for name, opts := range map[string]Options{
@@ -92,7 +92,7 @@ func TestEmptyTokenOrPolicyFileFailsCheckFilesButNotStartup(t *testing.T) {
 	}
 }
 
-func TestMissingTraceCollectorCAFailsCheckFilesButNotStartup(t *testing.T) {
+func TestMissingTraceCollectorCAFailsValidationButServerStillStarts(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "ca.pem")
 	opts := Options{Traces: "https://127.0.0.1:0"}
 	opts.Collector.TLS.PeerCA = missing
@@ -106,7 +106,7 @@ func TestMissingTraceCollectorCAFailsCheckFilesButNotStartup(t *testing.T) {
 }
 
 // Earlier releases read the first document of a file and ignored the others, so a server with such a file must still start.
-func TestMultiDocumentYAMLFailsCheckFilesButOnlyWarnsAtStartup(t *testing.T) {
+func TestMultiDocumentYAMLFailsValidationButOnlyWarnsAtStartup(t *testing.T) {
 	write := func(name, text string) string {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, []byte(text+"\n---\nmore: [a]\n"), 0o600); err != nil {

@@ -35,7 +35,7 @@ func TestRunReportsAnInvalidOptionByItsFieldName(t *testing.T) {
 	}
 }
 
-func TestApplyingDefaultsIsIdempotentAndKeepsNegativeValues(t *testing.T) {
+func TestApplyingDefaultsKeepsOptionsThatAreAlreadySet(t *testing.T) {
 	d := DefaultOptions()
 	if again := d.withDefaults(); again.HTTP != d.HTTP || again.Guard != d.Guard || again.Access.Rate != d.Access.Rate || again.Trust.MaxServices != d.Trust.MaxServices {
 		t.Errorf("applying the defaults twice gives %+v, want %+v", again, d)

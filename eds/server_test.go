@@ -83,7 +83,7 @@ func TestShutdownAnswersOpenLongPollsWithNotModified(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-func TestFailingServersStopWhenNobodyReadsTheirErrors(t *testing.T) {
+func TestShutdownCompletesWhenTheServerErrorChannelIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(Options{})
 		first := errors.New("first failure")

@@ -39,7 +39,7 @@ func quarantineReason(s *node, id uuid.UUID) string {
 	return "not there"
 }
 
-func TestMemberThatAnnouncesAnotherMachinesAddressIsQuarantined(t *testing.T) {
+func TestGossipMemberIsQuarantinedForAnnouncingAnAddressItDoesNotOwn(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, openTestDB(t))
 		w.upstream(s.pool)
@@ -64,7 +64,7 @@ func TestMemberThatAnnouncesAnotherMachinesAddressIsQuarantined(t *testing.T) {
 	})
 }
 
-func TestMemberMayAnnounceAnotherMachinesAddressInAnAllowedNetwork(t *testing.T) {
+func TestGossipMemberMayAnnounceAThirdPartyAddressInAnAllowlistedNetwork(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		w.trust.AllowAddresses = []netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")}
 		s := w.eds(gossip.Options{}, openTestDB(t))
@@ -82,7 +82,7 @@ func TestAddressVerificationDelaysANewUpstreamByAtMost100ms(t *testing.T) {
 	})
 }
 
-func TestServiceWithKeysAdmitsOnlyMembersSignedWithACurrentKey(t *testing.T) {
+func TestServiceWithSigningKeysAcceptsOnlyEndpointsSignedWithACurrentKey(t *testing.T) {
 	simulate(t, func(t *testing.T, w *world) {
 		path := filepath.Join(t.TempDir(), "service.keys")
 		pair := func() (ed25519.PrivateKey, string) {

@@ -144,7 +144,8 @@ func (w *world) connectAgents(s *node, n int) (all []*watchedMachine) {
 }
 
 // Each of two servers is connected to half of the machines. The network and the CPUs add no delay.
-func TestAllServersQuicklyApplyAgentReportsAndMachineCrashes(t *testing.T) {
+// An endpoint must also be served again quickly when its agent reports that the process is running.
+func TestEveryServerQuicklyRemovesEndpointsWhenTheirProcessOrMachineDies(t *testing.T) {
 	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
@@ -185,7 +186,7 @@ func TestAllServersQuicklyApplyAgentReportsAndMachineCrashes(t *testing.T) {
 }
 
 // The network recovers before any health check of the machine's endpoints has failed.
-func TestEndpointsReturnAfterABriefNetworkOutageBeforeTheirAgentReconnects(t *testing.T) {
+func TestEndpointsRecoverFromABriefOutageWithoutWaitingForTheirAgent(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
@@ -204,7 +205,7 @@ func TestEndpointsReturnAfterABriefNetworkOutageBeforeTheirAgentReconnects(t *te
 }
 
 // The servers must not wait for the next regular health check, which can be minutes away while the agent is connected.
-func TestEveryServerServesAReconnectedMachinesEndpointsWithinFiveSeconds(t *testing.T) {
+func TestEndpointsAreServedWithinFiveSecondsAfterTheirMachineReconnects(t *testing.T) {
 	prereq.LongSimulation(t)
 	one, other := openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {

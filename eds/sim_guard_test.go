@@ -8,7 +8,7 @@ import (
 )
 
 // The guard keeps endpoints in service when most of them time out at once. An operator releases it to confirm their death.
-func TestReleaseGuardRemovesUnreachableEndpointsBeforeItReturns(t *testing.T) {
+func TestLiftingTheMassRemovalGuardRemovesUnreachableEndpointsImmediately(t *testing.T) {
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)

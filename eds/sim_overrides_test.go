@@ -32,7 +32,7 @@ func (s *node) stored(host string) (override.Override, bool) {
 	return s.Overrides.Get(override.Key{Service: service, Endpoint: host}.ID())
 }
 
-func TestOverridesConvergeWithinTwoSecondsAfterServersReconnect(t *testing.T) {
+func TestOperatorOverridesConvergeWithinTwoSecondsAfterServersReconnect(t *testing.T) {
 	const both, left, right = "10.9.0.1:80", "10.9.0.2:80", "10.9.0.3:80"
 	db1, db2 := openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
@@ -82,8 +82,7 @@ func TestOverridesConvergeWithinTwoSecondsAfterServersReconnect(t *testing.T) {
 	}
 }
 
-// A server that joins the pool never serves an endpoint that an operator has excluded.
-func TestNewServerServesNothingBeforeItKnowsTheOverrides(t *testing.T) {
+func TestNewlyJoinedServerNeverServesAnEndpointExcludedByAnOperator(t *testing.T) {
 	db1, db2 := openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		a := w.eds(gossip.Options{}, db1)
@@ -107,7 +106,7 @@ func TestNewServerServesNothingBeforeItKnowsTheOverrides(t *testing.T) {
 	})
 }
 
-func TestSnapshotIncludesAnOverrideOnceWaitReturns(t *testing.T) {
+func TestWaitingForARevisionBlocksUntilItsEndpointChangeIsServed(t *testing.T) {
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)

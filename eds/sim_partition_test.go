@@ -95,7 +95,7 @@ func TestEndpointsStayInServiceWhileALongPartitionHeals(t *testing.T) {
 	})
 }
 
-func TestPartitionedServerKeepsOverridesOfUnreachableMembers(t *testing.T) {
+func TestPartitionedServerKeepsOperatorOverridesForUnreachableEndpoints(t *testing.T) {
 	prereq.LongSimulation(t)
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
@@ -112,7 +112,8 @@ func TestPartitionedServerKeepsOverridesOfUnreachableMembers(t *testing.T) {
 	})
 }
 
-func TestOverrideIsRemovedWhenItsMemberLeavesOrIsDeadForAnHour(t *testing.T) {
+// An endpoint is permanently gone when its member has left the gossip pool, or has been dead for an hour.
+func TestOperatorOverrideIsDeletedOnceItsEndpointIsPermanentlyGone(t *testing.T) {
 	prereq.LongSimulation(t)
 	db1, db2 := openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {

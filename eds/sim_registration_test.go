@@ -126,7 +126,8 @@ func TestEndpointWithoutAHealthCheckIsRemovedWhenItsHeartbeatIsOverdue(t *testin
 }
 
 // A firewall that rejects connections looks like a closed port.
-func TestRefusedConnectionIsCrossCheckedWithAPeerOrAnOpenRegistrationRequest(t *testing.T) {
+// If there is no other server, an open registration request shows that the endpoint is alive.
+func TestEndpointThatRefusesConnectionsIsConsideredAliveIfAnotherServerReachesIt(t *testing.T) {
 	store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: openTestDB(t), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

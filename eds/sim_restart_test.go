@@ -41,7 +41,8 @@ func TestEndpointTimestampsSurviveAServerRestart(t *testing.T) {
 	})
 }
 
-func TestServiceWhoseOnlyEndpointDiedIsListedForAnHourAcrossARestart(t *testing.T) {
+// The server forgets the service after an hour.
+func TestServiceWithNoLiveEndpointStaysListedAfterAServerRestart(t *testing.T) {
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, db)
@@ -69,7 +70,7 @@ func TestServiceWhoseOnlyEndpointDiedIsListedForAnHourAcrossARestart(t *testing.
 	})
 }
 
-func TestServiceWhoseOnlyEndpointDiedDuringARestartIsForgottenAfterAnHour(t *testing.T) {
+func TestServiceThatDiedDuringAServerRestartIsForgottenAfterAnHour(t *testing.T) {
 	db := openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		first := w.eds(gossip.Options{}, db)

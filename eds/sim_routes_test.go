@@ -30,7 +30,7 @@ func (s *node) routeOwner(host string) string {
 }
 
 // The order of the claims outlives both the member that made the first claim and the EDS server that saw it.
-func TestNewServerGivesAContestedRouteToTheServiceThatClaimedItFirst(t *testing.T) {
+func TestNewServerResolvesARouteConflictInFavorOfTheEarliestClaim(t *testing.T) {
 	db1, db2, db3 := openTestDB(t), openTestDB(t), openTestDB(t)
 	simulate(t, func(t *testing.T, w *world) {
 		a := w.eds(gossip.Options{}, db1)
@@ -60,7 +60,7 @@ func TestNewServerGivesAContestedRouteToTheServiceThatClaimedItFirst(t *testing.
 
 // The service that claimed a host first owns it for as long as the service has members. The next service then becomes
 // the owner, and stays the owner. Restarting the EDS servers, in any order, does not change that.
-func TestContestedRouteKeepsItsOwnerWhenBothServersRestart(t *testing.T) {
+func TestSameServiceWinsARouteConflictAfterServersRestart(t *testing.T) {
 	dbs := [2]*bbolt.DB{openTestDB(t), openTestDB(t)}
 	simulate(t, func(t *testing.T, w *world) {
 		const host = "shop.example.org"

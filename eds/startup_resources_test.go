@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-func TestSecondServerReportsEveryPortAndDataDirInUse(t *testing.T) {
+func TestStartupErrorListsEveryPortAndDirectoryAlreadyInUse(t *testing.T) {
 	// The ports are closed and opened again, so no other test may be given them meanwhile.
 	free, err := localfleet.FreeAddresses()
 	if err != nil {

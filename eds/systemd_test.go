@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestReadinessWaitsUntilTheLocalMachinesJoinFinishesOrTimesOut(t *testing.T) {
+func TestServerReadinessWaitsALimitedTimeForLocalMachineEnrollment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		closed, open := make(chan struct{}), make(chan struct{})
 		close(closed)

@@ -7,7 +7,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 )
 
-func TestServerWarmUpLastsOneLeaseTTLUnlessAPeerHasRunThatLong(t *testing.T) {
+// Without such a peer, the warm-up lasts one lease TTL.
+func TestServerWarmUpIsShorterIfAPeerHasRunLongerThanTheLeaseTTL(t *testing.T) {
 	start := time.Unix(10_000, 0)
 	for _, tt := range []struct {
 		name       string

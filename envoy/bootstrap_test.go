@@ -57,7 +57,7 @@ func connectionManagerOf(t *testing.T, boot *bootstrapv3.Bootstrap) *hcmv3.HttpC
 	return hcm
 }
 
-func TestEachXDSTransportGetsItsConfigSourceAndDefaultPort(t *testing.T) {
+func TestXDSTransportDeterminesTheConfigSourceTypeAndDefaultPort(t *testing.T) {
 	tests := []struct {
 		api      API
 		wantType corev3.ApiConfigSource_ApiType
@@ -108,7 +108,7 @@ func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
 	}
 }
 
-func TestRESTHealthChecksEDSServersUnlessThereIsOnlyOneIP(t *testing.T) {
+func TestRESTBootstrapOmitsHealthChecksOnlyForASingleEDSServerIP(t *testing.T) {
 	for servers, checked := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 10.0.0.2:80": true, "eds.internal:80": true} {
 		xds := clusterOf(t, parsedBootstrap(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
 		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || (checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz") {
@@ -142,7 +142,7 @@ func TestXDSClusterCircuitBreakersAllowAtLeast100000Requests(t *testing.T) {
 	}
 }
 
-func TestClustersApplyEndpointRemovalsImmediatelyAndDisablePanicMode(t *testing.T) {
+func TestGeneratedClustersStopUsingRemovedOrUnhealthyEndpointsImmediately(t *testing.T) {
 	for _, api := range APIs() {
 		boot := parsedBootstrap(t, Options{API: api, Services: []string{"a", "b"}})
 		for _, name := range []string{"service_backend", "b"} {
@@ -313,7 +313,7 @@ func TestBootstrapRejectsInvalidOptionsWithASpecificError(t *testing.T) {
 	}
 }
 
-func TestParseAPIAcceptsEveryAPINameInLowerCaseOnly(t *testing.T) {
+func TestXDSTransportNamesAreAcceptedOnlyInLowerCase(t *testing.T) {
 	for _, want := range APIs() {
 		if got, err := ParseAPI(string(want)); got != want || err != nil {
 			t.Errorf("ParseAPI(%q) = %q, %v", want, got, err)
@@ -324,7 +324,7 @@ func TestParseAPIAcceptsEveryAPINameInLowerCaseOnly(t *testing.T) {
 	}
 }
 
-func TestAddressesAreWrittenInTheirShortestForm(t *testing.T) {
+func TestBootstrapWritesIPAddressesInTheirShortestForm(t *testing.T) {
 	boot := parsedBootstrap(t, Options{
 		API: GRPC, EDS: []string{"[2001:db8:0:0::0001]:18000", "[::ffff:10.0.0.1]:18000"},
 		Listener: netip.MustParseAddrPort("[::ffff:127.0.0.1]:10000"), Admin: netip.MustParseAddrPort("[0:0::1]:9901"),
@@ -341,7 +341,7 @@ func TestAddressesAreWrittenInTheirShortestForm(t *testing.T) {
 	}
 }
 
-func TestLeanEndpointsOptionListsTheSubsetKeysInNodeMetadata(t *testing.T) {
+func TestBootstrapRequestsOnlySubsetKeysWhenEndpointMetadataIsMinimized(t *testing.T) {
 	for _, tt := range []struct {
 		lean    bool
 		subsets [][]string
@@ -359,7 +359,7 @@ func TestLeanEndpointsOptionListsTheSubsetKeysInNodeMetadata(t *testing.T) {
 	}
 }
 
-func TestEndpointsAndEDSServersHaveTheirOwnDefaultConnectTimeouts(t *testing.T) {
+func TestDefaultConnectTimeoutIsLongerForEndpointsThanForEDSServers(t *testing.T) {
 	for given, want := range map[time.Duration][2]time.Duration{
 		0: {1100 * time.Millisecond, 500 * time.Millisecond}, 3 * time.Second: {3 * time.Second, 3 * time.Second},
 	} {

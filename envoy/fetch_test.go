@@ -34,7 +34,7 @@ func fetch(t *testing.T, cache string, programs map[string]string) (string, erro
 	return string(out), err
 }
 
-func TestFetchDoesNothingWhenTheCacheIsFilled(t *testing.T) {
+func TestDownloadScriptDoesNothingIfEnvoyIsAlreadyCached(t *testing.T) {
 	_, _, _, cached := installInAllPlaces(t)
 	cache := os.Getenv("ROLLCALL_CACHE")
 	t.Setenv("PATH", "/usr/bin:/bin")
@@ -46,7 +46,7 @@ func TestFetchDoesNothingWhenTheCacheIsFilled(t *testing.T) {
 	}
 }
 
-func TestFetchScriptReportsTheMissingPrerequisite(t *testing.T) {
+func TestDownloadScriptReportsWhichPrerequisiteIsMissing(t *testing.T) {
 	tests := []struct {
 		name, cache string
 		programs    map[string]string

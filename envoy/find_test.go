@@ -30,7 +30,7 @@ func installInAllPlaces(t *testing.T) (explicit, env, path, cache string) {
 	return explicit, env, path, cache
 }
 
-func TestFindSearchesFlagThenEnvironmentThenPathThenCache(t *testing.T) {
+func TestEnvoyBinaryLookupTriesFlagThenEnvironmentThenPathThenCache(t *testing.T) {
 	explicit, env, path, cache := installInAllPlaces(t)
 	expect := func(flag, want string) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestCachedEnvoyOfAnotherVersionIsUsedOnlyAsALastResort(t *testing.T) {
 	}
 }
 
-func TestCacheIsInTheUsersCacheDirectoryByDefault(t *testing.T) {
+func TestEnvoyBinaryIsCachedUnderXDGCacheHomeByDefault(t *testing.T) {
 	t.Setenv("ROLLCALL_CACHE", "")
 	t.Setenv("XDG_CACHE_HOME", "/xdg")
 	if got, err := cachePath(Version); got != "/xdg/rollcall/envoy-"+Version+"/envoy" || err != nil {
@@ -85,7 +85,7 @@ func TestCacheIsInTheUsersCacheDirectoryByDefault(t *testing.T) {
 	}
 }
 
-func TestFindListsEverySearchedLocationIfEnvoyIsMissing(t *testing.T) {
+func TestMissingEnvoyBinaryErrorListsEverySearchedLocation(t *testing.T) {
 	t.Setenv("ENVOY", "")
 	t.Setenv("PATH", t.TempDir())
 	for name, cache := range map[string]string{"empty": t.TempDir(), "relative": "cache"} {
@@ -99,7 +99,7 @@ func TestFindListsEverySearchedLocationIfEnvoyIsMissing(t *testing.T) {
 	}
 }
 
-func TestFindFailsWithoutFallbackIfAnExplicitPathIsMissing(t *testing.T) {
+func TestEnvoyBinaryLookupFailsIfAnExplicitPathDoesNotExist(t *testing.T) {
 	installInAllPlaces(t)
 	missing := filepath.Join(t.TempDir(), "none")
 	if got, err := Find(missing); err == nil || !strings.Contains(err.Error(), "option Path="+missing) {

@@ -2,7 +2,7 @@ package envoy
 
 import "testing"
 
-func TestRetransmitTimeoutIsCappedOnlyOnRequest(t *testing.T) {
+func TestBootstrapCapsTheTCPRetransmitTimeoutOnlyIfConfigured(t *testing.T) {
 	for _, o := range []Options{{API: REST}, {API: GRPC}, {API: DeltaADS, Dynamic: true}} {
 		if bind := parsedBootstrap(t, o).GetClusterManager().GetUpstreamBindConfig(); bind != nil {
 			t.Errorf("%s: the default bootstrap has %v", o.API, bind)

@@ -142,7 +142,8 @@ func (r *runningEnvoy) awaitEnd(t *testing.T) error {
 // noServer is an address on which no process listens.
 var noServer = []string{"127.0.0.1:1"}
 
-func TestEnvoyBecomesReadyWithoutAnEDSServerAndStopsOnCancel(t *testing.T) {
+// Cancelling the context then stops Envoy cleanly and removes its temporary files.
+func TestEnvoyBecomesReadyEvenIfNoEDSServerIsReachable(t *testing.T) {
 	for _, api := range APIs() {
 		t.Run(string(api), func(t *testing.T) {
 			r := start(t, Options{
@@ -198,7 +199,7 @@ func TestEnvoyIsNotReadyWhileWaitingForTheInitialFetch(t *testing.T) {
 	}
 }
 
-func TestEnvoysRunSideBySide(t *testing.T) {
+func TestTwoEnvoysRunIndependentlyOnOneMachine(t *testing.T) {
 	o := Options{API: ADS, EDS: noServer, InitialFetchTimeout: 100 * time.Millisecond}
 	one, two := start(t, o), start(t, o)
 	one.awaitReady(t)

@@ -42,7 +42,7 @@ func TestEnvoyAcceptsTheCustomBootstrapSample(t *testing.T) {
 }
 
 // Any other cluster name could also be a service's name, and that service's requests would reach the EDS servers.
-func TestSamplesUseTheReservedClusterNameForEDSServers(t *testing.T) {
+func TestBootstrapSamplesUseTheReservedNameForTheXDSCluster(t *testing.T) {
 	files, err := filepath.Glob("*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)

@@ -18,7 +18,7 @@ func tcpTo(service string, addrs ...string) (listeners []TCPListener) {
 	return listeners
 }
 
-func TestNodeMetadataOmitsTCPServicesThatExceedItsSizeLimit(t *testing.T) {
+func TestNodeMetadataOmitsTheTCPServiceListIfItIsTooLarge(t *testing.T) {
 	for services, wantListed := range map[int]int{2: 2, 300: 0} {
 		o := Options{API: DeltaADS, Dynamic: true}
 		for i := range services {
@@ -31,7 +31,7 @@ func TestNodeMetadataOmitsTCPServicesThatExceedItsSizeLimit(t *testing.T) {
 	}
 }
 
-func TestFeatureFlagsNeverDisplaceOtherNodeMetadata(t *testing.T) {
+func TestFeatureFlagsNeverEvictOtherKeysFromSizeLimitedNodeMetadata(t *testing.T) {
 	o := Options{API: DeltaADS, Dynamic: true, LeanEndpoints: true}
 	for i := range 300 {
 		o.TCP = append(o.TCP, tcpTo(fmt.Sprint("database-shard-", i), fmt.Sprint("127.0.0.1:", 20000+i))...)
@@ -73,7 +73,7 @@ func TestInvalidTCPListenersAreRejected(t *testing.T) {
 	}
 }
 
-func TestTCPListenersAreInEveryDynamicBootstrap(t *testing.T) {
+func TestDynamicBootstrapIncludesTCPListenersWithOrWithoutHTTPS(t *testing.T) {
 	https := &HTTPS{Certificates: []Certificate{{Chain: "chain.pem", Key: "key.pem"}}}
 	for name, o := range map[string]Options{
 		"plain":         {},

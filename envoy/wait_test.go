@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestFetchTimeoutsAreRemovedOnlyByWaitForEDS(t *testing.T) {
+func TestInitialFetchTimeoutIsDisabledOnlyIfWaitForEDSIsSet(t *testing.T) {
 	https := &envoy.HTTPS{Certificates: []envoy.Certificate{{Names: []string{"example.org"}, Chain: "a.crt", Key: "a.key"}}}
 	timeout := regexp.MustCompile(`initial_fetch_timeout: (\S+)`)
 	for _, o := range []envoy.Options{

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAgentAnnouncesItsMachineIfTheNameIsValid(t *testing.T) {
+func TestAgentMetadataIncludesTheMachineNameOnlyIfItIsValid(t *testing.T) {
 	for name, want := range map[string]string{"web-1": "web-1", strings.Repeat("x", MaxMeta): "", "a\nb": ""} {
 		meta, err := Encode(Member{Role: RoleAgent, Started: time.Now(), Endpoint: Endpoint{Tags: map[string]string{"machine": name}}})
 		if err != nil {

@@ -54,7 +54,7 @@ func TestMemberMetadataSurvivesARoundTrip(t *testing.T) {
 	}
 }
 
-func TestDefaultsAreNotEncoded(t *testing.T) {
+func TestMemberMetadataOmitsFieldsWithDefaultValues(t *testing.T) {
 	b, err := fleet.Encode(minimalMember())
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestDefaultsAreNotEncoded(t *testing.T) {
 	}
 }
 
-func TestLocallyObservedMemberFieldsAreNotEncoded(t *testing.T) {
+func TestMemberMetadataOmitsLocallyObservedFieldsSuchAsLiveness(t *testing.T) {
 	m := fullMember()
 	want, err := fleet.Encode(m)
 	if err != nil {
@@ -240,7 +240,7 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-func TestDecodeReturnsAnUnsupportedFormatVersionAlongWithTheError(t *testing.T) {
+func TestDecodingAnUnsupportedMetadataVersionFailsButReturnsTheVersionNumber(t *testing.T) {
 	m, err := fleet.Decode([]byte(`{"v":7}`))
 	if err == nil || m.Version != 7 {
 		t.Errorf("Decode = version %d, %v; want version 7 and an error", m.Version, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestAMemberIsFoundByItsID(t *testing.T) {
+func TestMemberLookupByIDReturnsTheIndexInASortedList(t *testing.T) {
 	members := []*fleet.Member{{ID: uuid.UUID{3}}, {ID: uuid.UUID{1}}, {ID: uuid.UUID{2, 0xff}}}
 	fleet.SortMembers(members)
 	for _, tt := range []struct {

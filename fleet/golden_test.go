@@ -16,7 +16,7 @@ import (
 )
 
 // Members of different versions read each other's metadata and receipts.
-func TestMetadataAndReceiptsKeepTheirWireFormat(t *testing.T) {
+func TestEncodedMemberMetadataAndAcksMatchTheGoldenFile(t *testing.T) {
 	all := fullMember()
 	all.Revision = 7
 	all.Probe = fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/ready", OnBehalf: true, Interval: 2 * time.Second, Timeout: time.Second}

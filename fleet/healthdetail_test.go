@@ -29,7 +29,7 @@ func receiveSigned(t *testing.T, m fleet.Member) fleet.Member {
 	return got
 }
 
-func TestHealthDetailIsSignedAndDecoded(t *testing.T) {
+func TestHealthCheckMessageSurvivesARoundTripInSignedMetadata(t *testing.T) {
 	for detail, want := range map[string]string{rateLimited: rateLimited, "a\xffb": "a?b", strings.Repeat("a", 500): ""} {
 		m := minimalMember()
 		m.HealthDetail = detail
@@ -39,7 +39,7 @@ func TestHealthDetailIsSignedAndDecoded(t *testing.T) {
 	}
 }
 
-func TestHealthDetailNeverPushesMetadataOverTheSizeLimit(t *testing.T) {
+func TestHealthCheckMessageNeverPushesMetadataOverTheSizeLimit(t *testing.T) {
 	for size := 300; size <= fleet.MaxMeta; size++ {
 		without := padded(t, minimalMember(), size)
 		with := without
@@ -57,7 +57,7 @@ func TestHealthDetailNeverPushesMetadataOverTheSizeLimit(t *testing.T) {
 	}
 }
 
-func TestMetadataWithAHealthDetailStillFitsAfterJSONEscaping(t *testing.T) {
+func TestMetadataWithAHealthCheckMessageStaysDecodableAfterJSONEscaping(t *testing.T) {
 	m := minimalMember()
 	m.HealthDetail = strings.Repeat("&", 100)
 	meta, _ := fleet.Encode(m)
@@ -67,7 +67,7 @@ func TestMetadataWithAHealthDetailStillFitsAfterJSONEscaping(t *testing.T) {
 	}
 }
 
-func TestHealthDetailIsEncodedAfterUnknownFields(t *testing.T) {
+func TestHealthCheckMessageIsEncodedLastInMemberMetadata(t *testing.T) {
 	m := minimalMember()
 	m.Unknown, m.HealthDetail = `"new":1`, "why"
 	if meta, err := fleet.Encode(m); !strings.HasSuffix(string(meta), `,"new":1,"hr":"why"}`) {

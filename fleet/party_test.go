@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestAddressesInOneIPv6NetworkOrOnLoopbackShareARateLimitKey(t *testing.T) {
+// All loopback addresses also share one key.
+func TestAddressesInTheSameIPv6SubnetShareOneRateLimitKey(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.1":            "192.0.2.1",
 		"::ffff:192.0.2.1":     "192.0.2.1",
@@ -27,7 +28,7 @@ func TestAddressesInOneIPv6NetworkOrOnLoopbackShareARateLimitKey(t *testing.T) {
 	}
 }
 
-func TestPartyOfMapsARemoteAddressToItsRateLimitKey(t *testing.T) {
+func TestRateLimitKeyOfARemoteAddressIgnoresThePort(t *testing.T) {
 	for address, want := range map[string]netip.Addr{
 		"192.0.2.1:80": netip.MustParseAddr("192.0.2.1"), "[2001:db8::1]:80": netip.MustParseAddr("2001:db8::"), "127.0.0.9:1": loopback,
 		"pipe": {}, "": {},

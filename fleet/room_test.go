@@ -14,7 +14,7 @@ import (
 )
 
 // A member that CheckRoom accepts at the start can announce every later state.
-func TestMetadataAcceptedByCheckRoomFitsAfterAnyStateChange(t *testing.T) {
+func TestMetadataThatPassesTheSizeCheckStillFitsAfterAnyStateChange(t *testing.T) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func TestMetadataAcceptedByCheckRoomFitsAfterAnyStateChange(t *testing.T) {
 	})
 }
 
-func TestCheckRoomReportsByHowManyBytesMetadataIsTooLarge(t *testing.T) {
+func TestOversizedMetadataErrorReportsTheNumberOfExcessBytes(t *testing.T) {
 	m := minimalMember()
 	m.Revision = 1
 	for _, tc := range []struct {

@@ -12,7 +12,7 @@ import (
 )
 
 // After a change to the definitions of the settings, run this test with -update to regenerate the lists.
-func TestOpenAPIConsoleAndManualListEveryHTTPSetting(t *testing.T) {
+func TestEveryHTTPSettingAppearsInTheAPISpecWebConsoleAndDocs(t *testing.T) {
 	property := func(schema string) func(fleet.HTTPSetting) string {
 		return func(s fleet.HTTPSetting) string {
 			return fmt.Sprintf("        %s: { $ref: \"#/components/schemas/%s\" }\n", s.Name, schema)

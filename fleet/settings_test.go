@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestSettingValuesAreValidatedAndMadeCanonical(t *testing.T) {
+func TestHTTPSettingValuesAreValidatedAndNormalizedWhenParsed(t *testing.T) {
 	for name, cases := range map[string]map[string]string{ // An empty result means an error.
 		"sticky":          {"TRUE": "true", "false": "false", "off": "false", "yes please": "", "": ""},
 		"request-timeout": {"2m": "2m0s", "Off": "off", "30": "", "0s": "", "-1s": "", "25h": "", "true": ""},

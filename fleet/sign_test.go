@@ -27,7 +27,8 @@ func signedMember(t *testing.T) (Member, ed25519.PrivateKey, ed25519.PublicKey) 
 	return m, key, pub
 }
 
-func TestSignatureFailsToVerifyIfTheMemberFleetOrKeyDiffers(t *testing.T) {
+// The signed data includes the member's ID and the fleet's name.
+func TestSignatureVerificationFailsIfTheSignedDataOrKeyDiffers(t *testing.T) {
 	m, _, pub := signedMember(t)
 	meta, err := Encode(m)
 	if err != nil {

@@ -40,7 +40,7 @@ func TestWildcardRoutesAreEncodedInASeparateMetadataField(t *testing.T) {
 	}
 }
 
-func TestInvalidWildcardAnnouncementsAreRejected(t *testing.T) {
+func TestDecodeRejectsMetadataWithInvalidWildcardRoutes(t *testing.T) {
 	for field, want := range map[string]string{
 		`"u":["*.example.org"]`:  "wrong field",
 		`"uw":["example.org"]`:   "wrong field",

@@ -40,7 +40,7 @@ var longestFields = map[string]wireMember{
 	"ro": {wireSettings: wireSettings{RetryOn: "500" + strings.Repeat(",500", maxRetryStatuses-1)}},
 }
 
-func TestDocumentedFieldSizesMatchTheEncoder(t *testing.T) {
+func TestDocumentedMetadataFieldSizesMatchTheEncodedSizes(t *testing.T) {
 	doc := readWireDoc(t)
 	rows := make(map[string]string)
 	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|.*\\| ([^|]*) \\| [^|]*\\|$").FindAllStringSubmatch(doc, -1) {
@@ -83,7 +83,7 @@ func fieldSize(t *testing.T, w wireMember, name string) int {
 	return size
 }
 
-func TestDocumentedFreeMetadataSpaceMatchesTheEncoder(t *testing.T) {
+func TestDocsStateCorrectlyHowManyMetadataBytesRemainForUserSettings(t *testing.T) {
 	doc := strings.Join(strings.Fields(readWireDoc(t)), " ")
 	left := func(addr string, signed bool) int {
 		m := Member{Role: RoleUpstream, Started: time.UnixMilli(1_753_000_000_123)}

@@ -25,7 +25,7 @@ gossip)
 	# It needs about 25 minutes of one core and 6 GB of memory.
 	go test ./gossip -count=1 -timeout 3h -v -run 'NoEventIsLost|ModelMatchesRealMembers' -members 1000 -modelled 10,100,300,1000
 	go run ./gossip/internal/bench
-	go test ./eds -count=1 -v -run AllServersQuicklyApplyAgentReports -machines 1000
+	go test ./eds -count=1 -v -run EveryServerQuicklyRemovesEndpoints -machines 1000
 	;;
 agents)
 	go run ./eds/internal/bench/agents "$@"

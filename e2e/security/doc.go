@@ -26,11 +26,11 @@
 //   - TestInvitationIsLimitedToItsNumberOfUses and TestInvalidInvitationIsRefusedWithTheReason in
 //     eds/internal/joinserver
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
-//   - TestJoinExposesNoSecretOnTheWireOrInTheLog in eds
+//   - TestMachineEnrollmentLeaksNoSecretToTheNetworkOrLog in eds
 //
 // A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security-model.md).
 // Once it is revoked, it is cut off at every port of every server:
-//   - TestEachMachineRoleHasOnlyItsPermissions in eds
+//   - TestAPIAllowsOrDeniesRequestsAccordingToTheMachineRole in eds
 //   - TestRevokedMachineIsDisconnectedFromHTTPAndXDSOnEveryServer in eds
 //   - TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in
 //     eds/internal/joinserver
@@ -68,7 +68,7 @@
 // key or members:
 //   - TestServiceWithAKeyAdmitsOnlyMembersWithAValidSignature in eds/internal/decide/admit
 //   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother in e2e/routing
-//   - TestContestedRouteKeepsItsOwnerWhenBothServersRestart in eds
+//   - TestSameServiceWinsARouteConflictAfterServersRestart in eds
 //   - TestRouteClaimsNeedPermission and TestLiveServiceKeepsItsRouteAgainstLaterClaims in eds/internal/override/route
 //
 // An Envoy can read only what the policy allows, although it may keep what it has already received, and cannot use more
