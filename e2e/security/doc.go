@@ -76,7 +76,7 @@
 //   - TestAnEnvoyReadsOnlyWhatThePolicySays
 //   - TestAHundredHostileClientsCostLittle, TestLargePollsCostLittle and TestPollsWithLongNamesCostLittle
 //   - TestClientOverTheLimitsIsRefusedWhileEnvoyKeepsGettingUpdates
-//   - TestOneMachinesFailureReportsSufficeOnlyIfItIsTheSoleClientMachine in eds/internal/decide/outlier
+//   - TestFailureReportsFromOneMachineAreTrustedOnlyIfNoOtherMachineHasClients in eds/internal/decide/outlier
 //   - TestOutlierEjectionKeepsHalfOfTheUsableEndpoints in eds/internal/registry
 //
 // A viewer, which is an API client with read-only access, cannot change anything, receives no more events once its API
@@ -90,7 +90,7 @@
 // endpoints of its own services at its own address:
 //   - TestRegistrarRoleIsLimitedToItsOwnServicesAndRegistrations and the rest of eds/internal/api/register_test.go
 //   - TestARegistrarDoesNothingElse in eds/internal/web/middleware
-//   - TestRegistrationForAKeyedServiceNeedsExplicitPermissionAndSigningServers in eds/internal/decide/admit
+//   - TestRegisteringInAServiceWithASigningKeyNeedsExplicitPermission in eds/internal/decide/admit
 //
 // Through the Consul API, a registrar also cannot read another machine's registrations or point a health check at
 // another address:

@@ -45,7 +45,7 @@ func (n *logRecorder) logChange(at time.Time, s registry.Service) (log string, d
 	return n.log.String(), due
 }
 
-func TestGuardIsLoggedWithItsEndpointCountAfterOneProbeRound(t *testing.T) {
+func TestMassRemovalGuardIsLoggedOneProbeRoundAfterItActivates(t *testing.T) {
 	began := time.Unix(1e9, 0).UTC()
 	for until, want := range map[time.Time]string{
 		{}:                          `level=ERROR msg="guard active: most endpoints of the service stopped answering at once; keeping them in service" service=web kept=3 of=4 see="rollcall status"` + "\n",
@@ -69,7 +69,8 @@ func TestGuardIsLoggedWithItsEndpointCountAfterOneProbeRound(t *testing.T) {
 	}
 }
 
-func TestRemovalIsLoggedWithItsCauseAndAnEmptyServiceAsAWarning(t *testing.T) {
+// The removal of a service's last endpoint also logs a warning.
+func TestEndpointRemovalIsLoggedWithItsReason(t *testing.T) {
 	endpoint := func(port uint16, state string, served bool) *registry.Endpoint {
 		return &registry.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)}, Source: registry.Gossip, State: state, Served: served}
 	}

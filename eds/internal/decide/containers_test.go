@@ -69,7 +69,7 @@ func pinOf(members ...*fleet.Member) override.Override {
 	return pin
 }
 
-func TestPinMovesOnlyWithItsOwnContainer(t *testing.T) {
+func TestPinnedEndpointMovesToANewPortOnlyWithItsOwnContainer(t *testing.T) {
 	elsewhere := func(m *fleet.Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.6:2") }
 	rejected := func(m *fleet.Member) { m.Quarantine = "rejected" }
 	ofAdmin := func(m *fleet.Member) { m.Service = "admin" }
@@ -127,7 +127,7 @@ func TestPinMovesOnlyWithItsOwnContainer(t *testing.T) {
 	}
 }
 
-func TestResolvedPinsReuseTheirSlicesUntilAPinnedContainerMoves(t *testing.T) {
+func TestPinnedEndpointListsAreNotRebuiltUntilAPinnedContainerChangesPort(t *testing.T) {
 	pay, shop := container("pay-1", 3), container("shop-1", 4)
 	stored := []override.Override{pinOf(container("pay-1", 1)), pinOf(container("shop-1", 2))}
 	var f pinFollower
@@ -204,7 +204,8 @@ func (m *machine) hasRoute(host string) bool {
 	return slices.ContainsFunc(m.loop.Snapshot().Routes.Rules, func(r route.Rule) bool { return r.Route.Host == host })
 }
 
-func TestSolePinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing.T) {
+// The container is removed once the machine returns and reports that it has exited.
+func TestLastPinnedContainerStaysInServiceWhileItsMachineIsUnreachable(t *testing.T) {
 	onMachine(t, func(t *testing.T, m *machine) {
 		pay := container("pay-1", 1)
 		m.run(pay)
@@ -216,7 +217,7 @@ func TestSolePinnedContainerIsServedUntilItsUnreachableMachineReturns(t *testing
 	})
 }
 
-func TestRequestsAreHeldAtEachRestartOfAPinnedContainer(t *testing.T) {
+func TestRequestsWaitDuringEachRestartOfAPinnedContainer(t *testing.T) {
 	for _, isProbed := range []bool{false, true} {
 		onMachine(t, func(t *testing.T, m *machine) {
 			pay := container("pay-1", 1)
@@ -246,7 +247,8 @@ func TestRequestsAreHeldAtEachRestartOfAPinnedContainer(t *testing.T) {
 	}
 }
 
-func TestServiceKeepsItsRouteAndHoldWhenItsPortIsTaken(t *testing.T) {
+// Requests also keep waiting for the service to return. The route is gone after an hour.
+func TestServiceKeepsItsRouteWhenAnotherServiceTakesItsPort(t *testing.T) {
 	for name, end := range map[string]func(*fleet.Member){"exited": exited, "stopped": stopped, "unnoticed": func(*fleet.Member) {}} {
 		t.Run(name, func(t *testing.T) {
 			onMachine(t, func(t *testing.T, m *machine) {
@@ -270,7 +272,7 @@ func TestServiceKeepsItsRouteAndHoldWhenItsPortIsTaken(t *testing.T) {
 }
 
 // The status reports a machine with an unconfirmed member as one whose agent has not returned.
-func TestContainerIsNoLongerUnconfirmedOnceItsPortIsTaken(t *testing.T) {
+func TestUnreachableContainerIsMarkedExitedOnceAnotherContainerTakesItsPort(t *testing.T) {
 	for name, shop := range map[string]*fleet.Member{
 		"unreachable": container("shop-1", 1, unconfirmed),
 		"rebooted":    container("shop-1", 1, unconfirmed, exited),
@@ -299,7 +301,7 @@ func TestRouteMovesAtOnceToARenamedServiceOnTheSamePort(t *testing.T) {
 	})
 }
 
-func TestDepartedMembersAreLimited(t *testing.T) {
+func TestOldestDepartedMembersAreForgottenWhenTooManyAreStored(t *testing.T) {
 	var departed []*fleet.Member
 	for i := range maxDeparted + 10 {
 		m := container("shop-1", 1, exited)
@@ -311,7 +313,7 @@ func TestDepartedMembersAreLimited(t *testing.T) {
 	}
 }
 
-func TestForceDoesNotReviveAContainerThatHasLostItsPort(t *testing.T) {
+func TestContainerForcedIntoServiceIsStillRemovedWhenItStops(t *testing.T) {
 	force := override.Override{Key: override.Key{Service: "pay", Endpoint: atPort(1).String()}, State: override.Force}
 	for name, end := range map[string]func(*fleet.Member){"exited": exited, "stopped": stopped, "unconfirmed": unconfirmed} {
 		t.Run(name, func(t *testing.T) {
@@ -338,7 +340,7 @@ func TestForceDoesNotReviveAContainerThatHasLostItsPort(t *testing.T) {
 	}
 }
 
-func TestOverrideByNameMovesWithItsContainer(t *testing.T) {
+func TestOverrideByContainerNameStillAppliesAfterThePortChanges(t *testing.T) {
 	onMachine(t, func(t *testing.T, m *machine) {
 		byName := func(name string) override.Key { return override.Key{Service: "web", Endpoint: name + "@m1"} }
 		m.run(container("web-good", 1), container("web-bad", 2))

@@ -32,7 +32,7 @@ func (r *busyPool) change() {
 
 // The first change is published at once. Changes that follow it closely are coalesced, and their delay is limited
 // however many there are.
-func TestRapidChangesAreDebounced(t *testing.T) {
+func TestRapidMembershipChangesAreCoalescedIntoFewSnapshots(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)

@@ -12,7 +12,7 @@ import (
 )
 
 // An application and its registrar have died, and another application answers at the address before a probe notices.
-func TestLostRegistrarIsReplacedByAnotherServicesMemberAtItsAddress(t *testing.T) {
+func TestOrphanedEndpointIsMarkedReplacedWhenAnotherServiceTakesItsAddress(t *testing.T) {
 	lost, start := time.Unix(1000, 0), time.Unix(500, 0)
 	for name, tt := range map[string]struct {
 		change     func(old, other *fleet.Member)
@@ -65,7 +65,7 @@ func TestLostRegistrarIsReplacedByAnotherServicesMemberAtItsAddress(t *testing.T
 }
 
 // One application is registered for two services. One registrar is lost, and the other restarts later.
-func TestLostRegistrarIsKeptWhenItsApplicationsOtherRegistrarRestarts(t *testing.T) {
+func TestOrphanedEndpointIsKeptWhenAServiceSharingItsAddressRegistersAgain(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -83,7 +83,8 @@ func TestLostRegistrarIsKeptWhenItsApplicationsOtherRegistrarRestarts(t *testing
 	}
 }
 
-func TestLostRegistrarIsReplacedByAServiceThatHadItsPortBefore(t *testing.T) {
+// An endpoint is orphaned if gossip has lost the process that registered it.
+func TestOrphanedEndpointIsMarkedReplacedWhenAnEarlierServiceRetakesItsPort(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started, since time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -108,7 +109,7 @@ func TestLostRegistrarIsReplacedByAServiceThatHadItsPortBefore(t *testing.T) {
 }
 
 // The application died long before its lease expired, because the server was down or has been restored from a backup.
-func TestOverdueRegistrationIsReplacedByAMemberThatStartedLongBeforeItExpired(t *testing.T) {
+func TestExpiredRegistrationIsMarkedReplacedIfItsAddressWasReusedBeforeExpiry(t *testing.T) {
 	start, expired := time.Unix(500, 0), time.Unix(5000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
 		return &fleet.Member{

@@ -25,7 +25,7 @@ import (
 // After each pass, the test computes the members, their admission, the Snapshot and the probe targets again from the
 // whole input. Only what is history by design is carried over: the registry's guard and damping state, and which
 // members were abandoned. A failure prints the seed, which -rapid.seed repeats.
-func TestIncrementalPassMatchesAFullRecomputation(t *testing.T) {
+func TestIncrementalSnapshotMatchesAFullRecomputation(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		db := databasetest.New(t)
 		defer db.Close()

@@ -15,7 +15,8 @@ type resumedProber struct {
 
 func (p resumedProber) PausedSince(t time.Time) bool { return !p.resumedAt.Before(t) }
 
-func TestKnowledgeIncludesAPauseThatTheSnapshotHasMissed(t *testing.T) {
+// A silence that spans the pause does not count as a death either.
+func TestSnapshotFromBeforeAServerPauseMayNotBeServed(t *testing.T) {
 	resumedAt := time.Unix(1000, 0)
 	before, after := resumedAt.Add(-time.Second), resumedAt.Add(time.Second)
 	l := new(Loop)

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
-func TestAServiceWhoseLastEndpointLeftHasMetrics(t *testing.T) {
+func TestServiceWithoutEndpointsReportsZeroInItsMetrics(t *testing.T) {
 	f := NewFeed()
 	f.latest.Store(&registry.Snapshot{Services: []registry.Service{{Name: "web"}}, Routes: new(route.Table)})
 	for _, name := range []string{"rollcall_endpoints", "rollcall_guard_held", "rollcall_guard_contradicted"} {

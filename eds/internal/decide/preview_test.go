@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-func TestPreviewMatchesTheSnapshotAfterTheWrite(t *testing.T) {
+func TestPreviewOfAnOverrideMatchesTheSnapshotAfterItIsApplied(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store := newStore(t, db)

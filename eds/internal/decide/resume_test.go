@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestClientsWaitAfterAPauseUntilTheServerHasCaughtUp(t *testing.T) {
+func TestClientsWaitUntilASuspendedServerHasRefreshedItsState(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	for name, tt := range map[string]struct {
@@ -46,7 +46,8 @@ func TestClientsWaitAfterAPauseUntilTheServerHasCaughtUp(t *testing.T) {
 	}
 }
 
-func TestPauseDuringTheCatchUpStartsTheWaitAgainButNotForever(t *testing.T) {
+// Each pause during the catch-up starts the wait again, up to maxResumeRestarts times.
+func TestRepeatedServerPausesDoNotKeepClientsWaitingForever(t *testing.T) {
 	var r resumeTracker
 	now := time.Unix(1000, 0)
 	// isWaitingAfterPause lets a minute pass, and reports whether clients must wait although nothing was refreshed.

@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestServerSettlesOnceMembersStopJoiningOrAfterATimeout(t *testing.T) {
+// If members keep joining, the server stops waiting after a timeout.
+func TestStartingServerBecomesReadyOnceMembersStopJoining(t *testing.T) {
 	start := time.Unix(1000, 0)
 	sec := func(s float64) time.Time { return start.Add(time.Duration(s * float64(time.Second))) }
 	type event struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-func TestLoopWaitsForASlowDiskOnlyOnceUntilItCatchesUp(t *testing.T) {
+func TestSnapshotsStopWaitingForASlowDiskAfterOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, quick := make(chan struct{}), make(chan struct{})
 		close(quick)

@@ -127,7 +127,8 @@ func TestEDSServersTakeProbeTurnsInOrderOfID(t *testing.T) {
 }
 
 // How a member was registered determines how it is probed.
-func TestThirdPartyApplicationsAreProbedInTurnsUnlessTheirMemberReportsHealth(t *testing.T) {
+// There are no turns if the application's member reports its health.
+func TestServersTakeTurnsProbingThirdPartyApplications(t *testing.T) {
 	gossips, elsewhere := netip.MustParseAddrPort("10.0.0.1:7946"), netip.MustParseAddrPort("10.0.0.2:7946")
 	for _, tt := range []struct {
 		probe  fleet.Probe
@@ -155,7 +156,7 @@ func TestThirdPartyApplicationsAreProbedInTurnsUnlessTheirMemberReportsHealth(t 
 	}
 }
 
-func TestProcessThatWasProvenDeadStaysDeadOnceItIsNoLongerProbed(t *testing.T) {
+func TestDeadProcessStaysMarkedDeadAfterProbingStops(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{1}, Role: fleet.RoleUpstream, Liveness: fleet.Dead, Since: time.Unix(1, 0), Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 	other := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Liveness: fleet.Alive, Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: m.Gossip}
 	dead := probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Unix(1, 0)}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRefusalWarningsAreRateLimited(t *testing.T) {
+func TestWarningsAboutRefusedMembersAreRateLimited(t *testing.T) {
 	a := &Admission{}
 	now := time.Now()
 	warnings := 0

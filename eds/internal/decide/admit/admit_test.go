@@ -105,7 +105,7 @@ func TestMemberMayRegisterOnlyItsOwnOrAnAllowedAddress(t *testing.T) {
 }
 
 // A member that is locked out by a key rotation is dead in gossip, but may still pass its probes.
-func TestMemberWithALapsedProofIsRefusedOnceGossipLosesIt(t *testing.T) {
+func TestMemberIsRefusedOnceGossipLosesItAndAddressVerificationHasExpired(t *testing.T) {
 	allow := []netip.Prefix{netip.MustParsePrefix("10.0.9.0/24")}
 	for _, c := range []struct {
 		state    challenger.State
@@ -180,7 +180,7 @@ func TestServiceWithAKeyAdmitsOnlyMembersWithAValidSignature(t *testing.T) {
 	}
 }
 
-func TestLimitsRefuseNewMembersAndKeepAdmittedMembers(t *testing.T) {
+func TestServiceAndEndpointLimitsRefuseOnlyNewMembers(t *testing.T) {
 	g := gateOf(Options{MaxServices: 2, MaxEndpoints: 2})
 	of := func(n byte, service string) fleet.Member {
 		return member(n, func(m *fleet.Member) { m.Service = service })
@@ -210,7 +210,7 @@ func TestLimitsRefuseNewMembersAndKeepAdmittedMembers(t *testing.T) {
 	}
 }
 
-func TestRefusalIsReportedOnlyOnce(t *testing.T) {
+func TestRepeatedlyRefusedMemberIsReportedOnlyOnce(t *testing.T) {
 	g := gateOf(Options{})
 	for i := range 3 {
 		r := g.Admit([]*fleet.Member{new(member(1, at("10.0.0.7:7946", "10.0.9.9:5432")))})
@@ -233,7 +233,8 @@ func TestMembersOfAServiceWithAReservedNameAreRefused(t *testing.T) {
 }
 
 // EDS servers replicate registrations, and any member can pose as an EDS server unless the servers sign.
-func TestRegistrationForAKeyedServiceNeedsExplicitPermissionAndSigningServers(t *testing.T) {
+// The registration is therefore also refused if the servers do not sign.
+func TestRegisteringInAServiceWithASigningKeyNeedsExplicitPermission(t *testing.T) {
 	public, _, _ := ed25519.GenerateKey(nil)
 	owners := ownedBy("payments", public)
 	for _, c := range []struct {

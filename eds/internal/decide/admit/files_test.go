@@ -68,7 +68,7 @@ func TestRoutePolicyIsReloadedWhenItsFileChanges(t *testing.T) {
 	}
 }
 
-func TestServiceKeepsItsKeyWhileItsFileIsWritten(t *testing.T) {
+func TestServiceKeyStaysValidWhileTheKeyFileIsHalfWritten(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "service.keys")
 	var lines []string
 	for _, service := range []string{"shop", "pay"} {
@@ -101,7 +101,7 @@ func TestServiceKeepsItsKeyWhileItsFileIsWritten(t *testing.T) {
 	})
 }
 
-func TestServiceWithAKeyMayClaimRoutesWithoutAPolicy(t *testing.T) {
+func TestServiceWithASigningKeyMayClaimRoutesWithoutARoutePolicy(t *testing.T) {
 	for _, service := range []string{"shop", "other"} {
 		_, line, err := keyfile.NewService(service)
 		if err != nil {
@@ -135,7 +135,7 @@ func TestRouteClaimsNeedNoPolicyOnALoopbackServer(t *testing.T) {
 }
 
 // If such a registration were stored, it would replace the registration at its address and not be served itself.
-func TestRefusalReasonRejectsUnauthorizedAndReservedRegistrations(t *testing.T) {
+func TestRegistrationIsRefusedIfUnauthorizedOrForAReservedName(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "service.keys")
 	_, line, err := keyfile.NewService("pay")
 	if err != nil {

@@ -70,7 +70,7 @@ func observationsOf(members []*fleet.Member, how []string, previous string) (see
 	return seen
 }
 
-func TestServiceKeepsItsProtocolUntilOnlyEndpointsWithAnotherProtocolAnswer(t *testing.T) {
+func TestServiceSwitchesProtocolOnceNoEndpointWithTheOldProtocolAnswers(t *testing.T) {
 	for _, tt := range []struct {
 		previous string // The service's HTTP version so far, or "" if the server has just started.
 		members  string // In the order in which they started. See protocolMember and observationsOf.
@@ -125,7 +125,7 @@ func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 	}
 }
 
-func TestMemberWithAConflictingProtocolIsCountedAndReportedOnce(t *testing.T) {
+func TestMemberRefusedForAProtocolConflictIsReportedOnlyOnce(t *testing.T) {
 	a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

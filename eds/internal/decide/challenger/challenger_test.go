@@ -93,7 +93,7 @@ func TestMemberIsChallengedUntilItAnswers(t *testing.T) {
 	})
 }
 
-func TestAProofLapsesIfItCannotBeRenewed(t *testing.T) {
+func TestAddressVerificationExpiresAfterSeveralUnansweredChallenges(t *testing.T) {
 	answering, out := member(1), member(2)
 	withChallenger(t, []*fleet.Member{new(answering), new(out)}, func(v *Challenger, c *fakeMembers) {
 		c.reachable[answering.ID] = true
@@ -118,7 +118,7 @@ func TestAProofLapsesIfItCannotBeRenewed(t *testing.T) {
 	})
 }
 
-func TestProofIsValidOnlyForTheChallengedAddress(t *testing.T) {
+func TestVerifiedMemberIsUnverifiedAtANewGossipAddress(t *testing.T) {
 	m := member(1)
 	withChallenger(t, []*fleet.Member{new(m)}, func(v *Challenger, c *fakeMembers) {
 		v.Watch([]*fleet.Member{new(m)}, noneServed)
@@ -134,7 +134,7 @@ func TestProofIsValidOnlyForTheChallengedAddress(t *testing.T) {
 	})
 }
 
-func TestDepartedMemberIsForgottenUnlessProvenAndStillServed(t *testing.T) {
+func TestDepartedMemberStaysVerifiedOnlyWhileItsEndpointIsServed(t *testing.T) {
 	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
 		var all []*fleet.Member
 		serving := make(map[uuid.UUID]bool)
@@ -169,7 +169,7 @@ func TestDepartedMemberIsForgottenUnlessProvenAndStillServed(t *testing.T) {
 }
 
 // The unreachable members outnumber the limit on concurrent challenges ten to one.
-func TestUnreachableMembersDoNotDelayANewMembersChallenge(t *testing.T) {
+func TestNewMemberIsVerifiedAtOnceDespiteManyUnreachableMembers(t *testing.T) {
 	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
 		var all []*fleet.Member
 		for i := range 10 * maxConcurrent {

@@ -17,7 +17,7 @@ func newQuietModel() *trafficModel {
 	return m
 }
 
-func TestBrokenEndpointOfAQuietServiceGetsFewRequests(t *testing.T) {
+func TestBrokenEndpointOfALowTrafficServiceGetsFewRequests(t *testing.T) {
 	const requests = 1000
 	for secondsPerRequest, limit := range map[int]int{1: 120, 2: 150, 5: 250} {
 		m := newQuietModel()
@@ -33,7 +33,7 @@ func TestBrokenEndpointOfAQuietServiceGetsFewRequests(t *testing.T) {
 	}
 }
 
-func TestPenaltyForAStreakEndsAfterARepair(t *testing.T) {
+func TestWeightPenaltyForConsecutiveFailuresEndsWhenTheEndpointRecovers(t *testing.T) {
 	m := newQuietModel()
 	if m.play(30); !m.isPenalized(0) {
 		t.Fatal("the endpoint is not penalized")
@@ -44,7 +44,8 @@ func TestPenaltyForAStreakEndsAfterARepair(t *testing.T) {
 	}
 }
 
-func TestPenaltyIsBasedOnAStreakUntilTheFailuresAreProven(t *testing.T) {
+// With more traffic, the failure rate is enough evidence.
+func TestWeightPenaltyReliesOnConsecutiveFailuresOnlyAtLowTraffic(t *testing.T) {
 	m := newQuietModel()
 	for _, rate := range []int{1, 50} {
 		m.rate = rate
@@ -56,7 +57,7 @@ func TestPenaltyIsBasedOnAStreakUntilTheFailuresAreProven(t *testing.T) {
 }
 
 // `rollcall replace` needs up to 15 s of undiminished traffic to see that all requests to a new container fail.
-func TestStreakCausesNoPenaltyInItsFirst15Seconds(t *testing.T) {
+func TestConsecutiveFailuresCauseNoWeightPenaltyInTheFirst15Seconds(t *testing.T) {
 	for rate := 1; rate <= 8; rate++ {
 		m := newQuietModel()
 		m.rate = rate
@@ -67,7 +68,7 @@ func TestStreakCausesNoPenaltyInItsFirst15Seconds(t *testing.T) {
 	}
 }
 
-func TestPenaltyForAStreakDoesNotDisplaceAProvenPenalty(t *testing.T) {
+func TestHighFailureRateOutranksConsecutiveFailuresIfOnlyOneEndpointMayBePenalized(t *testing.T) {
 	m := newTrafficModel(3, 1)
 	onStreak, proven := m.service.Endpoints[0].Key(), m.service.Endpoints[1].Key()
 	until := m.now.Add(penaltyTime)
@@ -80,7 +81,7 @@ func TestPenaltyForAStreakDoesNotDisplaceAProvenPenalty(t *testing.T) {
 	}
 }
 
-func TestAnotherServersStreakIsPenalizedOnlyIfAllRequestsKeepFailing(t *testing.T) {
+func TestFailuresSeenByAnotherServerPenalizeAnEndpointOnlyIfAllItsRequestsKeepFailing(t *testing.T) {
 	for name, tt := range map[string]struct{ hasStreak, keepsFailing, othersSucceed, ejects, want bool }{
 		"all requests keep failing":    {hasStreak: true, keepsFailing: true, want: true},
 		"the streak is short":          {hasStreak: true},
@@ -107,7 +108,7 @@ func TestAnotherServersStreakIsPenalizedOnlyIfAllRequestsKeepFailing(t *testing.
 	}
 }
 
-func TestFailureSharedByAllEndpointsOfAQuietServiceIsRarelyPenalized(t *testing.T) {
+func TestEndpointsThatAllFailEquallyAreRarelyPenalizedAtLowTraffic(t *testing.T) {
 	const seconds = 4000
 	for _, endpoints := range []int{2, 3, 5} {
 		for _, share := range []float64{0.1, 0.3, 0.5, 0.8, 1} {

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestOneMachinesFailureReportsSufficeOnlyIfItIsTheSoleClientMachine(t *testing.T) {
+func TestFailureReportsFromOneMachineAreTrustedOnlyIfNoOtherMachineHasClients(t *testing.T) {
 	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	a, b := loadstats.Observer{Zone: "a"}, loadstats.Observer{Zone: "b"}
 	alone := func(zone fleet.Locality, machine netip.Addr) bool { return zone.Zone == "b" && machine == two }
@@ -64,7 +64,7 @@ func TestOneMachinesFailureReportsSufficeOnlyIfItIsTheSoleClientMachine(t *testi
 	}
 }
 
-func TestPeersAreQueriedInEveryPassWhileAnEndpointIsSuspected(t *testing.T) {
+func TestPeerServersAreQueriedAtEveryUpdateWhileAnOutlierIsSuspected(t *testing.T) {
 	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
 	queries, reported, snap := 0, map[string][]loadstats.Evidence(nil), &registry.Snapshot{}
 	w := New(Options{

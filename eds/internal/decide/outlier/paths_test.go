@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestOnlyLastingFailuresAtAHealthyEndpointAreReported(t *testing.T) {
+func TestRequestFailuresAreReportedOnlyIfTheyPersistAtAHealthyEndpoint(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	ago := func(seconds time.Duration) time.Time { return now.Add(-seconds * time.Second) }
 	for name, tt := range map[string]struct {
@@ -43,7 +43,7 @@ func TestOnlyLastingFailuresAtAHealthyEndpointAreReported(t *testing.T) {
 	}
 }
 
-func TestFailingClientOfAnotherServerIsComparedWithThisServersClients(t *testing.T) {
+func TestFailureReportFromAPeerServerShowsThatLocalClientsReachTheEndpoint(t *testing.T) {
 	addr := netip.MustParseAddrPort("10.0.0.1:80")
 	failing := []loadstats.FailingClient{{Service: "web", Endpoint: addr, Node: "edge-2"}}
 	d := New(Options{

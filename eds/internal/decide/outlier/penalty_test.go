@@ -104,7 +104,7 @@ func (m *trafficModel) play(seconds int) (penalizedFor int) {
 	return penalizedFor
 }
 
-func TestFailingEndpointStaysBelowItsShareInEveryPeriod(t *testing.T) {
+func TestFailingEndpointGetsAtMostAnEqualShareOfRequests(t *testing.T) {
 	for _, endpoints := range []int{3, 5, 10, 20} {
 		for _, machines := range []int{1, 5} {
 			for warmup := 10; warmup < 15; warmup++ { // This covers every position within an epoch of the load reports.
@@ -123,7 +123,7 @@ func TestFailingEndpointStaysBelowItsShareInEveryPeriod(t *testing.T) {
 	}
 }
 
-func TestFailureThatAllEndpointsShareIsNotPenalized(t *testing.T) {
+func TestNoEndpointIsPenalizedWhenAllFailAtTheSameRate(t *testing.T) {
 	for _, share := range []float64{0.1, 0.5, 0.9, 1} {
 		m := newTrafficModel(5, 2)
 		m.play(12)
@@ -134,7 +134,7 @@ func TestFailureThatAllEndpointsShareIsNotPenalized(t *testing.T) {
 	}
 }
 
-func TestEndpointThatFailsMoreThanASharedFailureIsPenalized(t *testing.T) {
+func TestWorstEndpointIsPenalizedEvenIfTheOthersFailHalfTheirRequests(t *testing.T) {
 	m := newTrafficModel(5, 1)
 	m.failures = []float64{1, 0.5, 0.5, 0.5, 0.5}
 	if m.play(10); !m.isPenalized(0) || len(m.Penalties()["web"]) != 1 {
@@ -142,7 +142,8 @@ func TestEndpointThatFailsMoreThanASharedFailureIsPenalized(t *testing.T) {
 	}
 }
 
-func TestPenaltyEndsOnRecoveryOrWhenItNoLongerApplies(t *testing.T) {
+// The penalty also ends after each of the other changes in the table, which make it inapplicable.
+func TestWeightPenaltyEndsWhenTheEndpointRecovers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*trafficModel)
 		within int
@@ -173,7 +174,7 @@ func TestPenaltyEndsOnRecoveryOrWhenItNoLongerApplies(t *testing.T) {
 	}
 }
 
-func TestAtMostHalfOfAServiceIsPenalized(t *testing.T) {
+func TestAtMostHalfOfTheEndpointsArePenalizedWhenMostFail(t *testing.T) {
 	m := newTrafficModel(5, 1)
 	m.failures = []float64{0.95, 0.95, 0.95, 0, 0}
 	if m.play(20); len(m.Penalties()["web"]) != 2 {

@@ -25,7 +25,7 @@ func (m *trafficModel) secondsInRoundRobin(seconds int) (n int) {
 }
 
 // Detection depends on which endpoints the few requests happen to reach, so it is tried with many seeds.
-func TestFailingEndpointOfAQuietServiceGetsAStreakWithin20Seconds(t *testing.T) {
+func TestConsecutiveFailuresAreDetectedWithin20SecondsAtLowTraffic(t *testing.T) {
 	const trials = 200
 	for name, tt := range map[string]struct {
 		failures []float64
@@ -60,7 +60,8 @@ func TestFailingEndpointOfAQuietServiceGetsAStreakWithin20Seconds(t *testing.T) 
 }
 
 // A penalty would leave the endpoint too few requests to be ejected.
-func TestStreakLastsAndIsNoPenaltyIfOutliersAreEjected(t *testing.T) {
+// The endpoint stays flagged for its consecutive failures.
+func TestConsecutiveFailuresCauseNoWeightPenaltyIfEjectionIsEnabled(t *testing.T) {
 	for _, endpoints := range []int{2, 20} { // One of 20 gets so few requests that the load reports forget it.
 		m := newTrafficModel(endpoints, 1)
 		m.Penalty.EjectOutliers = true
@@ -76,7 +77,7 @@ func TestStreakLastsAndIsNoPenaltyIfOutliersAreEjected(t *testing.T) {
 	}
 }
 
-func TestServiceWhoseEndpointsAllFailAFewRequestsKeepsLeastRequest(t *testing.T) {
+func TestServiceKeepsLeastRequestBalancingWhenAllEndpointsFailOccasionally(t *testing.T) {
 	const seconds = 2000
 	for _, tt := range []struct{ endpoints, rate int }{{2, 1}, {5, 1}, {5, 5}, {5, 50}, {100, 100}} {
 		for _, share := range []float64{0.01, 0.05} {
@@ -91,7 +92,7 @@ func TestServiceWhoseEndpointsAllFailAFewRequestsKeepsLeastRequest(t *testing.T)
 	}
 }
 
-func TestStreakAppliesOnAServerThatGetsNoReports(t *testing.T) {
+func TestServerWithoutLoadReportsLearnsOfConsecutiveFailuresFromItsPeer(t *testing.T) {
 	reported, other := newTrafficModel(3, 1), newTrafficModel(3, 1)
 	reported.Penalty.HasDynamicEnvoys = func() bool { return false }
 	other.rate = 0
@@ -122,7 +123,7 @@ func TestStreakAppliesOnAServerThatGetsNoReports(t *testing.T) {
 	}
 }
 
-func TestEndpointWhoseRequestsTimeOutHasNoStreak(t *testing.T) {
+func TestRequestTimeoutsDoNotCountAsConsecutiveFailures(t *testing.T) {
 	m := newTrafficModel(3, 1)
 	for second := range 20 {
 		m.now = m.now.Add(time.Second)
@@ -137,7 +138,8 @@ func TestEndpointWhoseRequestsTimeOutHasNoStreak(t *testing.T) {
 	}
 }
 
-func TestStreakEndsOnRecoveryOrWhenItNoLongerApplies(t *testing.T) {
+// It also returns after each of the other changes in the table, which make the consecutive failures irrelevant.
+func TestServiceReturnsToLeastRequestBalancingWhenItsFailingEndpointRecovers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*trafficModel)
 		within time.Duration
