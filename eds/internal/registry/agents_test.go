@@ -52,7 +52,7 @@ func TestEndpointOfALostAgentIsServedUnlessThereIsEvidenceOfAFailure(t *testing.
 	}
 }
 
-func TestContainerRecoversWithoutItsAgent(t *testing.T) {
+func TestUnhealthyContainerOfALostAgentIsMarkedHealthyWhenProbesStartPassing(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	m := upstream(1)
 	m.Liveness, m.Since, m.Endpoint.Health, m.Probe.OnBehalf = fleet.Dead, now, fleet.Unhealthy, true

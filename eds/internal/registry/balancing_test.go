@@ -33,7 +33,7 @@ func assertBalancingRule(t *testing.T, s *script, name, want string) {
 	}
 }
 
-func TestAdaptivePolicyGivesEnvoyDifferentWeightsForTheGroupsOfASplit(t *testing.T) {
+func TestAdaptiveBalancingSendsEnvoySlightlyUnequalWeightsForAnEvenTrafficSplit(t *testing.T) {
 	const evenSplit = "a-d join\nc d newer\nsplit 50"
 	even := []uint32{1024, 1024, 1024, 1024}
 	s := play(t, evenSplit, withPolicy(override.PolicyAdaptive))
@@ -51,7 +51,7 @@ func TestAdaptivePolicyGivesEnvoyDifferentWeightsForTheGroupsOfASplit(t *testing
 	}
 }
 
-func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
+func TestOutlierPenaltyLowersEndpointWeightOnlyForEnvoyClients(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
 	s.decide()
@@ -64,7 +64,7 @@ func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
 	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
 }
 
-func TestFailureStreakLowersAWeightSlightlyWithoutAPenalty(t *testing.T) {
+func TestConsecutiveFailuresAloneLowerEndpointWeightByOnePercent(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
@@ -90,7 +90,7 @@ func TestFailureStreakLowersAWeightSlightlyWithoutAPenalty(t *testing.T) {
 	assertBalancingRule(t, s, "b", "")
 }
 
-func TestSnapshotShowsWhetherAPenaltyIsBasedOnAFailureStreak(t *testing.T) {
+func TestSnapshotShowsWhetherConsecutiveFailuresCausedAWeightPenalty(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
 	for _, restsOnStreak := range []bool{true, false} {
@@ -103,7 +103,7 @@ func TestSnapshotShowsWhetherAPenaltyIsBasedOnAFailureStreak(t *testing.T) {
 	}
 }
 
-func TestPenaltyAppliesWhenASplitServesOnlyOneGroup(t *testing.T) {
+func TestOutlierPenaltyAppliesWhenATrafficSplitSendsEverythingToOneGroup(t *testing.T) {
 	s := play(t, "a-d join\nb c d newer\nsplit 100", withPolicy(override.PolicyAdaptive))
 	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
 	s.decide()
@@ -113,7 +113,7 @@ func TestPenaltyAppliesWhenASplitServesOnlyOneGroup(t *testing.T) {
 	assertBalancingRule(t, s, "b", "10% of its weight")
 }
 
-func TestWarmupIsExplainedAsWeightedRoundRobin(t *testing.T) {
+func TestBalancingExplanationMentionsUnequalWeightsDuringSlowStart(t *testing.T) {
 	s := play(t, "a-c join\n10m warmup 50s\n10m d join", withPolicy(override.PolicyFullScan))
 	assertWeights(t, s, []uint32{10, 10, 10, 1}, []uint32{10, 10, 10, 1})
 	assertBalancingRule(t, s, "a", "weights differ")

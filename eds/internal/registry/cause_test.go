@@ -46,7 +46,7 @@ func TestServiceWithNoServedEndpointReportsTheLastEndpointRemoved(t *testing.T) 
 	}
 }
 
-func TestServiceIsListedWhileAnEndpointOverrideIsActive(t *testing.T) {
+func TestServiceWithoutEndpointsIsListedWhileAnAddressIsDrained(t *testing.T) {
 	o := override.Override{Key: override.Key{Service: "myservice", Endpoint: "10.0.0.9:80"}, State: override.Drain}
 	r := New(defaults)
 	for _, overrides := range [][]override.Override{{o}, nil} {
@@ -57,7 +57,7 @@ func TestServiceIsListedWhileAnEndpointOverrideIsActive(t *testing.T) {
 	}
 }
 
-func TestPinnedEndpointKeepsTheEvidenceOfItsMember(t *testing.T) {
+func TestPinnedEndpointShowsItsProbedHealthButStaysInService(t *testing.T) {
 	m := upstream(1)
 	list := []override.Override{{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{
 		{Endpoint: m.Endpoint}, {Endpoint: upstream(2).Endpoint},
@@ -73,7 +73,7 @@ func TestPinnedEndpointKeepsTheEvidenceOfItsMember(t *testing.T) {
 	}
 }
 
-func TestCauseDescribesTheOverrideOrEvidenceThatDecided(t *testing.T) {
+func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testing.T) {
 	until := time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC)
 	by := func(state override.State, mode override.Mode) *override.Override {
 		return &override.Override{State: state, Mode: mode, Actor: "ann", Until: until, Reason: "disk errors"}
@@ -109,7 +109,7 @@ func TestCauseDescribesTheOverrideOrEvidenceThatDecided(t *testing.T) {
 	}
 }
 
-func TestCauseCodeDoesNotDependOnTheState(t *testing.T) {
+func TestReasonCodeIsTheSameForHealthyAndDeadEndpoints(t *testing.T) {
 	pinned := Service{Mode: override.Pin}
 	for want, tt := range map[string]struct {
 		s Service
@@ -134,7 +134,7 @@ func TestCauseCodeDoesNotDependOnTheState(t *testing.T) {
 	}
 }
 
-func TestCauseReportsRemovalFromAManualListAfterTheListIsRevoked(t *testing.T) {
+func TestUnpinnedEndpointIsExplainedAsRemovedFromTheOperatorList(t *testing.T) {
 	m := upstream(1)
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{m}, Overrides: []override.Override{
 		{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}},
@@ -150,7 +150,7 @@ func TestCauseReportsRemovalFromAManualListAfterTheListIsRevoked(t *testing.T) {
 }
 
 // The port refused connections and now accepts them again, so it may belong to another application.
-func TestCauseTellsAnApplicationToRegisterAgainAfterItsRegistrationExpires(t *testing.T) {
+func TestExplanationOfAnExpiredRegistrationAdvisesRegisteringAgain(t *testing.T) {
 	m := upstream(1)
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
@@ -160,7 +160,7 @@ func TestCauseTellsAnApplicationToRegisterAgainAfterItsRegistrationExpires(t *te
 	}
 }
 
-func TestCauseMentionsTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
+func TestEndpointExplanationMentionsTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
 	for _, tt := range []struct {
 		registered fleet.Registered
 		health     fleet.Health
@@ -180,7 +180,7 @@ func TestCauseMentionsTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
 	}
 }
 
-func TestCauseShowsWhyAnEndpointReportsThatItIsUnhealthy(t *testing.T) {
+func TestExplanationOfAnUnhealthyEndpointIncludesItsSelfReportedReason(t *testing.T) {
 	const cause = "it reports that it is unhealthy (last check: status 429)"
 	earlier := &fleet.Crashes{ExitCode: 1, Restarts: 1}
 	for want, crashes := range map[string]*fleet.Crashes{cause: nil, cause + "; " + DescribeCrashes(earlier): earlier} {
@@ -193,7 +193,7 @@ func TestCauseShowsWhyAnEndpointReportsThatItIsUnhealthy(t *testing.T) {
 	}
 }
 
-func TestTimeoutIsNotCalledAFailedConnection(t *testing.T) {
+func TestHealthCheckTimeoutIsNotDescribedAsAConnectionFailure(t *testing.T) {
 	const timeout = "its health check times out, and no other endpoint answers in time"
 	for event, want := range map[string]string{
 		"hanging":      timeout,
@@ -207,7 +207,7 @@ func TestTimeoutIsNotCalledAFailedConnection(t *testing.T) {
 	}
 }
 
-func TestCauseSaysWhyAKilledRegistrarsEndpointIsOutAfterItsSuccessorHasLeft(t *testing.T) {
+func TestExplanationOfAReplacedEndpointSaysThatItsReplacementHasLeft(t *testing.T) {
 	const story = `a join and a behalf
 		a alone
 		1s a lost

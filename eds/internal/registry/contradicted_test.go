@@ -3,7 +3,7 @@ package registry
 import "testing"
 
 // An endpoint is contradicted if its ports refuse connections while its process answers a challenge over UDP.
-func TestEndpointThatRefusesConnectionsIsServedWhileItsProcessAnswers(t *testing.T) {
+func TestEndpointThatRefusesConnectionsIsServedWhileItsProcessAnswersOverUDP(t *testing.T) {
 	for name, lines := range map[string]string{
 		"a single contradicted endpoint is held": `
 			a-c join

@@ -43,7 +43,7 @@ func manual(mode override.Mode, ports ...uint16) override.Override {
 	return o
 }
 
-func TestRegistryDecidesWhichEndpointsServe(t *testing.T) {
+func TestOnlyLiveHealthyMembersAreServedUnlessAnOperatorListsEndpoints(t *testing.T) {
 	at := func(port uint16) func(*fleet.Member) {
 		return func(m *fleet.Member) { m.Endpoint.Addr = netip.AddrPortFrom(m.Endpoint.Addr.Addr(), port) }
 	}
@@ -98,7 +98,7 @@ func TestRegistryDecidesWhichEndpointsServe(t *testing.T) {
 	}
 }
 
-func TestManualEndpointAtAMembersAddressIsServedAsManual(t *testing.T) {
+func TestOperatorAddedEndpointTakesPrecedenceOverAMemberAtTheSameAddress(t *testing.T) {
 	svc, _ := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Merge, 8081)}}).Find("myservice")
 	if served := svc.Served(); len(served) != 1 || served[0].Source != Manual {
 		t.Errorf("served %+v, want the manual endpoint", served)
@@ -108,14 +108,14 @@ func TestManualEndpointAtAMembersAddressIsServedAsManual(t *testing.T) {
 	}
 }
 
-func TestEmptyPinCreatesAService(t *testing.T) {
+func TestPinningAnUnknownServiceToNoEndpointsCreatesTheService(t *testing.T) {
 	svc, ok := decide(Input{Overrides: []override.Override{manual(override.Pin)}}).Find("myservice")
 	if !ok || svc.Mode != override.Pin || len(svc.Endpoints) != 0 {
 		t.Errorf("got %+v, %v, want a pinned service without endpoints", svc, ok)
 	}
 }
 
-func TestPinShowsExcludedEndpoints(t *testing.T) {
+func TestEndpointOutsideThePinnedListIsShownButNotServed(t *testing.T) {
 	svc, ok := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Pin)}}).Find("myservice")
 	if !ok || svc.Mode != override.Pin || len(svc.Endpoints) != 1 || svc.Endpoints[0].Served {
 		t.Errorf("got %+v, want a pinned service with one endpoint that is not served", svc)
@@ -123,7 +123,7 @@ func TestPinShowsExcludedEndpoints(t *testing.T) {
 }
 
 // The registration that has taken the address may already have ended, so nothing else would displace the old one.
-func TestOverdueRegistrationIsNotKeptOnceItsRecordIsReplaced(t *testing.T) {
+func TestExpiredRegistrationIsDroppedOnceANewRegistrationOverwritesIt(t *testing.T) {
 	m := upstream(1)
 	m.Liveness = fleet.Dead
 	m.Probe.OnBehalf = true
@@ -145,7 +145,7 @@ func TestOverdueRegistrationIsNotKeptOnceItsRecordIsReplaced(t *testing.T) {
 
 // A member that gossip has forgotten is kept while it is served. It must be dropped in the pass that removes its
 // endpoint, or the next Snapshot would differ although the input is the same.
-func TestForgottenMemberIsDroppedWithTheSnapshotThatRemovesIt(t *testing.T) {
+func TestMemberForgottenByGossipIsDroppedAsSoonAsItsEndpointIsRemoved(t *testing.T) {
 	s := play(t, `
 		a-c join
 		b behalf

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDrainBlockerReportsTheOverrideThatKeepsTheAddressInService(t *testing.T) {
+func TestBlockedDrainReportsWhichOverrideKeepsTheAddressInService(t *testing.T) {
 	for lines, want := range map[string]string{
 		"1s":                   "",
 		"pin a":                "the pin",
@@ -25,7 +25,7 @@ func TestDrainBlockerReportsTheOverrideThatKeepsTheAddressInService(t *testing.T
 }
 
 // In each case a2 drains, and a is another member at its address.
-func TestDrainEndsEarlyOnlyForASuccessor(t *testing.T) {
+func TestDrainEndsEarlyOnlyIfAnotherProcessTakesOverTheAddress(t *testing.T) {
 	const (
 		earlier = "a join and a behalf\n1s a2 join and a2 behalf\nall good\n"
 		later   = "a2 join and a2 behalf\n1s a join and a behalf\nall good\n"

@@ -15,7 +15,7 @@ import (
 
 // Previews use forks. For random fleets and overrides, a fork must predict the registry's next Snapshot without
 // changing the registry's state.
-func TestForkPredictsTheRegistrysNextSnapshot(t *testing.T) {
+func TestForkedRegistryProducesTheSameSnapshotAsTheOriginal(t *testing.T) {
 	verbs := []string{"manual", "probe", "pin", "unpin", "drain", "exclude", "force", "release"}
 	rapid.Check(t, func(t *rapid.T) {
 		s := randomScript(t, defaults, everyVerb)
@@ -69,7 +69,7 @@ func BenchmarkFork(b *testing.B) {
 
 // A fork takes about 2 ms and a preview 20 ms. The limits are relative to a decision from scratch in the same run,
 // because the speed depends on the machine and on the race detector.
-func TestPreviewOfManyEndpointsIsQuick(t *testing.T) {
+func TestPreviewOfManyEndpointsTakesAtMostTenTimesAFullRecomputation(t *testing.T) {
 	r, in := silentFleet()
 	copies, all, fresh := make([]time.Duration, 5), make([]time.Duration, 5), make([]time.Duration, 5)
 	for i := range copies {

@@ -2,7 +2,7 @@ package registry
 
 import "testing"
 
-func TestGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing.T) {
+func TestMassRemovalGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing.T) {
 	guardHoldsSix := fleetOfTen + `
 		keep a-j
 		1s a-c late
@@ -252,7 +252,7 @@ func TestGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing.T) {
 	}
 }
 
-func TestGuardThresholdOfZeroDisablesTheGuard(t *testing.T) {
+func TestZeroThresholdDisablesTheMassRemovalGuard(t *testing.T) {
 	play(t, fleetOfTen+`
 		1s a-h late
 		2s a-h silent
@@ -261,7 +261,7 @@ func TestGuardThresholdOfZeroDisablesTheGuard(t *testing.T) {
 		want quiet`, func(o *Options) { o.Guard = 0 })
 }
 
-func TestGuardUsesTheConfiguredThreshold(t *testing.T) {
+func TestMassRemovalGuardActivatesOnlyAboveTheConfiguredThreshold(t *testing.T) {
 	play(t, fleetOfTen+`
 		1s a b silent
 		want guard off
@@ -271,7 +271,7 @@ func TestGuardUsesTheConfiguredThreshold(t *testing.T) {
 }
 
 // If no other endpoint of the service answers, the removal waits until timeouts confirm the failure.
-func TestEndpointOfAVanishedMachineIsRemovedAtOnceIfAnotherAnswers(t *testing.T) {
+func TestEndpointOfAVanishedMachineIsRemovedAtOnceIfAnotherEndpointAnswers(t *testing.T) {
 	for name, lines := range map[string]string{
 		"another endpoint can take over": `
 			a-c join

@@ -9,7 +9,7 @@ const guardHoldsThreeOfFive = `
 	want held abc
 `
 
-func TestGuardReleasesEndpointsWhoseRequestsFailToo(t *testing.T) {
+func TestUnreachableEndpointsAreRemovedDespiteTheMassRemovalGuardIfClientRequestsFail(t *testing.T) {
 	for _, report := range []string{"fail", "suspicious", "few"} {
 		play(t, guardHoldsThreeOfFive+`
 			61s ab `+report+`
@@ -27,14 +27,14 @@ func TestGuardReleasesEndpointsWhoseRequestsFailToo(t *testing.T) {
 	}
 }
 
-func TestGuardKeepsEndpointsThatSomeClientsReach(t *testing.T) {
+func TestMassRemovalGuardKeepsEndpointsThatSomeClientsReach(t *testing.T) {
 	play(t, guardHoldsThreeOfFive+`
 		61s a cut and b work
 		5m
 		want held abc`)
 }
 
-func TestReleaseOfSomeEndpointsDoesNotEndTheGuardForTheOthers(t *testing.T) {
+func TestMassRemovalGuardKeepsWorkingEndpointsAfterFailingEndpointsAreRemoved(t *testing.T) {
 	play(t, guardHoldsThreeOfFive+`
 		61s ab fail and c work
 		10m
@@ -43,7 +43,7 @@ func TestReleaseOfSomeEndpointsDoesNotEndTheGuardForTheOthers(t *testing.T) {
 		want served de`)
 }
 
-func TestReleasedEndpointReturnsIfAClientReportsASuccess(t *testing.T) {
+func TestMassRemovalGuardRestoresARemovedEndpointIfAClientReachesIt(t *testing.T) {
 	play(t, guardHoldsThreeOfFive+`
 		61s abc fail
 		want served de
@@ -52,7 +52,7 @@ func TestReleasedEndpointReturnsIfAClientReportsASuccess(t *testing.T) {
 		want guard on`)
 }
 
-func TestReportsNeverRemoveTheLastEndpointsOfAService(t *testing.T) {
+func TestClientFailureReportsNeverRemoveTheLastEndpointsOfAService(t *testing.T) {
 	play(t, guardHoldsThreeOfFive+`
 		z of other and z good
 		61s de late and abc fail
@@ -65,7 +65,7 @@ func TestReportsNeverRemoveTheLastEndpointsOfAService(t *testing.T) {
 		want served abcz`)
 }
 
-func TestReportsDoNotReleaseContradictedEndpoints(t *testing.T) {
+func TestClientFailureReportsDoNotRemoveUnreachableEndpointsWhoseProcessIsAlive(t *testing.T) {
 	play(t, `
 		a-e join and a-e good
 		1m abc contradicted

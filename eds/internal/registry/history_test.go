@@ -9,7 +9,7 @@ import (
 )
 
 // A server that restarts during a partition must not remove the endpoints that its peers keep.
-func TestGuardHoldsEndpointsThatStoppedAnsweringDuringAServerRestart(t *testing.T) {
+func TestMassRemovalGuardKeepsEndpointsThatStoppedAnsweringDuringAServerRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		served   bool // Whether the endpoints were served before the restart.
@@ -45,7 +45,8 @@ func TestGuardHoldsEndpointsThatStoppedAnsweringDuringAServerRestart(t *testing.
 	}
 }
 
-func TestPeersStateTimestampIsAdoptedOnlyForAMatchingUnchangedState(t *testing.T) {
+// An endpoint whose state has changed since this server started keeps its own timestamp.
+func TestHealthTimestampIsCopiedFromAPeerOnlyIfBothServersAgreeOnTheHealth(t *testing.T) {
 	r, in := New(defaults), Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
 	before := epoch.Add(-time.Hour)
 	states := make(PriorStates)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRequestsAreHeldWhileAServicesLastEndpointRestarts(t *testing.T) {
+func TestRequestsWaitWhileTheLastEndpointOfAServiceRestarts(t *testing.T) {
 	for name, lines := range map[string]string{
 		"from the start of a stop":         "1s a draining; want hold on; 9s a left; 30s want hold on; 31s want hold off; want quiet",
 		"after a crash":                    "a dead; want hold on",

@@ -17,7 +17,7 @@ func declaring(n byte, service string, settings fleet.HTTPSettings) *fleet.Membe
 	return m
 }
 
-func TestEndpointsChooseTheSettingsOfTheirService(t *testing.T) {
+func TestServiceUsesTheHTTPSettingsThatMostEndpointsDeclare(t *testing.T) {
 	none, internal := fleet.HTTPSettings{}, fleet.HTTPSettings{Internal: "true"}
 	short, long := fleet.HTTPSettings{RequestTimeout: "1s"}, fleet.HTTPSettings{RequestTimeout: "9s"}
 	web := func(n byte, s fleet.HTTPSettings) *fleet.Member { return declaring(n, "web", s) }
@@ -45,7 +45,8 @@ func TestEndpointsChooseTheSettingsOfTheirService(t *testing.T) {
 	}
 }
 
-func TestOperatorOverridesSingleSettingsAndRulesShowTheirSource(t *testing.T) {
+// The explanation of each setting shows whether an operator or the endpoints chose it.
+func TestOverridingOneHTTPSettingLeavesTheOthersUnchanged(t *testing.T) {
 	declared := fleet.HTTPSettings{Sticky: "true", StripPrefix: "true"}
 	set := stamped(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
 	set.StripPrefix = "false"
@@ -70,7 +71,7 @@ func TestOperatorOverridesSingleSettingsAndRulesShowTheirSource(t *testing.T) {
 	}
 }
 
-func TestSplitRouteUsesTheSettingsOfItsLargestService(t *testing.T) {
+func TestWeightedRouteUsesTheHTTPSettingsOfTheServiceWithTheHighestWeight(t *testing.T) {
 	split := stamped(1, override.Override{
 		Key: override.Key{Route: "a.example"},
 		To:  []override.Target{{Service: "next", Weight: 5}, {Service: "shop", Weight: 95}},

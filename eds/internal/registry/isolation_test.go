@@ -328,7 +328,7 @@ func TestTimeoutsRemoveNoEndpointRightAfterAServerPause(t *testing.T) {
 
 // Gossip is not trusted for a while after a pause. The guard must not act on it during that time, or the result would
 // depend on how often Decide is called.
-func TestGuardStartsAfterAPauseOnlyOnceGossipIsTrusted(t *testing.T) {
+func TestMassRemovalGuardIgnoresGossipFor15SecondsAfterAServerPause(t *testing.T) {
 	for name, pause := range map[string]string{"seldom": "", "often": "4s\n5s\n14s\n"} {
 		t.Run(name, func(t *testing.T) {
 			play(t, `

@@ -2,7 +2,8 @@ package registry
 
 import "testing"
 
-func TestUnsettledPausedOrIsolatedServerDrawsFewerConclusions(t *testing.T) {
+// The table also shows when a server may serve clients, deny that something exists, or forget it.
+func TestStartingPausedOrIsolatedServerMayNotDeclareMembersDead(t *testing.T) {
 	type answers struct{ serve, denyExistence, forget, concludeDeath bool }
 	for conditions, want := range map[Conditions]answers{
 		{}:                              {},
@@ -21,7 +22,7 @@ func TestUnsettledPausedOrIsolatedServerDrawsFewerConclusions(t *testing.T) {
 	}
 }
 
-func TestRecentPauseForbidsOnlyConclusionsThatDependOnTime(t *testing.T) {
+func TestRecentlyPausedServerMayNotMakeDecisionsThatDependOnTiming(t *testing.T) {
 	k := Conditions{Settled: true}.Knowledge().Interrupted()
 	if k.MayServe() || k.MayConcludeDeath() || k.MayTrustTiming() {
 		t.Errorf("%+v may serve, conclude a death or trust its timing", k)

@@ -12,7 +12,7 @@ import (
 
 const mergedAndRegistered = "a b join\nall good\nmanual a\n"
 
-func TestMergedAddressIsWithdrawnWhenItsMemberStopsOrDies(t *testing.T) {
+func TestOperatorAddedAddressIsWithdrawnWhenTheProcessRegisteredThereExits(t *testing.T) {
 	for name, lines := range map[string]string{
 		"a stop, and then another application": `
 			1s a draining
@@ -103,7 +103,7 @@ func TestMergedAddressIsWithdrawnWhenItsMemberStopsOrDies(t *testing.T) {
 	}
 }
 
-func TestMergedPortIsOnlyCheckedAfterItsMemberHasGone(t *testing.T) {
+func TestOperatorAddedAddressIsProbedOnlyAfterTheProcessRegisteredThereExits(t *testing.T) {
 	for lines, want := range map[string][]PortCheck{
 		"manual c":            nil,
 		"1s a draining":       nil,
@@ -119,7 +119,8 @@ func TestMergedPortIsOnlyCheckedAfterItsMemberHasGone(t *testing.T) {
 	}
 }
 
-func TestForgottenMemberIsKeptOnlyWhileItsMergedAddressNeedsIt(t *testing.T) {
+// The member is dropped once another member takes the address, or the list is revoked or becomes a pin.
+func TestDepartedMemberIsRememberedWhileAnOperatorAddedEndpointHasItsAddress(t *testing.T) {
 	const forgotten = mergedAndRegistered + "1s a left and port a dead\n1h a forgotten\n"
 	for line, want := range map[string]bool{
 		"2h":             true,
@@ -136,7 +137,7 @@ func TestForgottenMemberIsKeptOnlyWhileItsMergedAddressNeedsIt(t *testing.T) {
 }
 
 // The address of a container that has exited may time out instead of refusing connections.
-func TestMergedAddressOfAnEndedRegistrationIsOutUntilItsPortAnswers(t *testing.T) {
+func TestOperatorAddedAddressOfAnExitedApplicationIsWithdrawnBeforeAnyProbe(t *testing.T) {
 	for _, isWatched := range []bool{false, true} {
 		m := &fleet.Member{
 			Liveness:   fleet.Dead,

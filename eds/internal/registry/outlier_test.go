@@ -33,7 +33,7 @@ func TestOutlierIsReportedButStaysInServiceByDefault(t *testing.T) {
 		want served bc`)
 }
 
-func TestRecoveredOutlierIsHealthyFromItsFirstSuccessfulRequests(t *testing.T) {
+func TestRecoveredOutlierIsMarkedHealthyAsOfItsFirstSuccessfulRequests(t *testing.T) {
 	s := play(t, `
 		ab join and ab good
 		1s a fail
@@ -79,7 +79,7 @@ func TestOutlierIsEjectedIfEjectionIsEnabled(t *testing.T) {
 }
 
 // A process dies, and its requests fail. Another one starts at its address.
-func TestEndpointIsNotEjectedForItsPredecessorsFailedRequests(t *testing.T) {
+func TestEndpointIsNotEjectedForFailuresOfThePreviousProcessAtItsAddress(t *testing.T) {
 	withReportWindow := func(o *Options) { o.EjectOutliers, o.ReportWindow = true, 12*time.Second }
 	play(t, `
 		a-d join and a-d good
@@ -102,7 +102,7 @@ func TestEndpointIsNotEjectedForItsPredecessorsFailedRequests(t *testing.T) {
 		want served bcd`, withReportWindow)
 }
 
-func TestReportsFromOneMachineDoNotEjectAnEndpoint(t *testing.T) {
+func TestFailureReportsFromOnlyOneMachineDoNotEjectAnEndpoint(t *testing.T) {
 	play(t, `
 		a-d join and a-d good
 		1s a suspicious
@@ -134,7 +134,7 @@ func TestClientReportsCannotEjectMostOfAService(t *testing.T) {
 	}
 }
 
-func TestForceAndPinTakePrecedenceOverOutlierEjection(t *testing.T) {
+func TestOutlierIsNotEjectedIfAnOperatorForcedOrPinnedIt(t *testing.T) {
 	play(t, `
 		a-d join and a-d good
 		force a
@@ -148,7 +148,7 @@ func TestForceAndPinTakePrecedenceOverOutlierEjection(t *testing.T) {
 		want a lying`, withEjection)
 }
 
-func TestEndpointThatFailsFromOneZoneBecomesThatZonesLastResort(t *testing.T) {
+func TestEndpointThatFailsFromOneZoneIsDeprioritizedInThatZone(t *testing.T) {
 	near := func(o *Options) { o.Near = zoneaware.Zone }
 	play(t, `
 		abc join and abc good

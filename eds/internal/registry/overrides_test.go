@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestEndpointOverrideTakesPrecedenceOverHealthAndManualLists(t *testing.T) {
+func TestPerEndpointOverrideTakesPrecedenceOverHealthAndOperatorEndpointLists(t *testing.T) {
 	for name, lines := range map[string]string{
 		"drain removes an endpoint until it is released": `
 			a b join
@@ -154,7 +154,7 @@ func TestEndpointOverrideTakesPrecedenceOverHealthAndManualLists(t *testing.T) {
 	}
 }
 
-func TestOverrideTargetsAProcessOrAnAddress(t *testing.T) {
+func TestNewProcessInheritsOverridesByAddressButNotByProcessID(t *testing.T) {
 	for name, lines := range map[string]string{
 		"a process's override does not apply to its successor": `
 			a b join
@@ -239,7 +239,7 @@ func TestFleetWideDrainAppliesToEndpointsOfEveryService(t *testing.T) {
 	}
 }
 
-func TestFleetWideDrainMatchesOverriddenTags(t *testing.T) {
+func TestZoneDrainAppliesToAnEndpointThatAnOperatorMovedIntoTheZone(t *testing.T) {
 	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Locality = fleet.Locality{Region: "eu", Zone: "a"} })
 	drain := stamped(1, override.Override{Key: override.Selection{override.InZone: "b"}.Key(), State: override.Drain})
 	own := stamped(2, override.Override{Key: override.Key{Service: m.Service, Endpoint: m.ID.String()}, Weight: 7, Tags: map[string]string{"az": "b"}})
@@ -292,7 +292,7 @@ func TestOverrideReplacesOnlyTheWeightAndTagsThatItSets(t *testing.T) {
 	}
 }
 
-func TestOverriddenTagsDisplaceAnEndpointsOwnAtTheTagLimit(t *testing.T) {
+func TestOperatorTagsDisplaceSelfDeclaredTagsWhenAnEndpointHasTooMany(t *testing.T) {
 	own, decided := make(map[string]string), make(map[string]string)
 	for i := range fleet.MaxTags {
 		own["own"+string(rune('a'+i))], decided["decided"+string(rune('a'+i))] = "x", "y"
@@ -303,7 +303,7 @@ func TestOverriddenTagsDisplaceAnEndpointsOwnAtTheTagLimit(t *testing.T) {
 	}
 }
 
-func TestMergedOverrideIsAttributedToTheOverrideThatSetsTheState(t *testing.T) {
+func TestDrainIsReportedAsTheDecidingOverrideDespiteALaterWeightOverride(t *testing.T) {
 	at := func(wall int64, o override.Override) *override.Override {
 		o.Stamp.Wall = wall
 		return &o
@@ -316,7 +316,7 @@ func TestMergedOverrideIsAttributedToTheOverrideThatSetsTheState(t *testing.T) {
 	}
 }
 
-func TestDrainExcludeAndForceApplyAfterAnyEvents(t *testing.T) {
+func TestOperatorOverridesDecideWhetherAnEndpointIsServedAfterAnyEventSequence(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, everyVerb, func(s *script) {
 			for _, svc := range s.snap.Services {

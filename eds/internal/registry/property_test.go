@@ -99,7 +99,7 @@ func (s *script) outranked(h *Endpoint) bool {
 
 func forced(h *Endpoint) bool { return h.Override != nil && h.Override.State == override.Force }
 
-func TestEndpointThatIsProvenUnusableIsServedOnlyIfForced(t *testing.T) {
+func TestEndpointKnownToBeUnusableIsServedOnlyIfAnOperatorForcesIt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, everyVerb, func(s *script) {
 			for _, svc := range s.snap.Services {
@@ -153,7 +153,7 @@ func (s *script) isAnswering(h *Endpoint) bool {
 }
 
 // Neither the guard nor isolation may bring back an endpoint that was removed long ago, unless its process answers.
-func TestSilentEndpointIsHeldOnlyIfItWasRecentlyServed(t *testing.T) {
+func TestUnreachableEndpointIsKeptInServiceOnlyIfItWasRecentlyServed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		until := make(map[probe.Key]time.Time) // When each endpoint was last served.
 		before := &Snapshot{}
@@ -217,7 +217,7 @@ func TestTimeoutsNeverRemoveMostOfAServiceAtOnce(t *testing.T) {
 }
 
 // Damping holds back no more than half of the endpoints that could serve, and never all.
-func TestDampingDelaysAtMostHalfOfTheUsableEndpoints(t *testing.T) {
+func TestFlapDampingDelaysAtMostHalfOfTheUsableEndpoints(t *testing.T) {
 	verbs := []string{"dead", "good", "good", "dead", "failing", "nothing", "contradicted", "silent", "join", "draining", "drain", "release", "force"}
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, verbs, func(s *script) {
@@ -240,7 +240,7 @@ func TestDampingDelaysAtMostHalfOfTheUsableEndpoints(t *testing.T) {
 }
 
 // Two more registries get the same input: one in shuffled order, and one with additional calls of Decide.
-func TestDecisionDoesNotDependOnInputOrderOrCallFrequency(t *testing.T) {
+func TestSnapshotDoesNotDependOnInputOrderOrRecomputationFrequency(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		shuffled, eager := New(allOptions), New(allOptions)
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))

@@ -14,7 +14,7 @@ import (
 )
 
 // b is always served, so that neither the guard nor isolation is triggered.
-func TestEndpointWithTwoRegistrarsIsServedWhileEitherIsHealthy(t *testing.T) {
+func TestEndpointRegisteredByTwoSidecarsIsServedWhileEitherReportsHealthy(t *testing.T) {
 	for name, lines := range map[string]string{
 		"the newer registrar drains and leaves": `
 			2s a2 draining
@@ -63,7 +63,7 @@ func TestEndpointWithTwoRegistrarsIsServedWhileEitherIsHealthy(t *testing.T) {
 }
 
 // a was lost before this server started, and has not been probed yet.
-func TestLostProcessThatWasNeverProbedDoesNotDisplaceARegistrar(t *testing.T) {
+func TestUnprobedProcessLostByGossipDoesNotDisplaceASidecarRegistrationAtItsAddress(t *testing.T) {
 	play(t, `
 		b join
 		b good
@@ -75,7 +75,7 @@ func TestLostProcessThatWasNeverProbedDoesNotDisplaceARegistrar(t *testing.T) {
 		want served a2 b`)
 }
 
-func TestSelfRegisteredProcessTakesPrecedenceOverARegistrar(t *testing.T) {
+func TestSelfRegistrationTakesPrecedenceOverSidecarRegistrationAtTheSameAddress(t *testing.T) {
 	for name, lines := range map[string]string{
 		"it drains": `
 			2s a draining
@@ -103,7 +103,7 @@ func TestSelfRegisteredProcessTakesPrecedenceOverARegistrar(t *testing.T) {
 
 // If live processes have registered themselves at an address, the newest of them decides. Otherwise one healthy
 // registrar is enough.
-func TestSharedAddressUsesTheNewestProcessOrAnyHealthyRegistrar(t *testing.T) {
+func TestNewestSelfRegisteredProcessDecidesTheHealthOfASharedAddress(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var members []*fleet.Member
 		n := rapid.IntRange(1, 6).Draw(t, "members")
@@ -135,7 +135,7 @@ func TestSharedAddressUsesTheNewestProcessOrAnyHealthyRegistrar(t *testing.T) {
 }
 
 // b and c serve all the time. a has one registrar, which is killed.
-func TestApplicationIsServedAfterItsRegistrarIsKilledUntilAProbeFails(t *testing.T) {
+func TestApplicationWhoseRegisteringSidecarIsKilledIsServedUntilAProbeFails(t *testing.T) {
 	for name, lines := range map[string]string{
 		"it stays for as long as it answers": `
 			5m a answer
@@ -167,7 +167,7 @@ func TestApplicationIsServedAfterItsRegistrarIsKilledUntilAProbeFails(t *testing
 
 // b and c are always served. The registrar a was killed, and its successor a2 has newer information about the
 // application.
-func TestApplicationIsRemovedWhenItsLatestRegistrarLeaves(t *testing.T) {
+func TestApplicationIsRemovedWhenTheLastSidecarToRegisterItLeaves(t *testing.T) {
 	for name, lines := range map[string]string{
 		"the latest registrar leaves": `
 			4s a2 draining
@@ -188,7 +188,7 @@ func TestApplicationIsRemovedWhenItsLatestRegistrarLeaves(t *testing.T) {
 
 // b and c are always served. a runs under a wrapper, which dies. An open port does not identify its process, so it is
 // trusted only if the application has stayed in service.
-func TestApplicationIsServedAfterItsWrapperDiesIfItsPortStaysOpen(t *testing.T) {
+func TestApplicationWithAnOpenPortStaysInServiceAfterItsWrapperProcessDies(t *testing.T) {
 	for name, lines := range map[string]string{
 		"the port accepts at once": `
 			2s a alone
@@ -220,7 +220,7 @@ func TestApplicationIsServedAfterItsWrapperDiesIfItsPortStaysOpen(t *testing.T) 
 }
 
 // This server's passing probe may be outdated, or may have reached the next application on that port.
-func TestRegistrationIsRemovedIfItsPortRefusedAnotherServer(t *testing.T) {
+func TestRegisteredEndpointIsRemovedIfItRefusedAConnectionFromAnotherServer(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*fleet.Member)

@@ -87,7 +87,7 @@ func TestDiscoveryOrderAtStartupDoesNotDecideAContestedRoute(t *testing.T) {
 	}
 }
 
-func TestRoutesAreUpdatedWhenPermissionsChange(t *testing.T) {
+func TestRouteTableIsUpdatedWhenPermissionToClaimRoutesChanges(t *testing.T) {
 	r := New(Options{})
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{memberWithRoutes(1, "a", "h")}}
 	for _, local := range []bool{true, false, true} {
@@ -138,7 +138,7 @@ func TestServiceUsesTheProtocolThatItsMembersDeclare(t *testing.T) {
 	}
 }
 
-func TestQuarantinedMembersEndpointIsReportedAsRefused(t *testing.T) {
+func TestEndpointOfAQuarantinedMemberIsReportedAsRefused(t *testing.T) {
 	m := memberWithRoutes(1, "a")
 	r := New(Options{})
 	before, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{m, memberWithRoutes(2, "a")}})

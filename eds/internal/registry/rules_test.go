@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRulesAreListedInTheOrderInWhichTheyApply(t *testing.T) {
+func TestEndpointExplanationListsRulesInTheOrderInWhichTheyApply(t *testing.T) {
 	ann := &override.Override{State: override.Exclude, Actor: "ann", Reason: "disk errors"}
 	for _, tt := range []struct {
 		name string

@@ -51,7 +51,7 @@ func TestRouteOverridesAppearInTheRouteTable(t *testing.T) {
 	has(last)
 }
 
-func TestSettingsOverrideAppliesToItsService(t *testing.T) {
+func TestServiceUsesTheProtocolAndBalancingPolicyThatAnOperatorSets(t *testing.T) {
 	r := New(defaults)
 	key := override.Key{Service: "web", Endpoint: override.SettingsKey}
 	for i, tt := range []struct {

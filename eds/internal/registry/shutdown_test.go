@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-func TestCauseReportsAShutdownThatTheAgentAnnounced(t *testing.T) {
+func TestEndpointExplanationMentionsAMachineShutdownOnlyIfTheAgentAnnouncedIt(t *testing.T) {
 	for _, tt := range []struct {
 		state, detail string
 		want          bool

@@ -14,7 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestEndpointsAreFoundByAddressAndServedOncePerAddress(t *testing.T) {
+// Served, in contrast, returns only one endpoint per address.
+func TestLookupByAddressReturnsEveryEndpointAtThatAddress(t *testing.T) {
 	at := func(addr, id string, served bool) *Endpoint {
 		h := &Endpoint{ID: uuid.UUID{id[0]}, Served: served}
 		h.Addr = netip.MustParseAddrPort(addr)
@@ -45,7 +46,7 @@ func TestEndpointsAreFoundByAddressAndServedOncePerAddress(t *testing.T) {
 	}
 }
 
-func TestNumAccountedForCountsServedEndpointsAndExplainedRemovals(t *testing.T) {
+func TestEndpointIsAccountedForIfServedOrRemovedForAKnownReason(t *testing.T) {
 	at := func(i byte, state string, served bool) *Endpoint {
 		h := &Endpoint{State: state, Served: served}
 		h.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80)
@@ -74,7 +75,7 @@ func TestNumAccountedForCountsServedEndpointsAndExplainedRemovals(t *testing.T) 
 	}
 }
 
-func TestHealthyEndpointKeepsItsTimestampWhenGossipLosesIt(t *testing.T) {
+func TestEndpointThatPassesProbesKeepsItsHealthTimestampWhenGossipLosesIt(t *testing.T) {
 	lost := upstream(1, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, epoch.Add(time.Minute) })
 	snap := decide(Input{Members: []*fleet.Member{lost}, Evidence: map[probe.Key]probe.Evidence{
 		probe.KeyOf(lost): {Verdict: probe.Good, Verified: true, Probed: true, Since: epoch},
@@ -84,7 +85,7 @@ func TestHealthyEndpointKeepsItsTimestampWhenGossipLosesIt(t *testing.T) {
 	}
 }
 
-func TestDepartedEndpointsAreCountedUnlessAnotherProcessHasTheirAddress(t *testing.T) {
+func TestDepartedEndpointCountsAsAnExplainedRemovalUnlessItsAddressWasReused(t *testing.T) {
 	lost := func(m *fleet.Member) { m.Liveness = fleet.Dead }
 	left := upstream(3, func(m *fleet.Member) { m.Liveness = fleet.Left })
 	dead, replaced := upstream(1, lost), upstream(2, lost)

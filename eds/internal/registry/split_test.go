@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestSplitSetsTheWeightsOfServedEndpoints(t *testing.T) {
+func TestTrafficSplitSetsEndpointWeightsToGiveEachGroupItsShare(t *testing.T) {
 	for name, lines := range map[string]string{
 		"weights give each group its share until the split is removed": `
 			a-e join
@@ -65,7 +65,8 @@ func TestSplitSetsTheWeightsOfServedEndpoints(t *testing.T) {
 	}
 }
 
-func TestSplitReportsDroppedSharesAndExcludedEndpoints(t *testing.T) {
+// An endpoint whose group has a share of zero reports that share as the reason why it is not served.
+func TestTrafficSplitReportsTheShareOfAnEmptyGroupAsDropped(t *testing.T) {
 	s := play(t, "a-d join\nd newer\nsplit 20\nd dead\n")
 	svc, _ := s.snap.Find("s")
 	if svc.Split.Dropped != 20_000 || !slices.Equal(svc.Split.Served, []int{0, 3}) {
@@ -78,7 +79,8 @@ func TestSplitReportsDroppedSharesAndExcludedEndpoints(t *testing.T) {
 	}
 }
 
-func TestSplitNeverServesAnExcludedEndpointOrAZeroWeight(t *testing.T) {
+// No served endpoint has a weight of zero either.
+func TestTrafficSplitNeverServesAnEndpointThatItExcludes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		verbs := slices.Concat(everyVerb, []string{"split", "split", "newer", "newer", "warmup", "warmup"})
 		randomScript(t, defaults, verbs, func(s *script) { // The script's twin also computes the weights from scratch.
@@ -92,7 +94,7 @@ func TestSplitNeverServesAnExcludedEndpointOrAZeroWeight(t *testing.T) {
 	})
 }
 
-func TestSplitReportsSharesThatZoneAwareRoutingDistorts(t *testing.T) {
+func TestTrafficSplitReportsAProblemWhenZoneAwareRoutingDistortsItsShares(t *testing.T) {
 	for _, tt := range []struct {
 		zones       string // The zones of the endpoints a to f. Only e and f have version 2.
 		least, most split.Share

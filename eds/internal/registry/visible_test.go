@@ -42,7 +42,7 @@ func TestOutageCausedByAnOverrideIsNotBlamedOnDepartedEndpoints(t *testing.T) {
 	}
 }
 
-func TestOutageIsNotBlamedOnAnOlderOverride(t *testing.T) {
+func TestOutageIsBlamedOnTheLastEndpointToDieRatherThanAnEarlierDrain(t *testing.T) {
 	drained, dead := upstream(1), upstream(2)
 	dead.Liveness, dead.Since = fleet.Dead, epoch.Add(20*time.Second)
 	s := decideOnce(Input{

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestNewEndpointsWarmUp(t *testing.T) {
+func TestNewEndpointGainsWeightGraduallyDuringSlowStart(t *testing.T) {
 	for name, lines := range map[string]string{
 		"the weight rises from a tenth in five steps": `
 			a-c join
@@ -48,7 +48,7 @@ func TestNewEndpointsWarmUp(t *testing.T) {
 	}
 }
 
-func TestWarmupWeightRisesInStepsWithAge(t *testing.T) {
+func TestSlowStartWeightRisesInStepsWithEndpointAge(t *testing.T) {
 	for age, want := range map[time.Duration]uint32{-time.Hour: 1, 0: 1, 12*time.Second - 1: 1, 12 * time.Second: 3, 59 * time.Second: 9, time.Minute: fullWarmth, time.Hour: fullWarmth, 60 * 365 * 24 * time.Hour: fullWarmth} {
 		if got, _ := warmthAt(age, time.Minute); got != want {
 			t.Errorf("after %s, the warmth is %d tenths, want %d", age, got, want)
