@@ -83,12 +83,12 @@
 // token is revoked, and cannot make other readers wait:
 //   - TestRevokedTokenReceivesNoMoreEvents
 //   - TestOperatorPermissionsIncludeViewerPermissions in internal/auth
-//   - TestDiffRequestIsReadOnly in eds/internal/api
+//   - TestDiffingADeclarativeConfigChangesNothing in eds/internal/api
 //   - TestTagQueriesOfOneAddressDoNotDelayOtherAddresses in eds/internal/readers/consul
 //
 // A registrar, which is an API client that may only register endpoints, cannot read anything, and can change only the
 // endpoints of its own services at its own address:
-//   - TestRegistrarRoleIsLimitedToItsOwnServicesAndRegistrations and the rest of eds/internal/api/register_test.go
+//   - TestRegistrationTokenIsLimitedToItsOwnServicesAndEndpoints and the rest of eds/internal/api/register_test.go
 //   - TestARegistrarDoesNothingElse in eds/internal/web/middleware
 //   - TestRegisteringInAServiceWithASigningKeyNeedsExplicitPermission in eds/internal/decide/admit
 //

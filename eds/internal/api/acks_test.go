@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAChangeThatHasNotBeenPushedIsNotAcknowledged(t *testing.T) {
+func TestChangeIsReportedAsUnackedUntilTheClientAcksIt(t *testing.T) {
 	r := newRig(t)
 	const host = "/edsservice/myservice/hosts/127.0.0.1:8081"
 	expect := func(when, counts string) {

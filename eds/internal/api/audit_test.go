@@ -36,7 +36,7 @@ func TestOverridesAreListedByService(t *testing.T) {
 	r.must(400, "GET", "/overrides?services=b", "")
 }
 
-func TestAuditIsReadInPages(t *testing.T) {
+func TestAuditLogPaginationReturnsEveryEntryNewestFirst(t *testing.T) {
 	r := newRig(t)
 	began := time.Now()
 	for i := range 25 {
@@ -89,7 +89,7 @@ func TestAuditIsReadInPages(t *testing.T) {
 	}
 }
 
-func TestDurationsMayHaveDays(t *testing.T) {
+func TestDurationParserAcceptsDaysAsAUnit(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"30m": 30 * time.Minute, "1h30m": 90 * time.Minute, "7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "366d": 366 * 24 * time.Hour,
 		"": 0, "7": 0, "d": 0, "1d-1h": 0, "-1d": 0, "0d": 0, "367d": 0, "99999d": 0, "1w": 0, "1d 1h": 25 * time.Hour,
@@ -126,7 +126,7 @@ func (r *rig) auditPages(query string) (pages []auditPage) {
 	}
 }
 
-func TestAuditPagesAreFullAndHaveACursorExceptTheLast(t *testing.T) {
+func TestEveryAuditLogPageExceptTheLastIsFull(t *testing.T) {
 	r := newRig(t)
 	for i := range 2 * auditBatchSize {
 		r.mustMergePatch(200, "PATCH", hostByID, fmt.Sprintf(`{"load_balancing_weight":%d}`, i+1))

@@ -90,7 +90,7 @@ func (r *rig) wantProblem(t *testing.T, got reply, status int, words string) {
 	}
 }
 
-func TestBadBodiesAreRefusedAndChangeNothing(t *testing.T) {
+func TestInvalidEndpointListReturns400AndChangesNothing(t *testing.T) {
 	r := newRig(t)
 	for _, tt := range badBodies {
 		for _, method := range []string{"POST", "PUT"} {
@@ -120,7 +120,7 @@ func TestBodyOver1MiBIsRefused(t *testing.T) {
 	r.must(201, "POST", "/edsservice/myservice", strings.Repeat(" ", maxBody-len(payload))+payload)
 }
 
-func TestOtherContentTypesAreRefused(t *testing.T) {
+func TestContentTypeOtherThanJSONReturns415(t *testing.T) {
 	r := newRig(t)
 	send := func(method, contentType string) reply {
 		req, err := http.NewRequestWithContext(t.Context(), method, r.url+"/edsservice/myservice", strings.NewReader(payload))

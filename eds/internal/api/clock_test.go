@@ -8,7 +8,7 @@ import (
 )
 
 // The duration is kept even if the clock was set since.
-func TestPatchWithoutExpiresInKeepsTheExpiry(t *testing.T) {
+func TestOverrideKeepsItsExpiryIfAPatchDoesNotSpecifyOne(t *testing.T) {
 	now := time.Now()
 	p, err := decodePatch([]byte(`{"state":"drain","expires_in":"1h"}`))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestPagesAndAllTheirFilesAreServed(t *testing.T) {
+func TestWebPagesAreServedWithEveryAssetTheyReference(t *testing.T) {
 	r := newRig(t)
 	for path, least := range map[string]int{"/": 3, "/api": 4} {
 		page := r.must(200, "GET", path, "")

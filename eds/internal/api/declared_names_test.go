@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestDeclaredStateWithUnknownServicesOrEndpointsGetsWarnings(t *testing.T) {
+func TestDeclarativeConfigWithUnknownServicesOrEndpointsGetsWarnings(t *testing.T) {
 	var many strings.Builder
 	many.WriteString(`{"services":{`)
 	for i := range 20 {

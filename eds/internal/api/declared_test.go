@@ -55,7 +55,7 @@ func planOf(t testing.TB, got reply) client.Plan {
 	return v.Plan
 }
 
-func TestGetReturnsTheDeclaredStateThatWasPut(t *testing.T) {
+func TestDeclarativeConfigIsReadBackAsItWasApplied(t *testing.T) {
 	r := newRig(t)
 	if p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci", fullDeclaredState)); len(p.Steps) != 9 {
 		t.Fatalf("the plan is %+v, want 9 steps", p)
@@ -86,7 +86,7 @@ func normalizeJSON(t *testing.T, document string) string {
 	return string(b)
 }
 
-func TestDeclaredStateErrorsAreReportedWithJSONPointers(t *testing.T) {
+func TestDeclarativeConfigErrorsAreReportedWithJSONPointers(t *testing.T) {
 	r := newRig(t)
 	for body, want := range map[string]string{
 		`{"service":{}}`:                                                          `/service "service" is unknown: did you mean services?`,
@@ -142,7 +142,7 @@ func TestDeclaredStateErrorsAreReportedWithJSONPointers(t *testing.T) {
 }
 
 // A body can contain 100,000 overrides or errors, and parsing them all only to reject it would be expensive.
-func TestDeclaredStateParsingStopsAtTheOverrideOrErrorLimit(t *testing.T) {
+func TestDeclarativeConfigParserStopsEarlyAfterTooManyEntriesOrErrors(t *testing.T) {
 	const count = 20_000
 	for name, element := range map[string]string{"overrides": `"%d.test":"web"`, "mistakes": `"%d/":0`} {
 		long := make([]string, count)
@@ -161,7 +161,8 @@ func TestDeclaredStateParsingStopsAtTheOverrideOrErrorLimit(t *testing.T) {
 	}
 }
 
-func TestDeclaredStateRequiresItsOwnerAndOverwritesManualChangesOnlyWithForce(t *testing.T) {
+// The test also checks that only the owner of a configuration may apply it.
+func TestDeclarativeConfigOverwritesManualChangesOnlyIfForced(t *testing.T) {
 	r := newRig(t)
 	const drained = `{"services":{"myservice":{"hosts":{"10.0.0.7:8081":{"state":"drain"},"10.0.0.8:8081":{"state":"drain"}}}}}`
 	id := url.PathEscape("spiffe://pool/ci")
@@ -190,7 +191,7 @@ func TestDeclaredStateRequiresItsOwnerAndOverwritesManualChangesOnlyWithForce(t 
 }
 
 // Viewers may request a diff, so no diff request may change anything.
-func TestDiffRequestIsReadOnly(t *testing.T) {
+func TestDiffingADeclarativeConfigChangesNothing(t *testing.T) {
 	r := newRig(t)
 	r.mustAs("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"off"}}}`)
 	_, revision := r.store.Active()
@@ -230,7 +231,7 @@ func (s hookedStore) EditAll(edits []override.Edit, check func([]override.Overri
 }
 
 // An operator's write queues behind the diffs that are waiting for the store, so only one diff may wait there.
-func TestDiffRequestsRunOneAtATime(t *testing.T) {
+func TestConcurrentConfigDiffsRunOneAtATime(t *testing.T) {
 	r := newRig(t)
 	synctest.Test(t, func(t *testing.T) {
 		started, finish := make(chan struct{}, 5), make(chan struct{})
@@ -256,7 +257,8 @@ func TestDiffRequestsRunOneAtATime(t *testing.T) {
 	})
 }
 
-func TestPutOfDeclaredStateChecksIfMatchAndQueryParameters(t *testing.T) {
+// It is also rejected if it would leave fewer endpoints than the keep parameter requires.
+func TestDeclarativeConfigIsRejectedForAStaleETagOrInvalidParameters(t *testing.T) {
 	r := newRig(t)
 	const near = `{"services":{"myservice":{"near":"zone"}}}`
 	first := r.mustAs("ci", 200, "PUT", "/declared/ci", near, "If-Match", `"auto"`).header.Get("ETag")
@@ -273,7 +275,7 @@ func TestPutOfDeclaredStateChecksIfMatchAndQueryParameters(t *testing.T) {
 	r.mustAs("ci", 400, "PUT", "/declared/ci?force=maybe", near)
 }
 
-func TestPutOfDeclaredStateWaitsForAcksOfEachServiceAndRoute(t *testing.T) {
+func TestApplyingADeclarativeConfigWaitsForAcksOfEachServiceAndRoute(t *testing.T) {
 	r := newRig(t)
 	for _, when := range []string{"at first", "again"} {
 		r.ackQueries = nil
@@ -294,7 +296,7 @@ func TestPutOfDeclaredStateWaitsForAcksOfEachServiceAndRoute(t *testing.T) {
 }
 
 // An override that has expired by the time of the request is treated as absent from the file.
-func TestExpiredOverrideInADeclaredStateIsSkipped(t *testing.T) {
+func TestExpiredOverrideInADeclarativeConfigIsSkipped(t *testing.T) {
 	r := newRig(t)
 	p := planOf(t, r.mustAs("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"zone","until":"2020-01-02T15:04:05Z"}}}`))
 	if len(p.Steps) != 0 || p.Expired != 1 {
@@ -302,7 +304,7 @@ func TestExpiredOverrideInADeclaredStateIsSkipped(t *testing.T) {
 	}
 }
 
-func TestDeclaredStateImportAdoptsMatchingOverridesAndWarnsAboutTheRest(t *testing.T) {
+func TestImportingADeclarativeConfigAdoptsOnlyExistingOverridesThatMatchIt(t *testing.T) {
 	r := newRig(t)
 	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice", `{"near":"zone"}`)
 	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)

@@ -141,7 +141,7 @@ func TestCreatingAnOverrideEmitsAnEvent(t *testing.T) {
 	r.expect(lines, "event: endpoint")
 }
 
-func TestTooManyReadersOfEventsAreRefused(t *testing.T) {
+func TestEventStreamRejectsSubscribersOverTheConnectionLimit(t *testing.T) {
 	r := newRig(t)
 	for range events.DefaultMaxReaders {
 		if _, err := r.hub.Subscribe(""); err != nil {

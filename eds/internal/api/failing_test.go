@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestEndpointIsReportedAsFailingForErrorsPenaltiesOrStalls(t *testing.T) {
+func TestEndpointIsReportedAsFailingIfEnoughRequestsFailOrHang(t *testing.T) {
 	now, addr := time.Now(), netip.MustParseAddrPort(memberAddr)
 	attempts := func(all, failed float64) fleetAcks {
 		load := loadstats.Load{Requests: all, Failed: failed}

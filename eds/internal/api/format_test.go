@@ -21,7 +21,7 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 }
 
 // The API's encoder treats empty values differently from encoding/json, which package client is tested with.
-func TestClientStructsKeepTheirFormatInResponses(t *testing.T) {
+func TestJSONEncodingOfClientLibraryStructsMatchesTheGoldenFile(t *testing.T) {
 	golden.Formats(t, "testdata/client_structs.golden", responseCodec,
 		client.CertificateReport{}, client.CertificateProblem{}, client.Plan{}, client.PlanStep{}, client.Applied{},
 		client.StateChange{}, client.Exposure{}, client.SlowClient{}, client.Load{}, client.ServiceLoad{},
@@ -42,7 +42,7 @@ func TestClientStructsKeepTheirFormatInResponses(t *testing.T) {
 }
 
 // Only Prometheus reads target groups, so there is no decoder to check.
-func TestPrometheusTargetsKeepTheirFormat(t *testing.T) {
+func TestJSONEncodingOfPrometheusTargetsMatchesTheGoldenFile(t *testing.T) {
 	golden.Formats(t, "testdata/targets.golden", golden.Codec{Marshal: responseCodec.Marshal}, targetGroup{})
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-func TestActiveGuardIsListedAndItsReleaseIsAudited(t *testing.T) {
+// While the guard blocks the removal, both the service and GET /guards report it.
+func TestConfirmingABlockedMassRemovalOfEndpointsIsAudited(t *testing.T) {
 	r := newRig(t)
 	snap := r.registry.Snapshot()
 	snap.Services[0].Guard = &registry.Guard{Since: start, Until: start.Add(10 * time.Minute), Held: 6}

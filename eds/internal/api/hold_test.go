@@ -75,7 +75,7 @@ func TestLongPollingRegistrationIsToldToRenewInOneSecondOnShutdown(t *testing.T)
 	}
 }
 
-func TestRegistrationFallsBackToRenewalsAtTheLongPollLimit(t *testing.T) {
+func TestRegistrationFallsBackToPeriodicRenewalIfNoLongPollSlotIsFree(t *testing.T) {
 	r := newRig(t)
 	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{}) // This takes the address's only slot.
 	if !ok {
@@ -125,7 +125,7 @@ func TestLongPollingRegistrationExpiresWhileItsMachineIsUnreachable(t *testing.T
 }
 
 // The end of a request that could not be held open does not show that its instance has exited.
-func TestOldInstanceCannotDeregisterItsReplacementAtTheLongPollLimit(t *testing.T) {
+func TestOldInstanceCannotDeregisterItsReplacementEvenIfLongPollingIsUnavailable(t *testing.T) {
 	r := newRig(t)
 	release, ok := r.opts.Lifecycle.Hold(netip.MustParseAddr("127.0.0.1"), probe.Key{})
 	if !ok {

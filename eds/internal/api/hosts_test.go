@@ -51,7 +51,7 @@ func (r *rig) mustMergePatch(want int, method, path, body string, headers ...str
 	return r.must(want, method, path, body, append([]string{"Content-Type", "application/merge-patch+json"}, headers...)...)
 }
 
-func TestOverrideIsCreatedPatchedAndRevoked(t *testing.T) {
+func TestEndpointOverrideCanBeCreatedPatchedAndRevoked(t *testing.T) {
 	r := newRig(t)
 	if got := r.mustMergePatch(200, "GET", hostByID, ""); got.header.Get("ETag") != `"auto"` || r.decodeHost(got).Override != nil || !r.decodeHost(got).Endpoint.Served {
 		t.Errorf("got the ETag %s and %s, want auto and a served endpoint without an override",
@@ -127,7 +127,7 @@ func TestOverrideForAnUnknownAddressAppliesOnceTheEndpointRegisters(t *testing.T
 	r.mustMergePatch(404, "GET", "/edsservice/nobody/hosts/%5B2001:db8::1%5D:80", "")
 }
 
-func TestPatchOfAnUnknownOrDepartedUUIDReturns404(t *testing.T) {
+func TestPatchingAnUnknownOrDepartedEndpointByUUIDReturns404(t *testing.T) {
 	r := newRig(t)
 	const drain = `{"state":"drain"}`
 	r.mustMergePatch(404, "PATCH", "/edsservice/other/hosts/"+memberID.String(), drain)
@@ -191,7 +191,7 @@ func TestBadOverridesAreRefusedAndChangeNothing(t *testing.T) {
 	}
 }
 
-func TestPatchThatChangesNothingKeepsActorAndTime(t *testing.T) {
+func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 	r := newRig(t)
 	first := r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","tags":{"az":"b"},"expires_in":"1h","reason":"disk"}`, "X-Rollcall-Actor", "ann")
 	for _, same := range []string{`{}`, `{"state":"drain"}`, `{"tags":{}}`, `{"tags":{"az":"b","other":null},"reason":"disk","load_balancing_weight":null}`} {
@@ -212,7 +212,7 @@ func TestPatchThatChangesNothingKeepsActorAndTime(t *testing.T) {
 	}
 }
 
-func TestReasonIsClearedWhenAnotherActorChangesTheEffectOfAnOverride(t *testing.T) {
+func TestOverrideLosesItsReasonWhenAnotherOperatorChangesItsEffect(t *testing.T) {
 	r := newRig(t)
 	for _, tt := range []struct{ actor, body, reason string }{
 		{"bob", `{"load_balancing_weight":2,"reason":"small machine"}`, "small machine"},
@@ -229,7 +229,7 @@ func TestReasonIsClearedWhenAnotherActorChangesTheEffectOfAnOverride(t *testing.
 	}
 }
 
-func TestPatchThatRevokesRecordsItsReason(t *testing.T) {
+func TestRevokingAnOverrideByPatchRecordsTheReasonInTheAuditLog(t *testing.T) {
 	for body, want := range map[string]string{`{"state":null,"reason":"b"}`: "b", `{"state":null}`: "", `{"state":null,"reason":null}`: ""} {
 		r := newRig(t)
 		r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","reason":"a"}`, "X-Rollcall-Actor", "ann")
@@ -244,7 +244,7 @@ func TestPatchThatRevokesRecordsItsReason(t *testing.T) {
 	}
 }
 
-func TestManualListStoresItsExpiryAndReason(t *testing.T) {
+func TestOperatorAddedEndpointsAreStoredWithTheRequestedExpiryAndReason(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/myservice?expires_in=90m&reason=more+power", payload)
 	r.must(200, "PUT", "/edsservice/myservice?expires_in=2d&reason=less", payload)
@@ -295,7 +295,7 @@ func TestLogShowsTheContentsOfAnOverride(t *testing.T) {
 }
 
 // If the ETag covered an override that the response does not show, a caller could overwrite it without having seen it.
-func TestServiceHasNoETagWhileTheRegistryLags(t *testing.T) {
+func TestServiceResponseOmitsTheETagUntilItReflectsTheLatestWrite(t *testing.T) {
 	r := newRig(t)
 	r.registry.stale = r.registry.Snapshot()
 	synctest.Test(t, func(t *testing.T) {

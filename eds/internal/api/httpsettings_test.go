@@ -8,7 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-func TestInternalSettingCannotInheritTheExpiryOfAnotherSetting(t *testing.T) {
+// The settings of a service share one expiry, which "internal" must not inherit from another setting.
+func TestPatchIsRejectedIfItImplicitlyMakesInternalOnlyAccessExpire(t *testing.T) {
 	const permanent, temporary = `{"internal":true}`, `{"lb_policy":"random","expires_in":"1h"}`
 	for _, tt := range []struct {
 		first, second string

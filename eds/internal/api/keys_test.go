@@ -43,7 +43,8 @@ func (r *fakeKeyring) Remove(_ context.Context, fingerprint string, _ []string) 
 	return "", client.Keys{}, KeyRejectedError("it is in use")
 }
 
-func TestKeysAreListedAndCannotBeRemovedWhileInUse(t *testing.T) {
+// The test also covers listing the keys and changing the primary key, which is audited.
+func TestDeletingAGossipKeyThatIsInUseReturns409(t *testing.T) {
 	r := newRig(t)
 	keys := r.opts.Keys.(*fakeKeyring)
 	check := r.openAPIChecker()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestKeywordsInRequestsAreStoredInLowerCase(t *testing.T) {
+func TestEnumValuesInRequestsAreStoredInLowerCase(t *testing.T) {
 	r := newRig(t)
 	r.mustRegister(registerPath+"?hold=FALSE", `{"health":"TCP","protocol":"H2"}`)
 	r.must(http.StatusOK, http.MethodPatch, "/edsservice/shop?wait=ACKED&ahead=tRue",

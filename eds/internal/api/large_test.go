@@ -80,7 +80,7 @@ func TestPaginationReturnsEveryServiceOnce(t *testing.T) {
 }
 
 // The target is 50 ms per 10,000 endpoints. A busy machine may need several attempts.
-func TestStatusAndWhyRequestsTakeAtMost100msWith20000Endpoints(t *testing.T) {
+func TestDiagnosticRequestsTakeAtMost100msWith20000Endpoints(t *testing.T) {
 	h, why := newLargeFleetAPI(t, 20_000)
 	const limit = 100 * time.Millisecond
 	end := time.Now().Add(3 * time.Minute)

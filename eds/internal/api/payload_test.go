@@ -46,7 +46,7 @@ func FuzzDecodeHosts(f *testing.F) {
 	})
 }
 
-func TestRequestBodyIsDecodedTheSameHoweverAnEditorSavedIt(t *testing.T) {
+func TestRequestBodyIsDecodedTheSameRegardlessOfBOMOrLineEndings(t *testing.T) {
 	read := func(body string) (hosts []override.Endpoint, err error) {
 		r := httptest.NewRequest("PUT", "/", strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-func TestIfMatchIsComparedWithTheCurrentETag(t *testing.T) {
+func TestWritingAnOverrideWithAStaleETagReturns412(t *testing.T) {
 	r := newRig(t)
 	const drain, force = `{"state":"drain"}`, `{"state":"force"}`
 	r.mustMergePatch(412, "PATCH", hostByID, drain, "If-Match", `"x"`)
@@ -67,7 +67,7 @@ func TestIfNoneMatchPreventsOverwritingAnExistingResource(t *testing.T) {
 	set(200, `"x"`)
 }
 
-func TestIfMatchOfAServiceCoversAllItsOverrides(t *testing.T) {
+func TestServiceETagBecomesStaleWhenAnyOfItsOverridesChanges(t *testing.T) {
 	r := newRig(t)
 	const path, asJSON = "/edsservice/myservice", "application/json"
 	send := func(want int, method, match string) string {

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestPreviewCountsTheClientsThatReceiveAnHTTPSetting(t *testing.T) {
+func TestDryRunCountsTheClientsThatWouldReceiveAnHTTPSetting(t *testing.T) {
 	var a apiHandler
 	a.PreviewAssignment = func(registry.Service) (string, int) { return "", 0 }
 	a.ClusterAcks = func(string) ledger.AckStatus { return ledger.AckStatus{Total: 2} }

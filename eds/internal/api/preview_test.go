@@ -70,7 +70,7 @@ func TestDryRunPreviewsEachWriteWithoutApplyingIt(t *testing.T) {
 	}
 }
 
-func TestPreviewOfAWarmupListsTheEndpointsThatWarmUp(t *testing.T) {
+func TestDryRunOfWarmupShowsTheReducedTrafficShareOfNewEndpoints(t *testing.T) {
 	now := start.Add(time.Hour)
 	served := func(weight uint32, numNew int, settings ...override.Override) *registry.Service {
 		in := registry.Input{Now: now, Settled: true, Overrides: settings}
@@ -114,7 +114,7 @@ func TestWriteResponseCountsTheEndpointsStillServed(t *testing.T) {
 	}
 }
 
-func TestKeepParameterRejectsAWriteThatLeavesTooFewEndpoints(t *testing.T) {
+func TestWriteIsRejectedIfItLeavesFewerEndpointsThanTheRequestedMinimum(t *testing.T) {
 	r := newRigWithThreeEndpoints(t)
 	drain := func(port int, keep string) string {
 		return r.do("PATCH", fmt.Sprintf("/edsservice/myservice/hosts/127.0.0.1:%d?keep=%s", port, keep), `{"state":"drain"}`).body
@@ -133,7 +133,7 @@ func TestKeepParameterRejectsAWriteThatLeavesTooFewEndpoints(t *testing.T) {
 }
 
 // If two operators each drain one of the last two endpoints, only one drain may succeed.
-func TestKeepParameterIsEnforcedAcrossConcurrentDrains(t *testing.T) {
+func TestConcurrentDrainsCannotLeaveFewerEndpointsThanTheRequestedMinimum(t *testing.T) {
 	r := newRigWithThreeEndpoints(t)
 	var writing sync.WaitGroup
 	for _, port := range []int{8081, 8082, 8083} {
@@ -162,7 +162,7 @@ func TestAllOverridesOfAServiceAreRevokedAtOnce(t *testing.T) {
 	r.openAPIChecker()(apiCall{404, "DELETE", "/overrides?service=myservice", ""})
 }
 
-func TestManualListGetsWarningsAboutDuplicateUnknownAndUnreachableAddresses(t *testing.T) {
+func TestManuallyAddingDuplicateUnknownOrUnreachableEndpointsReturnsWarnings(t *testing.T) {
 	r := newRig(t)
 	list := func(ports ...int) string {
 		var hosts []string

@@ -31,7 +31,7 @@ func TestPrometheusGetsEachEndpointWithItsLabels(t *testing.T) {
 }
 
 // Prometheus drops all targets for an empty list, and for null.
-func TestPrometheusKeepsItsTargetsWhileGossipHasNotSettled(t *testing.T) {
+func TestPrometheusDiscoveryReturns503UntilGossipHasSettled(t *testing.T) {
 	r := newRig(t)
 	r.registry.stale = registrytest.Unsettled()
 	r.must(http.StatusServiceUnavailable, "GET", "/prometheus/sd", "")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestReasonsAcceptAnyLanguageAndHaveTheirWhitespaceNormalized(t *testing.T) {
+func TestOverrideReasonInAnyLanguageIsStoredWithNormalizedWhitespace(t *testing.T) {
 	for name, tt := range map[string]struct{ written, want string }{
 		"folded text of YAML": {"moved to eu-1b,\nsee the ticket\n", "moved to eu-1b, see the ticket"},
 		"French":              {"disque plein\u00a0: 1\u202f000 fichiers", "disque plein : 1 000 fichiers"},

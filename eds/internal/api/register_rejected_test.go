@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 )
 
-func TestRejectedRegistrationIsListedUntilItsSenderSucceeds(t *testing.T) {
+func TestRejectedRegistrationIsListedAsAnIncidentUntilARetrySucceeds(t *testing.T) {
 	r := newRig(t)
 	incidents := registration.NewIncidents(slog.New(slog.DiscardHandler))
 	r.opts.RegistrationService.Incidents = incidents

@@ -41,7 +41,7 @@ func (r *rig) mustRegister(path, body string) client.Registration {
 	return v
 }
 
-func TestRegistrationIsTheSameHoweverItsFileIsSaved(t *testing.T) {
+func TestRegistrationIsDecodedTheSameRegardlessOfBOMOrLineEndings(t *testing.T) {
 	textfiletest.Check(t, "{\"weight\":3,\n\"tags\":{\"raum\":\"büro\"}}\n", func(file string) (registerRequest, error) {
 		return readRegistration(httptest.NewRequest(http.MethodPut, registerPath, strings.NewReader(file)))
 	})
@@ -109,7 +109,7 @@ func TestApplicationIsNotRegisteredWhileItsPortRefusesConnections(t *testing.T) 
 	}
 }
 
-func TestLocalRegistrationOfALoopbackAddressUsesTheServersIP(t *testing.T) {
+func TestLoopbackAddressRegisteredLocallyBecomesTheAddressOfTheEDSServer(t *testing.T) {
 	r := newRig(t)
 	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	server := httptest.NewServer(New(r.opts))
@@ -125,7 +125,7 @@ func TestLocalRegistrationOfALoopbackAddressUsesTheServersIP(t *testing.T) {
 }
 
 // An agent forwards the registrations of the applications on its machine.
-func TestRemoteRegistrationOfALoopbackAddressUsesTheSendersIP(t *testing.T) {
+func TestLoopbackAddressRegisteredRemotelyBecomesTheAddressOfTheSender(t *testing.T) {
 	r := newRig(t)
 	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	handler := New(r.opts)
@@ -184,7 +184,7 @@ func TestBadRegistrationsAreRefusedAndChangeNothing(t *testing.T) {
 	}
 }
 
-func TestRegistrarRoleIsLimitedToItsOwnServicesAndRegistrations(t *testing.T) {
+func TestRegistrationTokenIsLimitedToItsOwnServicesAndEndpoints(t *testing.T) {
 	r := newRig(t)
 	r.authenticateAs(auth.Identity{Name: "alice", Role: auth.Registrar, Services: "shop,cart"})
 	r.mustRegister(registerPath, `{}`)
@@ -248,7 +248,7 @@ func TestInvalidRegistrationIsRejectedBeforeTheHealthCheck(t *testing.T) {
 	r.must(http.StatusConflict, http.MethodPut, "/register/cart/127.0.0.1:9000", `{"health":"/cart"}`)
 }
 
-func TestProtocolHTTP1H2IsRegisteredAsH2WithAWarning(t *testing.T) {
+func TestRegistrationWithBothHTTPVersionsUsesHTTP2AndLogsAWarning(t *testing.T) {
 	for protocol, wantWarning := range map[string]bool{"h2": false, "http1h2": true} {
 		r := newRig(t)
 		var log strings.Builder

@@ -20,7 +20,7 @@ func heldService(name string) registry.Service {
 	return registry.Service{Name: name, RequestHold: registry.RequestHold{Until: start.Add(time.Minute), Length: time.Minute}}
 }
 
-func TestSettingsReportTheAdaptiveLBPolicyIfEnvoysCanHoldRequests(t *testing.T) {
+func TestLBPolicyIsReportedAsAdaptiveIfAnyEnvoyQueuesRequestsDuringRestarts(t *testing.T) {
 	plain := registry.Service{Name: "web"}
 	withHold := plain
 	withHold.Hold = "30s"
@@ -54,14 +54,14 @@ func TestSettingsReportTheAdaptiveLBPolicyIfEnvoysCanHoldRequests(t *testing.T) 
 	}
 }
 
-func TestHoldSettingGetsAWarningIfItReplacesTheDefaultLBPolicy(t *testing.T) {
+func TestEnablingRequestQueueingWarnsIfItReplacesTheDefaultLBPolicy(t *testing.T) {
 	r := newRigWithoutClients(t)
 	r.restartWith(func(o *Options) { o.DefaultPolicy = override.PolicyFullScan })
 	r.assertWarning("PATCH", "/edsservice/myservice", `{"hold":"30s"}`, "uses the policy adaptive instead of full_scan")
 	r.assertWarning("PATCH", "/edsservice/myservice", `{"lb_policy":"random"}`, "")
 }
 
-func TestListingServicesWithHeldRequestsReadsTheClientsOnlyOnce(t *testing.T) {
+func TestListingServicesThatQueueRequestsReadsTheXDSClientListOnlyOnce(t *testing.T) {
 	services := make([]registry.Service, 10)
 	for i := range services {
 		services[i] = heldService(fmt.Sprint("web", i))

@@ -32,7 +32,7 @@ func (r *rig) routes() routesReply {
 	return all
 }
 
-func TestOperatorsRouteIsSetReplacedAndRevoked(t *testing.T) {
+func TestOperatorCanCreateReplaceAndDeleteARoute(t *testing.T) {
 	r := newRig(t)
 	if all := r.routes().Routes; len(all) != 1 || all[0].Host != "myservice" || all[0].Source != "name" || all[0].Service != "myservice" {
 		t.Fatalf("the initial routes are %+v, want only the route for the service's name", all)
@@ -114,7 +114,7 @@ func TestBadRouteIsRefusedAndChangesNothing(t *testing.T) {
 	}
 }
 
-func TestDryRunOfARouteListsItsServicesBeforeAndAfter(t *testing.T) {
+func TestDryRunOfARouteChangeListsOldAndNewTargetServices(t *testing.T) {
 	r := newRigWithoutClients(t)
 	r.must(200, "PUT", "/routes/shop", `{"service":"myservice"}`)
 	const after = `{"dry_run":true,"route":"shop","services":{"before":{"myservice":1},"after":`
@@ -130,7 +130,7 @@ func TestDryRunOfARouteListsItsServicesBeforeAndAfter(t *testing.T) {
 	r.must(204, "DELETE", "/overrides/"+id, "")
 }
 
-func TestSettingsOfAServiceAreSetAndRevoked(t *testing.T) {
+func TestServiceSettingsCanBeSetAndRevoked(t *testing.T) {
 	r := newRig(t)
 	const path = "/edsservice/myservice"
 	if got := r.must(200, "PATCH", path+"?dry_run=true", `{"protocol":"h2"}`).body; !strings.Contains(got, `"protocol":{"before":"http1","after":"h2"},"hosts":[]`) {

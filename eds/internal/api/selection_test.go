@@ -16,7 +16,7 @@ func newRigWithZones(t *testing.T) *rig {
 	return r
 }
 
-func TestDrainOfAZoneIsPreviewedForEachService(t *testing.T) {
+func TestDryRunOfAZoneDrainShowsItsEffectOnEachService(t *testing.T) {
 	r := newRigWithZones(t)
 	got := r.must(200, "PATCH", "/hosts?zone=a&dry_run=true", `{"state":"drain"}`).body
 	if !strings.HasPrefix(got, `{"dry_run":true,"selector":{"zone":"a"},"of":2,"changes":[{"dry_run":true,"service":"myservice","served":{"before":3,"after":1},"of":3,`) {
@@ -29,7 +29,7 @@ func TestDrainOfAZoneIsPreviewedForEachService(t *testing.T) {
 	r.must(200, "PATCH", "/hosts?region=eu&zone=a&keep=1", `{"state":"drain"}`)
 }
 
-func TestDrainOfAZoneIsShownAndRevoked(t *testing.T) {
+func TestZoneDrainCanBeReadBackAndRevoked(t *testing.T) {
 	r := newRigWithZones(t)
 	got := r.must(200, "PATCH", "/hosts?zone=a", `{"state":"drain","expires_in":"1h","reason":"flood"}`).body
 	if !strings.Contains(got, `"served":0,"of":2`) || !strings.Contains(got, `"override":{"id":`) {
@@ -46,7 +46,7 @@ func TestDrainOfAZoneIsShownAndRevoked(t *testing.T) {
 	}
 }
 
-func TestEmptyOrMalformedSelectorsAreRejected(t *testing.T) {
+func TestDrainWithAnEmptyOrMalformedEndpointSelectorReturns400(t *testing.T) {
 	r := newRigWithZones(t)
 	for _, query := range []string{"", "?zone=", "?tag=version", "?tag==2", "?ip=host", "?az=a"} {
 		r.must(400, "PATCH", "/hosts"+query, `{"state":"drain"}`)

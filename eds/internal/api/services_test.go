@@ -49,7 +49,7 @@ func (r *rig) wantService(body, mode string, hosts ...string) {
 	}
 }
 
-func TestPostMergesPutReplacesAndDeleteRestoresGossipedEndpoints(t *testing.T) {
+func TestOperatorCanExtendReplaceAndRestoreTheDiscoveredEndpointList(t *testing.T) {
 	r := newRig(t)
 	const path = "/edsservice/myservice"
 	const gossiped, manual = "127.0.0.1:8081 gossip", "127.0.0.1:18080 manual served"
@@ -73,7 +73,7 @@ func TestPostMergesPutReplacesAndDeleteRestoresGossipedEndpoints(t *testing.T) {
 	r.wantService(r.must(200, "GET", path, "").body, "auto", gossiped+" served")
 }
 
-func TestServiceObjectHasEveryField(t *testing.T) {
+func TestGettingAServiceReturnsAllItsJSONFields(t *testing.T) {
 	r := newRig(t)
 	want := `{"mode":"auto","served":1,"of":1,"clients":0,"hosts":[{"ip_address":"127.0.0.1","port":8081,"tags":{"az":"z1","region":"r1","canary":true,` +
 		`"load_balancing_weight":10,"version":"v2"},"id":"11111111-2222-4333-8444-555555555555","source":"gossip",` +
@@ -86,7 +86,7 @@ func TestServiceObjectHasEveryField(t *testing.T) {
 	}
 }
 
-func TestPostOverAManualListIsAConflict(t *testing.T) {
+func TestPostingEndpointsReturns409IfOperatorAddedEndpointsAlreadyExist(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	r.must(409, "POST", "/edsservice/myservice", payload)
@@ -94,7 +94,7 @@ func TestPostOverAManualListIsAConflict(t *testing.T) {
 	r.must(409, "POST", "/edsservice/myservice", payload)
 }
 
-func TestPostCreatesAnUnknownService(t *testing.T) {
+func TestPostingEndpointsToAnUnknownServiceCreatesTheService(t *testing.T) {
 	r := newRig(t)
 	r.wantService(r.must(201, "POST", "/edsservice/new", payload).body, "merge", "127.0.0.1:18080 manual served")
 	r.must(200, "PUT", "/edsservice/new", payload)
@@ -110,7 +110,7 @@ func TestGetPutAndDeleteOfAnUnknownServiceReturn404(t *testing.T) {
 	r.must(404, "GET", "/edsservice/unknown", "")
 }
 
-func TestServiceStaysListedUntilItsLastDepartedMemberIsForgotten(t *testing.T) {
+func TestServiceStaysListedWhileGossipRemembersADepartedEndpoint(t *testing.T) {
 	r := newRig(t)
 	for liveness, want := range map[fleet.Liveness]string{
 		fleet.Left: `"served":0,"of":0,"clients":0,"last":{"host":"127.0.0.1:8081","id":"11111111-2222-4333-8444-555555555555","state":"left","since":"2026-01-02T03:04:05Z","cause":"it has left","cause_code":"state"}`,
@@ -132,7 +132,7 @@ func TestServiceStaysListedUntilItsLastDepartedMemberIsForgotten(t *testing.T) {
 	r.must(404, "PUT", "/edsservice/myservice", payload)
 }
 
-func TestServiceWithOnlyQuarantinedMembersReportsTheReason(t *testing.T) {
+func TestServiceWhoseEndpointsWereAllRejectedReportsTheReason(t *testing.T) {
 	r := newRig(t)
 	m := upstream()
 	m.Service, m.Quarantine = "payments", "its service belongs to others"
@@ -146,7 +146,7 @@ func TestServiceWithOnlyQuarantinedMembersReportsTheReason(t *testing.T) {
 	}
 }
 
-func TestServiceWithSubscribersButNoMembersReturns404(t *testing.T) {
+func TestServiceWithSubscribersButNoEndpointsReturns404(t *testing.T) {
 	r := newRig(t)
 	poll, err := http.NewRequestWithContext(t.Context(), "POST", r.url+"/v3/discovery:endpoints", strings.NewReader(`{"node":{"id":"edge"},"resource_names":["myservise"]}`))
 	if err != nil {
@@ -166,7 +166,7 @@ func TestServiceWithSubscribersButNoMembersReturns404(t *testing.T) {
 	}
 }
 
-func TestPinnedListIsReportedAsTheCauseForIncludedAndExcludedEndpoints(t *testing.T) {
+func TestEachEndpointReportsWhoReplacedTheEndpointListAndWhy(t *testing.T) {
 	r := newRig(t)
 	got := r.must(200, "PUT", "/edsservice/myservice?reason=migration", payload).body
 	for _, part := range []string{
@@ -195,7 +195,7 @@ func TestUnknownServiceReturns503UntilGossipHasSettled(t *testing.T) {
 	r.must(200, "GET", "/readyz", "")
 }
 
-func TestTagsAreOptionalAndCustomTagsAreStored(t *testing.T) {
+func TestOperatorCanAddEndpointsWithOrWithoutTags(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/a", `{"hosts":[{"ip_address":"10.0.0.1","port":80}]}`)
 	got := r.must(200, "GET", "/edsservice/a", "").body
@@ -213,7 +213,7 @@ func TestTagsAreOptionalAndCustomTagsAreStored(t *testing.T) {
 	}
 }
 
-func TestProbeFlagOfAManualEndpointIsStoredAndReturned(t *testing.T) {
+func TestOperatorAddedEndpointIsStoredWithItsHealthCheckFlag(t *testing.T) {
 	r := newRig(t)
 	const hosts = `{"hosts":[{"ip_address":"10.0.0.1","port":80,"probe":true},{"ip_address":"10.0.0.2","port":80,"probe":false}]}`
 	got := r.must(201, "POST", "/edsservice/a", hosts).body
@@ -239,7 +239,7 @@ func TestServiceNamesMayContainCharactersThatNeedURLEscaping(t *testing.T) {
 }
 
 // A write that is durable succeeds even if the registry is slow to include it, or hangs.
-func TestWriteSucceedsWhileTheRegistryLags(t *testing.T) {
+func TestStoredWriteSucceedsEvenIfTheRegistryIsSlowToApplyIt(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		r := newRig(t)
 		r.registry.stale, r.registry.hangs = r.registry.Snapshot(), hangs
@@ -296,7 +296,7 @@ func (brokenStore) EditAll([]override.Edit, func([]override.Override) error) ([]
 
 var errDisk = errors.New("the disk is full")
 
-func TestEndpointHasACauseCode(t *testing.T) {
+func TestDrainedEndpointReportsDrainedAsItsMachineReadableCause(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", hostByID, `{"state":"drain"}`)
 	for _, path := range []string{"/edsservice/myservice", "/why/myservice/127.0.0.1:8081"} {

@@ -20,7 +20,7 @@ func sampleSites(now time.Time) []client.Site {
 	}
 }
 
-func TestSitesAreListedWithTheirAddresses(t *testing.T) {
+func TestWebsitesAreListedWithTheHealthOfEachAddress(t *testing.T) {
 	r := newRig(t)
 	check := r.openAPIChecker()
 	check(apiCall{http.StatusOK, http.MethodGet, "/sites", ""})

@@ -18,7 +18,7 @@ func newRigWithVersions(t testing.TB) *rig {
 	return r
 }
 
-func TestSplitIsPreviewedSetAndRevoked(t *testing.T) {
+func TestTrafficSplitCanBePreviewedSetAndRevoked(t *testing.T) {
 	r := newRigWithVersions(t)
 	const halves = `{"tag":"version","shares":{"1":50},"rest":50}`
 	const groups = `"groups":[{"name":"version=1","share":50,"reached":50,"served":1},{"name":"the rest","share":50,"reached":50,"served":2}]`
@@ -44,7 +44,7 @@ func TestSplitIsPreviewedSetAndRevoked(t *testing.T) {
 	}
 }
 
-func TestSplitIsRejectedIfEndpointWeightsCannotExpressItsShares(t *testing.T) {
+func TestTrafficSplitIsRejectedIfEndpointWeightsCannotExpressItsPercentages(t *testing.T) {
 	r := newRigWithVersions(t)
 	for i := range 300 {
 		m := upstream()
@@ -62,7 +62,7 @@ func TestSplitIsRejectedIfEndpointWeightsCannotExpressItsShares(t *testing.T) {
 	}
 }
 
-func TestAdvancingPausingOrRollingBackARampIsVisibleImmediately(t *testing.T) {
+func TestManualChangeToAGradualRolloutIsVisibleImmediately(t *testing.T) {
 	r, waited := newRigWithVersions(t), 0
 	r.must(200, "PUT", serviceSplitPath, `{"tag":"version","shares":{"1":100},"rest":0,"ramp":[{"share":5,"for":"1h"},{"share":25,"for":"1h"},{"share":100}]}`)
 	r.registry.waited = func() { waited++ }

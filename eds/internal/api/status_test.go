@@ -37,7 +37,7 @@ func TestStatusReportsTheRequesterTheServerAndItsProblems(t *testing.T) {
 	}
 }
 
-func TestWhyResponseExplainsDrainedDepartedAndQuarantinedEndpoints(t *testing.T) {
+func TestDiagnosisExplainsWhyAnEndpointReceivesNoTraffic(t *testing.T) {
 	r := newRig(t)
 	departed := upstream()
 	departed.ID, departed.Endpoint.Addr, departed.Liveness = uuid.UUID{7}, netip.MustParseAddrPort("127.0.0.1:8082"), fleet.Left
@@ -110,7 +110,7 @@ func TestRequestProxiedToAnotherEDSServerKeepsItsPathAndQuery(t *testing.T) {
 }
 
 // With rollcall run, only the wrapper is checked, and it responds even while the application hangs.
-func TestWhyResponseSaysHealthIsSelfReportedWithoutAHealthCheck(t *testing.T) {
+func TestDiagnosisSaysHealthIsSelfReportedIfAnEndpointHasNoHealthCheck(t *testing.T) {
 	r := newRig(t)
 	for _, m := range r.registry.members {
 		m.Probe.Kind = fleet.ProbeNone

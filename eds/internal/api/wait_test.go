@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-func TestWriteWaitsForAcknowledgements(t *testing.T) {
+func TestEndpointChangeCanWaitForXDSClientsToAckIt(t *testing.T) {
 	r := newRigWithThreeEndpoints(t)
 	check := r.openAPIChecker()
 	const drain, host, wait = `{"state":"drain"}`, "/edsservice/myservice/hosts/127.0.0.1:8082", "wait=acked"
@@ -65,7 +65,7 @@ func TestWriteWaitsForAcknowledgements(t *testing.T) {
 	check(apiCall{200, "PUT", "/edsservice/myservice?" + wait, payload})
 }
 
-func TestWriteOfARouteWaitsForAcknowledgements(t *testing.T) {
+func TestRouteChangeCanWaitForXDSClientsToAckIt(t *testing.T) {
 	r := newRig(t)
 	check, id := r.openAPIChecker(), override.Key{Route: "shop/api"}.ID()
 	for i, step := range []apiCall{
@@ -128,7 +128,7 @@ func portsOf(addrs []netip.AddrPort) string {
 
 // The wait covers only the process in the path, because another process may be served at the same
 // address.
-func TestWaitForAcksTargetsOneProcessOnlyIfThePathHasAUUID(t *testing.T) {
+func TestDrainByUUIDWaitsForRemovalOfThatProcessRatherThanItsAddress(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", hostByID+"?wait=acked", `{"state":"drain"}`)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?wait=acked", `{"state":"drain"}`)
@@ -140,7 +140,7 @@ func TestWaitForAcksTargetsOneProcessOnlyIfThePathHasAUUID(t *testing.T) {
 
 // A drain that another operator undoes at once must not be reported as acknowledged, because a script
 // would then stop the process.
-func TestWaitForAcksFailsIfTheOverrideIsReplaced(t *testing.T) {
+func TestDrainIsReportedAsUnackedIfItIsUndoneWhileAwaitingAcks(t *testing.T) {
 	r := newRig(t)
 	k := override.Key{Service: "myservice", Endpoint: "127.0.0.1:8081"}
 	r.registry.waited = func() {
@@ -158,7 +158,7 @@ func TestWaitForAcksFailsIfTheOverrideIsReplaced(t *testing.T) {
 	}
 }
 
-func TestInvalidWaitParametersAreRejected(t *testing.T) {
+func TestInvalidParametersForAwaitingAcksAreRejected(t *testing.T) {
 	r := newRig(t)
 	for query, want := range map[string]string{
 		"wait=yes":                     `wait is \"yes\": want acked`,

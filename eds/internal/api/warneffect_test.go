@@ -69,7 +69,7 @@ func (r *rig) assertWarning(method, path, body, want string, headers ...string) 
 	}
 }
 
-func TestOverrideForAnUnknownNameGetsAWarningOnceGossipHasSettled(t *testing.T) {
+func TestDrainThatMatchesNoEndpointGetsAWarningOnceGossipHasSettled(t *testing.T) {
 	for path, want := range map[string]string{
 		wrongHost: `no endpoint 127.0.0.1:8018: the override will apply once it registers; did you mean "127.0.0.1:8081"?`,
 
@@ -97,7 +97,7 @@ func TestReadingOrRevokingAnOverrideReturnsNoWarning(t *testing.T) {
 	r.assertWarning("PATCH", wrongHost, `{"state":null}`, "")
 }
 
-func TestIfMatchStarRefusesAnUnknownAddressAndSaysWhy(t *testing.T) {
+func TestWildcardPreconditionOnAnUnknownEndpointReturns412WithTheReason(t *testing.T) {
 	r := newRig(t)
 	assertRefused := func(method, path, want string, headers ...string) {
 		t.Helper()
@@ -117,7 +117,7 @@ func TestIfMatchStarRefusesAnUnknownAddressAndSaysWhy(t *testing.T) {
 	r.assertWarning("PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081", drainPatch, "", "If-Match", "*")
 }
 
-func TestRampWithoutAbortOnGetsAWarning(t *testing.T) {
+func TestGradualRolloutWithoutARollbackConditionGetsAWarning(t *testing.T) {
 	const want = "the ramp of myservice is never rolled back automatically, because it has no abort_on"
 	r := newRig(t)
 	r.assertWarning("PUT", serviceSplitPath, `{"tag":"version","shares":{"v2":100}}`, "")
@@ -141,7 +141,7 @@ func (p ackingPeers) Acks(context.Context, []string, []string) ([]peers.Acks, []
 	return []peers.Acks{{Services: map[string]peers.ServiceAcks{"myservice": p.acks}}}, p.unanswered
 }
 
-func TestRampGetsAWarningIfNoClientOfAnyServerReportsLoad(t *testing.T) {
+func TestRolloutThatAbortsOnErrorsGetsAWarningIfNoClientReportsLoad(t *testing.T) {
 	silent := peers.ServiceAcks{Clients: 2}
 	for _, tt := range []struct {
 		name          string
@@ -179,7 +179,7 @@ func (s listingServers) ListElsewhere(context.Context, url.Values) ([]client.Fol
 
 func (listingServers) Callers(string) *client.Callers { return nil }
 
-func TestRouteGetsAWarningOnlyIfAllEnvoysAreKnownToBeStatic(t *testing.T) {
+func TestSettingARouteWarnsOnlyIfAllEnvoysUseStaticRoutes(t *testing.T) {
 	const want = "no connected Envoy takes its routes from rollcall"
 	static, consul := client.Follower{Transport: "ads"}, client.Follower{Transport: "consul"}
 	dynamic := client.Follower{Transport: "ads", Resources: []client.Received{{Type: "listeners"}}}
@@ -205,7 +205,7 @@ func TestRouteGetsAWarningOnlyIfAllEnvoysAreKnownToBeStatic(t *testing.T) {
 }
 
 // The inner drain would block if the store were still locked, and would recurse if drains listed the clients too.
-func TestDrainProceedsWhileAWarningWaitsForOtherServers(t *testing.T) {
+func TestDrainIsNotBlockedWhileAnotherRequestWaitsForPeerServers(t *testing.T) {
 	r := newRig(t)
 	drains := make(chan int, 2)
 	r.restartWith(func(o *Options) {
@@ -219,7 +219,7 @@ func TestDrainProceedsWhileAWarningWaitsForOtherServers(t *testing.T) {
 	}
 }
 
-func TestWarningsConsiderAllSettingsOfAServiceNotOnlyThePatch(t *testing.T) {
+func TestPatchingOneServiceSettingAlsoWarnsAboutIneffectiveExistingSettings(t *testing.T) {
 	const service, unused = "/edsservice/myservice", "setting compress has no effect on myservice yet: it has no route"
 	r := newRigWithoutClients(t)
 	r.assertWarning("PATCH", service, `{"compress":true}`, unused)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestRoutesShowTheirCertificates(t *testing.T) {
+func TestRoutesPageShowsTheCertificateStatusOfEachRoute(t *testing.T) {
 	t.Parallel()
 	route := func(host string, certificate object) object {
 		return object{

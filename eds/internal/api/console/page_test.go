@@ -42,7 +42,7 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 
 // A page that stays open announces changes, including to screen readers. It never claims that all is well
 // while it is disconnected.
-func TestOpenPageAnnouncesNewProblemsRecoveryAndDisconnection(t *testing.T) {
+func TestPageAnnouncesStatusChangesWithoutAReload(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
@@ -66,7 +66,7 @@ func TestOpenPageAnnouncesNewProblemsRecoveryAndDisconnection(t *testing.T) {
 }
 
 // A server that hangs, or whose machine is off, closes no connection.
-func TestOpenPageReportsStaleDataWhileTheEDSServerHangs(t *testing.T) {
+func TestPageWarnsOfStaleDataWhileTheEDSServerHangs(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
@@ -98,7 +98,7 @@ func withField(o object, name string, value any) object {
 
 // Endpoints may restart while the dialog is open. The pin must use their current zone and version, and is rejected
 // if an endpoint is no longer registered.
-func TestPinDialogSavesTheCurrentTagsOfRestartedEndpoints(t *testing.T) {
+func TestEndpointListDialogSavesNewTagsIfEndpointsRestartWhileItIsOpen(t *testing.T) {
 	t.Parallel()
 	host := func(port int, id, version string) object {
 		return object{"ip_address": "10.0.0.7", "port": port, "id": id, "state": "healthy", "served": true, "since": "2026-12-24T11:00:00Z",

@@ -156,7 +156,7 @@ func TestOverviewLinksToTheExplanationOfEachFault(t *testing.T) {
 	c.shows("shop 10.0.0.7:80 ✕ down none of its ports answer")
 }
 
-func TestFailingServicesAreMarkedEvenIfTheProblemListOmitsTheirNames(t *testing.T) {
+func TestServiceIsShownAsFailingEvenIfTheProblemListOmitsIt(t *testing.T) {
 	t.Parallel()
 	answers := fleetInAnOutage(t)
 	answers["verdict"].(object)["problems"] = []object{
@@ -171,7 +171,7 @@ func TestFailingServicesAreMarkedEvenIfTheProblemListOmitsTheirNames(t *testing.
 	c.shows("cart.example.org ● Up")
 }
 
-func TestSitesServicesAndMachinesPagesShowEachStatusDuringAnOutage(t *testing.T) {
+func TestListPagesShowTheHealthOfEachRowDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	answers := fleetInAnOutage(t)
 	answers["overrides"] = object{"overrides": []object{{"id": "1", "service": "cart", "lb_policy": "random"}}}
@@ -191,7 +191,7 @@ func TestSitesServicesAndMachinesPagesShowEachStatusDuringAnOutage(t *testing.T)
 	c.shows("web-1 ● Healthy ● Running ● Running ● Running ● 4 of 4 cart, forum, shop, wiki")
 }
 
-func TestEmptyFleetShowsTheNextCommand(t *testing.T) {
+func TestPagesSuggestASetupCommandWhileNoServiceIsRegistered(t *testing.T) {
 	t.Parallel()
 	c := openFleet(t, emptyFleet(t), "")
 	for screen, command := range map[string]string{
@@ -203,7 +203,7 @@ func TestEmptyFleetShowsTheNextCommand(t *testing.T) {
 	}
 }
 
-func TestMinimalFleetShowsNoEmptySectionsOrColumns(t *testing.T) {
+func TestPagesHideSectionsAndColumnsThatHaveNoData(t *testing.T) {
 	t.Parallel()
 	answers := emptyFleet(t)
 	addService(answers, "shop", nil, withField(shopHost("10.0.0.5", ""), "tags", object{}))

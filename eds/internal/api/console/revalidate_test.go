@@ -16,7 +16,7 @@ func ask(h http.Handler, method, path string, header ...string) *httptest.Respon
 	return w
 }
 
-func TestFilesAreSentAgainOnlyAfterTheyChanged(t *testing.T) {
+func TestStaticFileRequestReturns304IfItsETagMatches(t *testing.T) {
 	for path, h := range map[string]http.Handler{
 		"/console/app.js":     Files(http.NotFoundHandler()),
 		"/api/swagger-ui.css": APIFiles(http.NotFoundHandler()),
