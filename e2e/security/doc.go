@@ -69,7 +69,8 @@
 //   - TestServiceWithAKeyAdmitsOnlyMembersWithAValidSignature in eds/internal/decide/admit
 //   - TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother in e2e/routing
 //   - TestSameServiceWinsARouteConflictAfterServersRestart in eds
-//   - TestRouteClaimsNeedPermission and TestLiveServiceKeepsItsRouteAgainstLaterClaims in eds/internal/override/route
+//   - TestServiceCannotClaimAHostnameWithoutPermission and TestLiveServiceKeepsItsRouteAgainstLaterClaims in
+//     eds/internal/override/route
 //
 // An Envoy can read only what the policy allows, although it may keep what it has already received, and cannot use more
 // resources than the limits allow. The load reports of a single Envoy cannot remove an endpoint from other Envoys:

@@ -111,7 +111,7 @@ func TestAuditKeepsTheNewestHundredThousandEntries(t *testing.T) {
 }
 
 // The test inflates the log's byte counter instead of writing that much data.
-func TestAuditKeepsTheNewest256MiB(t *testing.T) {
+func TestAuditLogDropsItsOldestEntriesAbove256MiB(t *testing.T) {
 	fixture := newAuditFixture(t)
 	fixture.count = 100 // Three-digit numbers give all entries the same length.
 	fixture.write(9, "")
@@ -186,7 +186,8 @@ func TestAuditPagingAcceptsDeletedAndUnknownCursors(t *testing.T) {
 	}
 }
 
-func TestSyncedChangesKeepTheirTimeAndHideNoLaterEntry(t *testing.T) {
+// The old entry is appended last, and must not hide newer entries from a query for recent changes.
+func TestReplicatedChangeIsAuditedWithItsOriginalTime(t *testing.T) {
 	fixture := newAuditFixture(t)
 	if err := fixture.store.RecordEvent(AuditEvent{Action: KeyAdded, Actor: "here"}); err != nil {
 		t.Fatal(err)

@@ -84,7 +84,7 @@ func TestOverrideWithADurationExpiresOnTimeWhenTheWallClockJumps(t *testing.T) {
 	}
 }
 
-func TestOverrideExpiresWithin30SecondsAfterTheWallClockJumpsPastUntil(t *testing.T) {
+func TestOverrideExpiresWithin30SecondsAfterTheClockJumpsPastItsExpiryTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newSkewedClock(0)
 		s := runningStore(t, m)
@@ -99,7 +99,7 @@ func TestOverrideExpiresWithin30SecondsAfterTheWallClockJumpsPastUntil(t *testin
 	})
 }
 
-func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
+func TestReplicatedOverrideExpiresOnTimeDespiteClockSkew(t *testing.T) {
 	for name, tt := range map[string]struct{ theirs, ours, receivedAfter time.Duration }{
 		"both clocks are correct":     {0, 0, 0},
 		"the sender is ahead":         {time.Hour, 0, 0},
@@ -162,7 +162,8 @@ func TestOverrideWithADurationExpiresAfterPassingThroughAnOlderServer(t *testing
 	})
 }
 
-func TestRemainingTimeAfterARestartUsesTheWallClockCappedAtTheDuration(t *testing.T) {
+// The remaining time never exceeds the original duration, even if the clock was set back.
+func TestRestartRecomputesTheRemainingOverrideTTLFromTheWallClock(t *testing.T) {
 	for name, tt := range map[string]struct{ before, after, want time.Duration }{
 		"clock is correct":        {0, 0, 30 * time.Second},
 		"fast clock is corrected": {time.Hour, 0, time.Minute},

@@ -16,7 +16,7 @@ func edit(k Key, o Override) Edit {
 	return Edit{Key: k, Actor: "ann", Change: func(Override, bool) (Override, error) { return o, nil }}
 }
 
-func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
+func TestBatchOfEditsChangesNothingIfOneEditFails(t *testing.T) {
 	s := newStore(t)
 	drain(t, s, endpointKey(1), 0)
 	before, revision := s.Active()
@@ -39,7 +39,7 @@ func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
 	}
 }
 
-func TestEditAllChangesNothingIfTheCheckFails(t *testing.T) {
+func TestBatchOfEditsChangesNothingIfItsValidationCallbackFails(t *testing.T) {
 	s := newStore(t)
 	s.maxActive = 2
 	for i := range 4 { // Two active overrides and two tombstones fill the store.
@@ -62,7 +62,7 @@ func TestEditAllChangesNothingIfTheCheckFails(t *testing.T) {
 }
 
 // The check decides whether the write happens, so it must see exactly the result of that write.
-func TestEditAllPassesTheResultingOverridesToTheCheck(t *testing.T) {
+func TestValidationCallbackSeesTheOverridesThatABatchOfEditsWouldProduce(t *testing.T) {
 	s := newStore(t)
 	rapid.Check(t, func(t *rapid.T) {
 		var edits []Edit

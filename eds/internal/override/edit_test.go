@@ -52,7 +52,8 @@ func auditSummary(t *testing.T, s *Store) string {
 	return strings.Join(summary, "\n")
 }
 
-func TestEditPassesThePreviousOverrideToChangeAndFillsInMetadata(t *testing.T) {
+// Edit also fills in the ID, actor, reason, stamp and time.
+func TestEditCallbackReceivesThePreviousOverride(t *testing.T) {
 	s := newStore(t)
 	first := drain(t, s, drained, 0)
 	if first.ID != drained.ID() || first.Actor != "ann" || first.Reason != "why" || first.Stamp.Server != s.Server() || time.Since(first.Since) > time.Minute {
@@ -78,7 +79,7 @@ func TestEditPassesThePreviousOverrideToChangeAndFillsInMetadata(t *testing.T) {
 	}
 }
 
-func TestChangeIsRefusedAfterAConcurrentChange(t *testing.T) {
+func TestWriteWithAStaleETagIsRejected(t *testing.T) {
 	s := newStore(t)
 	stale := errors.New("stale")
 	try := func(want string, ifMatch func(service, override string) bool) {
@@ -219,7 +220,8 @@ func TestSupersededOverrideIsAuditedOnce(t *testing.T) {
 	}
 }
 
-func TestStampTooFarAheadIsRejectedAndDoesNotAdvanceTheClock(t *testing.T) {
+// The rejected stamp must not advance the hybrid logical clock.
+func TestReplicatedOverrideWithAFarFutureTimestampIsRejected(t *testing.T) {
 	clock, fast := &fakeClock{epoch}, &fakeClock{epoch.Add(replica.MaxAhead + time.Second)}
 	s, other := newStore(t), newStore(t)
 	s.now, other.now = clock.now, fast.now
@@ -270,7 +272,7 @@ func TestOverrideLimitAppliesToLocalAndReplicatedWrites(t *testing.T) {
 	}
 }
 
-func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
+func TestTombstonesAreDeletedPermanentlyAfterTheRetentionPeriod(t *testing.T) {
 	clock := &fakeClock{epoch}
 	s := newStore(t)
 	s.now = clock.now
@@ -298,7 +300,8 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 	}
 }
 
-func TestAuditIsReadInPagesAndKeptForNinetyDays(t *testing.T) {
+// The log is read in pages, newest entry first.
+func TestAuditLogKeepsEntriesForNinetyDays(t *testing.T) {
 	clock := &fakeClock{epoch}
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
@@ -341,7 +344,7 @@ func TestAuditIsReadInPagesAndKeptForNinetyDays(t *testing.T) {
 }
 
 // An edit by another actor does not transfer ownership, so the owner's next apply can report the conflict.
-func TestDeclaredOverrideKeepsItsOwner(t *testing.T) {
+func TestOverrideAppliedFromAFileKeepsItsOwnerWhenAnotherUserEditsIt(t *testing.T) {
 	s := newStore(t)
 	k := Key{Service: "web", Endpoint: "10.0.0.1:80"}
 	edit := func(actor string, declares bool, o Override) Override {

@@ -54,7 +54,7 @@ func receive(t rapid.TB, s *Store, message string) {
 	}
 }
 
-func TestOldSettingsAloneLeaveNoRecordThatAnOlderServerRejects(t *testing.T) {
+func TestEditingOnlyLegacySettingsWritesNoRecordThatOlderServersReject(t *testing.T) {
 	s := newStore(t)
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	editSettings(t, s, func(o *Override) { o.Internal = "" })
@@ -64,7 +64,7 @@ func TestOldSettingsAloneLeaveNoRecordThatAnOlderServerRejects(t *testing.T) {
 	}
 }
 
-func TestChangeOfAnOldSettingSendsOnlyItsRecord(t *testing.T) {
+func TestEditingALegacySettingDoesNotResendTheNewerSettings(t *testing.T) {
 	s := newStore(t)
 	editSettings(t, s, func(o *Override) { o.Compress, o.Sticky = "true", "true" })
 	s.DrainOutbox()
@@ -75,7 +75,7 @@ func TestChangeOfAnOldSettingSendsOnlyItsRecord(t *testing.T) {
 	}
 }
 
-func TestSettingsOfALaterReleaseSurviveEditsAndRestarts(t *testing.T) {
+func TestUnknownSettingsFromANewerReleaseSurviveEditsAndRestarts(t *testing.T) {
 	later := newStore(t)
 	editSettings(t, later, func(o *Override) { o.Compress = "true" })
 	message := strings.Replace(encodeAllRecords(t, later), `"Extra":{`, `"Extra":{"max_body":"1MB",`, 1)
@@ -96,7 +96,7 @@ func TestSettingsOfALaterReleaseSurviveEditsAndRestarts(t *testing.T) {
 	}
 }
 
-func TestInvalidExtraSettingsAreRejectedWhole(t *testing.T) {
+func TestDecodeRejectsTheWholeRecordIfItsSettingsAreInvalid(t *testing.T) {
 	s := newStore(t)
 	editSettings(t, s, func(o *Override) { o.Headers = "Server:" })
 	valid := encodeAllRecords(t, s)
@@ -113,7 +113,7 @@ func TestInvalidExtraSettingsAreRejectedWhole(t *testing.T) {
 	}
 }
 
-func TestOldAndExtraSettingsExpireTogether(t *testing.T) {
+func TestServiceSettingsStoredInSeparateRecordsExpireTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		editSettings(t, s, func(o *Override) { o.Compress = "true" })
@@ -130,7 +130,7 @@ func TestOldAndExtraSettingsExpireTogether(t *testing.T) {
 
 // Whichever records hold the settings, users see one override, which is the same at a server that gets the records in
 // any order, and whose version changes whenever its settings do.
-func TestSettingsAreOneOverrideAtEveryServer(t *testing.T) {
+func TestServiceSettingsStoredInSeparateRecordsAppearAsOneOverride(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s, other := newStore(t), newStore(t)
 		var want fleet.HTTPSettings
@@ -165,7 +165,7 @@ func TestSettingsAreOneOverrideAtEveryServer(t *testing.T) {
 	})
 }
 
-func TestInternalNeverInheritsTheExpiryOfAnotherServersWrite(t *testing.T) {
+func TestInternalOnlySettingStaysPermanentWhenAPeerAddsAnExpiringSetting(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	other.clock.Observe(s.Newest(shopSettings).Stamp)
@@ -177,7 +177,7 @@ func TestInternalNeverInheritsTheExpiryOfAnotherServersWrite(t *testing.T) {
 	}
 }
 
-func TestRemovalOfAnExtraSettingWinsAgainstAMissedWrite(t *testing.T) {
+func TestRemovingASettingWinsAgainstAnEarlierWriteThatArrivesLate(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	editSettings(t, other, func(o *Override) { o.Compress = "true" })
 	s.clock.Observe(other.Newest(shopSettings).Stamp)
@@ -201,7 +201,7 @@ func TestEditThatChangesOnlyTheActorIsStored(t *testing.T) {
 	}
 }
 
-func TestAuditShowsAChangeWhileOtherSettingsRemain(t *testing.T) {
+func TestRemovingOneOfSeveralSettingsIsAuditedAsAChange(t *testing.T) {
 	s := newStore(t)
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	editSettings(t, s, func(o *Override) { o.Compress = "true" })

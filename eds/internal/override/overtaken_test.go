@@ -11,7 +11,7 @@ import (
 
 // A revocation that arrives after a later override changes nothing, and the audit
 // records it, once.
-func TestLateRevocationIsInTheAudit(t *testing.T) {
+func TestRevocationThatArrivesAfterANewerOverrideIsAuditedButNotApplied(t *testing.T) {
 	s := newStore(t)
 	wall, server := time.Now().UnixMilli(), uuid.UUID{1}
 	later := Override{Key: drained, State: Drain, Since: epoch, Stamp: replica.Stamp{Wall: wall, Server: server}}

@@ -244,7 +244,8 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 	})
 }
 
-func TestStampsIncreaseMonotonicallyAndRoundTripAsText(t *testing.T) {
+// Each stamp must also survive a round trip through its text form.
+func TestHybridClockTimestampsIncreaseEvenIfTheWallClockGoesBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := replica.Clock{Server: uuid.UUID{1}}
 		now := epoch

@@ -48,7 +48,7 @@ func rampOf(t *testing.T, s *Store) Ramp {
 	return r
 }
 
-func TestRampWithAnExpiryTimeIsRejected(t *testing.T) {
+func TestGradualRolloutWithAnExpiryTimeIsRejected(t *testing.T) {
 	o := rampOverride()
 	o.Since, o.Until = epoch, epoch.Add(time.Hour)
 	if err := o.Check(); err == nil || err.Error() != "a ramp has no end: leave out expires_in and until" {
@@ -56,7 +56,7 @@ func TestRampWithAnExpiryTimeIsRejected(t *testing.T) {
 	}
 }
 
-func TestReplicatedRampStartsAtTheStepThatIsDue(t *testing.T) {
+func TestServerThatReceivesARolloutLateStartsAtTheScheduledStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -72,7 +72,7 @@ func TestReplicatedRampStartsAtTheStepThatIsDue(t *testing.T) {
 	})
 }
 
-func TestRampStepAndRollbackSurviveARestart(t *testing.T) {
+func TestRolloutProgressSurvivesARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		s, db := open(t, path)
@@ -105,7 +105,7 @@ func TestRampStepAndRollbackSurviveARestart(t *testing.T) {
 	})
 }
 
-func TestManualRampStepOrRollbackAppliesAsSoonAsItIsReplicated(t *testing.T) {
+func TestOperatorChangeToARolloutTakesEffectAsSoonAsItIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -133,7 +133,7 @@ func TestManualRampStepOrRollbackAppliesAsSoonAsItIsReplicated(t *testing.T) {
 }
 
 // A server that has not received the rollback yet must not undo it by changing the ramp's course.
-func TestRampRollbackSurvivesALaterStepChangeAtAnotherServer(t *testing.T) {
+func TestRolloutStaysRolledBackWhenAStaleServerAdvancesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())

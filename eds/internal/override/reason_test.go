@@ -11,7 +11,8 @@ import (
 )
 
 // Earlier versions refuse an override whose reason has characters that are not printable.
-func TestReasonWithAZeroWidthCharacterRoundTripsAndIsPrintableForOlderServers(t *testing.T) {
+// Current versions decode the original reason, including its zero-width characters.
+func TestOverrideReasonIsEncodedAsPrintableTextForOlderServers(t *testing.T) {
 	const persian = "می\u200cخواهم"
 	o := Override{Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Reason: persian, Stamp: replica.Stamp{Wall: 1, Server: uuid.UUID{1}}}
 	sent, err := Encode([]Override{o, {Reason: "disk"}})
@@ -27,7 +28,7 @@ func TestReasonWithAZeroWidthCharacterRoundTripsAndIsPrintableForOlderServers(t 
 	}
 }
 
-func TestReasonWithAZeroWidthJoinerSurvivesARestart(t *testing.T) {
+func TestOverrideReasonWithAZeroWidthJoinerSurvivesARestart(t *testing.T) {
 	const emoji = "👩\u200d🔧 repairs it"
 	path := t.TempDir() + "/db"
 	s, db := open(t, path)

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig/reserved"
 )
 
-func TestReservedNamesAreRefused(t *testing.T) {
+func TestOverrideForAReservedServiceNameIsRejected(t *testing.T) {
 	s := newStore(t)
 	s.reserved = []string{"otel"}
 	route := func(services ...string) func(Override, bool) (Override, error) {

@@ -27,7 +27,7 @@ func set(t *testing.T, s *Store, o Override) Override {
 	return made
 }
 
-func TestRoutesAndSettingsAreChecked(t *testing.T) {
+func TestInvalidOverridesOfRoutesOrServiceSettingsAreRejected(t *testing.T) {
 	to := []Target{{"a", 95}, {"b", 5}}
 	for name, tt := range map[string]struct {
 		o    Override
@@ -91,7 +91,7 @@ func TestRoutesAndSettingsOutliveARestart(t *testing.T) {
 	}
 }
 
-func TestRoutesLeaveRoomForOverridesOfEndpoints(t *testing.T) {
+func TestEndpointCanStillBeDrainedWhenRouteOverridesReachTheirLimit(t *testing.T) {
 	_, db := open(t, filepath.Join(t.TempDir(), "db"))
 	s, err := NewStore(db, Options{MaxActive: 10})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestCheckValidatesOverridesThatSelectEndpointsByCondition(t *testing.T) {
+func TestInvalidOverridesWithEndpointSelectorsAreRejected(t *testing.T) {
 	zone := Selection{InZone: "a"}.Key()
 	for name, tt := range map[string]struct {
 		o    Override
@@ -45,7 +45,7 @@ func TestCheckValidatesOverridesThatSelectEndpointsByCondition(t *testing.T) {
 	}
 }
 
-func TestSelectionMatchesEndpointsThatMeetAllConditions(t *testing.T) {
+func TestSelectorMatchesOnlyEndpointsThatMeetAllItsConditions(t *testing.T) {
 	e := &fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Locality: fleet.Locality{Region: "eu", Zone: "a"}, Canary: true, Tags: map[string]string{"version": "2"}}
 	for text, want := range map[string]bool{
 		"zone=a": true, "zone=b": false, "region=eu&zone=a": true, "region=us&zone=a": false, "ip=10.0.0.1": true, "ip=10.0.0.2": false,
@@ -57,7 +57,7 @@ func TestSelectionMatchesEndpointsThatMeetAllConditions(t *testing.T) {
 	}
 }
 
-func TestNumberOfActiveSelectionsIsLimited(t *testing.T) {
+func TestNumberOfActiveOverridesWithEndpointSelectorsIsLimited(t *testing.T) {
 	s, _ := open(t, filepath.Join(t.TempDir(), "db"))
 	for i := range MaxSelections {
 		set(t, s, Override{Key: Selection{InZone: fmt.Sprint(i)}.Key(), State: Drain})

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestOvertakenCountIncludesOnlyOverridesSupersededByAnotherServer(t *testing.T) {
+func TestOverrideIsCountedAsSupersededOnlyIfAnotherServerOverwroteIt(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	clock := &fakeClock{epoch}
 	s.now, other.now = clock.now, clock.now
@@ -27,7 +27,8 @@ func TestOvertakenCountIncludesOnlyOverridesSupersededByAnotherServer(t *testing
 	}
 }
 
-func TestOldestPermanentAgeIgnoresConfigurationAndExpiringOverrides(t *testing.T) {
+// Overrides that expire, or that were applied from a file, are excluded too.
+func TestAgeOfTheOldestPermanentOverrideExcludesServiceConfiguration(t *testing.T) {
 	s := newStore(t)
 	clock := &fakeClock{epoch}
 	s.now = clock.now

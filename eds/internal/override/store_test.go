@@ -91,7 +91,7 @@ func TestCreateReplaceAndDeleteEachAdvanceTheRevision(t *testing.T) {
 	wantList(t, s, 7, a, b)
 }
 
-func TestRefusedRequestChangesNothing(t *testing.T) {
+func TestRejectedWriteLeavesTheStoreUnchanged(t *testing.T) {
 	s := newStore(t)
 	a := list("a", Merge, "10.0.0.1:80")
 	if _, err := s.Create(a); err != nil {
@@ -151,7 +151,7 @@ func TestOverridesSurviveReopening(t *testing.T) {
 }
 
 // Earlier versions stored manual lists without the Probe field.
-func TestListStoredWithoutTheProbeFieldRoundTripsUnchanged(t *testing.T) {
+func TestEndpointListStoredByAnOlderVersionRoundTripsUnchanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	_, db := open(t, path)
 	const old = `{"Service":"a","Mode":"merge","Hosts":[{"Addr":"10.0.0.1:80","Weight":5,"Locality":{"Region":"","Zone":"z"},` +
@@ -172,7 +172,7 @@ func TestListStoredWithoutTheProbeFieldRoundTripsUnchanged(t *testing.T) {
 }
 
 // After a failed write, the store has what is on disk.
-func TestFailedWriteIsNotInMemory(t *testing.T) {
+func TestFailedDiskWriteLeavesTheOverridesInMemoryUnchanged(t *testing.T) {
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
 	a := list("a", Pin, "10.0.0.1:80")
 	if _, err := s.Create(a); err != nil {
@@ -197,7 +197,7 @@ func TestFailedWriteIsNotInMemory(t *testing.T) {
 	wantList(t, s, 1, a)
 }
 
-func TestStoreSortsEndpointsWithoutModifyingTheCallersSlice(t *testing.T) {
+func TestStoreSortsEndpointsWithoutModifyingTheInputSlice(t *testing.T) {
 	s := newStore(t)
 	o := list("a", Pin, "10.0.0.2:80", "10.0.0.1:81", "10.0.0.1:80")
 	if _, err := s.Create(o); err != nil {
@@ -209,7 +209,7 @@ func TestStoreSortsEndpointsWithoutModifyingTheCallersSlice(t *testing.T) {
 	wantList(t, s, 1, list("a", Pin, "10.0.0.1:80", "10.0.0.1:81", "10.0.0.2:80"))
 }
 
-func TestChangedCoalescesManyChangesIntoOneSignal(t *testing.T) {
+func TestStoreCoalescesSeveralWritesIntoOneChangeNotification(t *testing.T) {
 	s := newStore(t)
 	if signalled(s) {
 		t.Fatal("signalled before any change")
@@ -231,7 +231,8 @@ func TestChangedCoalescesManyChangesIntoOneSignal(t *testing.T) {
 }
 
 // Eight writers race to create the same list, and each also writes a list of its own.
-func TestConcurrentWritesGetDistinctRevisionsAndOnlyOneCreateSucceeds(t *testing.T) {
+// Only one creation may succeed, and each write gets a distinct revision.
+func TestConcurrentWritesToTheStoreAreSerialized(t *testing.T) {
 	s := newStore(t)
 	var mu sync.Mutex
 	var revisions []uint64

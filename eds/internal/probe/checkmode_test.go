@@ -46,7 +46,7 @@ func useWrapper(t *Target) { t.Kind = fleet.ProbeNone }
 //   - =untouched: the application has received no connection.
 //   - =alone: the application is good, and its wrapper is known to be gone.
 //   - =watched: the application is good, and its wrapper has verified that.
-func TestWrappedApplicationGetsTheExpectedVerdictAfterEachFault(t *testing.T) {
+func TestApplicationIsProbedThroughItsWrapperProcessUntilTheWrapperDies(t *testing.T) {
 	for _, tt := range []struct{ name, script string }{
 		{"a wrapper that answers", "10m =steady =untouched"},
 		{"a wrapper that reports an unhealthy application", "10s health/503 2s =failing =untouched health/200 1s =good"},
@@ -119,7 +119,7 @@ func (s stuckStream) Ask() error {
 }
 
 // A member that stops reading its stream blocks writes, which must not block the prober's loop.
-func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
+func TestBlockedHealthStreamsDoNotDelayProbesOfOtherEndpoints(t *testing.T) {
 	const stuck = 30
 	inVirtualTime(t, 1+stuck, func(t *testing.T, s *testbed) {
 		for i := range stuck {
@@ -142,7 +142,7 @@ func TestStreamsThatAreStuckDoNotDelayOtherProbes(t *testing.T) {
 	})
 }
 
-func TestMemberWithoutStreamSupportIsNotProbed(t *testing.T) {
+func TestGossipMemberThatDoesNotSupportHealthStreamsIsNotProbed(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		useWrapper(&s.targets[0])
 		s.targets[0].Path = "old"
@@ -158,7 +158,7 @@ func TestMemberWithoutStreamSupportIsNotProbed(t *testing.T) {
 }
 
 // A dead member can no longer report whether it supports streams.
-func TestMemberThatDiedBeforeItWasAskedForAStreamIsDead(t *testing.T) {
+func TestGossipMemberThatDiesBeforeItsHealthStreamOpensIsMarkedDead(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		useWrapper(&s.targets[0])
 		s.targets[0].Path = "old"
@@ -260,7 +260,7 @@ func TestBrokenConnectionTriggersChecksOfOtherTargetsAtTheSameAddress(t *testing
 
 // The application is registered twice, and closes each connection without responding. The two targets must not keep
 // triggering checks of each other.
-func TestApplicationThatHangsUpCausesNoCheckLoopWhenRegisteredTwice(t *testing.T) {
+func TestDroppedConnectionsCauseNoProbeLoopWhenTwoTargetsShareAnAddress(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		first := s.targets[0]
 		first.ThirdParty, first.Gossip = true, noPort

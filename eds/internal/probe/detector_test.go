@@ -20,7 +20,7 @@ import (
 //   - contra, overdue: a connection is refused, and the answer to the challenge arrives or is overdue.
 //   - hup[/asked]: the host closes the connection cleanly, optionally while a request is pending.
 //   - conn: a new connection is accepted.
-func TestDetectorReachesTheExpectedVerdictForEachEventSequence(t *testing.T) {
+func TestFailureDetectorDerivesHealthFromTheSequenceOfProbeResults(t *testing.T) {
 	for _, tt := range []struct {
 		script string
 		want   Verdict
@@ -171,7 +171,7 @@ func TestDetectorReachesTheExpectedVerdictForEachEventSequence(t *testing.T) {
 }
 
 // Each case gives the witnesses' results after the serving port has refused a connection.
-func TestVerdictAfterARefusedConnectionDependsOnTheWitnesses(t *testing.T) {
+func TestHealthAfterARefusedConnectionDependsOnWhetherTheGossipPortResponds(t *testing.T) {
 	for _, tt := range []struct {
 		known          refusalEvidence
 		want, cautious Verdict // The cautious verdict applies when a firewall is suspected.
@@ -202,7 +202,7 @@ func TestVerdictAfterARefusedConnectionDependsOnTheWitnesses(t *testing.T) {
 	}
 }
 
-func TestVerdictNeedsMoreTimeoutsWhenOtherEndpointsAreSlow(t *testing.T) {
+func TestMarkingAnEndpointUnreachableTakesMoreTimeoutsWhenOthersAreSlow(t *testing.T) {
 	before := 0
 	for _, share := range []float64{0, 0.1, 0.35, 0.5, 1} {
 		var d detector
@@ -219,7 +219,7 @@ func TestVerdictNeedsMoreTimeoutsWhenOtherEndpointsAreSlow(t *testing.T) {
 	}
 }
 
-func TestDetectorRequestsOnePingForEveryThreeTimeouts(t *testing.T) {
+func TestFailureDetectorRequestsOneGossipPingPerThreeProbeTimeouts(t *testing.T) {
 	var d detector
 	var asked []int
 	for i := range 9 {
@@ -233,7 +233,7 @@ func TestDetectorRequestsOnePingForEveryThreeTimeouts(t *testing.T) {
 	}
 }
 
-func TestFirstResponseIsAcceptedWithoutAnID(t *testing.T) {
+func TestFirstHealthCheckPassesEvenIfTheResponseHasNoProcessID(t *testing.T) {
 	d := &detector{expectedID: ownID}
 	if d.onResponse(true, uuid.Nil); d.verdict != Good {
 		t.Errorf("the verdict is %q, want good", d.verdict)

@@ -37,7 +37,7 @@ func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
 
 // A server that is cut off soon loses the other EDS servers, which changes its turn for every third-party application.
 // If that erased their timeouts, one other endpoint would seem to be the only one that does not answer.
-func TestTimeoutsAreKeptWhenTheNumberOfEDSServersChanges(t *testing.T) {
+func TestProbeTimeoutHistoryIsKeptWhenTheNumberOfEDSServersChanges(t *testing.T) {
 	inVirtualTime(t, 5, func(t *testing.T, s *testbed) {
 		applications := s.targets[1:]
 		for i := range applications {
@@ -65,7 +65,7 @@ func TestTimeoutsAreKeptWhenTheNumberOfEDSServersChanges(t *testing.T) {
 	})
 }
 
-func TestNewEndpointThatFailsIsFoundInTwoIntervals(t *testing.T) {
+func TestNewEndpointReturning503IsMarkedFailingWithinTwoProbeIntervals(t *testing.T) {
 	inVirtualTime(t, 20, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for i := range s.targets {

@@ -159,7 +159,7 @@ func TestKillingNineOfFiftyEndpointsMarksOnlyThoseNineDeadImmediately(t *testing
 	})
 }
 
-func TestMachinesThatBecomeUnreachableTogetherGetNoEarlyVerdict(t *testing.T) {
+func TestFastFailureDetectionIsSkippedWhenTwoMachinesBecomeUnreachableTogether(t *testing.T) {
 	prereq.LongSimulation(t)
 	for name, before := range map[string]func(s *testbed){
 		"another machine is lost at the same moment": func(s *testbed) { s.do(0, "dark") },

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestLastAnswerChangesWithEachProbeAndEvidenceDoesNot(t *testing.T) {
+func TestRepeatedPassingProbesUpdateTheLastResponseTimeWithoutReportingAChange(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, s *testbed) {
 		s.watch(s.targets[0])
 		s.pass(10 * time.Second)
@@ -26,7 +26,7 @@ func TestLastAnswerChangesWithEachProbeAndEvidenceDoesNot(t *testing.T) {
 	})
 }
 
-func TestLastAnswerReturnsAtTheDeadlineIfTheProberIsNotRunning(t *testing.T) {
+func TestQueryForTheLastResponseTimesOutIfTheProberIsNotRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -182,7 +182,7 @@ func TestEndpointsAreHealthyAfterAShortPauseOrOutage(t *testing.T) {
 
 // One endpoint's timeout lengthens the timeouts of the others. When all become unreachable, that endpoint therefore
 // times out first, which must not make it look like the only failure.
-func TestTotalOutageDoesNotSingleOutAnEndpointThatTimedOutEarlier(t *testing.T) {
+func TestPreviouslySlowEndpointIsNotRemovedEarlyInATotalOutage(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, change := range []func(*testbed){func(*testbed) {}, wrapAll, makeThirdParty, checkInTurns} {
 		for range 100 {
@@ -332,7 +332,7 @@ func seldomChecked(s *testbed) {
 	}
 }
 
-func TestRarelyCheckedEndpointsAreNoEvidenceThatTheNetworkWorks(t *testing.T) {
+func TestTotalOutageDelaysRemovalEvenIfOtherEndpointsAreRarelyProbed(t *testing.T) {
 	runOnQuietFleet(t, 2*smallFleetSize, func(s *testbed) {
 		for i := range s.targets {
 			s.do(i, "dark")
@@ -342,7 +342,7 @@ func TestRarelyCheckedEndpointsAreNoEvidenceThatTheNetworkWorks(t *testing.T) {
 	}, seldomChecked)
 }
 
-func TestOneSilentEndpointCausesFewChecksOfTheOthers(t *testing.T) {
+func TestOneUnreachableEndpointTriggersALimitedNumberOfExtraProbes(t *testing.T) {
 	runOnQuietFleet(t, 10*smallFleetSize, func(s *testbed) {
 		countChecks := func() (n int) {
 			for i := 1; i < len(s.targets); i++ {

@@ -83,7 +83,7 @@ func TestLostMachineIsRemovedWithinOneAndAHalfSeconds(t *testing.T) {
 	}
 }
 
-func TestRarelyCheckedEndpointsAreRemovedWithTheirMachine(t *testing.T) {
+func TestRarelyProbedEndpointsAreRemovedPromptlyWhenTheirMachineIsUnreachable(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		s.doFirst(4, "dark")
 		s.pass(1500 * time.Millisecond)
@@ -97,7 +97,7 @@ func TestRarelyCheckedEndpointsAreRemovedWithTheirMachine(t *testing.T) {
 }
 
 // Without a gossip port there is no search, so the verdict takes one interval and three timeouts.
-func TestLostMachineWithoutMembersIsRemovedAsFastAsOneEndpoint(t *testing.T) {
+func TestUnreachableMachineWithoutAGossipPortIsRemovedAfterThreeProbeTimeouts(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		s.doFirst(5, "dark")
 		s.pass(DefaultInterval + timeoutThreshold*DefaultTimeout + 50*time.Millisecond)
@@ -106,7 +106,7 @@ func TestLostMachineWithoutMembersIsRemovedAsFastAsOneEndpoint(t *testing.T) {
 }
 
 // The guard must know how many endpoints are affected before it sees the first verdict.
-func TestAllEndpointsOfALostMachineTimeOutBeforeTheFirstVerdict(t *testing.T) {
+func TestAllEndpointsOfALostMachineAreSuspectedBeforeAnyIsMarkedUnreachable(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		s.doFirst(5, "dark")
 		for range 300 {
@@ -126,7 +126,7 @@ func TestAllEndpointsOfALostMachineTimeOutBeforeTheFirstVerdict(t *testing.T) {
 }
 
 // The kernel of a busy machine still accepts connections, so its endpoints' shared timeouts delay the verdicts.
-func TestBusyMachineKeepsItsEndpoints(t *testing.T) {
+func TestEndpointsStayInServiceWhenTheirMachineStallsForFiveSeconds(t *testing.T) {
 	for _, change := range []func(*testbed){func(*testbed) {}, wrapAll, makeThirdParty} {
 		runOnQuietFleet(t, 0, func(s *testbed) {
 			s.doFirst(5, "freeze")
@@ -148,7 +148,7 @@ func TestUnreachableEndpointDoesNotRemoveOthersOnItsMachine(t *testing.T) {
 	}, onMachines(2, 10), func(s *testbed) { s.targets[1].ThirdParty, s.targets[1].Interval = true, time.Minute })
 }
 
-func TestMachineThatOtherMembersReachKeepsItsEndpoints(t *testing.T) {
+func TestUnreachableMachineStaysInServiceIfGossipPeersCanReachIt(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		s.do(0, "others")
 		s.doFirst(3, "dark")
@@ -165,7 +165,7 @@ func TestMachineThatOtherMembersReachKeepsItsEndpoints(t *testing.T) {
 }
 
 // A process that has exited answers nobody, which says nothing about its machine.
-func TestExitAtTheStartOfAPartitionDoesNotRemoveOtherEndpointsOnTheMachine(t *testing.T) {
+func TestProcessExitDuringAPartitionRemovesNoOtherEndpointOnItsMachine(t *testing.T) {
 	for name, change := range map[string]func(*testbed){
 		"member": func(*testbed) {},
 		"registered": func(s *testbed) {

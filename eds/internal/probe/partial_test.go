@@ -9,7 +9,7 @@ import (
 )
 
 // The body of a health check response may take longer than the timeout, or never end.
-func TestStatusLineDecidesTheVerdictIfTheBodyNeverEnds(t *testing.T) {
+func TestHTTPStatusDecidesHealthEvenIfTheResponseBodyNeverEnds(t *testing.T) {
 	for _, thirdParty := range []bool{false, true} {
 		for status, want := range map[int]Verdict{200: Good, 503: Failing} {
 			t.Run(fmt.Sprintf("third party %t, %d", thirdParty, status), func(t *testing.T) {

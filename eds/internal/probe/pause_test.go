@@ -57,7 +57,7 @@ func TestPauseDetectorReportsASuspendedMachine(t *testing.T) {
 	})
 }
 
-func TestDelayBetweenNewAndRunIsNotAPause(t *testing.T) {
+func TestDelayBeforeTheProberStartsIsNotReportedAsAProcessPause(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		p := New(Options{Dial: s.net.dial})
 		time.Sleep(time.Minute)
@@ -127,7 +127,7 @@ func TestTimeoutsAreIgnoredIfTheProberWasPaused(t *testing.T) {
 	})
 }
 
-func TestKilledProcessIsDeadImmediatelyEvenIfTheProberWasPaused(t *testing.T) {
+func TestKilledProcessIsMarkedDeadImmediatelyEvenIfTheProberWasPaused(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)

@@ -8,7 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestTimeoutsDoNotClearADeadVerdictOrTheRespondedFlag(t *testing.T) {
+// Timeouts do not clear the Responded flag either.
+func TestEndpointStaysMarkedDeadWhenLaterProbesTimeOut(t *testing.T) {
 	for script, want := range map[string]Evidence{
 		"dark":       {Verdict: Silent},
 		"die dark":   {Verdict: Dead},

@@ -30,7 +30,7 @@ func TestUpToAHundredNewEndpointsAreProbedImmediately(t *testing.T) {
 	})
 }
 
-func TestManyEndpointsAreConnectedGradually(t *testing.T) {
+func TestFirstProbesAreStaggeredForMoreThanAHundredNewEndpoints(t *testing.T) {
 	for _, tt := range []struct {
 		n        int
 		interval time.Duration
@@ -103,7 +103,7 @@ func TestConnectionFromAnAbandonedDialIsClosed(t *testing.T) {
 	})
 }
 
-func TestAllEndpointsAreDeadImmediatelyWhenKilledTogether(t *testing.T) {
+func TestEndpointsKilledTogetherAreAllMarkedDeadImmediately(t *testing.T) {
 	inVirtualTime(t, 50, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
@@ -117,7 +117,7 @@ func TestAllEndpointsAreDeadImmediatelyWhenKilledTogether(t *testing.T) {
 	})
 }
 
-func TestWatchReplacesTheTargets(t *testing.T) {
+func TestEachWatchCallReplacesTheSetOfProbedEndpoints(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		s.watch(s.targets[0], s.targets[1])
 		s.pass(time.Minute)
@@ -162,7 +162,7 @@ func TestWatchReplacesTheTargets(t *testing.T) {
 	})
 }
 
-func TestTimeoutCountsIncludeOnlyWatchedEndpointsThatAreNotDown(t *testing.T) {
+func TestTimeoutStatisticsExcludeEndpointsThatAreDownOrNoLongerProbed(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		l := newLoop(t.Context(), s.p)
 		want := func(all, late int) {
@@ -218,7 +218,7 @@ func TestVerdictIsKeptWhenTheHealthCheckPathChanges(t *testing.T) {
 	})
 }
 
-func TestLastOfSeveralWatchesWins(t *testing.T) {
+func TestProberKeepsOnlyTheTargetsFromTheLastOfSeveralWatchCalls(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, s *testbed) {
 		for i := range 3 {
 			s.p.Watch(sortedTargets(s.targets[i : i+1]))
@@ -230,7 +230,7 @@ func TestLastOfSeveralWatchesWins(t *testing.T) {
 	})
 }
 
-func TestVerifiedReflectsTheLastAnswer(t *testing.T) {
+func TestEndpointIsVerifiedOnlyWhileItRespondsWithTheExpectedProcessID(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
@@ -246,7 +246,7 @@ func TestVerifiedReflectsTheLastAnswer(t *testing.T) {
 	})
 }
 
-func TestUrgentIsSignalledOnFailureButNotOnRecovery(t *testing.T) {
+func TestProberSendsAnUrgentNotificationOnFailureButNotOnRecovery(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Second)
@@ -264,7 +264,7 @@ func TestUrgentIsSignalledOnFailureButNotOnRecovery(t *testing.T) {
 	})
 }
 
-func TestTimedOutIsSetOnlyWhileTheWholeProcessIsUnresponsive(t *testing.T) {
+func TestEndpointIsFlaggedAsTimedOutOnlyWhileItsWholeProcessIsUnresponsive(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
@@ -296,7 +296,8 @@ func drain(c <-chan struct{}) bool {
 	}
 }
 
-func TestFirstRoundTakesLongerWithMoreEndpoints(t *testing.T) {
+// Up to 100 endpoints are probed immediately, so their first round takes no time.
+func TestFirstProbeRoundLastsEnoughIntervalsToDial2000EndpointsPerSecond(t *testing.T) {
 	for _, tt := range []struct {
 		endpoints int
 		interval  time.Duration

@@ -86,7 +86,7 @@ func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	return ln, ln.Addr().(*net.TCPAddr).AddrPort()
 }
 
-func TestKilledProcessIsDeadAtOnce(t *testing.T) {
+func TestProcessIsMarkedDeadImmediatelyAfterSIGKILL(t *testing.T) {
 	var took []time.Duration
 	for range 20 {
 		member, target := startMember(t, ownID)
@@ -141,7 +141,7 @@ func TestListeningPortIsUnhealthyUntilTheApplicationServesIt(t *testing.T) {
 	await(t, p, target.Key, Dead, soon)
 }
 
-func TestClosedServingPortIsNotDeadUntilTheGossipPortCloses(t *testing.T) {
+func TestEndpointRefusingConnectionsIsMarkedDeadOnlyAfterItsGossipPortCloses(t *testing.T) {
 	t.Parallel()
 	gossip, gossipAddr := listen(t)
 	ln, addr := listen(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRegisteredEndpointThatTimesOutIsComparedWithOtherServers(t *testing.T) {
+// An endpoint that accepts connections but hangs is marked silent even if another server reaches it.
+func TestUnreachableEndpointStaysInServiceIfAnotherEDSServerReachesIt(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fault       func(*host)
 		peerReaches bool

@@ -12,7 +12,7 @@ import (
 
 // A relay is a member that challenges another member on behalf of this server. It must be healthy, and must not share
 // an IP address with this server, the challenged member or another relay.
-func TestChallengeRelaysAreHealthyMembersAtDistinctAddresses(t *testing.T) {
+func TestIndirectProbesAreRelayedByHealthyPeersAtDistinctAddresses(t *testing.T) {
 	evidence := make(map[Key]Evidence)
 	var members []*fleet.Member
 	add := func(host byte, role fleet.Role, change func(*fleet.Member), e Evidence) {

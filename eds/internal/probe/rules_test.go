@@ -17,7 +17,7 @@ import (
 //   - =steady, which asserts that the verdict has always been good.
 //   - =one, which asserts that only one connection was opened.
 //   - Any action of testbed.do.
-func TestEndpointGetsTheExpectedVerdictAfterEachFault(t *testing.T) {
+func TestProberDistinguishesCrashesFromHangsAndNetworkFaults(t *testing.T) {
 	for _, tt := range []struct {
 		name     string
 		script   string

@@ -14,7 +14,7 @@ import (
 )
 
 // An idle probe connection would block an application that serves one connection at a time.
-func TestThirdPartyApplicationGetsOneConnectionAtATimeAndNoneIdle(t *testing.T) {
+func TestProberOpensOneShortLivedConnectionAtATimeToThirdPartyApplications(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, kind := range []fleet.ProbeKind{fleet.ProbeHTTP, fleet.ProbeTCP} {
 		for _, script := range []string{"10m", "slow/300ms 10m", "slow/2s 10m", "hang 1m", "hangup 1m", "status/503 1m", "raw/junk 1m"} {

@@ -31,7 +31,7 @@ func wrapAll(s *testbed) {
 
 // An unconfirmed verdict is enough if another endpoint can take over. It is confirmed once there are enough timeouts
 // for a regular verdict.
-func TestEarlyVerdictOnAnUnreachableMachineIsConfirmedByTimeouts(t *testing.T) {
+func TestLostMachineIsMarkedUnreachableProvisionallyUntilEnoughProbesTimeOut(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		s.pass(1100 * time.Millisecond)
@@ -44,7 +44,7 @@ func TestEarlyVerdictOnAnUnreachableMachineIsConfirmedByTimeouts(t *testing.T) {
 }
 
 // If only this server cannot reach a machine, the fault is in the network.
-func TestMachineThatOtherMembersReachGetsNoEarlyVerdict(t *testing.T) {
+func TestFastFailureDetectionIsSkippedIfGossipPeersCanReachTheMachine(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(0, "others")
 		s.do(5, "dark")
@@ -54,7 +54,7 @@ func TestMachineThatOtherMembersReachGetsNoEarlyVerdict(t *testing.T) {
 }
 
 // An indirect challenge takes longer in another region, so the prober must wait longer for its result.
-func TestDistantMachineThatOtherMembersReachStaysInService(t *testing.T) {
+func TestHighLatencyMachineStaysInServiceIfOnlyGossipPeersCanReachIt(t *testing.T) {
 	const latency = 80 * time.Millisecond
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.pass(timeoutMemory) // The first responses were slow enough to look like packet loss.
@@ -83,7 +83,7 @@ func TestDistantMachineThatOtherMembersReachStaysInService(t *testing.T) {
 }
 
 // A prober that is short of CPU time may have unread responses, so it must catch up before it concludes anything.
-func TestUnreachableMachineGetsNoEarlyVerdictWhileTheProberIsOverloaded(t *testing.T) {
+func TestFastFailureDetectionIsSkippedWhileTheProberIsOverloaded(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		for range 12 {

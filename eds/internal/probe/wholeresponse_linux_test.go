@@ -43,7 +43,7 @@ func parseAll(b []byte) (all []parsedResponse) {
 	return all
 }
 
-func TestOnlyWholeResponsesAreHandledByThePoller(t *testing.T) {
+func TestFastPathParserAcceptsOnlyCompleteHTTPResponses(t *testing.T) {
 	for text, want := range sentAnswers {
 		if _, _, ok := parseWholeResponse([]byte(text)); ok != want {
 			t.Errorf("parseWholeResponse(%q) returned ok = %t, want the opposite", text, ok)

@@ -13,7 +13,8 @@ import (
 )
 
 // Owners apply files, and operators change overrides by hand, in any order.
-func TestApplyIsIdempotentAndPreservesOverridesOfOtherActors(t *testing.T) {
+// Applying the same file a second time changes nothing.
+func TestApplyingAFileKeepsOverridesThatOtherUsersWrote(t *testing.T) {
 	dir, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++

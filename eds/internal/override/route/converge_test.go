@@ -150,7 +150,7 @@ func TestLiveServiceKeepsItsRouteAgainstLaterClaims(t *testing.T) {
 	})
 }
 
-func TestNewServerKeepsARouteWithTheServiceThatClaimedItFirst(t *testing.T) {
+func TestNewServerAssignsAContestedRouteToTheServiceThatClaimedItFirst(t *testing.T) {
 	clock := 0
 	old := &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}
 	old.services["b"] = services("b h")[0]

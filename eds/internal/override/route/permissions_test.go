@@ -29,7 +29,7 @@ func startInOrder(p *Permissions, lines ...string) (table *Table) {
 	return table
 }
 
-func TestAllowedPrefixesDoNotDependOnTheStartOrder(t *testing.T) {
+func TestServicesSharingAHostGetTheSameRoutesInAnyStartOrder(t *testing.T) {
 	for name, p := range map[string]*Permissions{"policy": permissions(t, "{web: [h], api: [h]}"), "one machine": singleMachine()} {
 		for _, order := range [][]string{{"web h", "api h/api"}, {"api h/api", "web h"}} {
 			table := startInOrder(p, order...)
@@ -39,7 +39,7 @@ func TestAllowedPrefixesDoNotDependOnTheStartOrder(t *testing.T) {
 	}
 }
 
-func TestHostPolicyDoesNotLetAServiceTakeOverAProtectedRoute(t *testing.T) {
+func TestAllowAllPolicyDoesNotLetAServiceTakeRoutesFromAnother(t *testing.T) {
 	all := permissions(t, `"*": ["*"]`, "signed", "signed2")
 	for want, order := range map[string][]string{
 		"h/api of b: z has h/api already":                       {"web h", "z h/api", "b h/api"},
@@ -65,7 +65,7 @@ func publicRoutes(t *Table) (list []string) {
 	return list
 }
 
-func TestNameThatLooksLikeAHostNeedsPermissionForOutsideCallers(t *testing.T) {
+func TestServiceNamedLikeADomainNeedsPermissionToBeRoutedPublicly(t *testing.T) {
 	names := []string{"10.0.0.1", "admin.org admin.org/x", "allowed.org", "plain", "signed.org"}
 	table := startInOrder(permissions(t, "allowed.org: [allowed.org]", "signed.org"), names...)
 	expect(t, "public routes", publicRoutes(table), "allowed.org -> allowed.org", "plain -> plain", "signed.org -> signed.org")
@@ -82,13 +82,13 @@ func TestNameThatLooksLikeAHostNeedsPermissionForOutsideCallers(t *testing.T) {
 	}
 }
 
-func TestNameWithoutPermissionBlocksNoClaimForOutsideCallers(t *testing.T) {
+func TestPublicDomainRoutesToThePermittedServiceEvenIfAnotherIsNamedAfterIt(t *testing.T) {
 	table := startInOrder(permissions(t, "web: [shop.org]"), "shop.org", "web shop.org")
 	expect(t, "public routes", publicRoutes(table), "shop.org -> web", "web -> web")
 	expect(t, "conflicts", conflicts(table), "shop.org of web: shop.org has shop.org already")
 }
 
-func TestRouteForOutsideCallersOnlyDoesNotChangeTheTableOverTime(t *testing.T) {
+func TestRouteTableWithAPublicOnlyRouteIsReusedWhileClaimsAreUnchanged(t *testing.T) {
 	in := Input{Now: time.Unix(1, 0), Services: services("shop.org", "web shop.org"), Permissions: permissions(t, "web: [shop.org]")}
 	in.Previous = Resolve(in)
 	expect(t, "conflicts", conflicts(in.Previous), "shop.org of web: shop.org has shop.org already")

@@ -29,7 +29,7 @@ func siteService(name, canonicalHost string, routes ...string) Service {
 	return s
 }
 
-func TestOnlyPublicHostsWithARouteAtTheCanonicalHostRedirect(t *testing.T) {
+func TestPublicHostRedirectsOnlyIfTheCanonicalHostRoutesToTheSameService(t *testing.T) {
 	admin := siteService("admin", "admin.example.org", "admin.example.org", "old-admin.example.org")
 	admin.Settings.Internal = "true"
 	table := Resolve(Input{Services: []Service{
@@ -48,7 +48,7 @@ func TestOnlyPublicHostsWithARouteAtTheCanonicalHostRedirect(t *testing.T) {
 	expect(t, "notes", explained, "blog.example.org", "docs.example.org", "example.net/cart")
 }
 
-func TestSiteSettingsDoNotApplyToAServicesOwnName(t *testing.T) {
+func TestHeaderAndCompressionSettingsDoNotApplyToTheServiceNameRoute(t *testing.T) {
 	shop := siteService("shop.example.org", "example.org", "example.org")
 	shop.Settings.Headers, shop.Settings.Compress, shop.Settings.Sticky = "Server:", "true", "true"
 	rules := Resolve(Input{Services: []Service{shop}}).Rules

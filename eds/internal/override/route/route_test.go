@@ -75,7 +75,7 @@ func TestLowerCaseServiceGetsTheHostWhenNamesDifferOnlyInCase(t *testing.T) {
 	}
 }
 
-func TestClaimingAnotherServicesRouteIsAConflict(t *testing.T) {
+func TestClaimingARouteHeldByAnotherServiceIsAConflict(t *testing.T) {
 	first := Resolve(Input{Services: services("shop h/api")})
 	for _, tc := range []struct {
 		claims, rule, conflict string
@@ -97,7 +97,7 @@ func TestClaimingAnotherServicesRouteIsAConflict(t *testing.T) {
 	}
 }
 
-func TestServiceWithoutMembersLosesItsRouteToALiveService(t *testing.T) {
+func TestServiceThatIsDownLosesItsRouteToALiveService(t *testing.T) {
 	both := services("a h", "b h")
 	table := Resolve(Input{Services: both, Holders: []Holder{{at("h"), "a"}}})
 	expect(t, "while a has members", rules(table), "h -> a")
@@ -149,7 +149,7 @@ func TestSignedClaimWinsAgainstAnEarlierUnsignedClaim(t *testing.T) {
 }
 
 // Only the holders of a service's key may serve it, so its requests must not go to other services while it is down.
-func TestServiceWithAKeyKeepsItsHostsWithoutMembers(t *testing.T) {
+func TestServiceWithASigningKeyKeepsItsHostnamesWhileItIsDown(t *testing.T) {
 	in := Input{Services: services("a h", "Shop", "x shop/pay", "shop h"), Permissions: &Permissions{Local: true, HasKeys: func(s string) bool { return s == "shop" }}}
 	in.Services[2].Alive = false
 	table := Resolve(in)
@@ -177,7 +177,7 @@ func TestOperatorRouteTakesPrecedenceOverServiceClaims(t *testing.T) {
 	expect(t, "rules after the operator's routes are removed", rules(Resolve(in)), "h -> a")
 }
 
-func TestRouteClaimsNeedPermission(t *testing.T) {
+func TestServiceCannotClaimAHostnameWithoutPermission(t *testing.T) {
 	policy, err := ParseHostPolicy([]byte(`{a: ["*.example.org"], "*": [free]}`))
 	if err != nil {
 		t.Fatal(err)
@@ -227,7 +227,7 @@ func TestResolveReturnsThePreviousTableIfNothingChanged(t *testing.T) {
 	}
 }
 
-func TestPolicyIsTheSameHoweverItsFileIsSaved(t *testing.T) {
+func TestHostPolicyParsesIdenticallyHoweverAnEditorSavedTheFile(t *testing.T) {
 	textfiletest.Check(t, "# für alle\nno: [shop.example.org, \"*.shop.example.org\"]\n007:\n  - 1.10\n", func(file string) (*HostPolicy, error) {
 		p, err := ParseHostPolicy([]byte(file))
 		if err == nil && (len(p.hosts["no"]) != 2 || len(p.hosts["007"]) != 1 || p.hosts["007"][0] != "1.10") {

@@ -29,7 +29,7 @@ func TestWildcardConflictsOnlyWithTheSameWildcard(t *testing.T) {
 	expect(t, "conflicts", conflicts(table), "*.example.org of late: web has *.example.org already")
 }
 
-func TestServiceNameIsNeverAWildcard(t *testing.T) {
+func TestServiceNamedLikeAWildcardGetsNoRoute(t *testing.T) {
 	if table := Resolve(Input{Services: services("*.example.org")}); len(table.Rules) != 0 {
 		t.Errorf("the rules are %+v, want none", table.Rules)
 	}

@@ -14,7 +14,7 @@ func rampSplit() *Split {
 	}}
 }
 
-func TestRampStepIsDueAfterThePreviousStepsDurationUnlessPaused(t *testing.T) {
+func TestRolloutStepsBecomeDueOnScheduleUnlessPaused(t *testing.T) {
 	r := rampSplit().Ramp
 	for _, tt := range []struct {
 		course  Course
@@ -36,7 +36,8 @@ func TestRampStepIsDueAfterThePreviousStepsDurationUnlessPaused(t *testing.T) {
 	}
 }
 
-func TestRampGroupFailsOnlyIfItsErrorRateClearlyExceedsTheLimitAndTheRest(t *testing.T) {
+// The error rate must clearly exceed both the ramp's limit and the rate of the other endpoints.
+func TestCanaryFailsOnlyIfItsErrorRateIsSignificantlyElevated(t *testing.T) {
 	r := &Ramp{MaxErrors: DefaultMaxErrors}
 	for _, tt := range []struct {
 		group, others Requests
@@ -61,7 +62,8 @@ func TestRampGroupFailsOnlyIfItsErrorRateClearlyExceedsTheLimitAndTheRest(t *tes
 	}
 }
 
-func TestRampStepSetsTheSharesAndInvalidRampsAreRejected(t *testing.T) {
+// The test also covers the errors that Check returns for invalid ramps.
+func TestEachRolloutStepGivesTheCanaryItsConfiguredTrafficShare(t *testing.T) {
 	s := rampSplit()
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
@@ -96,7 +98,7 @@ type server struct {
 
 // For any sequence of messages, restarts, slow clients and partitions, no server gets ahead of the ramp's schedule.
 // Only a pause, an operator or a rollback returns a server to an earlier step.
-func TestRampNeverRunsAheadOfScheduleOrStepsBackWithoutACause(t *testing.T) {
+func TestRolloutNeverRunsAheadOfScheduleDespiteRestartsAndPartitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, stamp := rampSplit().Ramp, 0
 		servers := make([]server, 3)
@@ -159,7 +161,7 @@ func TestRampNeverRunsAheadOfScheduleOrStepsBackWithoutACause(t *testing.T) {
 	})
 }
 
-func TestRampPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
+func TestRolloutPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
 	r, behind := rampSplit().Ramp, true
 	at := func(p Position, elapsed time.Duration) (Position, Command) {
 		next, command, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
@@ -181,7 +183,7 @@ func TestRampPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
 	}
 }
 
-func TestAbortRollsARampBackPermanently(t *testing.T) {
+func TestAbortedRolloutStaysRolledBack(t *testing.T) {
 	r := rampSplit().Ramp
 	p, command, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
 	if p.Step != RolledBack || command != RollBack || why != "an endpoint is dead" {

@@ -42,7 +42,9 @@ func scaleToServed(part float64, r Result) float64 {
 	return part * float64(Whole) / float64(Whole-r.Dropped)
 }
 
-func TestGroupsGetTheirShares(t *testing.T) { rapid.Check(t, groupsGetTheirShares) }
+func TestEndpointWeightsGiveEachGroupItsConfiguredTrafficShare(t *testing.T) {
+	rapid.Check(t, groupsGetTheirShares)
+}
 
 func groupsGetTheirShares(t *rapid.T) {
 	s, list := drawSplit(t)
@@ -134,7 +136,7 @@ func TestAddingAnEndpointKeepsTheShareOfEveryGroup(t *testing.T) {
 	})
 }
 
-func TestTheLargestGroupKeepsItsWeights(t *testing.T) {
+func TestStableEndpointsKeepTheirWeightsWhenTheCanaryGroupGrows(t *testing.T) {
 	s := canary()
 	for _, counts := range [][2]int{{100, 1}, {100, 2}, {100, 5}, {101, 5}, {120, 5}, {50, 5}, {100, 50}} {
 		r := s.Weigh(members(counts[0], counts[1]))
@@ -177,7 +179,7 @@ func TestSharesThatWeightsCannotExpressAreReportedAsImprecise(t *testing.T) {
 	}
 }
 
-func TestTheShareOfAnEmptyGroupIsDroppedUnlessItOverflows(t *testing.T) {
+func TestTrafficForAGroupWithoutEndpointsIsDroppedUnlessOverflowIsEnabled(t *testing.T) {
 	s := canary()
 	if r := s.Weigh(members(0, 3)); r.Dropped != 95_000 || r.Shares[1] != 5_000 {
 		t.Errorf("the result is %+v, want the empty group's share dropped", r)
@@ -188,7 +190,7 @@ func TestTheShareOfAnEmptyGroupIsDroppedUnlessItOverflows(t *testing.T) {
 	}
 }
 
-func TestRampSendsAllTrafficToTheRestIfItsGroupHasNoEndpoints(t *testing.T) {
+func TestRolloutSendsAllTrafficToStableEndpointsIfTheCanaryGroupIsEmpty(t *testing.T) {
 	s := rampSplit().AtStep(1)
 	if r := s.Weigh([]Endpoint{{Group: 1, Weight: 1}}); r.Dropped != 0 || r.Shares[1] != Whole {
 		t.Errorf("the result is %+v, want all traffic on the rest", r)

@@ -29,7 +29,7 @@ func groups(t *testing.T, list ...string) []Group {
 	return out
 }
 
-func TestPlacementsPreferTheClientsZoneThenItsRegion(t *testing.T) {
+func TestClientPrefersEndpointsInItsZoneThenInItsRegion(t *testing.T) {
 	tests := []struct {
 		name   string
 		scope  Scope
@@ -94,7 +94,7 @@ func anyClient(t *rapid.T) Client {
 
 // gRPC clients reject an assignment with a gap between its priorities, and do not see endpoints
 // that are leaving.
-func TestPrioritiesHaveNoGaps(t *testing.T) {
+func TestLocalityPrioritiesAreNumberedWithoutGaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := anyGroups(t)
 		sums, last := make(map[uint32]uint64), uint32(0)
@@ -114,7 +114,7 @@ func TestPrioritiesHaveNoGaps(t *testing.T) {
 	})
 }
 
-func TestRemovingEmptyGroupsDoesNotChangeOtherPlacements(t *testing.T) {
+func TestRemovingEmptyLocalitiesKeepsThePriorityAndWeightOfTheOthers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		left := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return g.Endpoints == 0 })
@@ -159,7 +159,7 @@ func TestLocalShareNeverGrowsWhenTheZoneLosesAnEndpoint(t *testing.T) {
 
 // If every zone has the same number of clients, an endpoint receives from its own zone at most twice the traffic that
 // it would receive from an even distribution.
-func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
+func TestZonePreferenceSendsAnEndpointAtMostTwiceItsFairShare(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := make([]Group, rapid.IntRange(2, 5).Draw(t, "zones"))
 		total := 0
@@ -177,7 +177,7 @@ func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
 }
 
 // Clients report their own locality, so arbitrary values must not create an unlimited number of distinct assignments.
-func TestNormalizeDropsUnknownLocalitiesWithoutChangingPlacements(t *testing.T) {
+func TestDiscardingAnUnknownClientLocalityDoesNotChangeRouting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		normalized := c.Normalize(groups)

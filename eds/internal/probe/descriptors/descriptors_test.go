@@ -67,7 +67,7 @@ func TestDialFailsWithEMFILEWhenTheBudgetIsUsedUp(t *testing.T) {
 	}
 }
 
-func TestOptionalConnectionsAreLimitedToAQuarterOfTheBudget(t *testing.T) {
+func TestOptionalConnectionsUseAtMostAQuarterOfTheDescriptorBudget(t *testing.T) {
 	d, _ := newBudget(24) // The budget is 12, of which 3 may be optional.
 	var releases []func()
 	for range 3 {
@@ -112,7 +112,7 @@ func TestHighDescriptorUsageIsLoggedOnceAMinute(t *testing.T) {
 	})
 }
 
-func TestOpenFilesAreCounted(t *testing.T) {
+func TestOpeningAFileRaisesTheDescriptorCountByOne(t *testing.T) {
 	before, err := countOpenFiles()
 	if err != nil {
 		t.Skip("this system has no directory of open files: ", err)
@@ -135,7 +135,7 @@ func (exhausted) Accept() (net.Conn, error) {
 }
 func (exhausted) Addr() net.Addr { return &net.TCPAddr{Port: 80} }
 
-func TestListenerWithoutDescriptorsWarnsAndPassesTheErrorOn(t *testing.T) {
+func TestAcceptReturnsATemporaryErrorWhenDescriptorsRunOut(t *testing.T) {
 	d, log := newBudget(100)
 	lis := d.Listener(exhausted{})
 	for range 3 {
