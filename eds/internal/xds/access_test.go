@@ -48,7 +48,8 @@ func expectStreamError(t *testing.T, c subscriber, code codes.Code, words string
 	}
 }
 
-func TestDeniedServiceIsSentEmptyWhileAllowedServicesKeepTheirEndpoints(t *testing.T) {
+// A denied service is sent as an empty assignment.
+func TestClientReceivesEndpointsOnlyForServicesThatItMayRead(t *testing.T) {
 	allows := func(id, service string) bool { return id == "envoy-1" && service == "mine" }
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
@@ -70,7 +71,8 @@ func TestDeniedServiceIsSentEmptyWhileAllowedServicesKeepTheirEndpoints(t *testi
 	}
 }
 
-func TestChangeToADeniedServiceIsNotSentAndNeedsNoACK(t *testing.T) {
+// The server does not wait for an ACK from such a client either.
+func TestServiceChangeIsNotSentToClientsWithoutReadPermission(t *testing.T) {
 	allows := func(_, service string) bool { return service == "mine" }
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +138,7 @@ func TestPollWithoutReadPermissionIsForbidden(t *testing.T) {
 	}
 }
 
-func TestMaxNamesIsConfigurable(t *testing.T) {
+func TestStreamIsRejectedAboveTheConfiguredNumberOfResourceNames(t *testing.T) {
 	s := start(t, Options{MaxNames: 2})
 	s.Update(settled())
 	c := openADS(t, s.conn)
@@ -144,7 +146,7 @@ func TestMaxNamesIsConfigurable(t *testing.T) {
 	expectStreamError(t, c, codes.InvalidArgument, "at most 2 are allowed")
 }
 
-func TestClusterNamesThatEndInAWildcardCountTowardsTheLimit(t *testing.T) {
+func TestClusterNamesWithWildcardSuffixCountTowardsTheSubscriptionLimit(t *testing.T) {
 	s := start(t, Options{MaxNames: 2})
 	s.Update(settled())
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRESTPollAcknowledgesTheVersionThatItCarries(t *testing.T) {
+func TestVersionInfoInRESTPollAcknowledgesThatVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithoutDepartures(Options{})
 		expectStatus := func(what, want string) {

@@ -103,7 +103,7 @@ func TestWeightChangeNeedsANewACKOnlyForTheChangedEndpoint(t *testing.T) {
 	})
 }
 
-func TestNACKIsNotAnAcknowledgement(t *testing.T) {
+func TestEndpointRemovalStaysUnacknowledgedAfterNACK(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c.subscribe("web")
@@ -159,7 +159,7 @@ func TestAckStatusOfAnAddressIsTrackedPerService(t *testing.T) {
 }
 
 // An endpoint's metadata holds the ID of its process, so clients get a push when another process takes the address.
-func TestNewProcessAtTheSameAddressIsPushedAndAcknowledged(t *testing.T) {
+func TestEndpointIsResentWhenAnotherProcessTakesOverItsAddress(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		c.subscribe("web")
@@ -176,7 +176,7 @@ func TestNewProcessAtTheSameAddressIsPushedAndAcknowledged(t *testing.T) {
 	})
 }
 
-func TestAckStatusIncludesNewClientsAndClientsWithBrokenStreams(t *testing.T) {
+func TestNewAndRecentlyDisconnectedClientsAreExpectedToAcknowledgeChanges(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA, hostB)))
 	stays := openDeltaADS(t, s.conn)

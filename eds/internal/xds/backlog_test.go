@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
-func TestBacklogOfLoadReportsDoesNotEndADrain(t *testing.T) {
+func TestDelayedLoadReportsDoNotMarkADrainingEndpointIdle(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
 		publishServices(s, "web")
 		synctest.Wait()

@@ -45,7 +45,7 @@ func serverAfterRemoval(t *testing.T, hasAcked bool) (*Server, *ledger.Account) 
 	return s, c
 }
 
-func TestEndpointRemovalWaitsForABrokenStreamDuringTheReconnectGrace(t *testing.T) {
+func TestEndpointRemovalWaitsALimitedTimeForADisconnectedClientToReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		expectStatus := func(s *Server, what, want string) {
 			t.Helper()
@@ -80,7 +80,7 @@ func TestEndpointRemovalWaitsForABrokenStreamDuringTheReconnectGrace(t *testing.
 	})
 }
 
-func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
+func TestConfigChangeStaysUnacknowledgedWhileADisconnectedEnvoyMayReconnect(t *testing.T) {
 	for _, returns := range []bool{false, true} {
 		withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 			expect := func(when, service string, acked, total int) {
@@ -123,7 +123,7 @@ func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
 }
 
 // A server that has just started closes streams without a response, to redirect their Envoys.
-func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamClosedBeforeAnyResponse(t *testing.T) {
+func TestConfigStaysUnacknowledgedWhenEnvoyDisconnectsBeforeAnyResponse(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		e := open()
 		s.ledger.Close(e.client, true, time.Now())

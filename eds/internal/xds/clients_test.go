@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-func TestClientCountsMatchTheClientList(t *testing.T) {
+func TestClientCountsPerTransportMatchTheListOfConnectedClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithoutDepartures(Options{})
 		s.Update(settled(service("web", hostA)))

@@ -140,7 +140,7 @@ func expectResponse(t *testing.T, r configClient, typeURL, names string) configR
 	}
 }
 
-func TestClustersListenersAndRoutesAreSent(t *testing.T) {
+func TestOneADSStreamDeliversClustersListenersAndRoutes(t *testing.T) {
 	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(unsettled(service("shop", hostA)))
 		c := open()
@@ -263,7 +263,7 @@ func TestClusterOfAnUnknownServiceIsSentWhenRequestedByName(t *testing.T) {
 }
 
 // A server that has just started may know fewer services than its clients.
-func TestStartingServerDelaysClustersForAClientThatKnowsMoreServices(t *testing.T) {
+func TestJustStartedServerDelaysCDSForClientsThatKnowMoreServices(t *testing.T) {
 	const priors = 500 * time.Millisecond
 	began := time.Now()
 	s := start(t, Options{PriorsEnd: func() time.Time { return began.Add(priors) }})
@@ -299,7 +299,7 @@ func TestReconnectingDeltaClientReceivesOnlyMissingClusters(t *testing.T) {
 }
 
 // Envoy 1.40.0 reports some rejections only together with its next ACK.
-func TestErrorDetailWithTheCurrentVersionIsNotANACK(t *testing.T) {
+func TestRequestWithTheCurrentVersionCountsAsACKDespiteErrorDetail(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("a", hostA)))
 	c := sotwConfigClient{openADS(t, s.conn)}
@@ -315,7 +315,7 @@ func TestErrorDetailWithTheCurrentVersionIsNotANACK(t *testing.T) {
 	}
 }
 
-func TestInvalidListenerIsLogged(t *testing.T) {
+func TestInvalidListenAddressFromAClientIsLogged(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled())
@@ -351,7 +351,7 @@ func TestBuildingClustersForOneClientDoesNotBlockOtherClients(t *testing.T) {
 	})
 }
 
-func TestCDSAndLDSAndRDSAreServedWithoutADS(t *testing.T) {
+func TestClustersListenersAndRoutesAreServedOnSeparateStreamsWithoutADS(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("shop", hostA)))
 	open := func(method string) grpc.ClientStream {

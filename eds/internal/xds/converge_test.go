@@ -131,7 +131,8 @@ func (w *randomWalk) expectConverged() {
 
 // The services and the policy change at random, while the client rejects responses, answers late, repeats requests and
 // reconnects.
-func TestClientConvergesOnAllAllowedClustersAndRoutesThatItAccepts(t *testing.T) {
+// The client must end up with every cluster and route that it may read and does not reject.
+func TestClientConfigConvergesAfterRandomServiceAndAccessPolicyChanges(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {

@@ -26,7 +26,7 @@ func withUnserved(s registry.Service, state string, addrs ...string) registry.Se
 
 // When fewer than half of the endpoints are healthy, Envoy enters panic mode and also sends requests to unhealthy
 // endpoints. Dead endpoints must not be in the assignment then.
-func TestDeadEndpointsAreSentAsUnhealthyOnlyIfAtLeastHalfAreHealthy(t *testing.T) {
+func TestDeadEndpointsAreOmittedWhenFewerThanHalfOfAllEndpointsAreHealthy(t *testing.T) {
 	const hostD = "10.0.0.4:80"
 	all := service("web", hostA, hostB, hostC, hostD)
 	for _, tt := range []struct {
@@ -73,7 +73,7 @@ func TestDeadEndpointsAreSentAsUnhealthyOnlyIfAtLeastHalfAreHealthy(t *testing.T
 }
 
 // The share of healthy endpoints depends on which removals each client has acknowledged.
-func TestShareOfHealthyEndpointsIsComputedPerClient(t *testing.T) {
+func TestDeadEndpointsAreOmittedOnlyForClientsThatWouldEnterPanicMode(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		all := service("web", hostA, hostB, hostC)
 		s.Update(settled(all))

@@ -217,7 +217,7 @@ func runScenario(t *testing.T, fail func(string, ...any), steps []step, clients 
 
 // Endpoints and clients join and leave at random. A client may lose an endpoint without first receiving it as unhealthy
 // only after a second (streams) or a minute (pollers). In the end, the assignment must match the last snapshot.
-func TestLeavingEndpointIsSentAsUnhealthyAndThenRemovedUnderRandomChurn(t *testing.T) {
+func TestEndpointsAreSentAsUnhealthyBeforeRemovalUnderRandomChurn(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		steps := drawSteps().Draw(rt, "steps")
 		clients := rapid.SliceOfN(drawBehavior(accepts, rejects, stalls), 0, 4).Draw(rt, "visitors")

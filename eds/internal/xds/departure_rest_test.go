@@ -49,7 +49,7 @@ func withPoller(t *testing.T, test func(t *testing.T, s *Server, version string)
 	})
 }
 
-func TestPollerReceivesAnEndpointThatLeftLongAgoAsUnhealthy(t *testing.T) {
+func TestInfrequentRESTClientStillReceivesARemovedEndpointAsUnhealthyFirst(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.expectAssignment(t, "with only a poller", hostB)
 		time.Sleep(departureRetention / 2)
@@ -59,7 +59,7 @@ func TestPollerReceivesAnEndpointThatLeftLongAgoAsUnhealthy(t *testing.T) {
 	})
 }
 
-func TestPollerReceivesARemovedEndpointAsUnhealthyUntilRetentionExpires(t *testing.T) {
+func TestRESTClientReceivesARemovedEndpointAsUnhealthyUntilRetentionExpires(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		for range 3 {
 			s.poll(t, version, "web: "+hostA+" leaves, "+hostB)
@@ -69,7 +69,7 @@ func TestPollerReceivesARemovedEndpointAsUnhealthyUntilRetentionExpires(t *testi
 	})
 }
 
-func TestPollerReceivesNewAndLeavingEndpointsInOneResponse(t *testing.T) {
+func TestRESTClientReceivesEndpointAdditionsAndRemovalsInOneResponse(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled(service("web", hostB, hostC)))
 		version = s.poll(t, version, "web: "+hostA+" leaves, "+hostB+", "+hostC)
@@ -79,7 +79,7 @@ func TestPollerReceivesNewAndLeavingEndpointsInOneResponse(t *testing.T) {
 	})
 }
 
-func TestPollerReceivesAnEndpointThatLeftAndReturnedAsHealthy(t *testing.T) {
+func TestReregisteredEndpointIsSentToRESTClientsAsHealthy(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled(service("web", hostA, hostB, hostC)))
 		version = s.poll(t, version, "web: "+hostA+", "+hostB+", "+hostC)
@@ -87,7 +87,7 @@ func TestPollerReceivesAnEndpointThatLeftAndReturnedAsHealthy(t *testing.T) {
 	})
 }
 
-func TestPollerReceivesTheEndpointsOfARemovedServiceAsUnhealthyFirst(t *testing.T) {
+func TestRESTClientReceivesTheEndpointsOfARemovedServiceAsUnhealthyFirst(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		s.Update(settled())
 		s.Update(settled())
@@ -97,21 +97,21 @@ func TestPollerReceivesTheEndpointsOfARemovedServiceAsUnhealthyFirst(t *testing.
 	})
 }
 
-func TestNewPollerDoesNotReceiveRemovedEndpoints(t *testing.T) {
+func TestNewRESTClientDoesNotReceiveRemovedEndpoints(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, _ string) {
 		s.poll(t, "", "web: "+hostB)
 	})
 }
 
 // This server does not know the poller's version, which may predate the removal.
-func TestPollerWithAnUnknownVersionReceivesARemovedEndpointAsUnhealthy(t *testing.T) {
+func TestRESTClientWithAnUnknownVersionReceivesARemovedEndpointAsUnhealthy(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, _ string) {
 		version := s.poll(t, "0123456789abcdef", "web: "+hostA+" leaves, "+hostB)
 		s.poll(t, version, "web: "+hostB)
 	})
 }
 
-func TestPollerCompletesAnEndpointRemovalWithoutWaitingForOtherClients(t *testing.T) {
+func TestStalledClientDoesNotDelayEndpointRemovalForRESTClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
@@ -126,7 +126,7 @@ func TestPollerCompletesAnEndpointRemovalWithoutWaitingForOtherClients(t *testin
 	})
 }
 
-func TestStreamCompletesAnEndpointRemovalWithoutWaitingForAPoller(t *testing.T) {
+func TestRESTClientDoesNotDelayEndpointRemovalForStreamingClients(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		s.poll(t, "", "web: "+hostA+", "+hostB)
@@ -139,7 +139,7 @@ func TestStreamCompletesAnEndpointRemovalWithoutWaitingForAPoller(t *testing.T) 
 	})
 }
 
-func TestPollSignalsProgressOnlyWhenItAcknowledgesANewVersion(t *testing.T) {
+func TestRESTPollWakesACKWaitersOnlyWhenItAcknowledgesANewVersion(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		signaled := func() bool {
 			select {

@@ -45,7 +45,7 @@ func (s *Server) holdDeparturesOpen(t *testing.T, service string) (release func(
 	}
 }
 
-func TestLeavingEndpointIsRemovedOnceTheClientAcknowledgesItAsUnhealthy(t *testing.T) {
+func TestDeregisteredEndpointIsRemovedOnceTheClientAcknowledgesItAsUnhealthy(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()
@@ -58,7 +58,7 @@ func TestLeavingEndpointIsRemovedOnceTheClientAcknowledgesItAsUnhealthy(t *testi
 	})
 }
 
-func TestEndpointThatReturnsWhileLeavingIsNotRemoved(t *testing.T) {
+func TestEndpointThatReturnsDuringItsRemovalIsSentAsHealthyAgain(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB)))
 		c := open()

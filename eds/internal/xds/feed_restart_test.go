@@ -30,7 +30,8 @@ func reconnect(s *Server, typeURL, version string) *envoy {
 	return e
 }
 
-func TestRoutesWithheldAtStartupAreLoggedAndSentAfterTheDeadline(t *testing.T) {
+// The server logs once that it withholds the routes, however many clients wait.
+func TestRoutesWithheldAtStartupAreSentWhenTheStartupPeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log lines
 		end := time.Now().Add(2 * time.Minute)
@@ -88,7 +89,7 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 }
 
 // The deadline depends on whether another server is reachable, and losing that server is also what brings its clients.
-func TestRoutesAreNotWithheldAgainWhenAnExpiredStartupDeadlineIsExtended(t *testing.T) {
+func TestExtendingAnExpiredStartupPeriodDoesNotDelayRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[time.Time]
 		end.Store(new(time.Now().Add(10 * time.Second)))

@@ -157,7 +157,7 @@ func TestClientThatNeverAnswersAResponseReceivesTheNextChangeAnyway(t *testing.T
 
 // The server does not know which clusters the client got from another server, so it cannot isolate the rejected
 // cluster.
-func TestRoutesAreSentWhenTheRejectedClusterCannotBeIdentified(t *testing.T) {
+func TestRoutesAreStillSentWhenNACKCannotBeTracedToOneCluster(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		e := open()
 		e.subscriptionFor(routing.ClusterURL).initialVersion = "1-1-another"
@@ -181,7 +181,7 @@ func expectReachable(t *testing.T, s *Server, name string, want bool) {
 	}
 }
 
-func TestRejectedClusterInASplitRouteDoesNotDelayTheOtherService(t *testing.T) {
+func TestServiceStaysReachableWhenAnotherClusterOfItsWeightedRouteIsRejected(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		publishServices(s, "a")
 		e := open()
@@ -303,7 +303,7 @@ func TestHTTPSettingChangeIsPendingUntilTheRoutesAreAcknowledged(t *testing.T) {
 	})
 }
 
-func TestEndpointIsUnacknowledgedWhileAClientLacksItsRoute(t *testing.T) {
+func TestEndpointStaysUnacknowledgedWhileAClientLacksTheRouteToTheService(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		publishServices(s, "a")
 		e := open()

@@ -7,7 +7,7 @@ import (
 )
 
 // xDS clients that poll over HTTP send and receive these structs.
-func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+func TestJSONFormatOfRESTMessagesMatchesTheGoldenFile(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
 		registration{}, registeredHost{}, registeredTags{}, pollLocality{}, pollNACK{},
 	)

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-func TestGRPCServerThatRequestsAListenerIsLoggedOnce(t *testing.T) {
+func TestListenerRequestsFromXDSEnabledGRPCServerLogOneWarning(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled(service("web", hostA)))

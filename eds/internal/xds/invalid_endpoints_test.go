@@ -39,7 +39,7 @@ func TestInvalidEndpointsAreOmittedAndLogged(t *testing.T) {
 	}
 }
 
-func TestUnservedEndpointsAreNotInTheAssignment(t *testing.T) {
+func TestOutOfServiceEndpointsAreOmittedFromTheAssignment(t *testing.T) {
 	s := service("web", hostA, hostB)
 	s.Endpoints[1].Served = false
 	server := start(t, Options{})

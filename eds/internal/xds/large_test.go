@@ -45,7 +45,7 @@ func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
 	}
 }
 
-func TestMassEndpointRemovalAcrossServicesTakesTwoResponses(t *testing.T) {
+func TestRemovingHundredsOfEndpointsAtOnceTakesOnlyTwoResponses(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(largeService(500, 1), service("web", hostA, hostB)))
 		c := open()
@@ -71,7 +71,7 @@ func TestMassEndpointRemovalAcrossServicesTakesTwoResponses(t *testing.T) {
 	})
 }
 
-func TestPartialMessagesUseTheMemoryBudgetUntilComplete(t *testing.T) {
+func TestPartlyReceivedGRPCMessagesCountTowardsTheMemoryLimitUntilComplete(t *testing.T) {
 	const large = 100_000
 	part := append(messagePrefix(large), make([]byte, 10_000)...)
 	for name, tt := range map[string]struct {

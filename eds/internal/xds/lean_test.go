@@ -44,7 +44,7 @@ func (s *Server) publishAssignment(a *assignment.Assignment) {
 	s.Update(settled(web))
 }
 
-func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
+func TestClientReceivesTheEndpointMetadataKeysThatItRequests(t *testing.T) {
 	for name, tt := range map[string]struct {
 		opts Options
 		keys []any // Nil if the node declares no keys.
@@ -86,7 +86,7 @@ func TestClientReceivesTheMetadataThatItsNodeAsksFor(t *testing.T) {
 }
 
 // Otherwise, every Envoy would parse all endpoints of all services again whenever an EDS server restarts.
-func TestSwitchingToALeanMetadataServerDoesNotResendEndpoints(t *testing.T) {
+func TestReconnectingToAServerThatFiltersMetadataDoesNotResendEndpoints(t *testing.T) {
 	for name, tt := range map[string]struct {
 		old, new Options
 		keys     []any
@@ -128,7 +128,7 @@ func TestSwitchingToALeanMetadataServerDoesNotResendEndpoints(t *testing.T) {
 	}
 }
 
-func TestClientBeyondTheMetadataFilterLimitReceivesAllMetadata(t *testing.T) {
+func TestClientReceivesAllMetadataWhenTooManyDistinctFiltersExist(t *testing.T) {
 	f := newMetadataFilters(Options{})
 	for i := range 2 * maxMetadataFilters {
 		u := f.forNode(nodeUsing(t, []any{fmt.Sprint("tag-", i)}))
@@ -142,7 +142,7 @@ func TestClientBeyondTheMetadataFilterLimitReceivesAllMetadata(t *testing.T) {
 }
 
 // An Envoy reads all endpoints again with each response.
-func TestEndpointAdditionsAreCoalescedAfterASlowACKOfALargeService(t *testing.T) {
+func TestEndpointAdditionsAreCoalescedWhenAClientAcknowledgesALargeResponseSlowly(t *testing.T) {
 	// attempt returns the number of endpoints in the next response, and the time from the ACK to the last update.
 	attempt := func(transport string) (int, time.Duration) {
 		s := start(t, Options{})

@@ -40,7 +40,7 @@ func TestNumberOfHealthWatchStreamsIsLimited(t *testing.T) {
 
 // A compressed message can be small on the wire and huge in memory. gRPC can use only the decompressors that are linked
 // into the binary.
-func TestNoDecompressorIsLinkedIn(t *testing.T) {
+func TestGRPCServerHasNoDecompressorRegistered(t *testing.T) {
 	for _, name := range []string{"gzip", "zstd", "snappy", "deflate"} {
 		if grpcencoding.GetCompressor(name) != nil {
 			t.Errorf("the %s decompressor is registered, want none", name)

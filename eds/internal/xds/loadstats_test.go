@@ -92,7 +92,7 @@ func TestLoadReportWithAnInvalidNodeIDIsRejected(t *testing.T) {
 
 // A gRPC application closes its discovery stream when it is done. Some gRPC libraries leave the load reporting stream
 // open, which keeps the process from exiting. An Envoy keeps both streams.
-func TestLoadStreamClosesWithTheDiscoveryStreamOnlyForGRPCClients(t *testing.T) {
+func TestClosingTheADSStreamClosesTheLRSStreamOnlyForGRPCClients(t *testing.T) {
 	for agent, ends := range map[string]bool{"gRPC Node Pure JS": true, "envoy": false} {
 		t.Run(agent, func(t *testing.T) {
 			s := start(t, Options{})

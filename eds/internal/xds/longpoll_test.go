@@ -149,7 +149,7 @@ func TestPendingLongPollReturnsWhenItsServiceChanges(t *testing.T) {
 	})
 }
 
-func TestPollReturnsBeforeTheClientsRequestTimeout(t *testing.T) {
+func TestPendingLongPollReturnsBeforeTheClientTimesOut(t *testing.T) {
 	for expected, want := range map[string]string{
 		"1000": "304 after 500ms", "100": "304 after 50ms", "2001": "304 after 1s", "5000": "304 after 4s", "6000": "304 after 5s", "15000": "304 after 5s", "9223372036854775807": "304 after 5s",
 		"": "304 at once", "99": "304 at once", "0": "304 at once", "-1000": "304 at once", "1000.5": "304 at once", "1s": "304 at once",
@@ -179,7 +179,8 @@ func TestNearlySimultaneousLongPollsTimeOutTogether(t *testing.T) {
 	})
 }
 
-func TestPollReturnsAtOnceIfStaleInvalidMultiServiceOrBeforeGossipSettles(t *testing.T) {
+// Before gossip has settled, every poll gets a 503 at once.
+func TestRESTPollReturnsAtOnceUnlessItCarriesTheCurrentVersionOfOneService(t *testing.T) {
 	withLongPollServer(t, Options{}, func(t *testing.T, s *Server, version string) {
 		both, _ := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web", "other")))
 		for body, want := range map[string]string{
@@ -317,7 +318,7 @@ func TestPendingLongPollReturnsNotModifiedWhenAChangeIsReverted(t *testing.T) {
 	})
 }
 
-func TestPendingLongPollReceivesALeavingEndpointAsUnhealthy(t *testing.T) {
+func TestPendingLongPollReceivesADeregisteredEndpointAsUnhealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{})
 		s.Update(settled(service("web", hostA, hostB)))

@@ -72,7 +72,7 @@ func askOnce(ctx context.Context, conn *grpc.ClientConn, node *corev3.Node) erro
 
 // An Envoy without ADS opens a stream for each cluster, and sends its 50 KB node on every stream. All streams reconnect
 // at once when the server restarts.
-func TestAThousandStreamsFromOneAddressAreAnswered(t *testing.T) {
+func TestServerAnswers1000ConcurrentStreamsFromOneAddress(t *testing.T) {
 	extensions, err := structpb.NewStruct(map[string]any{"extensions": strings.Repeat("x", 50_000)})
 	must(t, err)
 	node := &corev3.Node{Id: "envoy", Metadata: extensions}

@@ -79,7 +79,7 @@ func (c *busyClient) write(t *testing.T, b []byte) {
 	must(t, err)
 }
 
-func TestClientIsPingedAfterALargeResponseUntilItAnswers(t *testing.T) {
+func TestLargeResponseIsFollowedByHTTP2PingsUntilTheClientAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBusyClient(t)
 		c.write(t, dataFrames(t, 10))
@@ -104,7 +104,7 @@ func TestClientIsPingedAfterALargeResponseUntilItAnswers(t *testing.T) {
 	})
 }
 
-func TestPingNeverInterruptsAFrameOrAHeaderBlock(t *testing.T) {
+func TestHTTP2PingIsNeverWrittenInsideAFrameOrHeaderBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newBusyClient(t)
 		var headers, rest bytes.Buffer

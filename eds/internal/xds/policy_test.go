@@ -43,7 +43,7 @@ func TestClientReceivesOnlyClustersThatItMayRead(t *testing.T) {
 	})
 }
 
-func TestAccessPolicyChangeUpdatesTheClientsClusters(t *testing.T) {
+func TestAccessPolicyChangeUpdatesTheClustersOfConnectedClients(t *testing.T) {
 	t.Parallel()
 	var may singleServicePolicy
 	may.set("mine")

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-func TestRepeatedPollIsDecodedOnce(t *testing.T) {
+func TestIdenticalRESTRequestBodiesAreDecodedOnlyOnce(t *testing.T) {
 	var r pollCache
 	for name, tt := range map[string]struct {
 		body string

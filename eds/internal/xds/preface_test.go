@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestTLSOrHTTP1ClientOnThePlaintextGRPCPortIsLoggedAndCounted(t *testing.T) {
+func TestWrongProtocolOnThePlaintextGRPCPortIsReportedAsAFailedHandshake(t *testing.T) {
 	for name, tt := range map[string]struct {
 		client func(net.Conn)
 		want   string

@@ -6,7 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-func TestPreviewPredictsTheVersionThatClientsReceive(t *testing.T) {
+func TestDryRunOfAServiceChangePredictsTheVersionThatClientsReceive(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		now, then := largeService(100, 1), largeService(100, 7)
 		expectPreview := func(of registry.Service, wantVersion string, wantClients int) {

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-func TestStartingServerReturns503ToAPollerThatKnowsMoreEndpoints(t *testing.T) {
+func TestJustStartedServerReturns503ToRESTClientsThatKnowMoreEndpoints(t *testing.T) {
 	const priors = 10 * time.Second
 	web := func(n int) registry.Service {
 		s := largeService(n, 1)
@@ -66,7 +66,7 @@ func TestStartingServerReturns503ToAPollerThatKnowsMoreEndpoints(t *testing.T) {
 	})
 }
 
-func TestRestoredServerDoesNotCountTheDeadEndpointsOfItsBackup(t *testing.T) {
+func TestServerRestoredFromBackupReturns503WhileItKnowsOnlyDeadEndpoints(t *testing.T) {
 	running, remembered := largeService(2, 1), largeService(2, 1)
 	running.Name, remembered.Name = "web", "web"
 	for i, ep := range remembered.Endpoints {

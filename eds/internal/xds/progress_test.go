@@ -134,7 +134,7 @@ func TestClientWithAnUnknownVersionIsNeverSentAPartialResourceSet(t *testing.T) 
 }
 
 // Over delta a client may have applied a part of a response that it rejected.
-func TestDeltaRollsBackTheResourcesOfARejectedResponse(t *testing.T) {
+func TestResourcesOfARejectedDeltaResponseAreRolledBack(t *testing.T) {
 	var p progress
 	next, _ := p.planNext(set("a 1", "b 1"), none)
 	p.recordSent(next)
@@ -155,7 +155,7 @@ func TestDeltaRollsBackTheResourcesOfARejectedResponse(t *testing.T) {
 	}
 }
 
-func TestClientConvergesOnTheLatestAcceptableVersionOfEachResource(t *testing.T) {
+func TestClientEndsUpWithTheLatestResourceVersionsThatItDoesNotReject(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var c rejectingClient

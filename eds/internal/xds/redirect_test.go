@@ -31,7 +31,7 @@ func awaitCondition(t *testing.T, what string, done func() bool) {
 	}
 }
 
-func TestStartingServerRedirectsWaitingEnvoysWhenAPeerIsReady(t *testing.T) {
+func TestServerThatIsStillStartingRedirectsEnvoysWhenAnotherServerIsReady(t *testing.T) {
 	t.Parallel()
 	var peerReady atomic.Bool
 	var rounds atomic.Int64
@@ -76,7 +76,7 @@ func TestStartingServerRedirectsWaitingEnvoysWhenAPeerIsReady(t *testing.T) {
 }
 
 // The Envoy may not know any other EDS server.
-func TestEnvoyIsNotRedirectedAfterTheStartupPeriod(t *testing.T) {
+func TestEnvoyIsNotRedirectedToAnotherServerAfterTheStartupPeriod(t *testing.T) {
 	t.Parallel()
 	s := start(t, Options{HasReadyPeer: func() bool { return true }})
 	awaitCondition(t, "the end of the start-up period", func() bool { return !s.isRedirecting() })

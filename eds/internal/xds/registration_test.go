@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 )
 
-func TestV1RegistrationAPIOmitsLeavingEndpoints(t *testing.T) {
+func TestV1RegistrationAPIOmitsEndpointsBeingRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))

@@ -14,7 +14,7 @@ import (
 // resourceDump is a rejected resource as Envoy 1.40.0 prints it in a NACK.
 const resourceDump = "goo.gle/debugproto    \ncluster_name: \"web\"\nendpoints {\n  lb_endpoints {\n  }\n}\n"
 
-func TestNACKReasonOmitsEnvoysResourceDump(t *testing.T) {
+func TestResourceDumpIsStrippedFromNACKMessages(t *testing.T) {
 	const weight = "Proto constraint validation failed (LbEndpointValidationError.LoadBalancingWeight: value must be greater than or equal to 1)"
 	for message, want := range map[string]string{
 		resourceDump + ": " + weight:                        weight,
@@ -41,7 +41,7 @@ func TestAssignmentValidationIdentifiesTheInvalidEndpoint(t *testing.T) {
 	}
 }
 
-func TestTruncatedNACKIsRecordedAsHavingLostItsReason(t *testing.T) {
+func TestTruncatedNACKMessageIsRecordedWithAPlaceholderReason(t *testing.T) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			var log lines

@@ -11,7 +11,7 @@ import (
 
 // Envoy repeats a request, with the nonce that it acknowledged, when a cluster needs its
 // endpoints again.
-func TestRepeatedRequestGetsAResponseButAnACKOrNACKDoesNot(t *testing.T) {
+func TestRequestThatRepeatsAnAcknowledgedNonceGetsANewResponse(t *testing.T) {
 	for name, open := range map[string]func(*testing.T, *runningServer) *sotwClient{
 		ledger.TransportEDS: func(t *testing.T, s *runningServer) *sotwClient { return openEDS(t, s.conn) },
 		ledger.TransportADS: func(t *testing.T, s *runningServer) *sotwClient { return openADS(t, s.conn) },
@@ -109,7 +109,7 @@ func TestEndpointRemovalDoesNotWaitForAFormerWildcardSubscriber(t *testing.T) {
 }
 
 // Unsubscribing from a name that was never subscribed is not an error.
-func TestUnknownNamesMayBeUnsubscribed(t *testing.T) {
+func TestUnsubscribingFromANeverSubscribedResourceIsIgnored(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	c := openDeltaADS(t, s.conn)
@@ -120,7 +120,7 @@ func TestUnknownNamesMayBeUnsubscribed(t *testing.T) {
 }
 
 // The first request of a stream may be about a response of an older stream.
-func TestFirstRequestWithANACKIsAnswered(t *testing.T) {
+func TestFirstRequestOnAStreamIsAnsweredEvenWithErrorDetail(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA)))
 		if sotw, ok := c.(*sotwClient); ok {

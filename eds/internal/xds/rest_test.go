@@ -60,7 +60,7 @@ func decodeV3(t *testing.T, w *httptest.ResponseRecorder) (version string, clas 
 	return resp.GetVersionInfo(), clas
 }
 
-func TestRESTReturnsTheRequestedServiceOrNotModified(t *testing.T) {
+func TestRESTPollReturnsNotModifiedUntilTheRequestedServiceChanges(t *testing.T) {
 	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("api", hostC), varied()))
 	version, clas := decodeV3(t, post(s.ServeRESTv3, pollBody("", "web")))
@@ -288,7 +288,7 @@ func TestNumberOfRESTClientsIsLimited(t *testing.T) {
 	})
 }
 
-func TestNewPollerIsLoggedAtInfoAndEachPollAtDebug(t *testing.T) {
+func TestNewRESTClientIsLoggedAtInfoAndEachPollAtDebug(t *testing.T) {
 	var log lines
 	s := newWithoutDepartures(Options{Logger: log.logger()})
 	s.Update(settled())

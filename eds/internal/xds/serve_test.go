@@ -96,7 +96,7 @@ func sentAfter(version string) func(ledger.Client) bool {
 	}
 }
 
-func TestServeReportsABrokenListener(t *testing.T) {
+func TestServeReturnsAnErrorWhenItsNetworkListenerFails(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	must(t, lis.Close())
@@ -123,7 +123,7 @@ func TestHealthCheckReportsServingOnceGossipSettles(t *testing.T) {
 	}
 }
 
-func TestReflectionListsTheServices(t *testing.T) {
+func TestGRPCReflectionListsTheDiscoveryAndHealthServices(t *testing.T) {
 	s := start(t, Options{})
 	stream, err := reflectionv1.NewServerReflectionClient(s.conn).ServerReflectionInfo(t.Context())
 	must(t, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
-func TestResponsesAreCounted(t *testing.T) {
+func TestSendingAResponseIncrementsTheResponseAndByteCounters(t *testing.T) {
 	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("web", hostA)))
 	w := post(s.ServeRESTv3, pollBody("", "web"))
@@ -28,7 +28,7 @@ func TestResponsesAreCounted(t *testing.T) {
 	})
 }
 
-func TestMetricsCountSubscribersPushesAndUnknownServices(t *testing.T) {
+func TestMetricsReportTheNumberOfSubscribersPushesAndUnknownServices(t *testing.T) {
 	s, snap := newWithoutDepartures(Options{}), settled(service("api", hostA), service("web", hostA))
 	s.Update(snap)
 	post(s.ServeRESTv3, pollBody("", "web"))

@@ -60,7 +60,7 @@ func TestDropPercentageChangeIsPushedEvenIfEndpointsAreUnchanged(t *testing.T) {
 	})
 }
 
-func TestUnknownServiceIsEmptyUntilItExists(t *testing.T) {
+func TestUnknownServiceIsSentWithoutEndpointsUntilItIsRegistered(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled())
 		c.subscribe("web")
@@ -208,7 +208,7 @@ func TestReconnectingDeltaClientReceivesOnlyOutdatedServices(t *testing.T) {
 	}
 }
 
-func TestWildcardGetsAllServices(t *testing.T) {
+func TestWildcardEDSSubscriptionReceivesAllServices(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled())
 		c.subscribe("*")
@@ -222,7 +222,7 @@ func TestWildcardGetsAllServices(t *testing.T) {
 	})
 }
 
-func TestNameUnsubscribedUnderTheWildcardIsSentAgain(t *testing.T) {
+func TestUnsubscribedResourceIsResentIfAWildcardSubscriptionStillCoversIt(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("api", hostA)))
 	c := openDeltaEDS(t, s.conn)
@@ -257,7 +257,8 @@ func TestRequestForAnUnsupportedTypeDoesNotInterruptEndpointUpdates(t *testing.T
 	next(t, delta, "2", "web: "+hostB)
 }
 
-func TestStreamIsRejectedBeyondTheNameTypeOrClientLimit(t *testing.T) {
+// The server limits the number and size of resource names, the number of resource types and the number of clients.
+func TestStreamThatExceedsASubscriptionLimitIsRejected(t *testing.T) {
 	many := make([]string, DefaultMaxNames+1)
 	for i := range many {
 		many[i] = fmt.Sprint("service-", i)
@@ -340,7 +341,7 @@ func TestClientListShowsIdentityAndSentAndAcknowledgedVersions(t *testing.T) {
 	})
 }
 
-func TestLogShowsClientsAndRejections(t *testing.T) {
+func TestConnectsDisconnectsAndNACKsAreLoggedWithTheNodeID(t *testing.T) {
 	for name, open := range transports {
 		t.Run(name, func(t *testing.T) {
 			var log lines

@@ -58,7 +58,7 @@ func TestSubscriptionTrackingMatchesGoControlPlane(t *testing.T) {
 	})
 }
 
-func TestStreamsWithTheSameNamesShareOneList(t *testing.T) {
+func TestStreamsWithEqualSubscriptionsShareOneCopyOfTheResourceNames(t *testing.T) {
 	s := newWithoutDepartures(Options{})
 	s.Update(settled(service("a", hostA), service("b", hostA)))
 	var first *unique.Handle[string]

@@ -27,7 +27,7 @@ func TestUnknownRouteConfigurationIsSentEmptyAndTheCorrectNameIsLogged(t *testin
 }
 
 // Envoy waits 15 s for a resource if it gets no response.
-func TestUnsupportedTypeGetsAnEmptyResponseOnlyIfEnvoyToleratesIt(t *testing.T) {
+func TestUnsupportedResourceTypeGetsAnEmptyResponseUnlessThatWouldBreakEnvoy(t *testing.T) {
 	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()
@@ -46,7 +46,7 @@ func TestUnsupportedTypeGetsAnEmptyResponseOnlyIfEnvoyToleratesIt(t *testing.T) 
 	})
 }
 
-func TestRuntimeLayerThatIsAddedLaterIsAnswered(t *testing.T) {
+func TestSubscribingToASecondRTDSLayerReturnsBothLayers(t *testing.T) {
 	r := sotwConfigClient{openADS(t, start(t, Options{}).conn)}
 	r.ask(runtimeURL, "layer")
 	r.answer(expectResponse(t, r, runtimeURL, "layer"), "")

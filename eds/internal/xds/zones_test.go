@@ -112,7 +112,7 @@ func TestZonePreferenceOfAServiceOverridesTheServerDefault(t *testing.T) {
 	}
 }
 
-func TestPollerReceivesItsOwnZoneAtTheHighestPriority(t *testing.T) {
+func TestRESTClientReceivesItsOwnZoneAtTheHighestPriority(t *testing.T) {
 	s := newWithoutDepartures(Options{Near: zoneaware.Zone})
 	body := func(version string) string {
 		return strings.Replace(pollBody(version, "web"), `"node":{`, `"node":{"locality":{"region":"us","zone":"a"},`, 1)
@@ -132,7 +132,7 @@ func TestPollerReceivesItsOwnZoneAtTheHighestPriority(t *testing.T) {
 }
 
 // go-control-plane keeps the first node for the life of a stream.
-func TestClientLocalityIsMovedFromTheNodeToTheWatcher(t *testing.T) {
+func TestClientLocalityIsClearedFromTheNodeMessageOnceItIsRecorded(t *testing.T) {
 	s := New(Options{Near: zoneaware.Zone})
 	c, _ := s.ledger.Open(ledger.TransportADS, "peer", time.Time{})
 	st := s.newStream(c, "")

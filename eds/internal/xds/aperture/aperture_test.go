@@ -134,7 +134,7 @@ func TestSubsetIsDeterminedByClientIdentityAndEndpointAddresses(t *testing.T) {
 	}
 }
 
-func TestLeavingEndpointDoesNotCountTowardsTheSubsetSize(t *testing.T) {
+func TestEndpointBeingRemovedDoesNotCountTowardsTheSubsetSize(t *testing.T) {
 	list := service(100)
 	had := aperture.NewLayout(list, 10).Part(client(1))
 	list[had[0]].Leaving = true
@@ -172,7 +172,7 @@ func populationOf(clients int) *aperture.Population {
 	return c
 }
 
-func TestSubsetsGrowUntilEachEndpointHasTwentyClients(t *testing.T) {
+func TestSubsetsAreEnlargedSoThatEachEndpointHasAtLeastTwentyClients(t *testing.T) {
 	list := service(2000)
 	for clients, want := range map[int]int{1: 0, 20: 0, 50: 1520, 100: 1013, 300: 300, 500: 200, 1000: 200} {
 		size := populationOf(clients).PartSize(200, len(list))

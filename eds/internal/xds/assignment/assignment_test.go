@@ -138,7 +138,7 @@ func TestIncrementalEndpointValidationMatchesFullValidation(t *testing.T) {
 	})
 }
 
-func TestDroppedTrafficShareIsSentAsDropOverloads(t *testing.T) {
+func TestDropPercentageIsSentInTheDropOverloadsField(t *testing.T) {
 	whole, dropping := New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil), New("web", WrapEndpoints(registrytest.Varied().Endpoints), nil)
 	dropping.Dropped = 95_000
 	if whole.Version() == dropping.Version() || whole.Equal(dropping) {

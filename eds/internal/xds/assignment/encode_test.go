@@ -82,7 +82,7 @@ func TestAssignmentEncodingMatchesProtobufMarshal(t *testing.T) {
 	})
 }
 
-func TestOnlyChangedEndpointChunksAreReencoded(t *testing.T) {
+func TestChangingOneEndpointReencodesOnlyASmallPartOfTheAssignment(t *testing.T) {
 	endpoints := WrapEndpoints(registrytest.LargeService(1_000, 1).Endpoints)
 	a := New("web", endpoints, nil)
 	was := make(map[*chunk]bool)

@@ -53,7 +53,7 @@ func localities(t *testing.T, a *Assignment, resource mem.BufferSlice) (list []s
 	return list
 }
 
-func TestGRPCClientsReceiveALocalityForEachWeight(t *testing.T) {
+func TestGRPCClientsReceiveOneLocalityPerDistinctEndpointWeight(t *testing.T) {
 	s := registrytest.Service("web", "10.0.0.1:1", "10.0.0.1:2", "10.0.0.1:3", "10.0.0.1:4", "10.0.0.1:5")
 	s.Endpoints[2].Weight = 8
 	s.Endpoints[3].Locality = fleet.Locality{Region: "eu", Zone: "a"}
@@ -68,7 +68,7 @@ func TestGRPCClientsReceiveALocalityForEachWeight(t *testing.T) {
 }
 
 // grpc-go reconnects to the endpoints of a locality whose name has changed.
-func TestEndpointsOfGRPCClientsKeepTheirLocalityWhenWeightsChange(t *testing.T) {
+func TestWeightChangeDoesNotMoveOtherEndpointsBetweenLocalitiesForGRPCClients(t *testing.T) {
 	names := func(weights ...uint32) (list []string) { // The result has the sub-zone of each endpoint.
 		s := registry.Service{Name: "web"}
 		for i, w := range weights {
@@ -129,7 +129,7 @@ func TestGRPCJavaReceivesAPlaceholderWhenNoEndpointIsHealthy(t *testing.T) {
 }
 
 // These checks cover the assignments that real gRPC clients were seen to reject or misinterpret.
-func TestEveryGRPCAssignmentMeetsTheConstraintsOfGRPCClients(t *testing.T) {
+func TestRandomEndpointsAlwaysProduceAssignmentsThatGRPCClientsAccept(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := registry.Service{Name: "web"}
 		for range rapid.IntRange(0, 40).Draw(t, "endpoints") {

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestZoneRegionAndCanaryAreAddedToMetadataWhenUsedAsSubsetKeys(t *testing.T) {
+func TestEndpointAttributesUsedAsSubsetKeysAreAddedToLBMetadata(t *testing.T) {
 	h := WrapEndpoints(registrytest.Varied().Endpoints)[0] // This endpoint is a canary in us-b.
 	for _, tt := range []struct {
 		sets [][]string

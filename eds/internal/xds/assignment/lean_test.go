@@ -66,7 +66,7 @@ func TestMetadataFilterKeepsOnlyRequestedKeysAndTheCanaryFlag(t *testing.T) {
 }
 
 // A client may come from a server that sent all metadata, and go back to it.
-func TestLeanAssignmentDiffersFromTheFullAssignmentOnlyInMetadata(t *testing.T) {
+func TestFilteringMetadataLeavesTheRestOfTheAssignmentUnchanged(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var before *Assignment
 		for range rapid.IntRange(1, 4).Draw(t, "updates") {
@@ -98,7 +98,8 @@ func TestLeanAssignmentDiffersFromTheFullAssignmentOnlyInMetadata(t *testing.T) 
 	})
 }
 
-func TestLeanEncodingIsReusedAcrossClientsZonesAndUpdates(t *testing.T) {
+// Other zones share the encoded endpoints too, and an update encodes only the chunk that changed.
+func TestEncodedAssignmentIsSharedByClientsWithEqualMetadataFilters(t *testing.T) {
 	endpoints := zoned(500, "eu/a", "eu/b")
 	a := New("web", endpoints, nil)
 	u := NewMetadataFilter(nil)

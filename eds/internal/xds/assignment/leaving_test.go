@@ -9,7 +9,7 @@ import (
 
 // Envoy returns 503 if all endpoints that match a request's tags are unhealthy. If no endpoint matches, it falls back
 // to any endpoint.
-func TestLeavingEndpointHasNoSubsetMetadata(t *testing.T) {
+func TestEndpointBeingRemovedHasNoSubsetMetadata(t *testing.T) {
 	h := Endpoint{Endpoint: &registry.Endpoint{Endpoint: fleet.Endpoint{Tags: map[string]string{"version": "9"}}}}
 	if tags := endpointMetadata(h, Keys{}).GetFilterMetadata()[metadataLB].GetFields(); tags["version"].GetStringValue() != "9" {
 		t.Errorf("a serving endpoint has the metadata %v, want version 9", tags)

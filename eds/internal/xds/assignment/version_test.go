@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestVersionContainsTheNumberOfEndpoints(t *testing.T) {
+func TestAssignmentVersionContainsTheNumberOfEndpoints(t *testing.T) {
 	for version, want := range map[string]struct {
 		endpoints int
 		digest    string

@@ -38,7 +38,7 @@ func ranks(cla *endpointv3.ClusterLoadAssignment) (list []string) {
 	return list
 }
 
-func TestZoneViewPrioritizesTheClientsZoneAndThenItsRegion(t *testing.T) {
+func TestZoneAwareAssignmentPrioritizesTheLocalZoneThenTheLocalRegion(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b", "us/a"), nil)
 	v := a.ZoneView(inZone("eu", "b"))
 	var cla endpointv3.ClusterLoadAssignment
@@ -93,7 +93,7 @@ func TestEndpointUnreachableFromAZoneGetsTheLowestPriorityInThatZone(t *testing.
 	}
 }
 
-func TestOverprovisioningFactorCompensatesForLeavingEndpoints(t *testing.T) {
+func TestOverprovisioningFactorRisesWhileEndpointsAreBeingRemoved(t *testing.T) {
 	endpoints := zoned(4, "eu/a", "eu/b")
 	factor := func() uint32 {
 		v := New("web", endpoints, nil).ZoneView(inZone("eu", "a"))
@@ -115,7 +115,7 @@ func TestOverprovisioningFactorCompensatesForLeavingEndpoints(t *testing.T) {
 	}
 }
 
-func TestClientWithoutAnApplicableZonePreferenceGetsTheDefaultAssignment(t *testing.T) {
+func TestClientGetsTheDefaultAssignmentWhenZoneAwareRoutingDoesNotApply(t *testing.T) {
 	a := New("web", zoned(10, "eu/a", "eu/b"), nil)
 	off := inZone("eu", "a")
 	off.Scope = zoneaware.Off
@@ -127,7 +127,7 @@ func TestClientWithoutAnApplicableZonePreferenceGetsTheDefaultAssignment(t *test
 }
 
 // A service with 10,000 endpoints takes 2 MB, so a zone view must add only a few headers to the shared bytes.
-func TestZoneViewsShareTheEncodedEndpoints(t *testing.T) {
+func TestPerZoneAssignmentsShareOneCopyOfTheEncodedEndpoints(t *testing.T) {
 	a := New("web", zoned(1_000, "eu/a", "eu/b"), nil)
 	v := a.ZoneView(inZone("eu", "a"))
 	if v != a.ZoneView(inZone("eu", "a")) {
@@ -146,7 +146,7 @@ func TestZoneViewsShareTheEncodedEndpoints(t *testing.T) {
 }
 
 // A zone view has the same endpoints over every protocol, and no gap in its priorities, which gRPC clients reject.
-func TestZoneViewsDifferOnlyInPrioritiesAndWeights(t *testing.T) {
+func TestPerZoneAssignmentsDifferOnlyInPrioritiesAndWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := New("web", drawEndpoints(t), nil)
 		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}

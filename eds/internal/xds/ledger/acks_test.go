@@ -62,7 +62,7 @@ func response(t *testing.T, nonce, seq string, items []string) Response {
 	return s
 }
 
-func TestAcksTrackTheSentAndAcknowledgedVersionOfEachService(t *testing.T) {
+func TestSentAndAcknowledgedVersionsAreTrackedPerService(t *testing.T) {
 	cases := []struct {
 		name  string
 		steps []string
@@ -118,7 +118,7 @@ func TestAcksTrackTheSentAndAcknowledgedVersionOfEachService(t *testing.T) {
 	}
 }
 
-func TestPendingResponsesNamesAndNACKDetailsAreLimitedPerClient(t *testing.T) {
+func TestACKTrackingUsesLimitedMemoryPerClient(t *testing.T) {
 	a := Acks{maxNames: testMaxNames}
 	for i := range 10 * maxPending {
 		apply(t, &a, fmt.Sprintf("push 2 %d a@x", i))
@@ -138,7 +138,7 @@ func TestPendingResponsesNamesAndNACKDetailsAreLimitedPerClient(t *testing.T) {
 	}
 }
 
-func TestClientIsBehindSinceItsFirstUnacknowledgedPush(t *testing.T) {
+func TestClientLagIsMeasuredFromTheFirstUnacknowledgedPush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const notBehind = -1 * time.Second
 		a := Acks{maxNames: testMaxNames}

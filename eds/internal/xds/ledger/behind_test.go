@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestLaggingClientCountsMatchTheClientList(t *testing.T) {
+func TestLaggingClientCountsPerServiceMatchTheListOfConnectedClients(t *testing.T) {
 	l := New(100, 10)
 	for i, node := range []string{"a", "b", "c"} {
 		c := subscribedClient(l, node, 1)

@@ -23,7 +23,8 @@ func openAccount(t *testing.T, cs *Ledger, node string, seq uint64) *Account {
 	return c
 }
 
-func TestBrokenStreamStaysASubscriberUntilReconnectOrGraceExpiry(t *testing.T) {
+// If the client reconnects within the grace period, its new stream replaces the broken stream.
+func TestClientWithABrokenStreamStaysSubscribedForAGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(10, testMaxNames)
 		want := func(what string, seqs ...uint64) {
@@ -61,7 +62,7 @@ func TestBrokenStreamStaysASubscriberUntilReconnectOrGraceExpiry(t *testing.T) {
 }
 
 // A redirected Envoy connects to another server only after its own backoff.
-func TestRedirectedClientStaysASubscriberDuringTheRedirectGrace(t *testing.T) {
+func TestClientRedirectedToAnotherServerStaysSubscribedForAGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(10, testMaxNames)
 		c := openAccount(t, cs, "a", 0)
@@ -78,7 +79,7 @@ func TestRedirectedClientStaysASubscriberDuringTheRedirectGrace(t *testing.T) {
 	})
 }
 
-func TestReconnectReplacesOneBrokenStream(t *testing.T) {
+func TestNewStreamReplacesOnlyOneBrokenStreamWithTheSameNodeID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(10, testMaxNames)
 		want := func(what string, seqs ...uint64) {

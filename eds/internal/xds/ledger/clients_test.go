@@ -17,7 +17,8 @@ func addPollers(cs *Ledger, host string, n int) (in int) {
 	return in
 }
 
-func TestPollerLimitsReserveCapacityForStreams(t *testing.T) {
+// The other half is reserved for streams. The pollers at one address may use 10% of the limit.
+func TestRESTClientsMayUseAtMostHalfOfTheClientLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(1000, testMaxNames)
 		if in := addPollers(cs, "10.0.0.1", 1000); in != 100 {
@@ -49,7 +50,7 @@ func TestPollerLimitsReserveCapacityForStreams(t *testing.T) {
 	})
 }
 
-func TestSmallServerAllowsSeveralPollersPerAddress(t *testing.T) {
+func TestLowClientLimitStillAllowsSeveralRESTClientsPerAddress(t *testing.T) {
 	if in := addPollers(New(60, testMaxNames), "10.0.0.1", 100); in != minPollersPerAddress {
 		t.Errorf("accepted %d pollers, want minPollersPerAddress", in)
 	}
@@ -57,7 +58,7 @@ func TestSmallServerAllowsSeveralPollersPerAddress(t *testing.T) {
 
 // Once a poller's interval is known, it expires after three missed polls plus the grace period of a broken stream.
 // Until then it is kept for at least minPollerTTL, because its next poll may be a long time away.
-func TestPollerExpiryDependsOnItsPollingInterval(t *testing.T) {
+func TestRESTClientExpiresAfterThreeMissedPollsPlusAGracePeriod(t *testing.T) {
 	for name, tc := range map[string]struct {
 		polls, burst int // Number of rounds, and polls per round.
 		every, most  time.Duration

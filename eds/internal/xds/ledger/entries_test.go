@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestAckEntriesBehaveLikeASortedMap(t *testing.T) {
+func TestPerServiceACKRecordsMatchASortedMapUnderRandomOperations(t *testing.T) {
 	names := rapid.SampledFrom([]string{"a", "b", "c", "d", "e"})
 	rapid.Check(t, func(t *rapid.T) {
 		var s entries
@@ -48,7 +48,7 @@ func TestAckEntriesBehaveLikeASortedMap(t *testing.T) {
 }
 
 // A drain also waits for a client that asked for more names than the default.
-func TestAllSubscriptionsAreTrackedWhenTheNameLimitIsRaised(t *testing.T) {
+func TestAllResourceNamesAreTrackedWhenTheSubscriptionLimitIsRaised(t *testing.T) {
 	names := make([]string, testMaxNames+1)
 	for i := range names {
 		names[i] = fmt.Sprintf("s%06d", i)

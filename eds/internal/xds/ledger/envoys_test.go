@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestStreamsOfOneEnvoyAreMergedIntoOneListEntry(t *testing.T) {
+func TestEnvoyWithSeveralStreamsIsListedAsOneClient(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	client := func(peer string, connected, seen int64, services ...Progress) Client {
 		return Client{Node: "edge", Transport: TransportEDS, Peer: peer, Connected: at(connected), Seen: at(seen), Services: services}

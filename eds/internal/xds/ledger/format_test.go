@@ -7,6 +7,6 @@ import (
 )
 
 // EDS servers of different versions ask each other which clients hold an endpoint.
-func TestEncodedStructsKeepTheirFormat(t *testing.T) {
+func TestJSONFormatExchangedBetweenServersMatchesTheGoldenFile(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON, Holders{})
 }

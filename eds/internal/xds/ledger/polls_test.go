@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestPollerDoesNotExpireDuringALongPoll(t *testing.T) {
+func TestRESTClientDoesNotExpireDuringALongPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(100, testMaxNames)
 		var c *Account

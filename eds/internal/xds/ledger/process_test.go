@@ -6,7 +6,7 @@ import (
 )
 
 // An Envoy without ADS opens a stream for each of its clusters.
-func TestProcessConnectsWithItsFirstStreamAndLeavesWithItsLast(t *testing.T) {
+func TestEnvoyWithSeveralStreamsIsReportedAsConnectingAndDisconnectingOnce(t *testing.T) {
 	l, now := New(10, testMaxNames), time.Now()
 	var open []*Account
 	for i := range 3 {

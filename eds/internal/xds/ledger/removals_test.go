@@ -63,7 +63,7 @@ func TestRemovalLatencyIsMeasuredFromClientACKs(t *testing.T) {
 }
 
 // A client may wait for the first endpoint of a service.
-func TestChangeLatencyIsAlsoMeasuredForTheFirstEndpointOfAService(t *testing.T) {
+func TestPropagationLatencyIsMeasuredWhenAServiceGetsItsFirstEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(100, 10)
 		l.MeasureChanges()

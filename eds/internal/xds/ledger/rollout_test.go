@@ -13,7 +13,7 @@ func pushEndpoint(l *Ledger, service string, seq uint64) {
 	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, InService: true}}}})
 }
 
-func TestRolloutCountsClientsThatAcknowledgedTheLatestChange(t *testing.T) {
+func TestRolloutStatusReportsHowManyClientsAcknowledgedTheLatestChange(t *testing.T) {
 	l := New(100, 10)
 	pushEndpoint(l, "web", 1)
 	var clients []*Account
@@ -38,7 +38,7 @@ func TestRolloutCountsClientsThatAcknowledgedTheLatestChange(t *testing.T) {
 	}
 }
 
-func TestServicesThatChangedAfterAPushAreListed(t *testing.T) {
+func TestChangedSinceListsOnlyServicesUpdatedAfterTheGivenPush(t *testing.T) {
 	l := New(100, 10)
 	pushEndpoint(l, "web", 1)
 	pushEndpoint(l, "other", 2)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestClusterUpdateTimesUseLimitedMemoryPerClient(t *testing.T) {
+func TestNumberOfClusterUpdateTimestampsPerClientIsLimited(t *testing.T) {
 	var a Acks
 	at := time.Unix(1_000, 0)
 	for i := range 10 * maxClusterUpdates {

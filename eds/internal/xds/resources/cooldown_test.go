@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-func TestCooldownCoalescesChangesExceptRemovalsAndTheFirstEndpoint(t *testing.T) {
+// A removal and the first endpoint of a service are urgent, so they are sent at once.
+func TestNonUrgentEndpointChangesAreCoalescedDuringTheCooldownBetweenPushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(DefaultDepartureTimeout)
 		w, ask, _, _ := countingWatcher(false, "web")

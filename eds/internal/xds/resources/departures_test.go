@@ -25,7 +25,7 @@ func (s *server) expectAssignment(t *testing.T, when, want string) {
 	}
 }
 
-func TestLeavingEndpointIsRemovedAfterOneSecondWithoutAnACK(t *testing.T) {
+func TestDeregisteredEndpointIsRemovedAfterOneSecondIfNoACKArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
@@ -75,7 +75,7 @@ func TestRemovedServiceIsForgottenAfterTheRetentionPeriod(t *testing.T) {
 	})
 }
 
-func TestRecreatedServiceStillRemovesItsOldEndpoints(t *testing.T) {
+func TestRecreatingAServiceDoesNotCancelTheRemovalOfItsOldEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))
@@ -107,7 +107,7 @@ func TestEndpointRemovedBeforeGossipSettlesIsNotSentAsUnhealthy(t *testing.T) {
 	})
 }
 
-func TestClosedPublisherDoesNotRemoveLeavingEndpoints(t *testing.T) {
+func TestPendingEndpointRemovalsStopWhenThePublisherIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWithStalledClient()
 		s.Update(settled(service("web", hostA, hostB)))

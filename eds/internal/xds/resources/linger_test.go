@@ -70,7 +70,7 @@ func TestLastDrainingEndpointIsKeptOnlyForClientsWithPanicModeDisabled(t *testin
 	}
 }
 
-func TestStopLingeringRemovesADrainingEndpoint(t *testing.T) {
+func TestDrainingEndpointIsRemovedFromTheAssignmentOnRequest(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -92,7 +92,7 @@ func TestStopLingeringRemovesADrainingEndpoint(t *testing.T) {
 	}
 }
 
-func TestAddressThatIsBothManualAndRegisteredStaysUnhealthyWhileDraining(t *testing.T) {
+func TestDrainingEndpointIsSentAsUnhealthyEvenIfAnOperatorAlsoAddedIt(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -113,7 +113,7 @@ func TestAddressThatIsBothManualAndRegisteredStaysUnhealthyWhileDraining(t *test
 	}
 }
 
-func TestDrainingAddressStaysUnhealthyAfterItsManualEntryIsRemoved(t *testing.T) {
+func TestDrainingEndpointStaysUnhealthyAfterItsOperatorAddedDuplicateIsRemoved(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-func TestDeadMajorityIsSentAsUnhealthyOnlyToClientsWithPanicModeDisabled(t *testing.T) {
+func TestEndpointsOfADeadServiceAreSentOnlyToClientsWithPanicModeDisabled(t *testing.T) {
 	r := emptyResource("web")
 	var dead registry.Endpoint
 	dead.Addr = netip.MustParseAddrPort("10.0.0.1:80")

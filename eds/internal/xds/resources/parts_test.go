@@ -185,7 +185,8 @@ func TestEndpointRemovalWaitsOnlyForClientsWhoseSubsetContainsIt(t *testing.T) {
 	})
 }
 
-func TestSubsetSizeDependsOnClientCountAndServiceSettings(t *testing.T) {
+// The settings of a service can also choose the size of the subsets, or disable subsetting.
+func TestEndpointSubsetsShrinkAsMoreClientsConnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := largeService(100, 1)
 		s := newApertureServer(t, PublisherOptions{Aperture: 25}, all)
@@ -224,7 +225,7 @@ func TestClientInAZoneWithFewClientsReceivesAllEndpoints(t *testing.T) {
 	})
 }
 
-func TestDeniedClientsDoNotShrinkEndpointSubsets(t *testing.T) {
+func TestEndpointSubsetSizeIgnoresClientsWithoutReadPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newApertureServer(t, PublisherOptions{Aperture: 25}, largeService(100, 1))
 		s.join(1, "")
@@ -243,7 +244,7 @@ func TestDeniedClientsDoNotShrinkEndpointSubsets(t *testing.T) {
 	})
 }
 
-func TestClientThatUsesTagsBeyondTheSubsetKeysReceivesAllEndpoints(t *testing.T) {
+func TestClientThatRequestsMetadataOtherThanSubsetKeysReceivesAllEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newApertureServer(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, largeService(100, 1))
 		s.join(1, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "version"}) })
@@ -265,7 +266,8 @@ func TestSubsetVersionReflectsTheEndpointCountOfTheWholeService(t *testing.T) {
 	})
 }
 
-func TestEverySubsetCoversEachCanaryTagSplitAndZoneGroup(t *testing.T) {
+// The routing attributes are the canary flag, the subset keys, the tag of a traffic split and the zone.
+func TestEndpointWithUniqueRoutingAttributesIsInEverySubset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := largeService(100, 1)
 		all.Endpoints[1].Canary = true

@@ -57,7 +57,7 @@ var priorRequests = map[string]func(version string) WatchRequest{
 	},
 }
 
-func TestStartingServerWithholdsAServiceUntilItKnowsAsManyEndpointsAsTheClient(t *testing.T) {
+func TestJustStartedServerDoesNotRespondWhileItKnowsFewerEndpointsThanTheClient(t *testing.T) {
 	for name, prior := range priorRequests {
 		t.Run(name, func(t *testing.T) {
 			withNewServer(t, func(s *server, _ *bytes.Buffer) {
@@ -111,7 +111,8 @@ func TestServerStopsWithholdingEndpointsTenSecondsAfterStartup(t *testing.T) {
 	}
 }
 
-func TestStartingServerRespondsAtOnceIfNoClientEndpointIsUnaccountedFor(t *testing.T) {
+// Endpoints that died or left count as known. A service that an operator has pinned is also sent at once.
+func TestJustStartedServerRespondsAtOnceIfItKnowsAsManyEndpointsAsTheClient(t *testing.T) {
 	fewer := webService(5)
 	fewer.Endpoints[4].Served, fewer.Endpoints[4].State = false, registry.StateDead
 	left := webService(4)
@@ -147,7 +148,7 @@ func TestStartingServerRespondsAtOnceIfNoClientEndpointIsUnaccountedFor(t *testi
 }
 
 // The version that a stream came with does not cover the names that it adds later.
-func TestLaterSubscriptionDoesNotReleaseAServiceWithheldAtStartup(t *testing.T) {
+func TestIncompleteServiceStaysWithheldAtStartupWhenTheClientAddsASubscription(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, MustRespond: true, Prior: webVersion(5)}, notify)
@@ -185,7 +186,7 @@ func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	})
 }
 
-func TestWithholdingOneServiceDoesNotDelayOtherServicesOverDelta(t *testing.T) {
+func TestIncompleteServiceAtStartupDoesNotDelayOtherServicesOnDeltaStreams(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		other := webService(1)
 		other.Name = "other"

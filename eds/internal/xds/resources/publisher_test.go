@@ -9,7 +9,7 @@ import (
 
 // The ledger can time an acknowledgement only if it already knows the push. The service is large, so that recording its
 // removal takes longer than waking a stream.
-func TestPushIsInTheLedgerBeforeStreamsAreNotified(t *testing.T) {
+func TestPushIsRecordedForACKTrackingBeforeStreamsAreNotified(t *testing.T) {
 	s := start(0)
 	defer s.Close()
 	large := largeService(5000, 1)

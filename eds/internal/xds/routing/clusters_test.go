@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestClusterHasTheSettingsOfItsService(t *testing.T) {
+func TestClusterUsesTheProtocolAndBalancingPolicyOfItsService(t *testing.T) {
 	snap := snapshot("new", "plain")
 	snap.Services[0].Protocol, snap.Services[0].Policy = fleet.ProtocolH2, "least_request"
 	table, err := New(Options{Subsets: [][]string{{"version"}, {"version", "stage"}}}).Next(snap)
@@ -86,7 +86,7 @@ func subsetsOf(t *testing.T, opts Options) (*clusterv3.Cluster_LbSubsetConfig, [
 	return config, sets
 }
 
-func TestSubsetSelectorsIncludeCombinationsOfKeysUpToALimit(t *testing.T) {
+func TestSubsetSelectorsCombineKeysUnlessThereAreTooManyKeys(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"version"}, {"stage"}, {"az", "region"}}})
 	equal(t, "subsets", sets, "az+region", "az+region+stage", "az+region+stage+version", "az+region+version", "stage", "stage+version", "version")
 	// Three keys get all combinations, four or five get pairs, and six get no combinations.
@@ -102,12 +102,12 @@ func TestSubsetSelectorsIncludeCombinationsOfKeysUpToALimit(t *testing.T) {
 }
 
 // A header value is a string, but users' own routes match "canary" as a boolean, so the header needs its own key.
-func TestCanaryHeaderUsesASeparateSubsetKey(t *testing.T) {
+func TestCanaryHeaderAndCanaryFlagUseDifferentSubsetKeys(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"canary"}, {"version"}}})
 	equal(t, "subsets", sets, "canary", "version", "version+x-rollcall-tag-canary", "x-rollcall-tag-canary")
 }
 
-func TestSubsetsUseLocalityWeightsOnlyWithZonePreference(t *testing.T) {
+func TestLBSubsetsUseLocalityWeightsOnlyWithZoneAwareRouting(t *testing.T) {
 	for scope, follow := range map[zoneaware.Scope]bool{zoneaware.Zone: true, zoneaware.Off: false} {
 		config, _ := subsetsOf(t, Options{Near: scope, Subsets: [][]string{{"version"}}})
 		if config.GetLocalityWeightAware() != follow || config.GetScaleLocalityWeight() != follow {
@@ -117,7 +117,7 @@ func TestSubsetsUseLocalityWeightsOnlyWithZonePreference(t *testing.T) {
 	}
 }
 
-func TestReservedNamesHaveNoClusterAndNoRoute(t *testing.T) {
+func TestServiceWithAReservedNameGetsNeitherClusterNorRoute(t *testing.T) {
 	table, err := New(Options{Reserved: []string{"otel"}}).Next(routed(rule("otel", "otel"), rule("shop", "shop"), rule("shop.example", "otel", "shop")))
 	if err == nil || !strings.Contains(err.Error(), "reserved") {
 		t.Errorf("the error is %v, want it to mention the reserved name", err)

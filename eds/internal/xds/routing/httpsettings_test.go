@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-func TestSplitWithAStickyServiceUsesSessionCookiesForEveryService(t *testing.T) {
+func TestWeightedRouteUsesCookiesForAllServicesIfOneHasStickySessions(t *testing.T) {
 	// describe returns the cookies that the routes for GET match and set, in order.
 	describe := func(sticky ...string) (lines []string) {
 		split := rule("shop.example", "docs", "mix")

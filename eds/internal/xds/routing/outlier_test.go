@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-func TestFullScanPolicyEnablesOutlierDetectionAndAdaptiveDoesNot(t *testing.T) {
+// The adaptive policy does not enable outlier detection, whatever the zone preference is.
+func TestFullScanLoadBalancingEnablesOutlierDetection(t *testing.T) {
 	for _, scope := range []zoneaware.Scope{zoneaware.Zone, zoneaware.Region, zoneaware.Off} {
 		for policy, want := range map[string]bool{override.PolicyFullScan: true, override.PolicyAdaptive: false} {
 			table := nextTable(t, New(Options{Near: scope, Policy: policy}), "web")

@@ -47,7 +47,8 @@ func TestRoutesOfAHostAreOrderedByLongestPrefix(t *testing.T) {
 	equal(t, "clusters of the host", table.Hosts.Resources[1].Clusters, "new", "old", "v1", "web")
 }
 
-func TestRoutesAllowLongStreamsAndRetryPOSTOnlyIfUnprocessed(t *testing.T) {
+// The routes also allow long-lived streams: they have no request timeout, and they accept WebSocket upgrades.
+func TestDefaultRoutesRetryPOSTOnlyIfTheUpstreamDidNotProcessIt(t *testing.T) {
 	table, err := new(Table).Next(routed(rule("shop.example/api", "shop")))
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +106,7 @@ func TestRouteChangeRebuildsOnlyItsVirtualHost(t *testing.T) {
 	equal(t, "routes", hosts(t, after), "a.example -> a", "b.example -> c", "c.example -> c")
 }
 
-func TestUnregisteredRouteTargetGetsACluster(t *testing.T) {
+func TestUnregisteredServiceGetsAClusterWhenARoutePointsToIt(t *testing.T) {
 	snap := snapshot("known")
 	snap.Routes = &route.Table{Rules: []route.Rule{rule("a.example", "planned"), rule("b.example", "planned", "known")}}
 	table, err := new(Table).Next(snap)
@@ -115,7 +116,8 @@ func TestUnregisteredRouteTargetGetsACluster(t *testing.T) {
 	equal(t, "clusters", names(table.Clusters), "known", "planned")
 }
 
-func TestPublicTableContainsOnlyPublicRoutesToAllowedServices(t *testing.T) {
+// The access policy applies to public routes too. If no list of public routes exists, every route is public.
+func TestInternetFacingEnvoysGetOnlyRoutesMarkedPublic(t *testing.T) {
 	snap := routed(rule("a.example", "a"), rule("b.example", "b"), rule("c.example", "c"))
 	table, err := new(Table).Next(snap)
 	if err != nil {

@@ -119,12 +119,13 @@ func TestServiceNameThatIsNotAValidHostGetsAClusterButNoRoute(t *testing.T) {
 	equal(t, "routes", hosts(t, table), "ok -> ok")
 }
 
-func TestLowerCaseServiceGetsTheHostWhenNamesDifferOnlyInCase(t *testing.T) {
+func TestLowerCaseNameGetsTheVirtualHostWhenServiceNamesDifferOnlyInCase(t *testing.T) {
 	equal(t, "routes", hosts(t, nextTable(t, new(Table), "SHOP", "Shop", "shop")), "shop -> shop")
 	equal(t, "routes", hosts(t, nextTable(t, new(Table), "SHOP", "Shop")), "shop -> SHOP")
 }
 
-func TestTableIsRebuiltForServiceChangesButNotForEndpointChanges(t *testing.T) {
+// Adding or removing a service does rebuild the table.
+func TestRoutingTableIsNotRebuiltWhenOnlyEndpointsChange(t *testing.T) {
 	snap := snapshot("cart", "shop")
 	table, _ := new(Table).Next(snap)
 	moved := *snap
@@ -139,7 +140,7 @@ func TestTableIsRebuiltForServiceChangesButNotForEndpointChanges(t *testing.T) {
 	equal(t, "clusters without services", names(nextTable(t, later).Clusters))
 }
 
-func TestVersionsAreDerivedFromContent(t *testing.T) {
+func TestServersWithTheSameServicesComputeTheSameCDSAndRDSVersions(t *testing.T) {
 	a := nextTable(t, nextTable(t, new(Table), "b"), "a", "b")
 	b := nextTable(t, new(Table), "a", "b")
 	if a.Clusters.Version != b.Clusters.Version || a.Routes.Version != b.Routes.Version {
@@ -153,7 +154,7 @@ func TestVersionsAreDerivedFromContent(t *testing.T) {
 	}
 }
 
-func TestFilteredTableOmitsClustersAndRoutesOfDeniedServices(t *testing.T) {
+func TestAccessPolicyHidesTheClustersAndRoutesOfDeniedServices(t *testing.T) {
 	snap := routed(rule("a.example/api", "mine"), rule("a.example", "theirs"), rule("b.example", "mine", "theirs"), rule("c.example", "mine"))
 	whole, err := new(Table).Next(snap)
 	if err != nil {
@@ -179,7 +180,8 @@ func TestDiffReturnsChangedAndRemovedResources(t *testing.T) {
 	equal(t, "removed after Invalidate", removed, "nope")
 }
 
-func TestListenersAreNamedAfterAndBoundToTheRequestedAddresses(t *testing.T) {
+// The address is also the name of the listener.
+func TestEachRequestedAddressGetsAListenerOnThatAddress(t *testing.T) {
 	set, err := Listeners([]netip.AddrPort{netip.MustParseAddrPort("[::]:80"), netip.MustParseAddrPort("127.0.0.1:10000"), netip.MustParseAddrPort("[::ffff:127.0.0.1]:10001")}, envoyconfig.ListenerSettings{}, nil)
 	if err != nil {
 		t.Fatal(err)

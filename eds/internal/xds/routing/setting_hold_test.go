@@ -7,7 +7,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestRequestHoldChangesOnlyItsServicesClusterAndOnlyForEnvoysThatSupportIt(t *testing.T) {
+// The clusters of other services stay the same.
+func TestEnablingRequestQueueingChangesTheClusterOnlyForEnvoysThatSupportIt(t *testing.T) {
 	held, plain, set := registrytest.Service("held"), registrytest.Service("plain"), registrytest.Service("set")
 	build := func() *Table {
 		table, err := New(Options{}).Next(registrytest.Settled(held, plain, set))

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-func TestZonePreferenceEnablesOutlierDetectionOnlyForTCPForwardedServices(t *testing.T) {
+func TestZoneAwareRoutingEnablesOutlierDetectionOnlyForTCPProxiedServices(t *testing.T) {
 	ejecting := func(clusters Set) (names []string) {
 		for _, r := range clusters.Resources {
 			if read(t, r, new(clusterv3.Cluster)).GetOutlierDetection() != nil {
