@@ -62,7 +62,7 @@ func TestTrafficSplitIsRejectedIfEndpointWeightsCannotExpressItsPercentages(t *t
 	}
 }
 
-func TestManualChangeToAGradualRolloutIsVisibleImmediately(t *testing.T) {
+func TestManualChangeToATrafficRampIsVisibleImmediately(t *testing.T) {
 	r, waited := newRigWithVersions(t), 0
 	r.must(200, "PUT", serviceSplitPath, `{"tag":"version","shares":{"1":100},"rest":0,"ramp":[{"share":5,"for":"1h"},{"share":25,"for":"1h"},{"share":100}]}`)
 	r.registry.waited = func() { waited++ }

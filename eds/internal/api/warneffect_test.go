@@ -117,7 +117,7 @@ func TestWildcardPreconditionOnAnUnknownEndpointReturns412WithTheReason(t *testi
 	r.assertWarning("PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081", drainPatch, "", "If-Match", "*")
 }
 
-func TestGradualRolloutWithoutARollbackConditionGetsAWarning(t *testing.T) {
+func TestTrafficRampWithoutARollbackConditionGetsAWarning(t *testing.T) {
 	const want = "the ramp of myservice is never rolled back automatically, because it has no abort_on"
 	r := newRig(t)
 	r.assertWarning("PUT", serviceSplitPath, `{"tag":"version","shares":{"v2":100}}`, "")
@@ -141,7 +141,7 @@ func (p ackingPeers) Acks(context.Context, []string, []string) ([]peers.Acks, []
 	return []peers.Acks{{Services: map[string]peers.ServiceAcks{"myservice": p.acks}}}, p.unanswered
 }
 
-func TestRolloutThatAbortsOnErrorsGetsAWarningIfNoClientReportsLoad(t *testing.T) {
+func TestTrafficRampThatAbortsOnErrorsGetsAWarningIfNoClientReportsLoad(t *testing.T) {
 	silent := peers.ServiceAcks{Clients: 2}
 	for _, tt := range []struct {
 		name          string

@@ -48,7 +48,7 @@ func rampOf(t *testing.T, s *Store) Ramp {
 	return r
 }
 
-func TestGradualRolloutWithAnExpiryTimeIsRejected(t *testing.T) {
+func TestTrafficRampWithAnExpiryTimeIsRejected(t *testing.T) {
 	o := rampOverride()
 	o.Since, o.Until = epoch, epoch.Add(time.Hour)
 	if err := o.Check(); err == nil || err.Error() != "a ramp has no end: leave out expires_in and until" {
@@ -56,7 +56,7 @@ func TestGradualRolloutWithAnExpiryTimeIsRejected(t *testing.T) {
 	}
 }
 
-func TestServerThatReceivesARolloutLateStartsAtTheScheduledStep(t *testing.T) {
+func TestServerThatReceivesATrafficRampLateStartsAtTheScheduledStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -72,7 +72,7 @@ func TestServerThatReceivesARolloutLateStartsAtTheScheduledStep(t *testing.T) {
 	})
 }
 
-func TestRolloutProgressSurvivesARestart(t *testing.T) {
+func TestTrafficRampProgressSurvivesARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		s, db := open(t, path)
@@ -105,7 +105,7 @@ func TestRolloutProgressSurvivesARestart(t *testing.T) {
 	})
 }
 
-func TestOperatorChangeToARolloutTakesEffectAsSoonAsItIsReplicated(t *testing.T) {
+func TestOperatorChangeToATrafficRampTakesEffectAsSoonAsItIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())
@@ -133,7 +133,7 @@ func TestOperatorChangeToARolloutTakesEffectAsSoonAsItIsReplicated(t *testing.T)
 }
 
 // A server that has not received the rollback yet must not undo it by changing the ramp's course.
-func TestRolloutStaysRolledBackWhenAStaleServerAdvancesIt(t *testing.T) {
+func TestTrafficRampStaysRolledBackWhenAStaleServerAdvancesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
 		set(t, a, rampOverride())

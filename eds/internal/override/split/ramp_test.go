@@ -14,7 +14,7 @@ func rampSplit() *Split {
 	}}
 }
 
-func TestRolloutStepsBecomeDueOnScheduleUnlessPaused(t *testing.T) {
+func TestTrafficRampStepsBecomeDueOnScheduleUnlessPaused(t *testing.T) {
 	r := rampSplit().Ramp
 	for _, tt := range []struct {
 		course  Course
@@ -63,7 +63,7 @@ func TestCanaryFailsOnlyIfItsErrorRateIsSignificantlyElevated(t *testing.T) {
 }
 
 // The test also covers the errors that Check returns for invalid ramps.
-func TestEachRolloutStepGivesTheCanaryItsConfiguredTrafficShare(t *testing.T) {
+func TestEachTrafficRampStepGivesTheCanaryItsConfiguredTrafficShare(t *testing.T) {
 	s := rampSplit()
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ type server struct {
 
 // For any sequence of messages, restarts, slow clients and partitions, no server gets ahead of the ramp's schedule.
 // Only a pause, an operator or a rollback returns a server to an earlier step.
-func TestRolloutNeverRunsAheadOfScheduleDespiteRestartsAndPartitions(t *testing.T) {
+func TestTrafficRampNeverRunsAheadOfScheduleDespiteRestartsAndPartitions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, stamp := rampSplit().Ramp, 0
 		servers := make([]server, 3)
@@ -161,7 +161,7 @@ func TestRolloutNeverRunsAheadOfScheduleDespiteRestartsAndPartitions(t *testing.
 	})
 }
 
-func TestRolloutPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
+func TestTrafficRampPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
 	r, behind := rampSplit().Ramp, true
 	at := func(p Position, elapsed time.Duration) (Position, Command) {
 		next, command, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
@@ -183,7 +183,7 @@ func TestRolloutPausesIfClientsDoNotAckWithinTenSeconds(t *testing.T) {
 	}
 }
 
-func TestAbortedRolloutStaysRolledBack(t *testing.T) {
+func TestAbortedTrafficRampStaysRolledBack(t *testing.T) {
 	r := rampSplit().Ramp
 	p, command, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
 	if p.Step != RolledBack || command != RollBack || why != "an endpoint is dead" {

@@ -190,7 +190,7 @@ func TestTrafficForAGroupWithoutEndpointsIsDroppedUnlessOverflowIsEnabled(t *tes
 	}
 }
 
-func TestRolloutSendsAllTrafficToStableEndpointsIfTheCanaryGroupIsEmpty(t *testing.T) {
+func TestTrafficRampSendsAllTrafficToStableEndpointsIfTheCanaryGroupIsEmpty(t *testing.T) {
 	s := rampSplit().AtStep(1)
 	if r := s.Weigh([]Endpoint{{Group: 1, Weight: 1}}); r.Dropped != 0 || r.Shares[1] != Whole {
 		t.Errorf("the result is %+v, want all traffic on the rest", r)
