@@ -76,7 +76,7 @@ func TestSlowReleaseIsShownNextToItsDeploy(t *testing.T) {
 	h.AwaitServedCount("shop", 2)
 	h.Request(http.StatusOK, http.MethodDelete, fast+"?wait=acked", "")
 
-	awaitReadings(c, fastMedian+`(?s:.*)`+slowMedian+` Availability \S+ Deploy: shop went from version 1.0 to 2.0`)
+	awaitReadings(c, fastMedian+`(?s:.*)Deploy: shop went from version 1.0 to 2.0(\n.*){1,5}`+slowMedian)
 	must.NoError(t, c.Page.Until(harness.Context(t), "says(document.querySelector('.flags')) === '2.0'"))
 	c.AwaitText("Versions 2.0 1 endpoint on web-1")
 	c.Click("", "View the whole day")

@@ -62,7 +62,7 @@ func TestServicePageShowsItsHostNamesItsCallersAndItsVersions(t *testing.T) {
 	t.Parallel()
 	c := openSlowShop(t)
 	c.shows("Availability 75% 150 requests got a 5xx Requests 10 per second 600 in the last minute Latency p95 2.4 s Median 800 ms")
-	c.shows("Overrides apply to 1 endpoint: 10.0.0.8:80 (drain)")
+	c.shows("10.0.0.8:80 ⊘ out drained by ann")
 	c.shows("Host names shop.example.org ◐ Errors www.example.org/new Versions")
 	c.shows("Versions 2 1 of 2 endpoints on 10.0.0.7, 10.0.0.8 1 1 endpoint on 10.0.0.9")
 	c.until("says(document.querySelector('.flags')) === '2 Override'") // The split is older than the charts.
@@ -99,7 +99,7 @@ func TestServicePageOmitsAvailabilityWithoutReportsAboutCallers(t *testing.T) {
 	}}
 	c := openShop(t, "#/services/shop", object{"overview": overview}, shopHost("10.0.0.7", "1"))
 	c.shows("Requests 40/s 20/s 0/s")
-	c.until(`/^(\d\d:\d0 ?){6,7}$/.test(says(document.querySelector('.clock-axis')))`)
+	c.until(`/^(\d\d:\d\d ?){5,6}$/.test(says(document.querySelector('.clock-axis')))`)
 	c.untilTooltip("new PointerEvent('pointermove', { clientX: x(1) })",
 		"Requests 37/s Failed attempts 2/s Endpoints in service some endpoints down")
 	c.untilTooltip("new PointerEvent('pointermove', { clientX: x(0.5) })", "Requests no data")

@@ -276,7 +276,7 @@ func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
 		{"name": "shop", "served": 1, "of": 1, "zones": []object{{"zone": "", "served": 1, "of": 1}}, "bar": "uuuu"},
 	}}
 	c := openShop(t, "", object{"overview": overview}, withField(shopHost("10.0.0.7", "1"), "tags", object{}))
-	for screen, header := range map[string]string{"#/": "In service Endpoints in service", "#/services": "In service Envoys", "#/services/shop": "Weight Acknowledged"} {
+	for screen, header := range map[string]string{"#/": "In service Endpoints, 5 min", "#/services": "In service Envoys", "#/services/shop": "Weight Acknowledged"} {
 		c.open(screen)
 		c.shows(header)
 	}

@@ -12,7 +12,7 @@ import { age, count } from './words.js'
 
 /**
  * @typedef {object} Happening
- * @property {'deploy' | 'reboot' | 'override' | 'problem'} group
+ * @property {'deploy' | 'reboot' | 'override' | 'other' | 'problem'} group
  * @property {string} label - what it is, in one word
  * @property {import('./types.js').Kind} [kind] - the state that it shows, if any
  * @property {number} begin - in milliseconds
@@ -23,6 +23,8 @@ import { age, count } from './words.js'
  * @property {string} [machine]
  * @property {string[]} [affected] - the services of a machine
  * @property {string} [version] - the version that a deploy brought
+ * @property {boolean} [isUndated] - its beginning is unknown, so begin is the present
+ * @property {boolean} [isAdministrative] - it cannot change where any request goes
  */
 
 /**
@@ -80,9 +82,24 @@ function fromReboot({ machine, begin, end, went, returned, services, same_proces
   return { group: 'reboot', label: 'Reboot', ...common, title: `went and returned within ${lasted}` }
 }
 
+// The changes by operators that are not overrides. GET /timeline identifies them only by these texts. Revoking a machine
+// and releasing a guard both remove endpoints, so they can explain a service's charts.
+const otherChanges = new Map([
+  ['machine invited', { label: 'Invitation', isAdministrative: true }],
+  ['invitation cancelled', { label: 'Invitation', isAdministrative: true }],
+  ['key added', { label: 'Key', isAdministrative: true }],
+  ['key used', { label: 'Key', isAdministrative: true }],
+  ['key removed', { label: 'Key', isAdministrative: true }],
+  ['finding dismissed', { label: 'Dismissal', isAdministrative: true }],
+  ['machine revoked', { label: 'Revocation', isAdministrative: false }],
+  ['guard released', { label: 'Guard', isAdministrative: false }],
+])
+
 /** @type {(change: OperatorChange) => Happening} */
 function fromOperatorChange({ at, service, text, actor, reason }) {
   const detail = [actor && `by ${actor}`, reason].filter(Boolean).join(': ')
+  const other = otherChanges.get(text)
+  if (other) return { group: 'other', ...other, ...periodOf(at), service, title: text, detail }
   return { group: 'override', label: 'Override', kind: 'out', ...periodOf(at), service, title: text, detail }
 }
 
@@ -119,7 +136,7 @@ function fromEnvoyChange({ at, envoy, state, cause }) {
 /** @type {(problem: import('./types.js').Finding, now: number) => Happening} */
 function fromProblem({ since, text }, now) {
   const period = { begin: since ? Date.parse(since) : now, end: now } // Some kinds of problem have no known beginning.
-  return { group: 'problem', label: 'Problem', kind: 'bad', ...period, title: text, detail: 'Still unresolved' }
+  return { group: 'problem', label: 'Problem', kind: 'bad', ...period, title: text, detail: 'Still unresolved', isUndated: !since }
 }
 
 /**

@@ -135,18 +135,16 @@ export function tally(service) {
   let t = tallies.get(service)
   if (t) return t
   const all = new Map()
-  let weight = 0
   const zones = new Map()
   for (const h of service.hosts) {
     const address = addressOf(h)
     if (!all.has(address) || h.served) all.set(address, h)
     if (h.served) {
-      weight += h.tags.load_balancing_weight ?? 1
       zones.set(h.tags.az ?? '', (zones.get(h.tags.az ?? '') ?? 0) + 1)
     }
   }
   const firsts = [...all.values()]
-  t = { served: firsts.filter((h) => h.served).length, held: firsts.filter((h) => h.held).length, of: Math.max(service.of ?? 0, firsts.length), weight, zones,
+  t = { served: firsts.filter((h) => h.served).length, held: firsts.filter((h) => h.held).length, of: Math.max(service.of ?? 0, firsts.length), zones,
     out: firsts.filter((h) => !h.served && conditionOf(h).word === 'out').length, unproven: firsts.filter((h) => h.served && h.state === 'unprobed').length }
   t.missing = t.of - t.served
   tallies.set(service, t)

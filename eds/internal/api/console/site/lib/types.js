@@ -56,6 +56,7 @@
  * @property {string} [service]
  * @property {string} [host]
  * @property {string} [route]
+ * @property {Record<string, number>} [services] - the targets of a route, with their weights
  * @property {Record<string, string>} [selector]
  * @property {string} [actor]
  * @property {string} [reason]

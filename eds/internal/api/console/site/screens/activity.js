@@ -2,6 +2,7 @@
 
 import { happeningsOf, sentenceOf } from '../lib/activity.js'
 import { h } from '../lib/dom.js'
+import { fitSpan } from '../lib/period.js'
 import { at, seenBy } from '../lib/servers.js'
 import { count, moment } from '../lib/words.js'
 import { pageHeading } from './blocks.js'
@@ -22,16 +23,18 @@ const lanes = [
   { group: 'reboot', title: 'Reboots', isInferred: true },
   { group: 'override', title: 'Overrides' },
   { group: 'problem', title: 'Problems' },
+  { group: 'other', title: 'Other' },
 ]
 
 /** @param {import('../lib/types.js').App} app */
 export function activity(app) {
   const span = hoursBySpan.has(app.route.query.since) ? app.route.query.since : '8h'
-  const period = { from: app.now - 3_600_000 * Number(hoursBySpan.get(span)), to: app.now }
   const { server, line: source } = seenBy(app)
   /** @type {import('../lib/types.js').Answer<Timeline>} */
   const { value: timeline, problem } = app.ask(at(server, 'timeline?' + new URLSearchParams({ since: span })))
   const all = timeline ? happeningsOf(timeline, app.now, app.state.status?.problems) : []
+  const ages = all.map((happening) => app.now - happening.begin)
+  const period = { from: app.now - fitSpan(ages, 3_600_000 * Number(hoursBySpan.get(span))), to: app.now }
   const [list, search] = found(app, all, 'service or machine', searchTextOf)
   return [
     pageHeading('Activity', timeline && summarize(timeline), since(app, [...hoursBySpan.keys()], span)),
@@ -80,6 +83,7 @@ function swimlanes(list, period, shownLanes) {
   return h('section', { class: 'card swimlanes', 'aria-label': 'Line of time' },
     shownLanes.map(({ group, title }) => {
       const own = list.filter((happening) => happening.group === group)
+      if (group === 'other' && own.length === 0) return null
       return h('div', { key: group, class: 'swimlane' },
         h('span', {}, title),
         h('div', { role: 'img', 'aria-label': `${title}: ${own.length}` }, own.reverse().map((one) => laneMark(one, period))))
@@ -91,6 +95,6 @@ function swimlanes(list, period, shownLanes) {
 function laneMark(happening, period) {
   const left = percentAt(period, happening.begin)
   const style = { left: `${left}%`, width: `${percentAt(period, happening.end) - left}%` }
-  const title = `${moment(happening.begin)}\n${sentenceOf(happening)}`
+  const title = `${happening.isUndated ? 'Ongoing' : moment(happening.begin)}\n${sentenceOf(happening)}`
   return h('span', { class: `swimlane-mark ${happening.kind ?? ''}`, style, title }, happeningIcon(happening))
 }

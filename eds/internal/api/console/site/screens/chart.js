@@ -1,6 +1,7 @@
 // Small charts of requests and of endpoints in service, with the values that appear under the pointer.
 
 import { h } from '../lib/dom.js'
+import { ageOfCounts, fitSpan } from '../lib/period.js'
 import { figure, moment } from '../lib/words.js'
 
 /** @typedef {{ draw: () => void }} App */
@@ -59,20 +60,30 @@ export function timeAxis(from, to) {
 }
 
 /**
+ * requestSpan returns the length of the time axis that all request charts of the Overview share, in milliseconds.
+ * @param {import('../lib/types.js').Overview} fleet
+ */
+export function requestSpan({ services, every_s: seconds }) {
+  const series = services.flatMap(({ done, callers }) => [done, callers?.requests])
+  return fitSpan(series.map((counts) => ageOfCounts(counts, seconds)), 600_000)
+}
+
+/**
  * seriesOf converts a service's request counts from GET /overview to rates.
  * @param {Sampling} sampling
  * @param {{ done?: number[], failures?: number[] }} service
- * @param {number} minutes - the length of the time axis
+ * @param {number} span - the length of the time axis, in milliseconds
  * @returns {Series}
  */
-export function seriesOf({ at, every_s: seconds }, { done = [], failures = [] }, minutes) {
+export function seriesOf({ at, every_s: seconds }, { done = [], failures = [] }, span) {
   const to = Date.parse(at)
   const points = done.map((n, i) => ({
     at: to - (done.length - 1 - i) * seconds * 1000,
     total: n / seconds,
     failed: (failures[failures.length - done.length + i] ?? 0) / seconds,
   }))
-  return { from: to - minutes * 60_000, to, points }
+  const from = to - span
+  return { from, to, points: points.filter((point) => point.at > from) }
 }
 
 /**
@@ -127,6 +138,12 @@ export const levels = [
   { letter: 'o', kind: 'out', height: 20, text: 'taken out of service by an operator' },
 ]
 export const letterDuration = 30_000 // ms
+
+/**
+ * ageOfBar returns how many milliseconds of a service's bar have data. The API pads the time before that with dashes.
+ * @param {string} bar
+ */
+export const ageOfBar = (bar) => bar.replace(/^-+/, '').length * letterDuration
 
 /**
  * inServiceChart draws how much of a service was in service in each half minute.

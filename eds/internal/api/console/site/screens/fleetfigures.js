@@ -3,10 +3,11 @@
 import { describeNoFailures } from '../lib/availability.js'
 import { h } from '../lib/dom.js'
 import { failedRequests, isHanging } from '../lib/health.js'
+import { titleOfSpan } from '../lib/period.js'
 import { link } from '../lib/route.js'
 import { count, figure } from '../lib/words.js'
 import { countFigure, figures, proportions } from './blocks.js'
-import { requestChart, seriesOf } from './chart.js'
+import { requestChart, requestSpan, seriesOf } from './chart.js'
 import { errorShare, latencyParts, notableShare } from './traffic.js'
 
 /** @typedef {import('../lib/types.js').App} App */
@@ -30,14 +31,15 @@ export function fleetFigures(app, status, fleet, serviceKinds) {
 }
 
 /**
- * trend draws the last 10 minutes as a bare shape. The card's text has the figures.
+ * trend draws up to 10 minutes as a bare shape. The card's text has the figures.
  * @param {App} app
  * @param {Overview} fleet
  * @param {{ done: number[], failures: number[] }} counts
  */
 function trend(app, fleet, counts) {
-  return h('div', { class: 'trend', 'aria-hidden': 'true', title: 'The last 10 minutes' },
-    requestChart(app, 'trend', seriesOf(fleet, counts, 10), { compact: true }))
+  const span = requestSpan(fleet)
+  return h('div', { class: 'trend', 'aria-hidden': 'true', title: titleOfSpan(span) },
+    requestChart(app, 'trend', seriesOf(fleet, counts, span), { compact: true }))
 }
 
 /**

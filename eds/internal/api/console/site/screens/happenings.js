@@ -14,6 +14,7 @@ const icons = {
   deploy: 'M10 16V4M5 9l5-5 5 5',
   reboot: 'M10 3v7M6 5.5a6.2 6.2 0 108 0',
   override: 'M10 3.5a6.5 6.5 0 100 13 6.5 6.5 0 000-13zM5.5 14.5l9-9',
+  other: 'M4 16l1-4 8-8 3 3-8 8z',
   problem: 'M5.5 5.5l9 9M14.5 5.5l-9 9',
   recovery: 'M4.5 10.5l4 4 7-9',
 }
@@ -30,7 +31,7 @@ export function happeningIcon({ group, kind }) {
  */
 export function happeningList(list, now) {
   return h('ol', { class: 'happenings' }, list.map((happening) => h('li', {},
-    timeOf(happening.begin, now),
+    happening.isUndated ? h('span', { class: 'undated' }, 'Ongoing') : timeOf(happening.begin, now),
     happeningIcon(happening),
     h('span', { class: `happening-label ${happening.kind ?? ''}` }, happening.label),
     h('div', {},

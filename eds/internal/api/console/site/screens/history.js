@@ -1,6 +1,7 @@
 // What became of endpoints over time: a lane for each, and the entries as text.
 
 import { h } from '../lib/dom.js'
+import { fitSpan } from '../lib/period.js'
 import { choose, link } from '../lib/route.js'
 import { at, seenBy } from '../lib/servers.js'
 import { age, byName, count, lookOf, moment } from '../lib/words.js'
@@ -14,10 +15,11 @@ export const since = (app, ids, chosen) => ids.map((id) => h('button', { key: id
 // lanes draws each endpoint's states over time, and overrides and deaths as marks.
 export function lanes(app, s) {
   const chosen = app.route.query.since ?? '15m'
-  const seconds = (spans.find(([id]) => id === chosen) ?? spans[0])[1]
   const { server, line } = seenBy(app)
   const answer = app.ask(at(server, `history?${new URLSearchParams({ service: s.name, since: chosen, limit: 1000 })}`))
   const list = answer.value?.history ?? []
+  const ages = list.map((e) => app.now - Date.parse(e.at))
+  const seconds = fitSpan(ages, 1000 * (spans.find(([id]) => id === chosen) ?? spans[0])[1]) / 1000
   const byHost = Map.groupBy(list.filter((e) => e.kind === 'endpoint'), (e) => e.host)
   const x = (at) => Math.max(0, 1000 * (1 - (app.now - Date.parse(at)) / 1000 / seconds))
   const lane = ([host, own]) => {

@@ -2,14 +2,16 @@
 // load reports and the endpoints in service.
 
 import { availabilityOf, formatAvailability, kindOfAvailability, leftWaiting } from '../lib/availability.js'
+import { h } from '../lib/dom.js'
+import { ageOfCounts, fitSpan, titleOfSpan } from '../lib/period.js'
 import { figure, percent } from '../lib/words.js'
-import { letterDuration, levels } from './chart.js'
+import { ageOfBar, letterDuration, levels } from './chart.js'
 import { timeCharts } from './timechart.js'
 import { latencyParts } from './traffic.js'
 
 /** @typedef {import('../lib/types.js').ServiceOverview} ServiceOverview */
 /** @typedef {import('./timechart.js').Chart} Chart */
-/** @typedef {{ steps: number, seconds: number }} Sampling - the number of steps in an hour, and the length of each */
+/** @typedef {{ steps: number, seconds: number }} Sampling - the number of steps on the axis, and the length of each */
 
 const hour = 3_600_000
 
@@ -20,13 +22,19 @@ const hour = 3_600_000
  */
 export function serviceCharts(app, { at, every_s: seconds, services: [service] }, happenings) {
   const to = Date.parse(at)
-  const sampling = { steps: hour / 1000 / seconds, seconds }
-  const charts = service.callers?.requests.some(Boolean)
-    ? callerCharts(service.callers, sampling)
+  const callers = service.callers?.requests.some(Boolean) ? service.callers : undefined
+  const ages = callers ? [ageOfCounts(callers.requests, seconds)] : [ageOfCounts(service.done, seconds), ageOfBar(service.bar)]
+  const span = fitSpan(ages, hour)
+  const sampling = { steps: span / 1000 / seconds, seconds }
+  const charts = callers
+    ? callerCharts(callers, sampling)
     : [...attemptCharts(service, sampling), endpointChart(service.bar, sampling)]
   // Problems get no marks, because the charts themselves show them.
-  const marks = happenings.filter(({ group, end }) => group !== 'problem' && end >= to - hour)
-  return timeCharts(app, { from: to - hour, to, steps: sampling.steps, charts, marks })
+  const marks = happenings.filter(({ group, end }) => group !== 'problem' && end >= to - span)
+  // The key is not the title, which changes every minute, because the charts would then lose the keyboard's focus.
+  return h('section', { key: 'charts', class: 'card' },
+    h('h2', {}, titleOfSpan(span)),
+    timeCharts(app, { from: to - span, to, steps: sampling.steps, charts, marks }))
 }
 
 /**

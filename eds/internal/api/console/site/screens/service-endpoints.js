@@ -2,8 +2,8 @@
 
 import { h } from '../lib/dom.js'
 import { choose, link } from '../lib/route.js'
-import { tally } from '../lib/state.js'
-import { addressOf, age, count, figure, lookOf, percent, placeOf, sinceOf } from '../lib/words.js'
+import { shareFormatter, weightOf } from '../lib/shares.js'
+import { addressOf, age, count, figure, lookOf, overrideOf, percent, placeOf, sinceOf } from '../lib/words.js'
 import { act, may } from './actions.js'
 import { commandOf } from './commands.js'
 import { found } from './search.js'
@@ -16,6 +16,10 @@ import { table } from './table.js'
 
 /** @type {Record<string, number>} */
 const urgency = { bad: 0, held: 1, unproven: 2, out: 3, good: 4 }
+
+const rowsPerScreen = 12
+
+const goToCharts = () => document.querySelector('.service-columns')?.scrollIntoView({ block: 'start' })
 
 /** @param {Host} host */
 const searchTextOf = (host) => JSON.stringify([addressOf(host), host.state, lookOf(host).word, host.tags, host.id])
@@ -35,7 +39,7 @@ export function endpointTable(app, service) {
   const facts = factColumns(app, service)
   const columns = may(app) ? [selectColumn(app, chosen), ...facts, changeColumn(app, service)] : facts
   return [
-    search(changeSelected),
+    search([changeSelected, list.length > rowsPerScreen && h('button', { onclick: goToCharts }, 'Go to the charts')]),
     table(columns, list, {
       label: 'Endpoints',
       key: (/** @type {Host} */ host) => addressOf(host) + (host.id ?? ''),
@@ -67,20 +71,20 @@ const changeColumn = (app, service) =>
 /** @type {(app: App, service: Service) => Column[]} */
 function factColumns(app, service) {
   const tags = versionTags(service)
-  /** @param {Host} host */
-  const weightOf = (host) => Number(host.tags.load_balancing_weight ?? 1)
+  const hasPlaces = service.hosts.some(placeOf)
+  const formatShare = shareFormatter(app, service)
   /** @type {(Column | false | undefined)[]} */
   const columns = [
     ['Endpoint', (host) => addressCell(service, host, tags)],
-    ['State', stateCell, 'state'],
+    ['State', (host) => [stateCell(host), host.served && servingNotes(host, formatShare(host))], 'state'],
     ...tags.map(tagColumn),
-    service.hosts.some(placeOf) && ['Runs', placeCell, 'wide text'],
+    hasPlaces && ['Runs', placeCell, 'wide text'],
     ['Since', (host) => age(app.now, sinceOf(host, service)), 'wide number'],
-    ['Share', (host) => (host.served ? percent(weightOf(host) / tally(service).weight) : '–'), 'wide number'],
+    ['Share', (host) => (host.served ? formatShare(host) : '–'), 'wide number share'],
     service.load && ['Requests/s', requestsCell, 'wide number'],
     service.load && ['In flight', (host) => host.load?.in_flight, 'wide number'],
     ['Weight', weightOf, 'wide number'],
-    service.hosts.some((host) => host.tags.az) && ['Zone', (host) => host.tags.az, 'wide'],
+    !hasPlaces && service.hosts.some((host) => host.tags.az) && ['Zone', (host) => host.tags.az, 'wide'],
     ['Acknowledged', acked, 'wide'],
   ]
   return columns.filter((column) => Array.isArray(column))
@@ -113,8 +117,20 @@ function stateCell(host) {
   return [h('span', { class: 'look', 'aria-hidden': 'true' }, mark), ' ', h('b', {}, word), h('small', { title: reason }, ' ', reason)]
 }
 
+/**
+ * servingNotes adds what the state of an endpoint in service leaves out. A phone has no column for the share.
+ * @type {(host: Host, share: string) => unknown}
+ */
+const servingNotes = ({ override }, share) => [
+  override && h('small', { class: 'count out' }, ` Override: ${overrideOf(override)}`, override.reason && ` (${override.reason})`),
+  h('small', { class: 'narrow' }, `share ${share}`),
+]
+
 /** @param {Host} host */
-const placeCell = (host) => placeOf(host).split(/ (?=on )/).map((part) => [h('span', { class: 'phrase' }, part), ' '])
+const placeCell = (host) => [
+  placeOf(host).split(/ (?=on )/).map((part) => [h('span', { class: 'phrase' }, part), ' ']),
+  host.tags.az && h('small', { class: 'phrase' }, host.tags.az), // A column for the zone would leave the state no room.
+]
 
 /** @param {Host} host */
 function requestsCell({ load }) {

@@ -1,15 +1,15 @@
-// A service's page. It begins with what is wrong or overridden, then shows what callers get next to what has changed, and
-// ends with the endpoints.
+// A service's page. It begins with what is wrong or overridden, then lists the endpoints, and ends with what callers got
+// next to what has changed.
 
 import { happeningsOf } from '../lib/activity.js'
 import { h } from '../lib/dom.js'
 import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/words.js'
+import { age, count, overrideOf, percent, shareOf } from '../lib/words.js'
 import { listActions, may, release } from './actions.js'
 import { assignment } from './assignment.js'
-import { badge, card, pageHeading, withCommas } from './blocks.js'
+import { badge, card, pageHeading } from './blocks.js'
 import { commandOf } from './commands.js'
 import { unservedContainers } from './containers.js'
 import { problemList } from './findings.js'
@@ -55,7 +55,6 @@ const tabs = new Map([
 ])
 
 const maxRecentChanges = 3
-const maxOverriddenEndpoints = 5
 
 /** @param {App} app */
 export function servicePage(app) {
@@ -70,8 +69,8 @@ export function servicePage(app) {
     read.problem && h('p', { key: 'stale', class: 'banner held' }, `These figures may be out of date: ${read.problem}`),
     h('div', { key: 'notices' }, troubles(app, service), overrideBanners(app, service), acknowledgements(app, name)),
     h('div', { key: 'figures' }, serviceFigures(service)),
-    lastHour(app, service),
     h('div', { key: 'tabs' }, tabbedViews(app, service)),
+    lastHour(app, service),
   ]
 }
 
@@ -111,23 +110,7 @@ function overrideBanners(app, service) {
   return [
     ofService.map((override) => override && overrideBanner(app, override)),
     service.split && shares(app, service, service.split),
-    overriddenEndpoints(service),
   ]
-}
-
-/**
- * overriddenEndpoints repeats what the table of endpoints says, because the table is out of sight below the charts.
- * @param {Service} service
- */
-function overriddenEndpoints({ name, hosts }) {
-  const overridden = hosts.filter((host) => host.override)
-  const entries = overridden.slice(0, maxOverriddenEndpoints).map((host) => [
-    h('a', { href: link(['services', name, addressOf(host)]) }, addressOf(host)),
-    ` (${[overrideOf(host.override), host.override?.reason].filter(Boolean).join(': ')})`,
-  ])
-  const more = overridden.length - entries.length
-  return overridden.length > 0 && h('p', { key: 'endpoints', class: 'banner out' },
-    `Overrides apply to ${count(overridden.length, 'endpoint')}: `, withCommas(entries), more > 0 && ` and ${more} more`)
 }
 
 /** @type {(app: App, override: Override) => object} */
@@ -183,10 +166,10 @@ function lastHour(app, service) {
   const { value: overview } = app.ask('overview?' + new URLSearchParams({ service: name }), 5000)
   /** @type {import('../lib/types.js').Answer<import('../lib/activity.js').Timeline>} */
   const { value: timeline = {} } = app.ask('timeline?' + new URLSearchParams({ service: name }))
-  const happenings = happeningsOf(timeline, app.now)
+  const happenings = happeningsOf(timeline, app.now).filter((happening) => !happening.isAdministrative)
   const cards = [hostNameCard(app, service), versionCard(service), recentChanges(app, name, happenings)]
   return h('div', { key: 'last hour', class: 'service-columns' },
-    overview?.services[0] && card('Last hour', serviceCharts(app, overview, happenings)),
+    overview?.services[0] && serviceCharts(app, overview, happenings),
     cards.some(Boolean) && h('div', { key: 'facts', class: 'service-facts' }, cards))
 }
 

@@ -4,7 +4,7 @@ import { h } from '../lib/dom.js'
 import { healthOfService, needsAttention, rowClassOf, worstFirst } from '../lib/health.js'
 import { choose, link } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { age, byName, conditionOf, count, overrideOf } from '../lib/words.js'
+import { aboutOf, addressOf, age, byName, conditionOf, count, overrideOf } from '../lib/words.js'
 import { badge, pageHeading, proportions } from './blocks.js'
 import { firstSteps } from './firststeps.js'
 import { found } from './search.js'
@@ -35,8 +35,10 @@ export function services(app) {
   const filterButtons = filters.map(({ id, title, includes }) =>
     h('button', { 'aria-pressed': String(id === chosen.id), onclick: () => choose(app.route, { show: id }) },
       title, ' ', h('span', { class: 'tally' }, rows.filter(includes).length)))
+  const active = app.state.status?.overrides.in_force ?? 0
   return [
-    pageHeading('Services', 'What callers got in the last minute, and what runs where. The worst come first.'),
+    pageHeading('Services', 'What callers got in the last minute, and what runs where. The worst come first.',
+      active > 0 && h('a', { class: 'quiet', href: link(['overrides']) }, count(active, 'override'))),
     problem && h('p', { class: 'banner bad' }, problem),
     rows.length === 0 && app.state.loaded && firstSteps(app.state.status),
     rows.length > 0 && [
@@ -66,7 +68,7 @@ function collectFacts({ hosts }) {
     hasPlace: hosts.some(placeOfHost),
     hasCustomTags: hosts.some((host) => customTags(host).length > 0),
     // The drain of a zone or a machine belongs to no service, but the endpoints that it covers refer to it.
-    placeDrains: hosts.flatMap(({ override }) => (override?.selector ? [override] : [])),
+    placeDrains: new Map(hosts.flatMap(({ override }) => (override?.selector ? [[override.id, override]] : []))),
   }
 }
 
@@ -75,8 +77,11 @@ function rowsOf({ state }) {
   /** @type {Map<string | undefined, import('../lib/types.js').Override[]>} */
   const overrides = new Map()
   for (const override of state.overrides.values()) {
-    if (!overrides.has(override.service)) overrides.set(override.service, [])
-    overrides.get(override.service)?.push(override)
+    // A route belongs to no service. Like GET /overview, list it under each service that it leads to.
+    for (const name of override.services ? Object.keys(override.services) : [override.service]) {
+      if (!overrides.has(name)) overrides.set(name, [])
+      overrides.get(name)?.push(override)
+    }
   }
   const rows = [...state.services.values()].map((service) => {
     const { name, callers, load } = service
@@ -87,7 +92,7 @@ function rowsOf({ state }) {
       service,
       health: healthOfService(state.status, name, tally(service), callers),
       traffic: trafficOf(state.status, name, callers, attempts),
-      overrides: [...(overrides.get(name) ?? []), ...factsOf(service).placeDrains],
+      overrides: [...(overrides.get(name) ?? []), ...factsOf(service).placeDrains.values()],
     }
   })
   return rows.sort(worstFirst)
@@ -175,8 +180,27 @@ function tagList({ hosts }) {
   return firstFew(served.flatMap((host) => customTags(host).map((tag) => `${tag}=${host.tags[tag]}`)))
 }
 
+// This equals maxOverrideSummaries, with which GET /overview shortens its lists.
+const maxOverrideLines = 3
+
 /** @param {Row} row */
-const overrideList = ({ overrides }) => h('span', { class: 'count out' }, firstFew(overrides.map(overrideOf)))
+function overrideList({ service, overrides }) {
+  const listed = overrides.length > maxOverrideLines ? overrides.slice(0, maxOverrideLines - 1) : overrides
+  const lines = listed.map((override) => describeOverride(service, override))
+  if (listed.length < overrides.length) lines.push(`${overrides.length - listed.length} more`)
+  return overrideLines(lines)
+}
+
+/** @type {(service: Service, override: import('../lib/types.js').Override) => string} */
+function describeOverride({ hosts }, override) {
+  if (override.route) return `route ${override.route}`
+  if (override.selector) return `${overrideOf(override)} ${aboutOf(override)}`
+  const host = hosts.find((other) => other.override?.id === override.id)
+  return override.host && host ? `${overrideOf(override)} ${addressOf(host)}` : overrideOf(override)
+}
+
+/** @param {string[]} lines */
+export const overrideLines = (lines) => h('ul', { class: 'lines count out' }, lines.map((line) => h('li', {}, line)))
 
 /**
  * subscribers counts the Envoys that subscribe to a service, and says if some have yet to acknowledge its last change.

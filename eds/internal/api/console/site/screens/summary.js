@@ -2,12 +2,14 @@
 
 import { h } from '../lib/dom.js'
 import { healthOfService, kindOfCounts, needsAttention, rowClassOf, worstFirst } from '../lib/health.js'
+import { fitSpan, minutesOf } from '../lib/period.js'
 import { link } from '../lib/route.js'
 import { byName, count } from '../lib/words.js'
 import { badge, sectionHeading, withCommas } from './blocks.js'
-import { inServiceChart, requestChart, seriesOf } from './chart.js'
+import { ageOfBar, inServiceChart, letterDuration, requestChart, requestSpan, seriesOf } from './chart.js'
 import { firstSteps } from './firststeps.js'
 import { fleetFigures } from './fleetfigures.js'
+import { overrideLines } from './services.js'
 import { siteRows, siteTiles } from './sites.js'
 import { table } from './table.js'
 import { trafficColumns, trafficOf } from './traffic.js'
@@ -120,12 +122,14 @@ function serviceTable(app, fleet, rows) {
     ...trafficColumns(rows),
   ]
   if (rows.some((row) => row.done)) {
-    columns.push(['Requests, 10 min',
-      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, 10), { compact: true }), 'roomy'])
+    const span = requestSpan(fleet)
+    columns.push([chartHeading('Requests', span),
+      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, span), { compact: true }), 'roomy request-trend'])
   }
-  columns.push(['Endpoints in service, 30 min',
-    (row) => inServiceChart(app, `in service ${row.name}`, fleet, row.bar), 'wide'])
-  if (rows.some((row) => row.set?.length)) columns.push(['Overrides', overrideSummary, 'roomy brief'])
+  const barSpan = fitSpan(rows.map((row) => ageOfBar(row.bar)), Infinity)
+  columns.push([chartHeading('Endpoints', barSpan),
+    (row) => inServiceChart(app, `in service ${row.name}`, fleet, row.bar.slice(-barSpan / letterDuration)), 'wide endpoint-trend'])
+  if (rows.some((row) => row.set?.length)) columns.push(['Overrides', (row) => overrideLines(row.set ?? []), 'roomy text brief'])
   return table(columns, rows, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf })
 }
 
@@ -138,8 +142,11 @@ function endpointCount(app, row) {
     `${row.served} of ${row.of}`, Boolean(row.out) && h('small', {}, ` ⊘ ${row.out} out`))
 }
 
-/** @param {Row} row */
-const overrideSummary = ({ set = [] }) => h('span', { class: 'count out', title: set.join('\n') }, set.join(', '))
+/**
+ * chartHeading can wrap only after its comma.
+ * @type {(title: string, span: number) => string}
+ */
+const chartHeading = (title, span) => `${title}, ${minutesOf(span)}\u00a0min`
 
 const noZone = 'no zone'
 

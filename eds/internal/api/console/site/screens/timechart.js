@@ -57,11 +57,11 @@ export const percentAt = ({ from, to }, at) => clamp((100 * (at - from)) / (to -
 const endOfStep = ({ from, to, steps }, step) => from + ((step + 1) * (to - from)) / steps
 
 /**
- * clockAxis labels round times of the day within a period of at least an hour.
+ * clockAxis labels round times of the day within a period of at least five minutes.
  * @param {Period} period
  */
 export function clockAxis(period) {
-  const minutes = [10, 60, 180].find((n) => (period.to - period.from) / (n * 60_000) <= 8) ?? 360
+  const minutes = [1, 2, 5, 10, 30, 60, 180].find((n) => (period.to - period.from) / (n * 60_000) <= 8) ?? 360
   const interval = minutes * 60_000
   const zoneOffset = new Date(period.to).getTimezoneOffset() * 60_000
   const labels = []
@@ -77,7 +77,7 @@ export function clockAxis(period) {
  * @param {Panel} panel
  */
 export function timeCharts(app, panel) {
-  const step = cursor ?? panel.steps - 1
+  const step = Math.min(cursor ?? Infinity, panel.steps - 1)
   const { time, values, marks } = readingAt(panel, step)
   return h('div', {
     class: 'timecharts',
@@ -108,7 +108,7 @@ function cursorListeners(app, steps) {
   /** @param {PointerEvent} e */
   const point = (e) => {
     const box = /** @type {Element} */ (e.currentTarget).getBoundingClientRect()
-    moveTo(Math.round((steps * (e.clientX - box.left)) / box.width) - 1)
+    moveTo(Math.floor((steps * (e.clientX - box.left)) / box.width))
   }
   /** @param {KeyboardEvent} e */
   const press = (e) => {
@@ -131,7 +131,7 @@ function cursorListeners(app, steps) {
 /** @type {(panel: Panel, step: number) => { time: string, values: string[][], marks: string[] }} */
 function readingAt(panel, step) {
   const at = endOfStep(panel, step)
-  const reach = markReach * (panel.to - panel.from)
+  const reach = Math.max(markReach, 1 / panel.steps) * (panel.to - panel.from) // The cursor moves in whole steps.
   return {
     time: moment(at).slice(11, 19),
     values: panel.charts.map((chart) => [chart.title, chart.describe(step) ?? 'no data']),
@@ -142,7 +142,7 @@ function readingAt(panel, step) {
 /** @type {(panel: Panel, step: number) => object[]} */
 function tooltip(panel, step) {
   const { time, values, marks } = readingAt(panel, step)
-  const percent = percentAt(panel, endOfStep(panel, step))
+  const percent = (100 * (step + 0.5)) / panel.steps
   const style = { '--at': `${percent}%` }
   return [
     h('i', { class: 'cursor-line', style }),

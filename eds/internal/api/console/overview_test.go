@@ -1,0 +1,34 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestOverviewTableHasNoCutCellAndNoHeadingOfThreeLines(t *testing.T) {
+	t.Parallel()
+	const (
+		nothingIsCut     = "[...document.querySelectorAll('.scroll, th, td')].every((e) => e.scrollWidth <= e.clientWidth)"
+		headingsAreShort = `[...document.querySelectorAll('th')].every((th) => {
+			const text = new Range()
+			text.selectNodeContents(th)
+			return new Set([...text.getClientRects()].map((line) => line.top)).size <= 2
+		})`
+	)
+	for _, names := range [][]string{nil, {"eu-west-1a", "eu-west-1b", "eu-west-1c"}} {
+		zones := []object{}
+		for _, name := range names {
+			zones = append(zones, object{"zone": name, "served": 2, "of": 2})
+		}
+		overview := object{"at": ago(0), "every_s": 10, "services": []object{{
+			"name": "checkout", "served": 6, "of": 7, "out": 1, "zones": zones, "bar": "uuuu", "done": []int{800, 900},
+			"last_minute": callersGot(4800, 1200, 0, 120), "set": []string{"route api.staging.example.org/checkout", "drain 10.0.0.7:80"},
+		}}}
+		c := openShop(t, "", object{"overview": overview})
+		c.shows("route api.staging.example.org/checkout")
+		for _, width := range []int64{390, 1100, 1200, 1280, 1366, 1440, 1536, 1700, 1920} {
+			c.resize(width)
+			c.until(fmt.Sprintf("innerWidth === %d && %s && %s", width, nothingIsCut, headingsAreShort))
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+)
+
+// awaitTexts waits until the visible texts of the elements that match a selector, joined by " | ", equal want.
+func (c *canned) awaitTexts(selector, want string) {
+	c.t.Helper()
+	c.until(fmt.Sprintf("[...document.querySelectorAll(%q)].map(says).join(' | ') === %q", selector, want))
+}
+
+func TestEndpointsAreAboveTheCharts(t *testing.T) {
+	t.Parallel()
+	c := openSlowShop(t)
+	for _, width := range []int64{1280, 390} {
+		c.resize(width)
+		c.until(fmt.Sprintf("innerWidth === %d && document.querySelector('table')?.getBoundingClientRect().bottom < "+
+			"document.querySelector('.timecharts')?.getBoundingClientRect().top", width))
+	}
+}
+
+func TestLongListOfEndpointsHasAShortcutToTheCharts(t *testing.T) {
+	t.Parallel()
+	var hosts []object
+	for i := range 40 {
+		hosts = append(hosts, shopHost(fmt.Sprint("10.0.1.", i), "1"))
+	}
+	c := openShop(t, "#/services/shop", object{"overview": overviewAtAge(time.Hour)}, hosts...)
+	c.until("document.querySelector('.timecharts')?.getBoundingClientRect().top > innerHeight")
+	c.until("click('', 'Go to the charts')")
+	c.until("document.querySelector('.timecharts').getBoundingClientRect().bottom <= innerHeight")
+}
+
+func TestEndpointInServiceShowsItsOverride(t *testing.T) {
+	t.Parallel()
+	weighted := withField(shopHost("10.0.0.7", "1"), "override", object{"load_balancing_weight": 3, "reason": "more cores"})
+	openShop(t, "#/services/shop", nil, weighted).shows("Override: weight 3 (more cores)")
+}
+
+func hostWithRate(ip string, perSecond float64) object {
+	return withField(shopHost(ip, "1"), "load", object{"requests_per_second": perSecond, "failed_per_second": 0, "in_flight": 0})
+}
+
+func TestSharesOfABusyServiceAreMeasured(t *testing.T) {
+	t.Parallel()
+	c := openShop(t, "#/services/shop", nil, hostWithRate("10.0.0.7", 80), hostWithRate("10.0.0.8", 20), drainedHost("10.0.0.9", "1"))
+	c.awaitTexts("td.share", "– | 80% | 20%")
+	c.resize(390)
+	c.shows("share 80%")
+}
+
+func TestSharesOfAQuietServiceComeFromTheWeightsAfterAPenalty(t *testing.T) {
+	t.Parallel()
+	const why = "why/shop/10.0.0.7:80"
+	failing := withField(hostWithRate("10.0.0.7", 0.2), "failing", "most requests to it fail")
+	penalty := object{"rule": "balancing", "result": "most requests to it fail: it gets 10% of its weight"}
+	c := openShop(t, "#/services/shop", object{why: object{"rules": []object{penalty}}}, failing, hostWithRate("10.0.0.8", 0))
+	c.awaitTexts("td.share", "≈ 9.1% | ≈ 91%")
+	c.set(why, object{"rules": []object{}})
+	c.awaitTexts("td.share", "≈ 50% | ≈ 50%")
+}
+
+func TestInvitationIsNotAnOverrideAndIsLeftOffAServicePage(t *testing.T) {
+	t.Parallel()
+	var marks []object
+	for i, text := range []override.Action{
+		override.MachineInvited, override.InvitationCancelled, override.KeyAdded, override.KeyUsed, override.KeyRemoved,
+		override.FindingDismissed, override.MachineRevoked, "drain zone=a",
+	} {
+		marks = append(marks, object{"at": ago(time.Duration(i) * time.Minute), "text": text})
+	}
+	c := openShop(t, "#/activity", object{
+		"timeline": object{"marks": marks}, "overview": overviewAtAge(time.Hour), "verdict": emptyFleet(t)["verdict"],
+	}, shopHost("10.0.0.7", "1"))
+	c.awaitTexts(".happening-label", "Invitation | Invitation | Key | Key | Key | Dismissal | Revocation | Override")
+	c.until(`document.querySelector('[aria-label="Overrides: 1"]') && document.querySelector('[aria-label="Other: 7"]')`)
+
+	c.open("#/services/shop")
+	c.awaitTexts(".flag", "Override | Revocation")
+	c.awaitTexts(".happening-label", "Revocation | Override")
+}
