@@ -90,7 +90,7 @@ DURATION ?= 5m
 sim:
 	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./e2e/sim -duration $(DURATION) $(ARGS)
 
-# Regenerates the console's screenshots from a real fleet, which runs for an hour to fill the charts.
+# Regenerates the console's screenshots from a real fleet, which runs for ten minutes to fill the charts.
 screenshots: envoy
 	scripts/fetch/system-packages.sh
-	go run ./e2e/screenshots
+	scripts/as-built.sh go run ./e2e/screenshots $(ARGS)

@@ -25,8 +25,8 @@ func (f *shopFleet) playEvents(ctx context.Context, duration time.Duration) erro
 		{0.45, f.startCanary},
 		{0.58, f.deploy("shop", release{version: "2.4.0", latency: 280 * time.Millisecond, errorShare: 0.015})},
 		{0.76, f.deploy("shop", release{version: "2.4.1", latency: 40 * time.Millisecond})},
-		{0.88, f.drainShopEndpoint},
-		{0.97, f.crashPaymentsZone},
+		{0.87, f.drainShopEndpoint},
+		{0.93, f.crashPaymentsZone},
 	}
 	began := time.Now()
 	for _, event := range events {

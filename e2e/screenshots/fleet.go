@@ -127,7 +127,7 @@ func (f *shopFleet) startEnvoy(ctx context.Context, zone, servers string) (*loca
 // sendRequests sends requests until ctx is done, at a rate that drifts around the average. The clients' timeout limits how
 // many are in flight.
 func sendRequests(ctx context.Context, envoys []*localfleet.Client, service string, average float64) {
-	began, phase, period := time.Now(), 2*math.Pi*rand.Float64(), 900+900*rand.Float64()
+	began, phase, period := time.Now(), 2*math.Pi*rand.Float64(), 300+300*rand.Float64()
 	for i := 0; ; i++ {
 		rate := average * (1 + 0.25*math.Sin(phase+2*math.Pi*time.Since(began).Seconds()/period))
 		if backoff.Sleep(ctx, time.Duration((0.5+rand.Float64())/rate*float64(time.Second))) != nil {

@@ -1,7 +1,8 @@
 // Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet on loopback, sends
-// it a small load until the console's charts are full, and then photographs the console in a real browser.
+// it a small load while deploys and failures happen, and then photographs the console in a real browser.
 //
-// Run it with `make screenshots`, which takes an hour. To try out a change, pass `-history 3m -out DIRECTORY`.
+// Run it with `make screenshots`, which takes ten minutes. To try out a change, add `ARGS="-out DIRECTORY"`.
+// The manual's pictures use the font Inter, which is in Debian's package fonts-inter.
 package main
 
 import (
@@ -24,8 +25,8 @@ const (
 	// overhead limits the time for everything but the history: building, starting and photographing.
 	overhead = 10 * time.Minute
 
-	// maxSize limits a picture's size in bytes, because every reader of the README downloads it.
-	maxSize = 200 << 10
+	// maxSize limits a picture's size in bytes, because every reader of the manual downloads it.
+	maxSize = 256 << 10
 )
 
 // pictures lists the console's screens, each with a text that appears once the screen is complete.
@@ -33,13 +34,13 @@ var pictures = []struct {
 	name, address, shows string
 	width, height        int64
 }{
-	{"overview", "/#/", "drain 127.0.0.1", 1660, 1070},
-	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 1500, 920},
-	{"activity", "/#/activity?since=1h", "went and returned", 1500, 830},
+	{"overview", "/#/", "drain 127.0.0.1", 1660, 1090},
+	{"service", "/#/services/shop", "went from version 2.4.0 to 2.4.1", 1500, 1310},
+	{"activity", "/#/activity?since=1h", "went and returned", 1500, 850},
 }
 
 func main() {
-	history := flag.Duration("history", time.Hour, "how long the fleet runs before the pictures are taken")
+	history := flag.Duration("history", 10*time.Minute, "how long the fleet runs before the pictures are taken")
 	out := flag.String("out", "docs/images", "directory for the pictures")
 	flag.Parse()
 	if err := run(*history, *out); err != nil {
