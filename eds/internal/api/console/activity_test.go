@@ -92,7 +92,7 @@ func TestServiceChartsShowATooltipForMouseTouchAndKeyboard(t *testing.T) {
 	}
 }
 
-func TestServicePageOmitsAvailabilityWithoutReportsAboutCallers(t *testing.T) {
+func TestServicePageOmitsAvailabilityIfOnlyUpstreamAttemptsAreReported(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{
 		{"name": "shop", "zones": []object{}, "done": []int{100, 100, 370}, "failures": []int{0, 0, 20}, "bar": "uuup"},
@@ -106,7 +106,7 @@ func TestServicePageOmitsAvailabilityWithoutReportsAboutCallers(t *testing.T) {
 	c.until("!/availability/i.test(says(document.body))")
 }
 
-func TestActivityListsAllKindsOfEventsNewestFirst(t *testing.T) {
+func TestActivityPageListsAllKindsOfEventsNewestFirst(t *testing.T) {
 	t.Parallel()
 	period := func(minutesAgo time.Duration, more object) object {
 		begin := time.Now().Add(-minutesAgo * time.Minute)
@@ -143,14 +143,14 @@ func TestActivityListsAllKindsOfEventsNewestFirst(t *testing.T) {
 	lists(reboot + " | " + deploy)
 }
 
-func TestActivityListsADeployThatReplacedNoEndpoints(t *testing.T) {
+func TestActivityPageListsADeployThatReplacedNoEndpoints(t *testing.T) {
 	t.Parallel()
 	canary := object{"service": "shop", "begin": ago(time.Minute), "end": ago(time.Minute), "replaced": 0, "from": []string{"1"}, "to": "2"}
 	c := openShop(t, "#/activity", object{"timeline": object{"deploys": []object{canary}, "reboots": []object{}}})
 	c.shows("Deploy shop got version 2 Started alongside version 1")
 }
 
-func TestActivitySaysThatAnOlderServerReportsNoDeploys(t *testing.T) {
+func TestActivityPageExplainsThatAnOlderEDSServerCannotReportDeploys(t *testing.T) {
 	t.Parallel()
 	for _, marks := range [][]object{{}, {{"at": ago(time.Minute), "text": "drain zone=a"}}} {
 		verdict := withField(read(t, "incident.json")["verdict"].(object), "problems", []object{})

@@ -50,7 +50,7 @@ func (c *canned) resize(width int64) {
 	}
 }
 
-func TestServiceShowsVersionsAndTheStartOfADrain(t *testing.T) {
+func TestServicePageShowsEndpointVersionsAndTimeSinceADrainBegan(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "#/services", nil,
 		shopHost("10.0.0.7", "1"), shopHost("10.0.0.8", "1"), shopHost("10.0.0.9", "2"), drainedHost("10.0.0.10", "2"))
@@ -83,7 +83,7 @@ func TestOverviewChartsShowTheValueUnderThePointer(t *testing.T) {
 	pointAtRightEdge("svg.past", "some endpoints down")
 }
 
-func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
+func TestAuditPageShowsReasonAndOperatorUntruncatedOnEveryScreenSize(t *testing.T) {
 	t.Parallel()
 	const (
 		operator = "alexandra.kowalczyk@example.org"
@@ -101,7 +101,8 @@ func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
 	}
 }
 
-func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
+// The page labels each machine with the name under which it joined the fleet.
+func TestMachinesPageShowsAMachineAsDownIfAllItsEndpointsAreDead(t *testing.T) {
 	t.Parallel()
 	dead := func(ip string) object {
 		return withField(withField(shopHost(ip, "1"), "served", false), "state", "dead")
@@ -116,7 +117,7 @@ func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
 	c.wrote("PATCH /hosts?ip=10.0.0.8")
 }
 
-func TestMachinesScreenOffersNoDrainOfAReplacedMachine(t *testing.T) {
+func TestMachinesPageHasNoDrainButtonForAReplacedMachine(t *testing.T) {
 	t.Parallel()
 	machines := object{"machines": []object{
 		{"name": "web-1", "ip_address": "10.0.0.7", "key": "4567cdef99", "joined": ago(time.Hour)},
@@ -128,7 +129,7 @@ func TestMachinesScreenOffersNoDrainOfAReplacedMachine(t *testing.T) {
 	c.shows("web-1-0123abcd 10.0.0.8 ● Healthy ● 1 of 1 shop Drain")
 }
 
-func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
+func TestDrainedEndpointIsShownAsUnsafeToStopWhileAnEnvoyIsDisconnected(t *testing.T) {
 	t.Parallel()
 	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"
 	drained := drainedHost("10.0.0.7", "1")
@@ -144,7 +145,7 @@ func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
 }
 
-func TestViewLinkOfAFailingEndpointShowsThe5xxCount(t *testing.T) {
+func TestProblemAboutAFailingEndpointLinksToThe5xxCount(t *testing.T) {
 	t.Parallel()
 	const text = "shop: all requests to 10.0.0.7:80 fail; they either get 5xx responses or cannot connect"
 	answers := emptyFleet(t)
@@ -169,7 +170,7 @@ func TestSettingsDialogExplainsEveryField(t *testing.T) {
 	c.until(fmt.Sprintf("[...document.querySelectorAll('dialog label small')].filter(says).length === %d", len(settings)))
 }
 
-func TestOverviewFitsThreeZonesOnALaptop(t *testing.T) {
+func TestOverviewWithThreeZonesNeedsNoHorizontalScrollingOnALaptop(t *testing.T) {
 	t.Parallel()
 	var zones []object
 	for _, zone := range []string{"eu-west-1a", "eu-west-1b", "eu-west-1c"} {
@@ -188,7 +189,7 @@ func TestOverviewFitsThreeZonesOnALaptop(t *testing.T) {
 	}
 }
 
-func TestOverviewFitsOverridesOnASmallLaptop(t *testing.T) {
+func TestOverviewWithOverridesNeedsNoHorizontalScrollingOnASmallLaptop(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{{
 		"name": "recommendations", "served": 6, "of": 7, "out": 1, "zones": []object{}, "bar": "uuuu", "done": []int{800, 900},
@@ -211,7 +212,7 @@ func TestOverviewMarksTheEnvoyCountIncompleteIfAnEDSServerIsUnreachable(t *testi
 	}
 }
 
-func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
+func TestDrainIsShownAsUnconfirmedWhileAnEnvoyIsDisconnected(t *testing.T) {
 	t.Parallel()
 	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"
 	// The same answer serves as the endpoint, as the preview and as the result of the write.
@@ -227,7 +228,7 @@ func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
 	c.shows("2 of 2 connected Envoys acknowledged The change is active, but not confirmed everywhere: " + cutOff)
 }
 
-func TestFindingIsDismissedWithAReason(t *testing.T) {
+func TestDismissingAProblemSendsTheEnteredReasonToTheAPI(t *testing.T) {
 	t.Parallel()
 	finding := object{
 		"kind": "cut_off", "name": "edge-2", "text": "Envoy edge-2 is cut off",
@@ -242,7 +243,7 @@ func TestFindingIsDismissedWithAReason(t *testing.T) {
 	c.until("!document.querySelector('dialog')")
 }
 
-func TestEnvoysScreenShowsTheEnvoysOfAllServersAndTheirRequestCounts(t *testing.T) {
+func TestEnvoysPageListsTheEnvoysOfAllEDSServersWithRequestCounts(t *testing.T) {
 	t.Parallel()
 	elsewhere := object{"node": "edge-1", "transport": "ads", "peer": "10.0.0.2:4000", "server": "10.0.0.6:7946", "connected": ago(time.Hour)}
 	report := object{
@@ -263,7 +264,7 @@ func TestEnvoysScreenShowsTheEnvoysOfAllServersAndTheirRequestCounts(t *testing.
 	c.shows("did not answer: 10.0.0.9:7946")
 }
 
-func TestMachinesScreenListsAMachineWithoutEndpoints(t *testing.T) {
+func TestMachinesPageListsAMachineThatHasNoEndpoints(t *testing.T) {
 	t.Parallel()
 	edge := object{"name": "edge", "ip_address": "10.0.0.2", "role": "envoy", "until": ago(-73 * time.Hour)}
 	c := openShop(t, "#/places", object{"machines": object{"machines": []object{edge}}}, shopHost("10.0.0.7", "1"))
@@ -282,7 +283,7 @@ func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
 	}
 }
 
-func TestTimelineShowsTheFailuresOfEnvoys(t *testing.T) {
+func TestTimelineShowsWhenAnEnvoyExitedAndRecovered(t *testing.T) {
 	t.Parallel()
 	exit := object{"at": ago(time.Hour), "envoy": "edge@10.0.0.7:443", "state": "exited", "cause": "signal: killed"}
 	recovery := object{"at": ago(time.Minute), "envoy": "edge@10.0.0.7:443", "state": "up", "cause": "a cause"}
@@ -291,7 +292,7 @@ func TestTimelineShowsTheFailuresOfEnvoys(t *testing.T) {
 	c.shows("Recovery Envoy edge@10.0.0.7:443 recovered a cause")
 }
 
-func TestTimelineDoesNotCallFailedAttemptsAnOutage(t *testing.T) {
+func TestTimelineDistinguishesPartialFailuresFromOutages(t *testing.T) {
 	t.Parallel()
 	begin := time.Now().Add(-time.Hour)
 	period := object{"service": "shop", "begin": begin, "end": begin.Add(2 * time.Minute), "cause": "a cause", "failed": 377}
