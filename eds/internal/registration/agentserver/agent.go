@@ -297,6 +297,9 @@ func (a *agent) unknownInstanceWarning(service string, addr netip.AddrPort) stri
 		return fmt.Sprintf("another registration keeps %s in service, so clients may still send requests to it", addr)
 	case snap == nil || !snap.Knowledge.MayDenyExistence():
 		return fmt.Sprintf("the EDS server has just started and does not know %s, so clients may still send requests to it", addr)
+	case !a.LocalAcks(service).StatusAt(addr).Acked():
+		// A server without data or seeds settles at once, while its clients keep the endpoints that they connected with.
+		return fmt.Sprintf("the EDS server does not know %s, but some clients have not confirmed that they no longer use it", addr)
 	default:
 		return ""
 	}

@@ -66,6 +66,7 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			RegistrationService: &registration.Service{Store: store, Probe: func(context.Context, fleet.Member) error { return nil }},
 			CheckOwnNetwork:     func(context.Context, netip.Addr) NetworkState { return NetworkWorks },
 			KnowledgeSince:      neverPaused,
+			LocalAcks:           follower.ServiceAcks,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
