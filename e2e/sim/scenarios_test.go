@@ -137,6 +137,53 @@ func TestARegistrarDrainsRightAfterItsPredecessorWasKilled(t *testing.T) {
 	})
 }
 
+// A server without data or seeds settles at once. It does not know the container, but the Envoy still uses it, because the
+// server withholds its shorter list.
+func TestStoppingAContainerWarnsIfTheOnlyServerHasLostItsData(t *testing.T) {
+	playScenario(t, 1, []appKind{inContainer, inContainer, inContainer}, func(w *world) {
+		s, a := w.servers[0], w.slots[0].app
+		s.process.kill()
+		w.loseDisk(s)
+		repair := w.cutOff(s, a.machine) // The Envoy must reconnect before the agent does.
+		stopped := w.spawn(func() { w.stopApp(a) })
+		w.startServer(s)
+		w.sleep(failoverTime)
+		repair()
+		w.await(stopped)
+		if w.tally.counts["drains that were confirmed: "+string(a.kind)] > 0 {
+			t.Errorf("the drain of %s was confirmed without a warning", a)
+		}
+	})
+}
+
+// The server remembers the crashed containers for their routes, and after its restart cannot tell that they were replaced.
+func TestAnEmptiedMachineIsNotReportedDownBecauseOfEarlierCrashes(t *testing.T) {
+	playScenario(t, 1, []appKind{inContainer, inContainer}, func(w *world) {
+		other := w.addMachine("web-2", 12, joinclient.Upstream)
+		w.addApps(other, withLibrary, withLibrary)
+		w.boot(other, 0)
+		w.awaitRecovery()
+		a, b := w.slots[0].app, w.slots[1].app
+		w.endApp(a)
+		w.endApp(b)
+		w.startApp(a.slot, b.addr.Port())
+		w.startApp(b.slot, a.addr.Port())
+		w.awaitRecovery()
+		w.sleep(leaseTime) // The server saves its checkpoint.
+		w.servers[0].process.kill()
+		w.startServer(w.servers[0])
+		w.sleep(afterServerStart)
+		w.stopApp(a.slot.app)
+		w.stopApp(b.slot.app)
+		for range 10 { // A loss is a problem for ten minutes.
+			w.sleep(time.Minute)
+			if v := w.findFalseAlarm(); v != nil {
+				w.report(*v)
+			}
+		}
+	})
+}
+
 // cutOff drops all packets from a server to a machine until repair is called.
 func (w *world) cutOff(s *server, m *machine) (repair func()) {
 	w.tracef("%s is cut off from %s", s.machine.name, m.name)

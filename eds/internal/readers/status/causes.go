@@ -164,12 +164,29 @@ func addCauses[K comparable](
 	qualified := slices.SortedFunc(maps.Values(groups), func(a, b *cause) int {
 		return cmp.Or(strings.Compare(a.service, b.service), strings.Compare(a.name, b.name))
 	})
-	for _, g := range qualified {
+	for _, g := range withoutEmptiedPlaces(snap, qualified) {
 		c.found = append(c.found, g)
 		for _, d := range g.endpoints {
 			c.byEndpoint[d.Endpoint] = g
 		}
 	}
+}
+
+// withoutEmptiedPlaces removes each zone or machine at which every down endpoint's address was later used by an endpoint
+// that shut down normally. Such a place kept working after those failures, and has since been emptied on purpose.
+func withoutEmptiedPlaces(snap *registry.Snapshot, causes []*cause) []*cause {
+	leftAt := make(map[netip.AddrPort]time.Time)
+	for i := range snap.Services {
+		for _, e := range snap.Services[i].Departed {
+			if e.State == registry.StateLeft && e.Since.After(leftAt[e.Addr]) {
+				leftAt[e.Addr] = e.Since
+			}
+		}
+	}
+	wasLastAtAddress := func(d downEndpoint) bool { return !leftAt[d.Addr].After(d.Since) }
+	return slices.DeleteFunc(causes, func(c *cause) bool {
+		return c.kind != finding.KindVersionDown && !slices.ContainsFunc(c.endpoints, wasLastAtAddress)
+	})
 }
 
 // passesChecks reports whether all endpoints of the cause pass their health checks, so that only requests fail.
