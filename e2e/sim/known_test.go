@@ -18,6 +18,10 @@ var knownViolations = []knownViolation{{
 	name:       "the delayed renewal of a crashed instance has made it the owner of the address",
 	invariants: []*invariant{waitsAreTrue},
 	matches:    followsDelayedRenewal,
+}, {
+	name:       "a server that was cut off during a reboot has vouched for the machine's old containers",
+	invariants: []*invariant{requestsReachTheirService},
+	matches:    followsRebootBehindPartition,
 }}
 
 // followsDelayedRenewal reports whether the application may have lost its address to a request that its crashed
@@ -28,5 +32,20 @@ func followsDelayedRenewal(w *world, v violation) bool {
 	return v.app != nil && hasInstance(v.app) && slices.ContainsFunc(w.apps, func(p *app) bool {
 		hasCrashedAtAddress := p.number < v.app.number && p.target() == v.app.target() && !p.isStopping
 		return hasCrashedAtAddress && v.app.startedAt.Sub(p.delayedRequestAt) < maxRequestDelay
+	})
+}
+
+// followsRebootBehindPartition reports whether a container from before a reboot has returned to service, without its agent,
+// just after a partition that hid the reboot from another server (docs/reference/agent-replace-and-stop.md).
+func followsRebootBehindPartition(w *world, v violation) bool {
+	m := v.app.machine
+	if v.app.kind != inContainer || !v.app.startedAt.Before(m.bootedAt) || m.agent.isRunning() {
+		return false
+	}
+	returnedAt := v.envoy.addedAt[v.app.target()]
+	return slices.ContainsFunc(w.faultsBefore(m.bootedAt), func(f *fault) bool {
+		isCutOffPeer := func(s *server) bool { return s.process != v.envoy.source && f.separates(s.machine, m) }
+		followsRepair := returnedAt.After(f.endedAt) && returnedAt.Sub(f.endedAt) < noticeTime
+		return f.endedAt.After(m.bootedAt) && followsRepair && slices.ContainsFunc(w.servers, isCutOffPeer)
 	})
 }
