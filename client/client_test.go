@@ -196,7 +196,7 @@ func TestRequestTimesOutIfEveryServerHangs(t *testing.T) {
 	}
 }
 
-func TestProblemJSONResponseBecomesAnErrorWithoutControlCharacters(t *testing.T) {
+func TestClientSanitizesControlCharactersInAPIErrorMessages(t *testing.T) {
 	for name, tt := range map[string]struct{ media, body, want string }{
 		"plain detail":          {"application/problem+json", `{"status":1,"detail":"no such host"}`, "no such host"},
 		"control character":     {"application/problem+json; charset=utf-8", `{"detail":"a\u001b[2Jb"}`, "a·[2Jb"},
@@ -362,7 +362,7 @@ func TestCustomTagsSurviveAJSONRoundTrip(t *testing.T) {
 	}
 }
 
-func TestDryRunIsAnsweredWithAPreview(t *testing.T) {
+func TestWriteMethodsReturnAPreviewInDryRunMode(t *testing.T) {
 	const body = `{"dry_run":true,"service":"s","served":{"before":2,"after":1},"of":3,"clients":4,"version":"1-1-0f",` +
 		`"hosts":[{"host":"10.0.0.7:80","served":{"before":true,"after":false},"share":{"before":0.5,"after":0}}]}`
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }))

@@ -94,7 +94,7 @@ func TestClientReloadsTheSavedMachineCertificateAfterRenewal(t *testing.T) {
 	assertCallsAs("renewed")
 }
 
-func TestNewRejectsCorruptSavedCredentialsOnlyIfItNeedsThem(t *testing.T) {
+func TestNewIgnoresCorruptSavedCredentialsUnlessTheOptionsRequireThem(t *testing.T) {
 	for want, damage := range map[string]func(joinedMachine){
 		"machine.yaml: line 1":      func(m joinedMachine) { m.write("machine.yaml", "role: operator\n") },
 		"ca.pem has no certificate": func(m joinedMachine) { m.write("ca.pem", "") },

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestErrorMentionsTheHTTPProxyUnlessTheAPIResponded(t *testing.T) {
+func TestRequestErrorMentionsTheHTTPProxyUnlessTheResponseCameFromTheAPI(t *testing.T) {
 	at := func(proxy string) func(*http.Request) (*url.URL, error) {
 		return http.ProxyURL(&url.URL{Scheme: "http", Host: strings.TrimPrefix(proxy, "http://")})
 	}
