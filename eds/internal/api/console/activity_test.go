@@ -58,7 +58,7 @@ func (c *canned) untilTooltip(events, want string) {
 	})()`, events, want))
 }
 
-func TestServicePageShowsItsHostNamesItsCallersAndItsVersions(t *testing.T) {
+func TestServicePageShowsHostNamesRequestMetricsAndVersions(t *testing.T) {
 	t.Parallel()
 	c := openSlowShop(t)
 	c.shows("Availability 75% 150 requests got a 5xx Requests 10 per second 600 in the last minute Latency p95 2.4 s Median 800 ms")
@@ -92,7 +92,7 @@ func TestServiceChartsShowATooltipForMouseTouchAndKeyboard(t *testing.T) {
 	}
 }
 
-func TestServicePageOmitsAvailabilityIfOnlyUpstreamAttemptsAreReported(t *testing.T) {
+func TestServicePageOmitsAvailabilityWithoutDownstreamRequestMetrics(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{
 		{"name": "shop", "zones": []object{}, "done": []int{100, 100, 370}, "failures": []int{0, 0, 20}, "bar": "uuup"},

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestOverviewTableHasNoCutCellAndNoHeadingOfThreeLines(t *testing.T) {
+// A column heading may also wrap onto two lines at most.
+func TestOverviewTableFitsWithoutTruncationAtCommonScreenWidths(t *testing.T) {
 	t.Parallel()
 	const (
 		nothingIsCut     = "[...document.querySelectorAll('.scroll, th, td')].every((e) => e.scrollWidth <= e.clientWidth)"

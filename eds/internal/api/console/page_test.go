@@ -17,7 +17,7 @@ import (
 )
 
 // An operator who is paged sees the problems grouped by cause, with buttons to act on them.
-func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
+func TestProblemsAreGroupedByCauseAtTheTopOfTheOverview(t *testing.T) {
 	t.Parallel()
 	c := newCanned(t, read(t, "incident.json"))
 	c.open("")
@@ -98,7 +98,7 @@ func withField(o object, name string, value any) object {
 
 // Endpoints may restart while the dialog is open. The pin must use their current zone and version, and is rejected
 // if an endpoint is no longer registered.
-func TestEndpointListDialogSavesNewTagsIfEndpointsRestartWhileItIsOpen(t *testing.T) {
+func TestSavingAnEndpointListUsesTheCurrentTagsOfRestartedEndpoints(t *testing.T) {
 	t.Parallel()
 	host := func(port int, id, version string) object {
 		return object{"ip_address": "10.0.0.7", "port": port, "id": id, "state": "healthy", "served": true, "since": "2026-12-24T11:00:00Z",

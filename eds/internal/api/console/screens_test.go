@@ -145,7 +145,7 @@ func TestDrainedEndpointIsShownAsUnsafeToStopWhileAnEnvoyIsDisconnected(t *testi
 	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
 }
 
-func TestProblemAboutAFailingEndpointLinksToThe5xxCount(t *testing.T) {
+func TestOverviewLinksAFailingEndpointToThe5xxCountOfItsService(t *testing.T) {
 	t.Parallel()
 	const text = "shop: all requests to 10.0.0.7:80 fail; they either get 5xx responses or cannot connect"
 	answers := emptyFleet(t)
@@ -271,7 +271,7 @@ func TestMachinesPageListsAMachineThatHasNoEndpoints(t *testing.T) {
 	c.shows("edge 10.0.0.2 ◐ Degraded ◐ Not running no endpoints envoy certificate expires in 3d")
 }
 
-func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
+func TestZoneColumnsAreHiddenIfNoEndpointHasAZone(t *testing.T) {
 	t.Parallel()
 	overview := object{"at": ago(0), "every_s": 10, "services": []object{
 		{"name": "shop", "served": 1, "of": 1, "zones": []object{{"zone": "", "served": 1, "of": 1}}, "bar": "uuuu"},

@@ -14,7 +14,7 @@ func (c *canned) awaitTexts(selector, want string) {
 	c.until(fmt.Sprintf("[...document.querySelectorAll(%q)].map(says).join(' | ') === %q", selector, want))
 }
 
-func TestEndpointsAreAboveTheCharts(t *testing.T) {
+func TestServicePageShowsEndpointsAboveTheCharts(t *testing.T) {
 	t.Parallel()
 	c := openSlowShop(t)
 	for _, width := range []int64{1280, 390} {
@@ -24,7 +24,7 @@ func TestEndpointsAreAboveTheCharts(t *testing.T) {
 	}
 }
 
-func TestLongListOfEndpointsHasAShortcutToTheCharts(t *testing.T) {
+func TestServicePageLinksToItsChartsIfTheEndpointListIsLong(t *testing.T) {
 	t.Parallel()
 	var hosts []object
 	for i := range 40 {
@@ -36,7 +36,7 @@ func TestLongListOfEndpointsHasAShortcutToTheCharts(t *testing.T) {
 	c.until("document.querySelector('.timecharts').getBoundingClientRect().bottom <= innerHeight")
 }
 
-func TestEndpointInServiceShowsItsOverride(t *testing.T) {
+func TestServicePageShowsTheWeightOverrideOfAHealthyEndpoint(t *testing.T) {
 	t.Parallel()
 	weighted := withField(shopHost("10.0.0.7", "1"), "override", object{"load_balancing_weight": 3, "reason": "more cores"})
 	openShop(t, "#/services/shop", nil, weighted).shows("Override: weight 3 (more cores)")
@@ -46,7 +46,7 @@ func hostWithRate(ip string, perSecond float64) object {
 	return withField(shopHost(ip, "1"), "load", object{"requests_per_second": perSecond, "failed_per_second": 0, "in_flight": 0})
 }
 
-func TestSharesOfABusyServiceAreMeasured(t *testing.T) {
+func TestServicePageShowsMeasuredTrafficPercentagesIfTrafficIsHigh(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "#/services/shop", nil, hostWithRate("10.0.0.7", 80), hostWithRate("10.0.0.8", 20), drainedHost("10.0.0.9", "1"))
 	c.awaitTexts("td.share", "– | 80% | 20%")
@@ -54,7 +54,8 @@ func TestSharesOfABusyServiceAreMeasured(t *testing.T) {
 	c.shows("share 80%")
 }
 
-func TestSharesOfAQuietServiceComeFromTheWeightsAfterAPenalty(t *testing.T) {
+// The estimate uses the reduced weight of an endpoint that is penalized for failing requests.
+func TestServicePageEstimatesTrafficPercentagesFromWeightsIfTrafficIsLow(t *testing.T) {
 	t.Parallel()
 	const why = "why/shop/10.0.0.7:80"
 	failing := withField(hostWithRate("10.0.0.7", 0.2), "failing", "most requests to it fail")
@@ -65,7 +66,8 @@ func TestSharesOfAQuietServiceComeFromTheWeightsAfterAPenalty(t *testing.T) {
 	c.awaitTexts("td.share", "≈ 50% | ≈ 50%")
 }
 
-func TestInvitationIsNotAnOverrideAndIsLeftOffAServicePage(t *testing.T) {
+// The activity page lists all of these events, and labels only the drain as an override.
+func TestServicePageOmitsAuditEventsThatCannotAffectTheService(t *testing.T) {
 	t.Parallel()
 	var marks []object
 	for i, text := range []override.Action{

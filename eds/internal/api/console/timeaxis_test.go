@@ -25,7 +25,7 @@ func (c *canned) awaitFilled(shape string, percent int) {
 		"(document.querySelector(%q))", percent, shape))
 }
 
-func TestServiceChartsStartWithTheirDataButCoverAtLeastFiveMinutes(t *testing.T) {
+func TestServiceChartsFitTheTimeAxisToTheDataWithAFiveMinuteMinimum(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "#/services/shop", nil, shopHost("10.0.0.7", "1"))
 	for _, test := range []struct {
@@ -45,14 +45,14 @@ func TestServiceChartsStartWithTheirDataButCoverAtLeastFiveMinutes(t *testing.T)
 	}
 }
 
-func TestPointerReadsTheStepThatItIsOverOnAShortAxis(t *testing.T) {
+func TestChartTooltipShowsTheValueUnderThePointerOnAShortTimeAxis(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "#/services/shop", object{"overview": overviewAtAge(time.Minute)}, shopHost("10.0.0.7", "1"))
 	c.untilTooltip("new PointerEvent('pointermove', { clientX: x(0.795) })", "Requests no data")
 	c.untilTooltip("new PointerEvent('pointermove', { clientX: x(0.805) })", "Requests 10/s")
 }
 
-func TestOverviewChartsStartWithTheirData(t *testing.T) {
+func TestOverviewChartsFitTheTimeAxisToTheData(t *testing.T) {
 	t.Parallel()
 	c := openShop(t, "", object{"overview": overviewAtAge(6 * time.Minute)})
 	c.shows("Requests, 6 min Endpoints, 6 min")
@@ -61,7 +61,7 @@ func TestOverviewChartsStartWithTheirData(t *testing.T) {
 	}
 }
 
-func TestActivityAndHistoryStartWithTheirOldestEntry(t *testing.T) {
+func TestTimeAxisStartsAtTheOldestEventOnTheActivityAndHistoryPages(t *testing.T) {
 	t.Parallel()
 	at := ago(6 * time.Minute)
 	c := openShop(t, "#/activity", object{
@@ -74,7 +74,7 @@ func TestActivityAndHistoryStartWithTheirOldestEntry(t *testing.T) {
 	c.awaitFilled(".lane rect", 100)
 }
 
-func TestActivityShowsAProblemWithAnUnknownBeginningAsOngoing(t *testing.T) {
+func TestActivityPageShowsAProblemAsOngoingIfItsStartTimeIsUnknown(t *testing.T) {
 	t.Parallel()
 	answers := emptyFleet(t)
 	answers["timeline"] = object{}
