@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestDeclarativeConfigWithUnknownServicesOrEndpointsGetsWarnings(t *testing.T) {
+func TestDryRunWarnsAboutUnknownServicesAndEndpointsInADeclarativeConfig(t *testing.T) {
 	var many strings.Builder
 	many.WriteString(`{"services":{`)
 	for i := range 20 {

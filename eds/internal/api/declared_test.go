@@ -304,7 +304,7 @@ func TestExpiredOverrideInADeclarativeConfigIsSkipped(t *testing.T) {
 	}
 }
 
-func TestImportingADeclarativeConfigAdoptsOnlyExistingOverridesThatMatchIt(t *testing.T) {
+func TestConfigImportTakesOwnershipOfAnOverrideOnlyIfItMatchesTheFile(t *testing.T) {
 	r := newRig(t)
 	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice", `{"near":"zone"}`)
 	r.mustAs("ann", 200, "PATCH", "/edsservice/myservice/hosts/10.0.0.7:8081", `{"state":"force"}`)

@@ -37,7 +37,7 @@ func (j *joiningPeers) APIs() []string {
 	return nil
 }
 
-func TestLongPollingRegistrationIsToldAboutNewEDSServers(t *testing.T) {
+func TestNewEDSServersAreAnnouncedToLongPollingApplications(t *testing.T) {
 	r, others := newRig(t), new(joiningPeers)
 	r.opts.Peers = others
 	r.mustRegister(registerPath, `{}`)
@@ -58,7 +58,7 @@ func TestLongPollingRegistrationIsToldAboutNewEDSServers(t *testing.T) {
 	})
 }
 
-func TestLongPollingRegistrationIsToldToRenewInOneSecondOnShutdown(t *testing.T) {
+func TestShutdownTellsLongPollingApplicationsToRegisterAgainInOneSecond(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.opts.Lifecycle.Close() // An EDS server does this when it shuts down.
@@ -88,7 +88,7 @@ func TestRegistrationFallsBackToPeriodicRenewalIfNoLongPollSlotIsFree(t *testing
 }
 
 // A machine that has lost its power closes no connection.
-func TestLongPollingRegistrationExpiresWhileItsMachineIsUnreachable(t *testing.T) {
+func TestRegistrationExpiresDuringALongPollIfTheMachineIsUnreachable(t *testing.T) {
 	r, db := newRig(t), databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
 		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: r.opts.Logger})

@@ -212,7 +212,7 @@ func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 	}
 }
 
-func TestOverrideLosesItsReasonWhenAnotherOperatorChangesItsEffect(t *testing.T) {
+func TestOverrideReasonIsClearedWhenAnotherOperatorChangesTheEndpointState(t *testing.T) {
 	r := newRig(t)
 	for _, tt := range []struct{ actor, body, reason string }{
 		{"bob", `{"load_balancing_weight":2,"reason":"small machine"}`, "small machine"},
@@ -244,7 +244,7 @@ func TestRevokingAnOverrideByPatchRecordsTheReasonInTheAuditLog(t *testing.T) {
 	}
 }
 
-func TestOperatorAddedEndpointsAreStoredWithTheRequestedExpiryAndReason(t *testing.T) {
+func TestManuallyAddedEndpointsAreStoredWithTheRequestedExpiryAndReason(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/myservice?expires_in=90m&reason=more+power", payload)
 	r.must(200, "PUT", "/edsservice/myservice?expires_in=2d&reason=less", payload)
@@ -272,7 +272,7 @@ func TestOperatorAddedEndpointsAreStoredWithTheRequestedExpiryAndReason(t *testi
 	}
 }
 
-func TestLogShowsTheContentsOfAnOverride(t *testing.T) {
+func TestWritingAnOverrideLogsItsFieldsAndAuthor(t *testing.T) {
 	r := newRig(t)
 	var log bytes.Buffer
 	r.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))

@@ -9,7 +9,7 @@ import (
 )
 
 // The settings of a service share one expiry, which "internal" must not inherit from another setting.
-func TestPatchIsRejectedIfItImplicitlyMakesInternalOnlyAccessExpire(t *testing.T) {
+func TestInternalAccessRestrictionCannotInheritTheExpiryOfAnotherSetting(t *testing.T) {
 	const permanent, temporary = `{"internal":true}`, `{"lb_policy":"random","expires_in":"1h"}`
 	for _, tt := range []struct {
 		first, second string

@@ -109,7 +109,7 @@ func TestApplicationIsNotRegisteredWhileItsPortRefusesConnections(t *testing.T) 
 	}
 }
 
-func TestLoopbackAddressRegisteredLocallyBecomesTheAddressOfTheEDSServer(t *testing.T) {
+func TestLocalRegistrationReplacesALoopbackIPWithTheIPOfTheEDSServer(t *testing.T) {
 	r := newRig(t)
 	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	server := httptest.NewServer(New(r.opts))
@@ -125,7 +125,7 @@ func TestLoopbackAddressRegisteredLocallyBecomesTheAddressOfTheEDSServer(t *test
 }
 
 // An agent forwards the registrations of the applications on its machine.
-func TestLoopbackAddressRegisteredRemotelyBecomesTheAddressOfTheSender(t *testing.T) {
+func TestRemoteRegistrationReplacesALoopbackIPWithTheIPOfTheSender(t *testing.T) {
 	r := newRig(t)
 	r.opts.GossipIP = netip.MustParseAddr("10.0.0.5")
 	handler := New(r.opts)

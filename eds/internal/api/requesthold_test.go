@@ -61,7 +61,8 @@ func TestEnablingRequestQueueingWarnsIfItReplacesTheDefaultLBPolicy(t *testing.T
 	r.assertWarning("PATCH", "/edsservice/myservice", `{"lb_policy":"random"}`, "")
 }
 
-func TestListingServicesThatQueueRequestsReadsTheXDSClientListOnlyOnce(t *testing.T) {
+// Every service here holds requests, so its entry depends on whether any Envoy can hold them.
+func TestListingManyServicesReadsTheXDSClientListOnlyOnce(t *testing.T) {
 	services := make([]registry.Service, 10)
 	for i := range services {
 		services[i] = heldService(fmt.Sprint("web", i))

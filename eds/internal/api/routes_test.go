@@ -62,7 +62,7 @@ func TestOperatorCanCreateReplaceAndDeleteARoute(t *testing.T) {
 	}
 }
 
-func TestDeletingARouteThatNoOperatorSetReturns404WithTheReason(t *testing.T) {
+func TestDeletingARouteReturns404UnlessItWasCreatedManually(t *testing.T) {
 	r := newRig(t)
 	m := upstream()
 	m.Routes = []fleet.Route{{Host: "shop", Prefix: "/api"}}

@@ -86,7 +86,7 @@ func TestGettingAServiceReturnsAllItsJSONFields(t *testing.T) {
 	}
 }
 
-func TestPostingEndpointsReturns409IfOperatorAddedEndpointsAlreadyExist(t *testing.T) {
+func TestPostingEndpointsReturns409IfManuallyAddedEndpointsAlreadyExist(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	r.must(409, "POST", "/edsservice/myservice", payload)
@@ -213,7 +213,7 @@ func TestOperatorCanAddEndpointsWithOrWithoutTags(t *testing.T) {
 	}
 }
 
-func TestOperatorAddedEndpointIsStoredWithItsHealthCheckFlag(t *testing.T) {
+func TestManuallyAddedEndpointIsStoredWithItsHealthCheckFlag(t *testing.T) {
 	r := newRig(t)
 	const hosts = `{"hosts":[{"ip_address":"10.0.0.1","port":80,"probe":true},{"ip_address":"10.0.0.2","port":80,"probe":false}]}`
 	got := r.must(201, "POST", "/edsservice/a", hosts).body
@@ -239,7 +239,7 @@ func TestServiceNamesMayContainCharactersThatNeedURLEscaping(t *testing.T) {
 }
 
 // A write that is durable succeeds even if the registry is slow to include it, or hangs.
-func TestStoredWriteSucceedsEvenIfTheRegistryIsSlowToApplyIt(t *testing.T) {
+func TestWriteSucceedsOncePersistedEvenIfTheRegistryIsSlowToApplyIt(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		r := newRig(t)
 		r.registry.stale, r.registry.hangs = r.registry.Snapshot(), hangs
@@ -296,7 +296,7 @@ func (brokenStore) EditAll([]override.Edit, func([]override.Override) error) ([]
 
 var errDisk = errors.New("the disk is full")
 
-func TestDrainedEndpointReportsDrainedAsItsMachineReadableCause(t *testing.T) {
+func TestResponsesIncludeAMachineReadableReasonForADrainedEndpoint(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", hostByID, `{"state":"drain"}`)
 	for _, path := range []string{"/edsservice/myservice", "/why/myservice/127.0.0.1:8081"} {

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-func TestStatusReportsTheRequesterTheServerAndItsProblems(t *testing.T) {
+func TestStatusResponseIncludesUserIdentityServerIdentityAndCurrentProblems(t *testing.T) {
 	r := newRig(t)
 	handler := New(r.opts)
 	for want, ctx := range map[string]context.Context{
@@ -63,7 +63,7 @@ func TestDiagnosisExplainsWhyAnEndpointReceivesNoTraffic(t *testing.T) {
 	}
 }
 
-func TestClientsAreListedOncePerEnvoy(t *testing.T) {
+func TestEnvoyWithSeveralXDSStreamsIsListedAsOneClient(t *testing.T) {
 	r := newRig(t)
 	var streams []ledger.Client
 	for _, service := range []string{"a", "b", "c"} {

@@ -89,7 +89,7 @@ func TestRouteChangeCanWaitForXDSClientsToAckIt(t *testing.T) {
 }
 
 // Endpoints stay as they are, but Envoys receive another cluster.
-func TestWriteOfSettingsWaitsForAcksOfTheClusterResource(t *testing.T) {
+func TestChangingTheServiceProtocolCanWaitForCDSAcks(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", "/edsservice/myservice?wait=acked", `{"protocol":"h2"}`)
 	if q := r.ackQueries[0]; !q.Cluster || q.Service != "myservice" || len(q.Served)+len(q.NotServed) > 0 {
@@ -97,7 +97,7 @@ func TestWriteOfSettingsWaitsForAcksOfTheClusterResource(t *testing.T) {
 	}
 }
 
-func TestWriteOfSettingsThatAffectEndpointsAlsoWaitsForEDSAcks(t *testing.T) {
+func TestChangingAServiceSettingWaitsForEDSAcksOnlyIfItAffectsEndpoints(t *testing.T) {
 	r := newRigWithThreeEndpoints(t)
 	r.must(201, "POST", "/edsservice/myservice", `{"hosts":[{"ip_address":"127.0.0.1","port":8090}]}`)
 	const all = "8081 8082 8083 8090" // The smallest aperture is three.
@@ -128,7 +128,7 @@ func portsOf(addrs []netip.AddrPort) string {
 
 // The wait covers only the process in the path, because another process may be served at the same
 // address.
-func TestDrainByUUIDWaitsForRemovalOfThatProcessRatherThanItsAddress(t *testing.T) {
+func TestDrainingByUUIDWaitsOnlyForTheSelectedProcessToBeRemoved(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", hostByID+"?wait=acked", `{"state":"drain"}`)
 	r.must(200, "PATCH", "/edsservice/myservice/hosts/127.0.0.1:8081?wait=acked", `{"state":"drain"}`)

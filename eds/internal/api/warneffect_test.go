@@ -69,7 +69,7 @@ func (r *rig) assertWarning(method, path, body, want string, headers ...string) 
 	}
 }
 
-func TestDrainThatMatchesNoEndpointGetsAWarningOnceGossipHasSettled(t *testing.T) {
+func TestDrainingWarnsAboutAnUnknownTargetOnlyAfterGossipHasSettled(t *testing.T) {
 	for path, want := range map[string]string{
 		wrongHost: `no endpoint 127.0.0.1:8018: the override will apply once it registers; did you mean "127.0.0.1:8081"?`,
 
@@ -88,7 +88,7 @@ func TestDrainThatMatchesNoEndpointGetsAWarningOnceGossipHasSettled(t *testing.T
 	}
 }
 
-func TestReadingOrRevokingAnOverrideReturnsNoWarning(t *testing.T) {
+func TestUnknownEndpointWarningIsOmittedWhenReadingOrRevokingAnOverride(t *testing.T) {
 	r := newRig(t)
 	r.must(200, "PATCH", wrongHost, drainPatch)
 	if got := r.must(200, "GET", wrongHost, ""); strings.Contains(got.body, "warnings") {
@@ -97,7 +97,7 @@ func TestReadingOrRevokingAnOverrideReturnsNoWarning(t *testing.T) {
 	r.assertWarning("PATCH", wrongHost, `{"state":null}`, "")
 }
 
-func TestWildcardPreconditionOnAnUnknownEndpointReturns412WithTheReason(t *testing.T) {
+func TestWildcardIfMatchHeaderReturns412ForAnUnknownEndpoint(t *testing.T) {
 	r := newRig(t)
 	assertRefused := func(method, path, want string, headers ...string) {
 		t.Helper()
@@ -141,7 +141,7 @@ func (p ackingPeers) Acks(context.Context, []string, []string) ([]peers.Acks, []
 	return []peers.Acks{{Services: map[string]peers.ServiceAcks{"myservice": p.acks}}}, p.unanswered
 }
 
-func TestTrafficRampThatAbortsOnErrorsGetsAWarningIfNoClientReportsLoad(t *testing.T) {
+func TestTrafficRampWarnsThatItCannotDetectErrorsWithoutLoadReports(t *testing.T) {
 	silent := peers.ServiceAcks{Clients: 2}
 	for _, tt := range []struct {
 		name          string
@@ -179,7 +179,7 @@ func (s listingServers) ListElsewhere(context.Context, url.Values) ([]client.Fol
 
 func (listingServers) Callers(string) *client.Callers { return nil }
 
-func TestSettingARouteWarnsOnlyIfAllEnvoysUseStaticRoutes(t *testing.T) {
+func TestAPIWarnsThatANewRouteHasNoEffectIfAllEnvoysUseStaticRoutes(t *testing.T) {
 	const want = "no connected Envoy takes its routes from rollcall"
 	static, consul := client.Follower{Transport: "ads"}, client.Follower{Transport: "consul"}
 	dynamic := client.Follower{Transport: "ads", Resources: []client.Received{{Type: "listeners"}}}
@@ -219,7 +219,7 @@ func TestDrainIsNotBlockedWhileAnotherRequestWaitsForPeerServers(t *testing.T) {
 	}
 }
 
-func TestPatchingOneServiceSettingAlsoWarnsAboutIneffectiveExistingSettings(t *testing.T) {
+func TestPatchingAServiceWarnsAboutExistingSettingsThatHaveNoEffect(t *testing.T) {
 	const service, unused = "/edsservice/myservice", "setting compress has no effect on myservice yet: it has no route"
 	r := newRigWithoutClients(t)
 	r.assertWarning("PATCH", service, `{"compress":true}`, unused)
