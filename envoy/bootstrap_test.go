@@ -108,7 +108,7 @@ func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
 	}
 }
 
-func TestRESTBootstrapOmitsHealthChecksOnlyForASingleEDSServerIP(t *testing.T) {
+func TestRESTBootstrapChecksEDSServerHealthUnlessGivenASingleIP(t *testing.T) {
 	for servers, checked := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 10.0.0.2:80": true, "eds.internal:80": true} {
 		xds := clusterOf(t, parsedBootstrap(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
 		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || (checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz") {
@@ -196,7 +196,7 @@ func TestXDSClusterUsesStrictDNSOnlyIfAServerHasAHostName(t *testing.T) {
 	}
 }
 
-func TestFirstServiceIsTheDefaultRouteAndOthersMatchTheHostHeader(t *testing.T) {
+func TestRequestsGoToTheFirstServiceUnlessTheHostHeaderSelectsAnotherService(t *testing.T) {
 	boot := parsedBootstrap(t, Options{API: GRPC, Services: []string{"web", "api"}})
 	if got := clusterOf(t, boot, "service_backend").GetEdsClusterConfig().GetServiceName(); got != "web" {
 		t.Errorf("service_backend subscribes to %q, want web", got)
@@ -341,7 +341,7 @@ func TestBootstrapWritesIPAddressesInTheirShortestForm(t *testing.T) {
 	}
 }
 
-func TestBootstrapRequestsOnlySubsetKeysWhenEndpointMetadataIsMinimized(t *testing.T) {
+func TestMinimizingEndpointMetadataMakesEnvoyAskOnlyForSubsetKeys(t *testing.T) {
 	for _, tt := range []struct {
 		lean    bool
 		subsets [][]string
