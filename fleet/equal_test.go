@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestMembersAreEqualUntilAnyFieldDiffers(t *testing.T) {
+func TestMemberEqualityComparesEveryField(t *testing.T) {
 	m := fleet.Member{Endpoint: fleet.Endpoint{Tags: map[string]string{"a": "b"}}}
 	same := fleet.Member{Endpoint: fleet.Endpoint{Tags: map[string]string{"a": "b"}}}
 	if !m.Equal(&same) {

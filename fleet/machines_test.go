@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestSetOfMoreThan99MachineAddressesBecomesAWildcard(t *testing.T) {
+func TestMachineSetMatchesEveryAddressIfItHasMoreThan99Entries(t *testing.T) {
 	var list []netip.Addr
 	for i := range 100 {
 		list = append(list, netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}))

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestAddingAWarningToADrainAckDoesNotCorruptItsAddressList(t *testing.T) {
+func TestDrainAckKeepsItsAddressListWhenEncodedWithALongMessage(t *testing.T) {
 	listed, unlisted := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 	for _, machines := range []fleet.Machines{"", fleet.MachinesOf([]netip.Addr{listed}), "*"} {
 		sent := fleet.Receipt{State: fleet.ReceiptGone, Behind: string(machines), Warning: strings.Repeat("cut off ", 100)}

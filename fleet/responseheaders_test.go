@@ -24,7 +24,7 @@ func TestParsingResponseHeadersPreservesNamesAndValues(t *testing.T) {
 	}
 }
 
-func TestHeadersThatWouldBreakResponsesAreRefused(t *testing.T) {
+func TestParsingResponseHeadersRejectsMalformedReservedOrOversizedInput(t *testing.T) {
 	var many strings.Builder
 	for i := range 51 {
 		fmt.Fprintf(&many, "X-%d: a\n", i)
@@ -71,7 +71,7 @@ func FuzzParsedHeadersAreCanonical(f *testing.F) {
 }
 
 // An older release writes the fields that it does not know last, and verifies the signature over the result.
-func TestNewerSettingsAreEncodedAfterTheFieldsThatEarlierReleasesKnow(t *testing.T) {
+func TestMetadataEncodesNewerSettingsAfterOlderFieldsForCompatibility(t *testing.T) {
 	m := fleet.Member{
 		Role: fleet.RoleUpstream, Started: time.Unix(1, 0), Service: "web", Probe: fleet.Probe{Kind: fleet.ProbeTCP},
 		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 1, Health: fleet.Healthy},

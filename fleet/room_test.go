@@ -14,7 +14,7 @@ import (
 )
 
 // A member that CheckRoom accepts at the start can announce every later state.
-func TestMetadataThatPassesTheSizeCheckStillFitsAfterAnyStateChange(t *testing.T) {
+func TestMetadataSizeCheckReservesRoomForLaterStateChanges(t *testing.T) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
