@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestRouteClaimsAreReplicatedButNotListedAsOverrides(t *testing.T) {
+func TestRouteOwnershipIsReplicatedButNotListedAsAnOverride(t *testing.T) {
 	synctest.Test(t, claimsAreShared)
 }
 

@@ -54,7 +54,7 @@ func receive(t rapid.TB, s *Store, message string) {
 	}
 }
 
-func TestEditingOnlyLegacySettingsWritesNoRecordThatOlderServersReject(t *testing.T) {
+func TestRecordsStayReadableByOlderServersWhenNoNewerSettingIsUsed(t *testing.T) {
 	s := newStore(t)
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	editSettings(t, s, func(o *Override) { o.Internal = "" })
@@ -165,7 +165,7 @@ func TestServiceSettingsStoredInSeparateRecordsAppearAsOneOverride(t *testing.T)
 	})
 }
 
-func TestInternalOnlySettingStaysPermanentWhenAPeerAddsAnExpiringSetting(t *testing.T) {
+func TestServiceStaysInternalPermanentlyWhenAPeerAddsAnExpiringSetting(t *testing.T) {
 	s, other := newStore(t), newStore(t)
 	editSettings(t, s, func(o *Override) { o.Internal = "true" })
 	other.clock.Observe(s.Newest(shopSettings).Stamp)
@@ -190,7 +190,7 @@ func TestRemovingASettingWinsAgainstAnEarlierWriteThatArrivesLate(t *testing.T) 
 	}
 }
 
-func TestEditThatChangesOnlyTheActorIsStored(t *testing.T) {
+func TestResavingUnchangedSettingsAsAnotherUserUpdatesTheAuthor(t *testing.T) {
 	for _, settings := range []fleet.HTTPSettings{{Compress: "true"}, {Compress: "true", Sticky: "true"}} {
 		s := newStore(t)
 		editSettings(t, s, func(o *Override) { o.HTTPSettings = settings })

@@ -28,7 +28,7 @@ func change(f func(*Endpoint)) Override {
 	return o
 }
 
-func TestInvalidListsOfOperatorAddedEndpointsAreRejected(t *testing.T) {
+func TestInvalidListsOfManuallyAddedEndpointsAreRejected(t *testing.T) {
 	var many []Endpoint
 	for i := range MaxEndpoints + 1 {
 		many = append(many, host(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80).String()))

@@ -57,7 +57,7 @@ func TestRepeatedWriteChangesNeitherTheETagNorTheAuditLog(t *testing.T) {
 	}
 }
 
-func TestNoOpWriteAtAStaleServerWinsAgainstAnEarlierMissedWrite(t *testing.T) {
+func TestLastWriteWinsEvenIfItChangedNothingOnAStaleServer(t *testing.T) {
 	for name, tt := range map[string]struct {
 		stale, missed, want State
 		lead                time.Duration // How far the clock of the stale server is ahead.

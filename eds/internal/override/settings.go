@@ -20,7 +20,7 @@ import (
 // An HTTP setting needs only its definition in package fleet, and its effect in package routing.
 //
 // To add another kind of setting, extend each type and most functions in this file.
-// TestEverySettingAppearsInJSONDiffsDescriptionsAndLogs reports the ones that you missed. Outside the server, a setting
+// TestEveryServiceSettingAppearsInEveryOutputFormat reports the ones that you missed. Outside the server, a setting
 // also needs:
 //   - a field in three types in client/override.go
 //   - its text in cmd/internal/show/settings.go and in the console's words.js

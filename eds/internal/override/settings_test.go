@@ -11,7 +11,7 @@ import (
 )
 
 // If any type or function in settings.go omitted a setting, operators would not see that setting.
-func TestEverySettingAppearsInJSONDiffsDescriptionsAndLogs(t *testing.T) {
+func TestEveryServiceSettingAppearsInEveryOutputFormat(t *testing.T) {
 	all := reflect.TypeFor[ServiceSettings]()
 	fields := slices.DeleteFunc(reflect.VisibleFields(all), func(f reflect.StructField) bool { return f.Anonymous })
 	if len(SettingNames) != len(fields) {

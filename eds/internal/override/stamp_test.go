@@ -3,7 +3,7 @@ package override
 import "testing"
 
 // A request needs the stamp to wait until all servers have received its write, which may be a revocation.
-func TestTimestampLookupReturnsTheLatestWriteEvenIfItIsARevocation(t *testing.T) {
+func TestWritingOrRevokingAnOverrideUpdatesItsTimestamp(t *testing.T) {
 	s := newStore(t)
 	k := Key{Service: "web", Endpoint: "10.0.0.7:8081"}
 	if stamp, _ := s.StampOf(k.ID()); !stamp.IsZero() {

@@ -27,8 +27,8 @@ func TestOverrideIsCountedAsSupersededOnlyIfAnotherServerOverwroteIt(t *testing.
 	}
 }
 
-// Overrides that expire, or that were applied from a file, are excluded too.
-func TestAgeOfTheOldestPermanentOverrideExcludesServiceConfiguration(t *testing.T) {
+// Lists of manually added endpoints, expiring overrides and overrides applied from a file are ignored too.
+func TestServiceSettingsAreIgnoredWhenFindingTheOldestPermanentOverride(t *testing.T) {
 	s := newStore(t)
 	clock := &fakeClock{epoch}
 	s.now = clock.now

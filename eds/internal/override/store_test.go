@@ -119,7 +119,7 @@ func TestRejectedWriteLeavesTheStoreUnchanged(t *testing.T) {
 	}
 }
 
-func TestOverridesSurviveReopening(t *testing.T) {
+func TestOverridesSurviveReopeningTheStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
 	full := list("a", Merge, "10.0.0.1:80", "[fd00::1]:80")

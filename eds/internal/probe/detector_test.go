@@ -202,7 +202,7 @@ func TestHealthAfterARefusedConnectionDependsOnWhetherTheGossipPortResponds(t *t
 	}
 }
 
-func TestMarkingAnEndpointUnreachableTakesMoreTimeoutsWhenOthersAreSlow(t *testing.T) {
+func TestFailureDetectorToleratesMoreTimeoutsWhenOtherEndpointsAreSlow(t *testing.T) {
 	before := 0
 	for _, share := range []float64{0, 0.1, 0.35, 0.5, 1} {
 		var d detector
@@ -219,7 +219,7 @@ func TestMarkingAnEndpointUnreachableTakesMoreTimeoutsWhenOthersAreSlow(t *testi
 	}
 }
 
-func TestFailureDetectorRequestsOneGossipPingPerThreeProbeTimeouts(t *testing.T) {
+func TestEveryThirdProbeTimeoutTriggersAGossipPing(t *testing.T) {
 	var d detector
 	var asked []int
 	for i := range 9 {

@@ -12,7 +12,7 @@ import (
 
 // A firewall can stop dropping packets at any moment. A probe that was dropped before that moment, combined with a ping
 // that succeeds after it, must not look like a hang.
-func TestEndpointStaysInServiceWhenAFirewallStopsDropping(t *testing.T) {
+func TestEndpointIsNotMistakenForHungWhenAFirewallStopsDroppingProbes(t *testing.T) {
 	for phase := time.Duration(0); phase < DefaultInterval; phase += 50 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			s := newTestbed(t, 1, 0)
@@ -80,7 +80,7 @@ func TestNewEndpointReturning503IsMarkedFailingWithinTwoProbeIntervals(t *testin
 
 // When a partition ends, fewer endpoints are slow, so the timeouts that an endpoint has collected suddenly suffice for a
 // verdict. A connection that succeeds at that moment must not complete the evidence against it.
-func TestRegisteredEndpointsStayInServiceWhenAPartitionEnds(t *testing.T) {
+func TestThirdPartyEndpointsStayInServiceWhenANetworkPartitionHeals(t *testing.T) {
 	for length := 9 * time.Second; length < 12*time.Second; length += 15 * time.Millisecond {
 		inVirtualTime(t, 6, func(t *testing.T, s *testbed) {
 			synctest.Wait()

@@ -87,7 +87,7 @@ func TestFirewallThatRejectsWithICMPTakesNoEndpointOut(t *testing.T) {
 	}
 }
 
-func TestProbesAreSpreadEvenly(t *testing.T) {
+func TestProbesAreSpreadEvenlyOverTime(t *testing.T) {
 	prereq.LongSimulation(t)
 	const n, slots = 2000, 10
 	inVirtualTime(t, n, func(t *testing.T, s *testbed) {

@@ -26,7 +26,7 @@ func TestRepeatedPassingProbesUpdateTheLastResponseTimeWithoutReportingAChange(t
 	})
 }
 
-func TestQueryForTheLastResponseTimesOutIfTheProberIsNotRunning(t *testing.T) {
+func TestLookingUpTheLastProbeResponseReturnsNothingIfTheProberIsNotRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -182,7 +182,7 @@ func TestEndpointsAreHealthyAfterAShortPauseOrOutage(t *testing.T) {
 
 // One endpoint's timeout lengthens the timeouts of the others. When all become unreachable, that endpoint therefore
 // times out first, which must not make it look like the only failure.
-func TestPreviouslySlowEndpointIsNotRemovedEarlyInATotalOutage(t *testing.T) {
+func TestTotalOutageIsNotMistakenForTheFailureOfOnePreviouslySlowEndpoint(t *testing.T) {
 	prereq.LongSimulation(t)
 	for _, change := range []func(*testbed){func(*testbed) {}, wrapAll, makeThirdParty, checkInTurns} {
 		for range 100 {
@@ -247,7 +247,7 @@ func TestSingleUnresponsiveEndpointIsDetectedWithinThreeSeconds(t *testing.T) {
 	}
 }
 
-func TestTimeoutVerdictIsDelayedWhileOtherEndpointsAreSlow(t *testing.T) {
+func TestDetectingAFrozenEndpointTakesLongerWhileOtherEndpointsAreSlow(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 10, 0)
@@ -275,7 +275,7 @@ func TestTimeoutVerdictIsDelayedWhileOtherEndpointsAreSlow(t *testing.T) {
 	})
 }
 
-func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
+func TestEndpointsAlreadyMarkedDownDoNotDelayDetectingANewFailure(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 10, 0)
@@ -295,7 +295,7 @@ func TestEndpointsKnownToBeDeadDoNotDelayOtherVerdicts(t *testing.T) {
 }
 
 // Timeouts that most endpoints share delay the verdicts, but not the recovery.
-func TestVerdictsAreDelayedWhenMostEndpointsAreUnreachable(t *testing.T) {
+func TestFailureDetectionIsDelayedWhenMostEndpointsAreUnreachable(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestbed(t, 10, 0)
@@ -332,7 +332,7 @@ func seldomChecked(s *testbed) {
 	}
 }
 
-func TestTotalOutageDelaysRemovalEvenIfOtherEndpointsAreRarelyProbed(t *testing.T) {
+func TestEndpointRemovalIsDelayedInATotalOutageEvenIfOtherEndpointsAreRarelyProbed(t *testing.T) {
 	runOnQuietFleet(t, 2*smallFleetSize, func(s *testbed) {
 		for i := range s.targets {
 			s.do(i, "dark")

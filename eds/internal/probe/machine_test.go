@@ -136,7 +136,7 @@ func TestEndpointsStayInServiceWhenTheirMachineStallsForFiveSeconds(t *testing.T
 	}
 }
 
-func TestUnreachableEndpointDoesNotRemoveOthersOnItsMachine(t *testing.T) {
+func TestEndpointStaysHealthyWhenAnotherEndpointOnItsMachineIsUnreachable(t *testing.T) {
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		since := s.evidence(1).Since
 		s.do(0, "dark")
@@ -209,7 +209,7 @@ func TestShortOutageOfSeveralMachinesRemovesNoEndpoint(t *testing.T) {
 	}
 }
 
-func TestLossyMachineKeepsItsEndpoints(t *testing.T) {
+func TestEndpointsStayHealthyOnAMachineWith20PercentPacketLoss(t *testing.T) {
 	prereq.LongSimulation(t)
 	runOnQuietFleet(t, 0, func(s *testbed) {
 		start := time.Now()

@@ -10,7 +10,7 @@ import (
 
 // The registrar is the member that registers a third-party application. A firewall never closes its stream cleanly, so
 // a refused connection after a clean close shows that the application has exited too.
-func TestApplicationKilledWithTheProcessThatRegisteredItIsMarkedDeadImmediately(t *testing.T) {
+func TestApplicationIsMarkedDeadImmediatelyIfKilledWithTheProcessThatRegisteredIt(t *testing.T) {
 	for name, script := range map[string]string{
 		"both die together":                      "die ended 5ms =dead 1m =dead",
 		"the machine sends no ICMP":              "secret die ended 49ms =good 6ms =dead 1m =dead",
@@ -48,7 +48,7 @@ func TestApplicationKilledWithTheProcessThatRegisteredItIsMarkedDeadImmediately(
 }
 
 // The application dies together with the member that registered it, and then another process takes its port.
-func TestDeadApplicationWithAReusedPortStaysMarkedDeadWhenOneEDSServerLeaves(t *testing.T) {
+func TestPortReuseDoesNotReviveADeadEndpointAfterOneEDSServerLeaves(t *testing.T) {
 	runOnQuietFleet(t, 1, func(s *testbed) {
 		s.do(0, "die")
 		s.pass(5 * time.Second)

@@ -198,7 +198,7 @@ func TestTimeoutStatisticsExcludeEndpointsThatAreDownOrNoLongerProbed(t *testing
 }
 
 // A verdict survives a change in how its endpoint is probed, until a probe has a different result.
-func TestVerdictIsKeptWhenTheHealthCheckPathChanges(t *testing.T) {
+func TestEndpointStaysMarkedUnreachableWhenItsHealthCheckPathChanges(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		s.pass(time.Minute)
@@ -230,7 +230,7 @@ func TestProberKeepsOnlyTheTargetsFromTheLastOfSeveralWatchCalls(t *testing.T) {
 	})
 }
 
-func TestEndpointIsVerifiedOnlyWhileItRespondsWithTheExpectedProcessID(t *testing.T) {
+func TestEndpointIdentityIsConfirmedOnlyWhileResponsesCarryTheExpectedProcessID(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.watch(s.targets...)
 		for _, step := range []struct {
@@ -297,7 +297,8 @@ func drain(c <-chan struct{}) bool {
 }
 
 // Up to 100 endpoints are probed immediately, so their first round takes no time.
-func TestFirstProbeRoundLastsEnoughIntervalsToDial2000EndpointsPerSecond(t *testing.T) {
+// Otherwise the duration is rounded up to a whole number of probe intervals.
+func TestFirstProbeRoundIsLimitedTo2000EndpointsPerSecond(t *testing.T) {
 	for _, tt := range []struct {
 		endpoints int
 		interval  time.Duration

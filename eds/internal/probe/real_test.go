@@ -218,7 +218,7 @@ func TestHTTPServerThatClosesConnectionsStaysHealthy(t *testing.T) {
 
 // The prober is stopped for long enough that the endpoint closes the idle connection. When it resumes, it must not
 // blame the endpoint.
-func TestVerdictIsUnchangedAfterTheProberIsStoppedAndResumed(t *testing.T) {
+func TestEndpointStaysHealthyWhenTheProberResumesAfterSIGSTOP(t *testing.T) {
 	for i := range 3 { // Each run pauses at a different point between two probes.
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestSyncingACopyOfTheProbeResultsReportsEveryChangedEndpoint(t *testing.T) {
+func TestFetchingProbeResultsReturnsTheEndpointsChangedSinceTheLastFetch(t *testing.T) {
 	const endpoints = 5
 	rapid.Check(t, func(t *rapid.T) {
 		p := New(Options{})

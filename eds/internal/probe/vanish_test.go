@@ -31,7 +31,7 @@ func wrapAll(s *testbed) {
 
 // An unconfirmed verdict is enough if another endpoint can take over. It is confirmed once there are enough timeouts
 // for a regular verdict.
-func TestLostMachineIsMarkedUnreachableProvisionallyUntilEnoughProbesTimeOut(t *testing.T) {
+func TestUnreachableStatusIsProvisionalUntilEnoughProbesTimeOut(t *testing.T) {
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.do(5, "dark")
 		s.pass(1100 * time.Millisecond)
@@ -54,7 +54,7 @@ func TestFastFailureDetectionIsSkippedIfGossipPeersCanReachTheMachine(t *testing
 }
 
 // An indirect challenge takes longer in another region, so the prober must wait longer for its result.
-func TestHighLatencyMachineStaysInServiceIfOnlyGossipPeersCanReachIt(t *testing.T) {
+func TestHighLatencyMachineStaysInServiceWhileItAnswersIndirectProbes(t *testing.T) {
 	const latency = 80 * time.Millisecond
 	runOnQuietFleet(t, 10, func(s *testbed) {
 		s.pass(timeoutMemory) // The first responses were slow enough to look like packet loss.

@@ -26,7 +26,7 @@ func with(o override.Override, change func(o *override.Override)) override.Overr
 	return o
 }
 
-func TestPlannedActionDependsOnWhoOwnsAndLastEditedTheOverride(t *testing.T) {
+func TestPlanForAnOverridesFileDependsOnTheOwnerAndLastEditorOfEachOverride(t *testing.T) {
 	wanted := drain("", "")
 	force := func(o *override.Override) { o.State = override.Force }
 	revoke := func(o *override.Override) { o.Revoked, o.State = true, "" }
@@ -106,7 +106,7 @@ func TestETagChangesWhenAnyOverrideChanges(t *testing.T) {
 	}
 }
 
-func TestApplyingAFileKeepsUnknownSettingsFromANewerRelease(t *testing.T) {
+func TestApplyingAnOverridesFileKeepsUnknownSettingsFromANewerRelease(t *testing.T) {
 	wanted := override.Override{Key: override.Key{Service: "shop", Endpoint: override.SettingsKey}}
 	wanted.Sticky = "true"
 	current := wanted

@@ -14,7 +14,7 @@ import (
 
 // Owners apply files, and operators change overrides by hand, in any order.
 // Applying the same file a second time changes nothing.
-func TestApplyingAFileKeepsOverridesThatOtherUsersWrote(t *testing.T) {
+func TestApplyingAnOverridesFileKeepsOverridesWrittenByOtherUsers(t *testing.T) {
 	dir, n := t.TempDir(), 0
 	rapid.Check(t, func(t *rapid.T) {
 		n++

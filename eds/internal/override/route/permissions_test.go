@@ -82,13 +82,13 @@ func TestServiceNamedLikeADomainNeedsPermissionToBeRoutedPublicly(t *testing.T) 
 	}
 }
 
-func TestPublicDomainRoutesToThePermittedServiceEvenIfAnotherIsNamedAfterIt(t *testing.T) {
+func TestServiceNamedAfterAPublicDomainCannotTakeItFromThePermittedService(t *testing.T) {
 	table := startInOrder(permissions(t, "web: [shop.org]"), "shop.org", "web shop.org")
 	expect(t, "public routes", publicRoutes(table), "shop.org -> web", "web -> web")
 	expect(t, "conflicts", conflicts(table), "shop.org of web: shop.org has shop.org already")
 }
 
-func TestRouteTableWithAPublicOnlyRouteIsReusedWhileClaimsAreUnchanged(t *testing.T) {
+func TestUnchangedRouteTableIsReusedEvenIfADomainCollidesWithAServiceName(t *testing.T) {
 	in := Input{Now: time.Unix(1, 0), Services: services("shop.org", "web shop.org"), Permissions: permissions(t, "web: [shop.org]")}
 	in.Previous = Resolve(in)
 	expect(t, "conflicts", conflicts(in.Previous), "shop.org of web: shop.org has shop.org already")

@@ -29,7 +29,7 @@ func siteService(name, canonicalHost string, routes ...string) Service {
 	return s
 }
 
-func TestPublicHostRedirectsOnlyIfTheCanonicalHostRoutesToTheSameService(t *testing.T) {
+func TestRedirectToTheCanonicalHostRequiresBothHostsToBelongToOneService(t *testing.T) {
 	admin := siteService("admin", "admin.example.org", "admin.example.org", "old-admin.example.org")
 	admin.Settings.Internal = "true"
 	table := Resolve(Input{Services: []Service{
@@ -48,7 +48,7 @@ func TestPublicHostRedirectsOnlyIfTheCanonicalHostRoutesToTheSameService(t *test
 	expect(t, "notes", explained, "blog.example.org", "docs.example.org", "example.net/cart")
 }
 
-func TestHeaderAndCompressionSettingsDoNotApplyToTheServiceNameRoute(t *testing.T) {
+func TestRouteGeneratedFromTheServiceNameIgnoresHeaderAndCompressionSettings(t *testing.T) {
 	shop := siteService("shop.example.org", "example.org", "example.org")
 	shop.Settings.Headers, shop.Settings.Compress, shop.Settings.Sticky = "Server:", "true", "true"
 	rules := Resolve(Input{Services: []Service{shop}}).Rules

@@ -113,7 +113,7 @@ func TestServiceThatIsDownLosesItsRouteToALiveService(t *testing.T) {
 }
 
 // Otherwise the service could take the route back at any time from the service that has held it since.
-func TestServiceThatDropsAClaimCannotTakeTheRouteBack(t *testing.T) {
+func TestServiceCannotReclaimARouteThatItReleasedToAnotherService(t *testing.T) {
 	shared := []Holder{{at("h"), "a"}}
 	before := Resolve(Input{Services: services("a h", "b h"), Holders: shared})
 	table := Resolve(Input{Services: services("a", "b h"), Holders: shared, Previous: before})
@@ -140,7 +140,7 @@ func TestServiceKeepsItsPathWhenAnotherServiceClaimsTheHost(t *testing.T) {
 	expect(t, "once z is back", rules(Resolve(Input{Services: both, Previous: gone, Holders: table.Holders})), "h/x -> z", "h -> b")
 }
 
-func TestSignedClaimWinsAgainstAnEarlierUnsignedClaim(t *testing.T) {
+func TestServiceWithASigningKeyTakesARouteFromAServiceWithoutAKey(t *testing.T) {
 	rights := &Permissions{Local: true, HasKeys: func(service string) bool { return service == "signed" }}
 	before := Resolve(Input{Services: services("a h"), Permissions: rights})
 	table := Resolve(Input{Services: services("a h", "signed h"), Permissions: rights, Previous: before})

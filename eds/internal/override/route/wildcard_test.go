@@ -23,7 +23,7 @@ func TestWildcardClaimNeedsPermissionForEveryHostThatItCovers(t *testing.T) {
 	}
 }
 
-func TestWildcardConflictsOnlyWithTheSameWildcard(t *testing.T) {
+func TestOverlappingWildcardHostsDoNotConflictUnlessTheyAreIdentical(t *testing.T) {
 	table := startInOrder(singleMachine(), "web *.example.org", "shop shop.example.org", "eu *.eu.example.org", "late *.example.org")
 	expect(t, "rules", rules(table), "*.eu.example.org -> eu", "*.example.org -> web", "shop.example.org -> shop")
 	expect(t, "conflicts", conflicts(table), "*.example.org of late: web has *.example.org already")

@@ -99,7 +99,7 @@ func drawSplit(t *rapid.T) (*Split, []Endpoint) {
 }
 
 // A new endpoint takes its traffic from the other endpoints of its group, and does not affect other groups.
-func TestAddingAnEndpointKeepsTheShareOfEveryGroup(t *testing.T) {
+func TestAddingAnEndpointDoesNotChangeTheTrafficSplitBetweenGroups(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, list := drawSplit(t)
 		more := append(slices.Clone(list), Endpoint{list[0].Group, 1})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDescribeSpreadExplainsWhereTrafficSpillsOver(t *testing.T) {
+func TestRoutingDescriptionListsTheZonesThatReceiveSpilloverTraffic(t *testing.T) {
 	for _, tt := range []struct {
 		scope  Scope
 		client string

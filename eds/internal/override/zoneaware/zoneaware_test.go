@@ -114,7 +114,7 @@ func TestLocalityPrioritiesAreNumberedWithoutGaps(t *testing.T) {
 	})
 }
 
-func TestRemovingEmptyLocalitiesKeepsThePriorityAndWeightOfTheOthers(t *testing.T) {
+func TestEmptyLocalitiesDoNotAffectThePriorityOrWeightOfOtherLocalities(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		left := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return g.Endpoints == 0 })
@@ -140,7 +140,7 @@ func ownShare(c Client, groups []Group) (share uint64) {
 	return share
 }
 
-func TestLocalShareNeverGrowsWhenTheZoneLosesAnEndpoint(t *testing.T) {
+func TestShareOfSameZoneTrafficNeverGrowsWhenTheZoneLosesAnEndpoint(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Client{Scope: Zone, Locality: fleet.Locality{Region: "eu", Zone: "a"}}
 		n, others := rapid.IntRange(1, 30).Draw(t, "own"), rapid.IntRange(1, 30).Draw(t, "others")
@@ -177,7 +177,7 @@ func TestZonePreferenceSendsAnEndpointAtMostTwiceItsFairShare(t *testing.T) {
 }
 
 // Clients report their own locality, so arbitrary values must not create an unlimited number of distinct assignments.
-func TestDiscardingAnUnknownClientLocalityDoesNotChangeRouting(t *testing.T) {
+func TestNormalizingTheClientLocalityDoesNotChangeLocalityPrioritiesOrWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		normalized := c.Normalize(groups)

@@ -67,7 +67,7 @@ func TestDialFailsWithEMFILEWhenTheBudgetIsUsedUp(t *testing.T) {
 	}
 }
 
-func TestOptionalConnectionsUseAtMostAQuarterOfTheDescriptorBudget(t *testing.T) {
+func TestNonessentialConnectionsGetAtMostAQuarterOfTheDescriptorBudget(t *testing.T) {
 	d, _ := newBudget(24) // The budget is 12, of which 3 may be optional.
 	var releases []func()
 	for range 3 {
