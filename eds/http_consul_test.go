@@ -98,7 +98,7 @@ func TestShutdownAnswersOpenConsulBlockingQueries(t *testing.T) {
 }
 
 // A reader of Consul's API opts in with rollcall-ack=1. A write with wait=acked then waits for it as for an xDS client.
-func TestWriteWaitsForAcksFromConsulClientsThatOptIn(t *testing.T) {
+func TestEndpointUpdateWaitsForConsulClientsThatOptInToAcknowledging(t *testing.T) {
 	_, ask := consulServer(t)
 	hosts := func(port int) string { return fmt.Sprintf(`{"hosts":[{"ip_address":"10.0.0.1","port":%d}]}`, port) }
 	const list, reads = "/edsservice/web", "/v1/health/service/web?rollcall-ack=1"

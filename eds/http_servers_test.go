@@ -13,7 +13,7 @@ import (
 
 // Requests that applications send through their machine's agent need no token, so their actor name is unverified.
 // The agent's tunnel forwards registrations, and answers the administrative paths with 404.
-func TestRegistrationViaAnAgentLosesItsUserNameHeaderIfAuthIsOn(t *testing.T) {
+func TestUserNameForwardedByAnAgentIsDroppedIfAuthenticationIsEnabled(t *testing.T) {
 	authenticator, err := auth.New(auth.Options{ClientCA: true})
 	if err != nil {
 		t.Fatal(err)

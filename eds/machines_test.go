@@ -216,7 +216,7 @@ func TestAPIAllowsOrDeniesRequestsAccordingToTheMachineRole(t *testing.T) {
 }
 
 // On loopback, Consul's port has no TLS, so it cannot ask for a machine's certificate.
-func TestLoopbackConsulPortRequiresAuthenticationOnlyWithATokenFile(t *testing.T) {
+func TestLoopbackConsulPortRequiresAuthenticationOnlyIfATokenFileIsConfigured(t *testing.T) {
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(tokens, []byte("viewer alice "+strings.Repeat("ab", 32)), 0o600); err != nil {
 		t.Fatal(err)

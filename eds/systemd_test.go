@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestServerReadinessWaitsALimitedTimeForLocalMachineEnrollment(t *testing.T) {
+func TestServerWaitsALimitedTimeAtStartupForItsOwnMachineToEnroll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		closed, open := make(chan struct{}), make(chan struct{})
 		close(closed)

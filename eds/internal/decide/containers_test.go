@@ -69,7 +69,7 @@ func pinOf(members ...*fleet.Member) override.Override {
 	return pin
 }
 
-func TestPinnedEndpointMovesToANewPortOnlyWithItsOwnContainer(t *testing.T) {
+func TestPinnedEndpointChangesPortOnlyWhenItsContainerDoes(t *testing.T) {
 	elsewhere := func(m *fleet.Member) { m.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.6:2") }
 	rejected := func(m *fleet.Member) { m.Quarantine = "rejected" }
 	ofAdmin := func(m *fleet.Member) { m.Service = "admin" }

@@ -12,7 +12,7 @@ import (
 )
 
 // An application and its registrar have died, and another application answers at the address before a probe notices.
-func TestOrphanedEndpointIsMarkedReplacedWhenAnotherServiceTakesItsAddress(t *testing.T) {
+func TestEndpointOfADeadSidecarIsMarkedReplacedWhenAnotherServiceTakesItsAddress(t *testing.T) {
 	lost, start := time.Unix(1000, 0), time.Unix(500, 0)
 	for name, tt := range map[string]struct {
 		change     func(old, other *fleet.Member)
@@ -65,7 +65,7 @@ func TestOrphanedEndpointIsMarkedReplacedWhenAnotherServiceTakesItsAddress(t *te
 }
 
 // One application is registered for two services. One registrar is lost, and the other restarts later.
-func TestOrphanedEndpointIsKeptWhenAServiceSharingItsAddressRegistersAgain(t *testing.T) {
+func TestEndpointOfADeadSidecarIsKeptWhenAServiceSharingItsAddressRegistersAgain(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
 		return &fleet.Member{
@@ -83,8 +83,8 @@ func TestOrphanedEndpointIsKeptWhenAServiceSharingItsAddressRegistersAgain(t *te
 	}
 }
 
-// An endpoint is orphaned if gossip has lost the process that registered it.
-func TestOrphanedEndpointIsMarkedReplacedWhenAnEarlierServiceRetakesItsPort(t *testing.T) {
+// The sidecar is the process that registered the endpoint, and gossip has lost it.
+func TestEndpointOfADeadSidecarIsMarkedReplacedWhenThePreviousOwnerRetakesThePort(t *testing.T) {
 	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
 	member := func(n byte, service string, live fleet.Liveness, started, since time.Time) *fleet.Member {
 		return &fleet.Member{

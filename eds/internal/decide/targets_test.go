@@ -112,7 +112,7 @@ func probedList(n int) []override.Override {
 	return []override.Override{o}
 }
 
-func TestEDSServersTakeProbeTurnsInOrderOfID(t *testing.T) {
+func TestLiveServersTakeTurnsProbingInOrderOfServerID(t *testing.T) {
 	server := func(n byte, l fleet.Liveness) *fleet.Member {
 		return &fleet.Member{ID: uuid.UUID{n}, Role: fleet.RoleEDS, Liveness: l}
 	}

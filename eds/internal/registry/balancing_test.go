@@ -33,7 +33,7 @@ func assertBalancingRule(t *testing.T, s *script, name, want string) {
 	}
 }
 
-func TestAdaptiveBalancingSendsEnvoySlightlyUnequalWeightsForAnEvenTrafficSplit(t *testing.T) {
+func TestAdaptiveLoadBalancingMakesEnvoyWeightsUnequalDuringAnEvenTrafficSplit(t *testing.T) {
 	const evenSplit = "a-d join\nc d newer\nsplit 50"
 	even := []uint32{1024, 1024, 1024, 1024}
 	s := play(t, evenSplit, withPolicy(override.PolicyAdaptive))

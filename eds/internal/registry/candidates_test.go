@@ -104,7 +104,7 @@ func TestOnlyOneEndpointIsServedAtASharedAddress(t *testing.T) {
 	}
 }
 
-func TestProbeResultsApplyToOperatorAddedEndpointsOnlyIfProbingIsEnabled(t *testing.T) {
+func TestProbeResultsApplyToManuallyAddedEndpointsOnlyIfProbingIsEnabled(t *testing.T) {
 	for name, lines := range map[string]string{
 		"they are served before the first probe": `
 			probe a

@@ -109,7 +109,7 @@ func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testin
 	}
 }
 
-func TestReasonCodeIsTheSameForHealthyAndDeadEndpoints(t *testing.T) {
+func TestEndpointExplanationHasTheSameCodeWhetherTheEndpointIsHealthyOrDead(t *testing.T) {
 	pinned := Service{Mode: override.Pin}
 	for want, tt := range map[string]struct {
 		s Service
@@ -134,7 +134,7 @@ func TestReasonCodeIsTheSameForHealthyAndDeadEndpoints(t *testing.T) {
 	}
 }
 
-func TestUnpinnedEndpointIsExplainedAsRemovedFromTheOperatorList(t *testing.T) {
+func TestEndpointExplanationReportsAManualRemovalAfterThePinIsDeleted(t *testing.T) {
 	m := upstream(1)
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{m}, Overrides: []override.Override{
 		{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}},
@@ -207,7 +207,7 @@ func TestHealthCheckTimeoutIsNotDescribedAsAConnectionFailure(t *testing.T) {
 	}
 }
 
-func TestExplanationOfAReplacedEndpointSaysThatItsReplacementHasLeft(t *testing.T) {
+func TestEndpointExplanationMentionsALaterRegistrationThatTookTheAddressAndLeft(t *testing.T) {
 	const story = `a join and a behalf
 		a alone
 		1s a lost

@@ -98,7 +98,7 @@ func TestOnlyLiveHealthyMembersAreServedUnlessAnOperatorListsEndpoints(t *testin
 	}
 }
 
-func TestOperatorAddedEndpointTakesPrecedenceOverAMemberAtTheSameAddress(t *testing.T) {
+func TestManuallyAddedEndpointTakesPrecedenceOverAMemberAtTheSameAddress(t *testing.T) {
 	svc, _ := decide(Input{Members: []*fleet.Member{upstream(1)}, Overrides: []override.Override{manual(override.Merge, 8081)}}).Find("myservice")
 	if served := svc.Served(); len(served) != 1 || served[0].Source != Manual {
 		t.Errorf("served %+v, want the manual endpoint", served)
@@ -145,7 +145,7 @@ func TestExpiredRegistrationIsDroppedOnceANewRegistrationOverwritesIt(t *testing
 
 // A member that gossip has forgotten is kept while it is served. It must be dropped in the pass that removes its
 // endpoint, or the next Snapshot would differ although the input is the same.
-func TestMemberForgottenByGossipIsDroppedAsSoonAsItsEndpointIsRemoved(t *testing.T) {
+func TestRegistryDropsAMemberUnknownToGossipAsSoonAsItStopsBeingServed(t *testing.T) {
 	s := play(t, `
 		a-c join
 		b behalf

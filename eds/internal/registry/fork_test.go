@@ -69,7 +69,7 @@ func BenchmarkFork(b *testing.B) {
 
 // A fork takes about 2 ms and a preview 20 ms. The limits are relative to a decision from scratch in the same run,
 // because the speed depends on the machine and on the race detector.
-func TestPreviewOfManyEndpointsTakesAtMostTenTimesAFullRecomputation(t *testing.T) {
+func TestDryRunOnALargeFleetTakesAtMostTenTimesAsLongAsRebuildingTheSnapshot(t *testing.T) {
 	r, in := silentFleet()
 	copies, all, fresh := make([]time.Duration, 5), make([]time.Duration, 5), make([]time.Duration, 5)
 	for i := range copies {

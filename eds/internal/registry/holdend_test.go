@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestServiceRemembersForOneLoadReportWindowThatRequestsHadToWait(t *testing.T) {
+// The flag lasts for one load report window.
+func TestServiceIsBrieflyFlaggedAfterRequestsHadToWaitForARestart(t *testing.T) {
 	const restart = "a left; 5s b patient and b good; 9s c patient and c good; "
 	for lines, want := range map[string]bool{"1s": false, "a left; 20s": true, restart + "16s": true, restart + "17s": false} {
 		t.Run(lines, func(t *testing.T) {

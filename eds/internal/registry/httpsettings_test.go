@@ -46,7 +46,7 @@ func TestServiceUsesTheHTTPSettingsThatMostEndpointsDeclare(t *testing.T) {
 }
 
 // The explanation of each setting shows whether an operator or the endpoints chose it.
-func TestOverridingOneHTTPSettingLeavesTheOthersUnchanged(t *testing.T) {
+func TestOverridingOneHTTPSettingLeavesOtherSettingsUnchanged(t *testing.T) {
 	declared := fleet.HTTPSettings{Sticky: "true", StripPrefix: "true"}
 	set := stamped(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
 	set.StripPrefix = "false"

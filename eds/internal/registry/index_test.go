@@ -11,7 +11,7 @@ import (
 )
 
 // Readers skip endpoints whose pointers are unchanged. Otherwise one death would make them process a list of thousands.
-func TestDeathOfOneOperatorAddedEndpointDoesNotReallocateTheOthers(t *testing.T) {
+func TestSnapshotReusesUnchangedEndpointsWhenAManuallyAddedEndpointDies(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	stays, dies := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
 	in := Input{Now: now, Settled: true, Overrides: []override.Override{{

@@ -3,7 +3,7 @@ package registry
 import "testing"
 
 // The table also shows when a server may serve clients, deny that something exists, or forget it.
-func TestStartingPausedOrIsolatedServerMayNotDeclareMembersDead(t *testing.T) {
+func TestServerMayNotDeclareMembersDeadWhileItIsStartingOrPausedOrIsolated(t *testing.T) {
 	type answers struct{ serve, denyExistence, forget, concludeDeath bool }
 	for conditions, want := range map[Conditions]answers{
 		{}:                              {},

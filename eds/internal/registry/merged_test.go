@@ -12,7 +12,7 @@ import (
 
 const mergedAndRegistered = "a b join\nall good\nmanual a\n"
 
-func TestOperatorAddedAddressIsWithdrawnWhenTheProcessRegisteredThereExits(t *testing.T) {
+func TestManuallyAddedAddressIsWithdrawnWhenTheProcessRegisteredThereExits(t *testing.T) {
 	for name, lines := range map[string]string{
 		"a stop, and then another application": `
 			1s a draining
@@ -103,7 +103,7 @@ func TestOperatorAddedAddressIsWithdrawnWhenTheProcessRegisteredThereExits(t *te
 	}
 }
 
-func TestOperatorAddedAddressIsProbedOnlyAfterTheProcessRegisteredThereExits(t *testing.T) {
+func TestManuallyAddedAddressIsProbedOnlyAfterTheProcessRegisteredThereExits(t *testing.T) {
 	for lines, want := range map[string][]PortCheck{
 		"manual c":            nil,
 		"1s a draining":       nil,
@@ -120,7 +120,7 @@ func TestOperatorAddedAddressIsProbedOnlyAfterTheProcessRegisteredThereExits(t *
 }
 
 // The member is dropped once another member takes the address, or the list is revoked or becomes a pin.
-func TestDepartedMemberIsRememberedWhileAnOperatorAddedEndpointHasItsAddress(t *testing.T) {
+func TestDepartedMemberIsRememberedWhileAManuallyAddedEndpointHasItsAddress(t *testing.T) {
 	const forgotten = mergedAndRegistered + "1s a left and port a dead\n1h a forgotten\n"
 	for line, want := range map[string]bool{
 		"2h":             true,
@@ -137,7 +137,7 @@ func TestDepartedMemberIsRememberedWhileAnOperatorAddedEndpointHasItsAddress(t *
 }
 
 // The address of a container that has exited may time out instead of refusing connections.
-func TestOperatorAddedAddressOfAnExitedApplicationIsWithdrawnBeforeAnyProbe(t *testing.T) {
+func TestManuallyAddedAddressIsWithdrawnWithoutAProbeIfItsApplicationHasExited(t *testing.T) {
 	for _, isWatched := range []bool{false, true} {
 		m := &fleet.Member{
 			Liveness:   fleet.Dead,

@@ -33,7 +33,7 @@ func TestOutlierIsReportedButStaysInServiceByDefault(t *testing.T) {
 		want served bc`)
 }
 
-func TestRecoveredOutlierIsMarkedHealthyAsOfItsFirstSuccessfulRequests(t *testing.T) {
+func TestHealthTimestampOfARecoveredOutlierIsTheTimeOfItsFirstSuccess(t *testing.T) {
 	s := play(t, `
 		ab join and ab good
 		1s a fail

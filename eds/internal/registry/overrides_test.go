@@ -13,7 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestPerEndpointOverrideTakesPrecedenceOverHealthAndOperatorEndpointLists(t *testing.T) {
+// An override for one endpoint also takes precedence over the endpoints that an operator lists for the service.
+func TestDrainingOrForcingAnEndpointTakesPrecedenceOverItsHealth(t *testing.T) {
 	for name, lines := range map[string]string{
 		"drain removes an endpoint until it is released": `
 			a b join

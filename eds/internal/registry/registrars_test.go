@@ -63,7 +63,7 @@ func TestEndpointRegisteredByTwoSidecarsIsServedWhileEitherReportsHealthy(t *tes
 }
 
 // a was lost before this server started, and has not been probed yet.
-func TestUnprobedProcessLostByGossipDoesNotDisplaceASidecarRegistrationAtItsAddress(t *testing.T) {
+func TestSidecarRegistrationTakesPrecedenceOverALostMemberThatWasNeverProbed(t *testing.T) {
 	play(t, `
 		b join
 		b good
@@ -135,7 +135,7 @@ func TestNewestSelfRegisteredProcessDecidesTheHealthOfASharedAddress(t *testing.
 }
 
 // b and c serve all the time. a has one registrar, which is killed.
-func TestApplicationWhoseRegisteringSidecarIsKilledIsServedUntilAProbeFails(t *testing.T) {
+func TestApplicationOfAKilledSidecarIsServedUntilAProbeFails(t *testing.T) {
 	for name, lines := range map[string]string{
 		"it stays for as long as it answers": `
 			5m a answer

@@ -46,7 +46,7 @@ func TestLookupByAddressReturnsEveryEndpointAtThatAddress(t *testing.T) {
 	}
 }
 
-func TestEndpointIsAccountedForIfServedOrRemovedForAKnownReason(t *testing.T) {
+func TestEndpointCountIncludesRemovedEndpointsOnlyIfTheReasonIsKnown(t *testing.T) {
 	at := func(i byte, state string, served bool) *Endpoint {
 		h := &Endpoint{State: state, Served: served}
 		h.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, i}), 80)
@@ -75,7 +75,7 @@ func TestEndpointIsAccountedForIfServedOrRemovedForAKnownReason(t *testing.T) {
 	}
 }
 
-func TestEndpointThatPassesProbesKeepsItsHealthTimestampWhenGossipLosesIt(t *testing.T) {
+func TestHealthTimestampIsUnchangedWhenGossipLosesAHealthyEndpoint(t *testing.T) {
 	lost := upstream(1, func(m *fleet.Member) { m.Liveness, m.Since = fleet.Dead, epoch.Add(time.Minute) })
 	snap := decide(Input{Members: []*fleet.Member{lost}, Evidence: map[probe.Key]probe.Evidence{
 		probe.KeyOf(lost): {Verdict: probe.Good, Verified: true, Probed: true, Since: epoch},
@@ -85,7 +85,7 @@ func TestEndpointThatPassesProbesKeepsItsHealthTimestampWhenGossipLosesIt(t *tes
 	}
 }
 
-func TestDepartedEndpointCountsAsAnExplainedRemovalUnlessItsAddressWasReused(t *testing.T) {
+func TestEndpointCountIncludesADepartedEndpointUnlessItsAddressWasReused(t *testing.T) {
 	lost := func(m *fleet.Member) { m.Liveness = fleet.Dead }
 	left := upstream(3, func(m *fleet.Member) { m.Liveness = fleet.Left })
 	dead, replaced := upstream(1, lost), upstream(2, lost)

@@ -105,7 +105,7 @@ func TestMemberMayRegisterOnlyItsOwnOrAnAllowedAddress(t *testing.T) {
 }
 
 // A member that is locked out by a key rotation is dead in gossip, but may still pass its probes.
-func TestMemberIsRefusedOnceGossipLosesItAndAddressVerificationHasExpired(t *testing.T) {
+func TestDeadMemberIsRefusedOnceItsAddressVerificationExpires(t *testing.T) {
 	allow := []netip.Prefix{netip.MustParsePrefix("10.0.9.0/24")}
 	for _, c := range []struct {
 		state    challenger.State

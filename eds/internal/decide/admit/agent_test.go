@@ -10,7 +10,7 @@ import (
 )
 
 // An agent's signature covers only the service and the address, so it stays valid when anything else changes.
-func TestAgentMustSignEndpointsOfAServiceWithAKey(t *testing.T) {
+func TestServiceWithASigningKeyRefusesUnsignedEndpointsFromAgents(t *testing.T) {
 	public, key, _ := ed25519.GenerateKey(nil)
 	owners := ownedBy("payments", public)
 	watched := func(change ...func(*fleet.Member)) *fleet.Member {

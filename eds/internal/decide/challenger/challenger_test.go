@@ -57,7 +57,7 @@ func withChallenger(t *testing.T, known []*fleet.Member, f func(*Challenger, *fa
 	})
 }
 
-func TestMemberIsChallengedUntilItAnswers(t *testing.T) {
+func TestAddressVerificationIsRetriedUntilTheMemberAnswers(t *testing.T) {
 	withChallenger(t, nil, func(v *Challenger, c *fakeMembers) {
 		answering, late, gone := member(1), member(2), member(3)
 		c.reachable[answering.ID] = true

@@ -45,7 +45,7 @@ func TestWeightPenaltyForConsecutiveFailuresEndsWhenTheEndpointRecovers(t *testi
 }
 
 // With more traffic, the failure rate is enough evidence.
-func TestWeightPenaltyReliesOnConsecutiveFailuresOnlyAtLowTraffic(t *testing.T) {
+func TestWeightPenaltyIsBasedOnConsecutiveFailuresOnlyWhenTrafficIsLow(t *testing.T) {
 	m := newQuietModel()
 	for _, rate := range []int{1, 50} {
 		m.rate = rate
@@ -57,7 +57,7 @@ func TestWeightPenaltyReliesOnConsecutiveFailuresOnlyAtLowTraffic(t *testing.T) 
 }
 
 // `rollcall replace` needs up to 15 s of undiminished traffic to see that all requests to a new container fail.
-func TestConsecutiveFailuresCauseNoWeightPenaltyInTheFirst15Seconds(t *testing.T) {
+func TestConsecutiveFailuresMustLast15SecondsToCauseAWeightPenalty(t *testing.T) {
 	for rate := 1; rate <= 8; rate++ {
 		m := newQuietModel()
 		m.rate = rate
@@ -68,7 +68,8 @@ func TestConsecutiveFailuresCauseNoWeightPenaltyInTheFirst15Seconds(t *testing.T
 	}
 }
 
-func TestHighFailureRateOutranksConsecutiveFailuresIfOnlyOneEndpointMayBePenalized(t *testing.T) {
+// The service has three endpoints, so only one endpoint may be penalized.
+func TestHighFailureRateOutranksConsecutiveFailuresWhenChoosingWhichEndpointToPenalize(t *testing.T) {
 	m := newTrafficModel(3, 1)
 	onStreak, proven := m.service.Endpoints[0].Key(), m.service.Endpoints[1].Key()
 	until := m.now.Add(penaltyTime)
@@ -81,7 +82,7 @@ func TestHighFailureRateOutranksConsecutiveFailuresIfOnlyOneEndpointMayBePenaliz
 	}
 }
 
-func TestFailuresSeenByAnotherServerPenalizeAnEndpointOnlyIfAllItsRequestsKeepFailing(t *testing.T) {
+func TestPeerServerCanPenalizeAnEndpointOnlyIfAllRequestsToItKeepFailing(t *testing.T) {
 	for name, tt := range map[string]struct{ hasStreak, keepsFailing, othersSucceed, ejects, want bool }{
 		"all requests keep failing":    {hasStreak: true, keepsFailing: true, want: true},
 		"the streak is short":          {hasStreak: true},

@@ -43,7 +43,7 @@ func TestRequestFailuresAreReportedOnlyIfTheyPersistAtAHealthyEndpoint(t *testin
 	}
 }
 
-func TestFailureReportFromAPeerServerShowsThatLocalClientsReachTheEndpoint(t *testing.T) {
+func TestFailuresReportedByAPeerServerAreCombinedWithLocalSuccesses(t *testing.T) {
 	addr := netip.MustParseAddrPort("10.0.0.1:80")
 	failing := []loadstats.FailingClient{{Service: "web", Endpoint: addr, Node: "edge-2"}}
 	d := New(Options{

@@ -134,7 +134,7 @@ func TestNoEndpointIsPenalizedWhenAllFailAtTheSameRate(t *testing.T) {
 	}
 }
 
-func TestWorstEndpointIsPenalizedEvenIfTheOthersFailHalfTheirRequests(t *testing.T) {
+func TestWorstEndpointIsPenalizedEvenIfOtherEndpointsFailHalfTheirRequests(t *testing.T) {
 	m := newTrafficModel(5, 1)
 	m.failures = []float64{1, 0.5, 0.5, 0.5, 0.5}
 	if m.play(10); !m.isPenalized(0) || len(m.Penalties()["web"]) != 1 {
@@ -182,7 +182,7 @@ func TestAtMostHalfOfTheEndpointsArePenalizedWhenMostFail(t *testing.T) {
 	}
 }
 
-func TestOneMachineCannotPenalizeAnEndpointThatWorksForOthers(t *testing.T) {
+func TestEndpointIsNotPenalizedIfItFailsForOneMachineButWorksForAnother(t *testing.T) {
 	m := newTrafficModel(3, 2)
 	cutOff := m.clients[1]
 	m.clients = m.clients[:1]
