@@ -146,7 +146,7 @@ func TestStreamIsRejectedAboveTheConfiguredNumberOfResourceNames(t *testing.T) {
 	expectStreamError(t, c, codes.InvalidArgument, "at most 2 are allowed")
 }
 
-func TestClusterNamesWithWildcardSuffixCountTowardsTheSubscriptionLimit(t *testing.T) {
+func TestSubscriptionLimitAppliesToClusterNamesEndingInAWildcard(t *testing.T) {
 	s := start(t, Options{MaxNames: 2})
 	s.Update(settled())
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

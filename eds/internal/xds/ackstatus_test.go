@@ -142,7 +142,7 @@ func TestRevertingToAnAcknowledgedVersionNeedsANewACK(t *testing.T) {
 	})
 }
 
-func TestAckStatusOfAnAddressIsTrackedPerService(t *testing.T) {
+func TestACKsAreTrackedSeparatelyForServicesThatShareAnEndpointAddress(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		s.Update(settled(service("web", hostA), service("api", hostA)))
 		c.subscribe("web")
@@ -176,7 +176,7 @@ func TestEndpointIsResentWhenAnotherProcessTakesOverItsAddress(t *testing.T) {
 	})
 }
 
-func TestNewAndRecentlyDisconnectedClientsAreExpectedToAcknowledgeChanges(t *testing.T) {
+func TestEndpointChangeNeedsACKsEvenFromNewOrRecentlyDisconnectedClients(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA, hostB)))
 	stays := openDeltaADS(t, s.conn)

@@ -263,7 +263,7 @@ func TestClusterOfAnUnknownServiceIsSentWhenRequestedByName(t *testing.T) {
 }
 
 // A server that has just started may know fewer services than its clients.
-func TestJustStartedServerDelaysCDSForClientsThatKnowMoreServices(t *testing.T) {
+func TestCDSIsDelayedAtStartupWhileTheServerHasFewerClustersThanTheClient(t *testing.T) {
 	const priors = 500 * time.Millisecond
 	began := time.Now()
 	s := start(t, Options{PriorsEnd: func() time.Time { return began.Add(priors) }})
@@ -299,7 +299,7 @@ func TestReconnectingDeltaClientReceivesOnlyMissingClusters(t *testing.T) {
 }
 
 // Envoy 1.40.0 reports some rejections only together with its next ACK.
-func TestRequestWithTheCurrentVersionCountsAsACKDespiteErrorDetail(t *testing.T) {
+func TestErrorDetailIsIgnoredWhenARequestAcknowledgesTheCurrentVersion(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("a", hostA)))
 	c := sotwConfigClient{openADS(t, s.conn)}
@@ -315,7 +315,7 @@ func TestRequestWithTheCurrentVersionCountsAsACKDespiteErrorDetail(t *testing.T)
 	}
 }
 
-func TestInvalidListenAddressFromAClientIsLogged(t *testing.T) {
+func TestRequestingAListenerOnAnInvalidAddressIsLogged(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled())

@@ -35,7 +35,7 @@ func TestReconnectingStreamReceivesRecentlyRemovedEndpointsAsUnhealthy(t *testin
 	})
 }
 
-func TestRemovedEndpointsSentAfterReconnectDoNotTriggerEnvoyPanicMode(t *testing.T) {
+func TestReconnectingClientIsNotSentEnoughUnhealthyEndpointsToEnterPanicMode(t *testing.T) {
 	onEachDepartureStream(t, func(t *testing.T, s *runningServer, open func() subscriber) {
 		s.Update(settled(service("web", hostA, hostB, hostC)))
 		s.Update(settled(service("web", hostB, hostC)))

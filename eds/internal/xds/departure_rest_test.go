@@ -139,7 +139,7 @@ func TestRESTClientDoesNotDelayEndpointRemovalForStreamingClients(t *testing.T) 
 	})
 }
 
-func TestRESTPollWakesACKWaitersOnlyWhenItAcknowledgesANewVersion(t *testing.T) {
+func TestRepeatedRESTPollDoesNotSignalANewACK(t *testing.T) {
 	withPoller(t, func(t *testing.T, s *Server, version string) {
 		signaled := func() bool {
 			select {

@@ -72,7 +72,7 @@ func TestRoutesWithheldAtStartupAreSentWhenTheStartupPeriodEnds(t *testing.T) {
 }
 
 // A state-of-the-world client that reconnects with the current clusters gets no response, so it sends no ACK either.
-func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.T) {
+func TestReconnectingWithTheCurrentCDSVersionIsTreatedAsACK(t *testing.T) {
 	s := New(Options{})
 	defer s.publisher.Close()
 	e := reconnect(s, routing.ClusterURL, tableOf(t, "a").Clusters.Version)
@@ -89,7 +89,7 @@ func TestClientThatReconnectsWithCurrentClustersCountsAsAcknowledged(t *testing.
 }
 
 // The deadline depends on whether another server is reachable, and losing that server is also what brings its clients.
-func TestExtendingAnExpiredStartupPeriodDoesNotDelayRoutes(t *testing.T) {
+func TestRoutesAreNotDelayedWhenTheStartupDeadlineIsExtendedAfterExpiring(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[time.Time]
 		end.Store(new(time.Now().Add(10 * time.Second)))

@@ -181,7 +181,7 @@ func expectReachable(t *testing.T, s *Server, name string, want bool) {
 	}
 }
 
-func TestServiceStaysReachableWhenAnotherClusterOfItsWeightedRouteIsRejected(t *testing.T) {
+func TestRejectingOneClusterOfAWeightedRouteLeavesTheOtherClusterReachable(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		publishServices(s, "a")
 		e := open()
@@ -214,7 +214,7 @@ func TestRejectedClusterBlocksOnlyItsOwnRoutes(t *testing.T) {
 	})
 }
 
-func TestRouteAckStatusCountsClientsThatAcknowledgedTheRoute(t *testing.T) {
+func TestRouteChangeIsPendingUntilEveryClientAcknowledgesIt(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		publishServices(s, "a")
 		expectAcks := func(host string, have, of int) {
@@ -246,7 +246,7 @@ func TestRouteAckStatusCountsClientsThatAcknowledgedTheRoute(t *testing.T) {
 	})
 }
 
-func TestClusterAckStatusCountsClientsThatAcknowledgedTheCurrentCluster(t *testing.T) {
+func TestClusterNeedsANewACKAfterItsSettingsChange(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		publishServices(s, "a")
 		e := open()

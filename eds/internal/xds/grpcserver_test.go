@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-func TestListenerRequestsFromXDSEnabledGRPCServerLogOneWarning(t *testing.T) {
+func TestWarningIsLoggedOnceThatXDSEnabledGRPCServersAreUnsupported(t *testing.T) {
 	var log lines
 	s := start(t, Options{Logger: log.logger()})
 	s.Update(settled(service("web", hostA)))

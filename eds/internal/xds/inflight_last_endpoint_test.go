@@ -19,7 +19,7 @@ import (
 
 // Envoy reports requests only for endpoints in its assignment. If it has panic mode enabled, it would send requests to
 // an unhealthy last endpoint, so that endpoint is removed at once.
-func TestLastEndpointOfAServiceIsConfirmedDrainedOnlyWithPanicModeDisabled(t *testing.T) {
+func TestLoadReportsCannotProveTheLastEndpointIsIdleWhenPanicModeIsEnabled(t *testing.T) {
 	for threshold, wantConfirmed := range map[string]bool{"0": true, "50": false, "": false} {
 		s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
 		app := &fleet.Member{

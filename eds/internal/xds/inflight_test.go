@@ -19,7 +19,7 @@ import (
 )
 
 // Envoy's load reports omit the requests of a cluster that has been replaced.
-func TestEndpointOlderThanTheLastClusterUpdateIsNotConfirmedDrainedByLoadReports(t *testing.T) {
+func TestLoadReportsCannotProveAnEndpointIsIdleAfterItsClusterIsReplaced(t *testing.T) {
 	s := serve(t, newServer(Options{}, resources.DefaultDepartureTimeout))
 	app := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "shop", Liveness: fleet.Alive,
@@ -65,7 +65,7 @@ func TestEndpointOlderThanTheLastClusterUpdateIsNotConfirmedDrainedByLoadReports
 }
 
 // A CDS file may add one cluster and update another at the same time. Envoy then sends one request with both names.
-func TestClientThatAddsEDSSubscriptionIsAssumedToHaveUpdatedItsOtherClusters(t *testing.T) {
+func TestNewEDSSubscriptionMarksExistingClustersAsPossiblyReplaced(t *testing.T) {
 	s := start(t, Options{})
 	s.Update(settled(service("web", hostA)))
 	c := openADS(t, s.conn)
@@ -80,7 +80,7 @@ func TestClientThatAddsEDSSubscriptionIsAssumedToHaveUpdatedItsOtherClusters(t *
 	}
 }
 
-func TestLoadReportsAreInterpretedAccordingToTheEnvoyVersion(t *testing.T) {
+func TestOldEnvoysAreAssumedToReportLoadOnlyForEndpointsWithNewRequests(t *testing.T) {
 	for want, minor := range map[loadstats.CountingMode]uint32{loadstats.ByActiveEndpoint: 36, loadstats.ByEndpoint: 37} {
 		if got := countingModeForVersion(t, 1, minor); got != want {
 			t.Errorf("Envoy 1.%d has the counting mode %v, want %v", minor, got, want)

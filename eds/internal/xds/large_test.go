@@ -130,7 +130,7 @@ func TestPartlyReceivedGRPCMessagesCountTowardsTheMemoryLimitUntilComplete(t *te
 }
 
 // A client may report as many localities as fit in a message, for a service with thousands of endpoints.
-func TestLoadReportWithManyLocalitiesIsFilteredQuickly(t *testing.T) {
+func TestUnknownLocalitiesAreDroppedQuicklyFromAHugeLoadReport(t *testing.T) {
 	many := registry.Service{Name: "web", Endpoints: make([]*registry.Endpoint, 10_000)}
 	for i := range many.Endpoints {
 		many.Endpoints[i] = &registry.Endpoint{}

@@ -86,7 +86,7 @@ func TestClientReceivesTheEndpointMetadataKeysThatItRequests(t *testing.T) {
 }
 
 // Otherwise, every Envoy would parse all endpoints of all services again whenever an EDS server restarts.
-func TestReconnectingToAServerThatFiltersMetadataDoesNotResendEndpoints(t *testing.T) {
+func TestEndpointsAreNotResentWhenAClientMovesToAServerThatFiltersMetadata(t *testing.T) {
 	for name, tt := range map[string]struct {
 		old, new Options
 		keys     []any

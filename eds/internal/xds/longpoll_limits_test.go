@@ -69,7 +69,7 @@ func heapInUse() int {
 }
 
 // How long a poll is held does not affect how often its client is expected to poll.
-func TestTimeSpentInLongPollsDoesNotExtendRESTClientExpiry(t *testing.T) {
+func TestRESTClientExpiresOnTimeAfterItStopsLongPolling(t *testing.T) {
 	withLongPollServer(t, Options{}, func(t *testing.T, s *Server, version string) {
 		isListed := func() bool { return len(s.ledger.Clients()) == 1 }
 		for range 15 { // This takes more than a minute.

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-func TestWildcardLDSRequestFromEnvoyWithoutListenAddressesLogsAWarning(t *testing.T) {
+func TestServerWarnsOfMissingListenAddressesWhenEnvoySubscribesToAllListeners(t *testing.T) {
 	for name, tt := range map[string]struct {
 		agent  string
 		listen any

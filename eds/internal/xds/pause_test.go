@@ -18,7 +18,7 @@ func paused(services ...registry.Service) *registry.Snapshot {
 }
 
 // Between the end of a pause and the next snapshot, the cache still holds the endpoints from before the pause.
-func TestServerResumingFromAProcessPauseSendsNoEndpointsUntilGossipCatchesUp(t *testing.T) {
+func TestEndpointsAreWithheldAfterAProcessPauseUntilGossipCatchesUp(t *testing.T) {
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
 		var slept atomic.Bool
 		s.cache.KnowledgeNow = func() registry.Knowledge {
@@ -46,7 +46,7 @@ func TestServerResumingFromAProcessPauseSendsNoEndpointsUntilGossipCatchesUp(t *
 	})
 }
 
-func TestServerResumingFromAProcessPauseSendsNoClustersUntilGossipCatchesUp(t *testing.T) {
+func TestClustersAreWithheldAfterAProcessPauseUntilGossipCatchesUp(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		open()
 		publishServices(s, "web")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestWrongProtocolOnThePlaintextGRPCPortIsReportedAsAFailedHandshake(t *testing.T) {
+func TestPlaintextGRPCPortLogsAFailedHandshakeForTLSOrHTTP1Clients(t *testing.T) {
 	for name, tt := range map[string]struct {
 		client func(net.Conn)
 		want   string

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-func TestJustStartedServerReturns503ToRESTClientsThatKnowMoreEndpoints(t *testing.T) {
+func TestRESTReturns503AtStartupWhileTheServerHasFewerEndpointsThanTheClient(t *testing.T) {
 	const priors = 10 * time.Second
 	web := func(n int) registry.Service {
 		s := largeService(n, 1)

@@ -155,7 +155,7 @@ func TestResourcesOfARejectedDeltaResponseAreRolledBack(t *testing.T) {
 	}
 }
 
-func TestClientEndsUpWithTheLatestResourceVersionsThatItDoesNotReject(t *testing.T) {
+func TestClientKeepsTheLastGoodVersionOfEachResourceUnderRandomNACKs(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var c rejectingClient

@@ -55,7 +55,7 @@ func TestTruncatedNACKMessageIsRecordedWithAPlaceholderReason(t *testing.T) {
 	}
 }
 
-func TestNACKForMissingADSIsRecordedWithConfigurationAdvice(t *testing.T) {
+func TestNACKReasonSuggestsADSConfigWhenEnvoyIsNotConfiguredForADS(t *testing.T) {
 	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()

@@ -18,7 +18,7 @@ func pollVersion(t *testing.T, s *Server, version string) string {
 	return version
 }
 
-func TestACKFromRESTClientToOneServerIsRecognizedByAnotherServer(t *testing.T) {
+func TestServerLearnsOfACKsThatRESTClientsSendToAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := New(Options{}), New(Options{})
 		defer a.close()

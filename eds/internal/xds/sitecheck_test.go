@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRoutesWithANewDomainVerificationTokenStayAcknowledgedAfterEnvoyDisconnects(t *testing.T) {
+func TestRoutesStayAcknowledgedWhenEnvoyDisconnectsAfterADomainVerificationTokenChanges(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
 		s.SetSiteMark("1")
 		publishServices(s, "a.test")

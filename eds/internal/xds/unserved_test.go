@@ -6,7 +6,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-func TestUnknownRouteConfigurationIsSentEmptyAndTheCorrectNameIsLogged(t *testing.T) {
+// The server also logs a warning with the name of the route configuration that does exist.
+func TestRequestForAnUnknownRouteConfigurationReturnsNoRoutes(t *testing.T) {
 	var log lines
 	onEachADSStream(t, Options{Logger: log.logger()}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
@@ -27,7 +28,7 @@ func TestUnknownRouteConfigurationIsSentEmptyAndTheCorrectNameIsLogged(t *testin
 }
 
 // Envoy waits 15 s for a resource if it gets no response.
-func TestUnsupportedResourceTypeGetsAnEmptyResponseUnlessThatWouldBreakEnvoy(t *testing.T) {
+func TestMostUnsupportedResourceTypesGetAnEmptyResponse(t *testing.T) {
 	onEachADSStream(t, Options{}, func(t *testing.T, s *runningServer, open func() configClient) {
 		s.Update(settled(service("shop", hostA)))
 		c := open()

@@ -132,7 +132,7 @@ func TestRESTClientReceivesItsOwnZoneAtTheHighestPriority(t *testing.T) {
 }
 
 // go-control-plane keeps the first node for the life of a stream.
-func TestClientLocalityIsClearedFromTheNodeMessageOnceItIsRecorded(t *testing.T) {
+func TestStreamDoesNotKeepASecondCopyOfTheClientLocality(t *testing.T) {
 	s := New(Options{Near: zoneaware.Zone})
 	c, _ := s.ledger.Open(ledger.TransportADS, "peer", time.Time{})
 	st := s.newStream(c, "")

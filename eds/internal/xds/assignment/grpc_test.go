@@ -111,7 +111,7 @@ func TestWeightChangeDoesNotMoveOtherEndpointsBetweenLocalitiesForGRPCClients(t 
 	}
 }
 
-func TestGRPCJavaReceivesAPlaceholderWhenNoEndpointIsHealthy(t *testing.T) {
+func TestGRPCJavaReceivesAPlaceholderEndpointWhenNoEndpointIsHealthy(t *testing.T) {
 	leaving := WrapEndpoints(registrytest.Service("web", "10.0.0.1:1").Endpoints)
 	leaving[0].Leaving = true
 	for _, a := range []*Assignment{Empty("web"), New("web", leaving, nil)} {

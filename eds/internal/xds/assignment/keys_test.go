@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-func TestEndpointAttributesUsedAsSubsetKeysAreAddedToLBMetadata(t *testing.T) {
+// Likewise, the string form of the canary flag is included only when "canary" is a subset key.
+func TestLBMetadataIncludesZoneAndRegionOnlyWhenTheyAreSubsetKeys(t *testing.T) {
 	h := WrapEndpoints(registrytest.Varied().Endpoints)[0] // This endpoint is a canary in us-b.
 	for _, tt := range []struct {
 		sets [][]string

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestPushHistoryKeepsALimitedNumberOfRemovedAddresses(t *testing.T) {
+func TestNumberOfRemovedEndpointsKeptForACKTrackingIsLimited(t *testing.T) {
 	h := newPushHistory()
 	var last netip.AddrPort
 	for i := range maxRemovedAddresses + 10 { // Each push replaces the previous address.
@@ -19,7 +19,7 @@ func TestPushHistoryKeepsALimitedNumberOfRemovedAddresses(t *testing.T) {
 	}
 }
 
-func TestNonXDSClientsAreAwaitedOnlyForEndpointRemovals(t *testing.T) {
+func TestServerWaitsForNonXDSClientsOnlyWhenRemovingAnEndpoint(t *testing.T) {
 	l, in, out := New(10, testMaxNames), netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
 	l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: in, InService: true}, {Addr: out, Removed: true}}}})
 	st := l.ServiceAcks("web").WithOtherReaders(func(netip.AddrPort) (int, []string) { return 1, []string{"reader"} })

@@ -79,7 +79,7 @@ func TestClientRedirectedToAnotherServerStaysSubscribedForAGracePeriod(t *testin
 	})
 }
 
-func TestNewStreamReplacesOnlyOneBrokenStreamWithTheSameNodeID(t *testing.T) {
+func TestReconnectingReplacesOneBrokenStreamWhenSeveralStreamsShareANodeID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs := New(10, testMaxNames)
 		want := func(what string, seqs ...uint64) {

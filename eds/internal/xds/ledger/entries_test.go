@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestPerServiceACKRecordsMatchASortedMapUnderRandomOperations(t *testing.T) {
+func TestTableOfACKsBehavesLikeASortedMapUnderRandomOperations(t *testing.T) {
 	names := rapid.SampledFrom([]string{"a", "b", "c", "d", "e"})
 	rapid.Check(t, func(t *rapid.T) {
 		var s entries

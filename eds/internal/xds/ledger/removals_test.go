@@ -25,7 +25,7 @@ func acknowledge(c *Account, seq uint64) {
 	c.Acks.Ack(nonce)
 }
 
-func TestRemovalLatencyIsMeasuredFromClientACKs(t *testing.T) {
+func TestEndpointRemovalLatencyIsMeasuredFromPushToClientACK(t *testing.T) {
 	addr, id := netip.MustParseAddrPort("10.0.0.7:80"), uuid.UUID{7}
 	for _, slowest := range []time.Duration{796 * time.Millisecond, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

@@ -38,7 +38,7 @@ func TestRolloutStatusReportsHowManyClientsAcknowledgedTheLatestChange(t *testin
 	}
 }
 
-func TestChangedSinceListsOnlyServicesUpdatedAfterTheGivenPush(t *testing.T) {
+func TestServiceIsListedAsChangedOnlyWhenUpdatedAfterTheGivenSequenceNumber(t *testing.T) {
 	l := New(100, 10)
 	pushEndpoint(l, "web", 1)
 	pushEndpoint(l, "other", 2)

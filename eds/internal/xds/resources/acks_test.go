@@ -16,7 +16,7 @@ import (
 // If a client has acknowledged the push with a service's latest change, or a later push, it must have the current
 // content, and no other content may be in flight. Drain confirmations depend on this. The test tries random orders of
 // changes, responses, ACKs and NACKs over both protocols.
-func TestClientRecordedAsUpToDateAlwaysHasTheCurrentEndpoints(t *testing.T) {
+func TestClientIsNeverRecordedAsUpToDateWhileItHasStaleEndpoints(t *testing.T) {
 	names := []string{"a", "b", "c"}
 	answered := 0
 	rapid.Check(t, func(t *rapid.T) {

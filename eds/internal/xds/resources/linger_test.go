@@ -70,7 +70,7 @@ func TestLastDrainingEndpointIsKeptOnlyForClientsWithPanicModeDisabled(t *testin
 	}
 }
 
-func TestDrainingEndpointIsRemovedFromTheAssignmentOnRequest(t *testing.T) {
+func TestEndpointCanBeRemovedFromTheAssignmentWhileStillDraining(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -92,7 +92,7 @@ func TestDrainingEndpointIsRemovedFromTheAssignmentOnRequest(t *testing.T) {
 	}
 }
 
-func TestDrainingEndpointIsSentAsUnhealthyEvenIfAnOperatorAlsoAddedIt(t *testing.T) {
+func TestDrainingEndpointIsSentAsUnhealthyEvenIfAlsoAddedManually(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},
@@ -113,7 +113,7 @@ func TestDrainingEndpointIsSentAsUnhealthyEvenIfAnOperatorAlsoAddedIt(t *testing
 	}
 }
 
-func TestDrainingEndpointStaysUnhealthyAfterItsOperatorAddedDuplicateIsRemoved(t *testing.T) {
+func TestDrainingEndpointStaysUnhealthyAfterAManuallyAddedDuplicateIsRemoved(t *testing.T) {
 	member := &fleet.Member{
 		ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
 		Endpoint: fleet.Endpoint{Health: fleet.Draining}, Probe: fleet.Probe{OnBehalf: true},

@@ -244,7 +244,7 @@ func TestEndpointSubsetSizeIgnoresClientsWithoutReadPermission(t *testing.T) {
 	})
 }
 
-func TestClientThatRequestsMetadataOtherThanSubsetKeysReceivesAllEndpoints(t *testing.T) {
+func TestSubsettingIsDisabledForAClientThatAsksForExtraMetadataKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newApertureServer(t, PublisherOptions{Aperture: 25, Subsets: [][]string{{"stage"}}}, largeService(100, 1))
 		s.join(1, "", func(c *partClient) { c.Filter = assignment.NewMetadataFilter([]string{"stage", "version"}) })
@@ -256,7 +256,7 @@ func TestClientThatRequestsMetadataOtherThanSubsetKeysReceivesAllEndpoints(t *te
 }
 
 // A server that has just started uses this count to detect that it does not know the whole service yet.
-func TestSubsetVersionReflectsTheEndpointCountOfTheWholeService(t *testing.T) {
+func TestVersionOfASubsetEncodesTheApproximateSizeOfTheWholeService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newApertureServer(t, PublisherOptions{Aperture: 25}, largeService(100, 1))
 		s.join(200, "")
@@ -289,7 +289,7 @@ func TestEndpointWithUniqueRoutingAttributesIsInEverySubset(t *testing.T) {
 }
 
 // Clients collect responses while the server is comparing their subsets, and while the next change arrives.
-func TestSubsetsAfterRandomChangesMatchAFreshServer(t *testing.T) {
+func TestEndpointSubsetsDoNotDependOnTheHistoryOfChanges(t *testing.T) {
 	for seed := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) {
 			random, all := rand.New(rand.NewPCG(seed, 1)), largeService(60, 1)

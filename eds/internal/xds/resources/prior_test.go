@@ -148,7 +148,7 @@ func TestJustStartedServerRespondsAtOnceIfItKnowsAsManyEndpointsAsTheClient(t *t
 }
 
 // The version that a stream came with does not cover the names that it adds later.
-func TestIncompleteServiceStaysWithheldAtStartupWhenTheClientAddsASubscription(t *testing.T) {
+func TestAddingASubscriptionAtStartupDoesNotPushAPartialEndpointList(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, MustRespond: true, Prior: webVersion(5)}, notify)
@@ -172,7 +172,7 @@ func TestIncompleteServiceStaysWithheldAtStartupWhenTheClientAddsASubscription(t
 }
 
 // A client drops a service's endpoints when it unsubscribes, so its initial version no longer applies.
-func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
+func TestServiceIsResentWhenAClientResubscribes(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		w, _, notify, answers := countingWatcher(false, "web")
 		s.cache.Watch(w, WatchRequest{Add: []string{"web"}, InitialIsPrior: true, Initial: map[string]string{"web": webVersion(5)}}, notify)
@@ -186,7 +186,7 @@ func TestServiceThatIsSubscribedAgainIsSentAgain(t *testing.T) {
 	})
 }
 
-func TestIncompleteServiceAtStartupDoesNotDelayOtherServicesOnDeltaStreams(t *testing.T) {
+func TestWaitingForOneServiceAtStartupDoesNotDelayOtherServicesOnDeltaStreams(t *testing.T) {
 	withNewServer(t, func(s *server, _ *bytes.Buffer) {
 		other := webService(1)
 		other.Name = "other"

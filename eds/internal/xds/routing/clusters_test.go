@@ -86,7 +86,7 @@ func subsetsOf(t *testing.T, opts Options) (*clusterv3.Cluster_LbSubsetConfig, [
 	return config, sets
 }
 
-func TestSubsetSelectorsCombineKeysUnlessThereAreTooManyKeys(t *testing.T) {
+func TestLBSubsetSelectorsCoverEveryCombinationOfUpToThreeKeys(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"version"}, {"stage"}, {"az", "region"}}})
 	equal(t, "subsets", sets, "az+region", "az+region+stage", "az+region+stage+version", "az+region+version", "stage", "stage+version", "version")
 	// Three keys get all combinations, four or five get pairs, and six get no combinations.
@@ -102,7 +102,7 @@ func TestSubsetSelectorsCombineKeysUnlessThereAreTooManyKeys(t *testing.T) {
 }
 
 // A header value is a string, but users' own routes match "canary" as a boolean, so the header needs its own key.
-func TestCanaryHeaderAndCanaryFlagUseDifferentSubsetKeys(t *testing.T) {
+func TestCanaryRoutingByHeaderGetsItsOwnLBSubsetKey(t *testing.T) {
 	_, sets := subsetsOf(t, Options{Subsets: [][]string{{"canary"}, {"version"}}})
 	equal(t, "subsets", sets, "canary", "version", "version+x-rollcall-tag-canary", "x-rollcall-tag-canary")
 }

@@ -107,7 +107,7 @@ func hasRuleOrConflict(table *route.Table, service string, claimed fleet.Route) 
 	return slices.ContainsFunc(table.Rules, isRule) || slices.ContainsFunc(table.Conflicts, isConflict)
 }
 
-func TestUnusualButValidRoutesFromGossipMembersAreAcceptedWithoutConflicts(t *testing.T) {
+func TestUnusualButValidRoutesAreAcceptedWhenAnnouncedThroughGossip(t *testing.T) {
 	var members []*fleet.Member
 	for i, line := range claims(t) {
 		m, err := announcingMember(byte(i+1), line)

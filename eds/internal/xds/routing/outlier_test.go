@@ -10,7 +10,7 @@ import (
 )
 
 // The adaptive policy does not enable outlier detection, whatever the zone preference is.
-func TestFullScanLoadBalancingEnablesOutlierDetection(t *testing.T) {
+func TestOutlierDetectionIsEnabledWhenTheBalancingPolicyIsFullScan(t *testing.T) {
 	for _, scope := range []zoneaware.Scope{zoneaware.Zone, zoneaware.Region, zoneaware.Off} {
 		for policy, want := range map[string]bool{override.PolicyFullScan: true, override.PolicyAdaptive: false} {
 			table := nextTable(t, New(Options{Near: scope, Policy: policy}), "web")

@@ -181,7 +181,7 @@ func TestDiffReturnsChangedAndRemovedResources(t *testing.T) {
 }
 
 // The address is also the name of the listener.
-func TestEachRequestedAddressGetsAListenerOnThatAddress(t *testing.T) {
+func TestListenerIsBuiltForEachAddressThatAClientAsksFor(t *testing.T) {
 	set, err := Listeners([]netip.AddrPort{netip.MustParseAddrPort("[::]:80"), netip.MustParseAddrPort("127.0.0.1:10000"), netip.MustParseAddrPort("[::ffff:127.0.0.1]:10001")}, envoyconfig.ListenerSettings{}, nil)
 	if err != nil {
 		t.Fatal(err)

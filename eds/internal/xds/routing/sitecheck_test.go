@@ -24,7 +24,7 @@ func siteMarks(t *testing.T, table *Table) (list []string) {
 	return list
 }
 
-func TestOnlyPublicNonWildcardHostsServeTheDomainVerificationToken(t *testing.T) {
+func TestDomainVerificationTokenIsServedOnlyOnPublicHostsWithoutWildcards(t *testing.T) {
 	snap := routed(rule("*.test", "a"), rule("a", "a"), rule("a.test", "a"), rule("b.test/api", "b"))
 	table := New(Options{})
 	for _, mark := range []string{"1", "2"} {
