@@ -21,21 +21,28 @@ const rateOf = (host) => host.load?.requests_per_second ?? 0
  * shareFormatter returns a function that writes the share of an endpoint in service. It prefers the requests that Envoys
  * report, because the weights do not show the effect of zones, hashing or slow endpoints. For a quiet service, it
  * estimates the share from the weights and penalties.
- * @param {App} app
- * @param {{ name: string, hosts: Host[] }} service
+ * @param {Host[]} hosts
+ * @param {Map<Host, number>} factors - the result of penaltyFactors
  * @returns {(host: Host) => string}
  */
-export function shareFormatter(app, { name, hosts }) {
+export function shareFormatter(hosts, factors) {
   const served = hosts.filter((host) => host.served)
   const totalRate = served.reduce((sum, host) => sum + rateOf(host), 0)
   if (totalRate >= minMeasurableRate * served.length) return (host) => percent(rateOf(host) / totalRate)
 
-  const failing = served.filter((host) => host.failing).slice(0, maxPenaltyLookups)
-  const factors = new Map(failing.map((host) => [host, penaltyFactor(app, name, host)]))
   /** @param {Host} host */
   const effectiveWeight = (host) => weightOf(host) * (factors.get(host) ?? 1)
   const totalWeight = served.reduce((sum, host) => sum + effectiveWeight(host), 0)
   return (host) => (served.length === 1 ? '100%' : `≈ ${percent(effectiveWeight(host) / totalWeight)}`)
+}
+
+/**
+ * penaltyFactors maps the failing endpoints in service to the part of their weight that they keep.
+ * @type {(app: App, service: { name: string, hosts: Host[] }) => Map<Host, number>}
+ */
+export function penaltyFactors(app, { name, hosts }) {
+  const failing = hosts.filter((host) => host.served && host.failing).slice(0, maxPenaltyLookups)
+  return new Map(failing.map((host) => [host, penaltyFactor(app, name, host)]))
 }
 
 /**

@@ -86,15 +86,27 @@ function swimlanes(list, period, shownLanes) {
       if (group === 'other' && own.length === 0) return null
       return h('div', { key: group, class: 'swimlane' },
         h('span', {}, title),
-        h('div', { role: 'img', 'aria-label': `${title}: ${own.length}` }, own.reverse().map((one) => laneMark(one, period))))
+        h('div', { role: 'img', 'aria-label': `${title}: ${own.length}` },
+          own.filter((one) => !one.isUndated).reverse().map((one) => laneMark(one, period)),
+          undatedMark(own.filter((one) => one.isUndated))))
     }),
     h('div', { class: 'swimlane' }, h('span', {}), clockAxis(period)))
+}
+
+/**
+ * undatedMark spans the whole lane, because any position on the axis would suggest when these problems began.
+ * @param {Happening[]} undated
+ */
+function undatedMark(undated) {
+  const title = ['Ongoing', ...undated.map(sentenceOf)].join('\n')
+  return undated.length > 0 &&
+    h('span', { key: 'undated', class: 'swimlane-mark undated', title }, `${undated.length} ongoing, start unknown`)
 }
 
 /** @type {(happening: Happening, period: Period) => object} */
 function laneMark(happening, period) {
   const left = percentAt(period, happening.begin)
   const style = { left: `${left}%`, width: `${percentAt(period, happening.end) - left}%` }
-  const title = `${happening.isUndated ? 'Ongoing' : moment(happening.begin)}\n${sentenceOf(happening)}`
+  const title = `${moment(happening.begin)}\n${sentenceOf(happening)}`
   return h('span', { class: `swimlane-mark ${happening.kind ?? ''}`, style, title }, happeningIcon(happening))
 }

@@ -2,7 +2,7 @@
 
 import { h } from '../lib/dom.js'
 import { choose, link } from '../lib/route.js'
-import { shareFormatter, weightOf } from '../lib/shares.js'
+import { penaltyFactors, shareFormatter, weightOf } from '../lib/shares.js'
 import { addressOf, age, count, figure, lookOf, overrideOf, percent, placeOf, sinceOf } from '../lib/words.js'
 import { act, may } from './actions.js'
 import { commandOf } from './commands.js'
@@ -72,11 +72,12 @@ const changeColumn = (app, service) =>
 function factColumns(app, service) {
   const tags = versionTags(service)
   const hasPlaces = service.hosts.some(placeOf)
-  const formatShare = shareFormatter(app, service)
+  const factors = penaltyFactors(app, service)
+  const formatShare = shareFormatter(service.hosts, factors)
   /** @type {(Column | false | undefined)[]} */
   const columns = [
     ['Endpoint', (host) => addressCell(service, host, tags)],
-    ['State', (host) => [stateCell(host), host.served && servingNotes(host, formatShare(host))], 'state'],
+    ['State', (host) => [stateCell(host), host.served && servingNotes(host, formatShare(host), factors.get(host) ?? 1)], 'state'],
     ...tags.map(tagColumn),
     hasPlaces && ['Runs', placeCell, 'wide text'],
     ['Since', (host) => age(app.now, sinceOf(host, service)), 'wide number'],
@@ -119,11 +120,12 @@ function stateCell(host) {
 
 /**
  * servingNotes adds what the state of an endpoint in service leaves out. A phone has no column for the share.
- * @type {(host: Host, share: string) => unknown}
+ * @type {(host: Host, share: string, penaltyFactor: number) => unknown}
  */
-const servingNotes = ({ override }, share) => [
+const servingNotes = ({ override }, share, penaltyFactor) => [
+  penaltyFactor < 1 && h('small', { class: 'count held' }, ` Penalty: ${percent(penaltyFactor)} of its weight`),
   override && h('small', { class: 'count out' }, ` Override: ${overrideOf(override)}`, override.reason && ` (${override.reason})`),
-  h('small', { class: 'narrow' }, `share ${share}`),
+  h('small', { class: 'narrow' }, ` share ${share}`),
 ]
 
 /** @param {Host} host */

@@ -6,10 +6,10 @@ import { h } from '../lib/dom.js'
 import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { age, count, overrideOf, percent, shareOf } from '../lib/words.js'
+import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/words.js'
 import { listActions, may, release } from './actions.js'
 import { assignment } from './assignment.js'
-import { badge, card, pageHeading } from './blocks.js'
+import { badge, card, pageHeading, withCommas } from './blocks.js'
 import { commandOf } from './commands.js'
 import { unservedContainers } from './containers.js'
 import { problemList } from './findings.js'
@@ -22,6 +22,7 @@ import { hostNameCard, serviceFigures, versionCard } from './service-facts.js'
 import { troubleOf } from './services.js'
 import { editSettings } from './settings.js'
 import { editSplit, rampActions, rampOf } from './split.js'
+import { isVirtualized } from './table.js'
 import { topology } from './topology.js'
 
 /** @typedef {import('../lib/types.js').App} App */
@@ -55,6 +56,7 @@ const tabs = new Map([
 ])
 
 const maxRecentChanges = 3
+const maxOverriddenEndpoints = 5
 
 /** @param {App} app */
 export function servicePage(app) {
@@ -68,8 +70,9 @@ export function servicePage(app) {
     heading(app, service),
     read.problem && h('p', { key: 'stale', class: 'banner held' }, `These figures may be out of date: ${read.problem}`),
     h('div', { key: 'notices' }, troubles(app, service), overrideBanners(app, service), acknowledgements(app, name)),
-    h('div', { key: 'figures' }, serviceFigures(service)),
-    h('div', { key: 'tabs' }, tabbedViews(app, service)),
+    h('div', { key: 'present', class: 'service-present' },
+      h('div', { key: 'figures' }, serviceFigures(service)),
+      h('div', { key: 'tabs' }, tabbedViews(app, service))),
     lastHour(app, service),
   ]
 }
@@ -110,7 +113,23 @@ function overrideBanners(app, service) {
   return [
     ofService.map((override) => override && overrideBanner(app, override)),
     service.split && shares(app, service, service.split),
+    isVirtualized(service.hosts) && overriddenEndpoints(service),
   ]
+}
+
+/**
+ * overriddenEndpoints lists the overrides that a long table has no room for, because its rows are limited to one line.
+ * @param {Service} service
+ */
+function overriddenEndpoints({ name, hosts }) {
+  const overridden = hosts.filter((host) => host.override)
+  const entries = overridden.slice(0, maxOverriddenEndpoints).map((host) => [
+    h('a', { href: link(['services', name, addressOf(host)]) }, addressOf(host)),
+    ` (${[overrideOf(host.override), host.override?.reason].filter(Boolean).join(': ')})`,
+  ])
+  const more = overridden.length - entries.length
+  return overridden.length > 0 && h('p', { key: 'endpoints', class: 'banner out' },
+    `Overrides apply to ${count(overridden.length, 'endpoint')}: `, withCommas(entries), more > 0 && ` and ${more} more`)
 }
 
 /** @type {(app: App, override: Override) => object} */

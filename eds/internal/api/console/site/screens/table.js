@@ -7,6 +7,12 @@ const most = 200 // rows that are drawn anyway
 const beyond = 20 // rows drawn above and below what is seen
 const mostStacked = 500 // rows
 
+/**
+ * isVirtualized reports whether a table that is not stacked draws only the rows in sight, all at the same height.
+ * @param {unknown[]} rows
+ */
+export const isVirtualized = (rows) => rows.length > most
+
 // table draws rows. columns are [title, cell(row), class]; key names a row.
 // With stack, a phone shows each row as a list of labelled values. Such rows differ in height, so all of them are drawn.
 /**
@@ -17,7 +23,7 @@ const mostStacked = 500 // rows
  */
 export function table(columns, rows, { key, label, rowClass, stack }) {
   const stacked = stack && rows.length <= mostStacked
-  const [from, to] = rows.length > most && !stacked ? seen(label, rows.length) : [0, rows.length]
+  const [from, to] = isVirtualized(rows) && !stacked ? seen(label, rows.length) : [0, rows.length]
   const gap = (n) => n > 0 && h('tr', { 'aria-hidden': 'true', class: 'gap' }, h('td', { colspan: columns.length, style: { height: n * rowHeight + 'px' } }))
   return h('div', { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': label },
     h('table', { class: stacked ? 'stacked' : undefined, 'aria-label': label, 'aria-rowcount': rows.length + 1, 'data-table': label },
