@@ -32,8 +32,8 @@ func TestServicePageLinksToItsChartsIfTheEndpointListIsLong(t *testing.T) {
 	}
 	c := openShop(t, "#/services/shop", object{"overview": overviewAtAge(time.Hour)}, hosts...)
 	c.until("document.querySelector('.timecharts')?.getBoundingClientRect().top > innerHeight")
-	c.until("click('', 'Go to the charts')")
-	c.until("document.querySelector('.timecharts').getBoundingClientRect().bottom <= innerHeight")
+	// The position is read together with the click, because a response that arrives later can move the charts.
+	c.until("click('', 'Go to the charts') && document.querySelector('.timecharts').getBoundingClientRect().bottom <= innerHeight")
 }
 
 func TestServicePageShowsTheWeightOverrideOfAHealthyEndpoint(t *testing.T) {
