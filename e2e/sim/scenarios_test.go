@@ -184,6 +184,27 @@ func TestAnEmptiedMachineIsNotReportedDownBecauseOfEarlierCrashes(t *testing.T) 
 	})
 }
 
+// The restored server takes the instance in the backup for the owner of the address, so it does not drain the endpoint.
+func TestDeregistrationWarnsIfARestoredServerKnowsOnlyAnEarlierInstance(t *testing.T) {
+	playScenario(t, 1, []appKind{registeredOnce, withLibrary}, func(w *world) {
+		s, earlier := w.servers[0], w.slots[0].app
+		w.makeBackup()
+		w.endApp(earlier)
+		w.startApp(earlier.slot, earlier.addr.Port())
+		w.awaitRecovery()
+		s.process.kill()
+		w.loseDisk(s)
+		w.restoreBackup()
+		w.startServer(s)
+		w.sleep(afterServerStart)
+		a := earlier.slot.app
+		w.stopApp(a)
+		if w.tally.counts["drains that were confirmed: "+string(a.kind)] > 0 {
+			t.Errorf("the drain of %s was confirmed without a warning", a)
+		}
+	})
+}
+
 // cutOff drops all packets from a server to a machine until repair is called.
 func (w *world) cutOff(s *server, m *machine) (repair func()) {
 	w.tracef("%s is cut off from %s", s.machine.name, m.name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -71,6 +72,17 @@ func (s *Store) loadRestoreWait() error {
 		s.restore.done = make(chan struct{})
 	}
 	return nil
+}
+
+// IsRestored reports whether the Store was opened on a database that comes from a backup.
+func (s *Store) IsRestored() bool { return s.restore != nil }
+
+// IsFromBackup reports whether the registration at addr was read from a backup, and has not been renewed since.
+func (s *Store) IsFromBackup(addr netip.AddrPort) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries.Get(addr)
+	return e != nil && e.isFromBackup
 }
 
 // isDisprovedBy reports whether e is an application's lease that only the backup vouches for, and req is an agent's
