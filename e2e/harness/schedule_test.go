@@ -22,6 +22,7 @@ const (
 	// sampleTopicVariable makes the test binary run one of sampleTopics instead of its tests. Its value is the topic's name.
 	sampleTopicVariable = "ROLLCALL_E2E_SAMPLE_TOPIC"
 	sampleLimit         = 2
+	sampleHungAfter     = 2 * time.Second
 )
 
 func TestMain(m *testing.M) {
@@ -29,8 +30,8 @@ func TestMain(m *testing.M) {
 		Fixtures = fixtures.Store{Dir: os.Getenv(fixtures.DirVariable)}
 		schedule = newScheduler(Fixtures.Dir, Fixtures.Dir, 1)
 		schedule.limit = sampleLimit
-		if name == "hung" {
-			schedule.ordinaryHungAfter = 2 * time.Second
+		if name == "hung" || name == "hung cleanup" {
+			schedule.ordinaryHungAfter = sampleHungAfter
 		}
 		testing.Main(func(_, _ string) (bool, error) { return true, nil }, sampleTopics[name], nil, nil)
 	}
@@ -75,6 +76,19 @@ var sampleTopics = map[string][]testing.InternalTest{
 		Acquire(t, "sample")
 		recordWork(t, "hung")
 		<-t.Context().Done()
+	}}},
+	"hung cleanup": {{Name: "Parent", F: func(t *testing.T) {
+		Parallel(t)
+		t.Cleanup(func() { select {} })
+		t.Run("waiting", func(t *testing.T) {
+			Parallel(t)
+			Acquire(t, "sample")
+			recordWork(t, "waiting")
+		})
+		t.Run("quick", func(t *testing.T) {
+			Parallel(t)
+			recordWork(t, "quick")
+		})
 	}}},
 	"long": {{Name: "TestLongWait", F: func(t *testing.T) {
 		Parallel(t)
@@ -167,6 +181,24 @@ func TestHungTestIsReportedAndBlocksNoOtherTopic(t *testing.T) {
 	})
 	awaitWork(t, dir, "+hung", 1)
 	assertSampleTopicPasses(t, dir, "mixed") // It needs the hung test's resource, and the whole machine.
+}
+
+func TestParentCountsAsHungOnlyAfterItsLastSubtest(t *testing.T) {
+	dir := t.TempDir()
+	resource := must.Get(lockFile(filepath.Join(dir, "resource-sample"), syscall.LOCK_EX))(t)
+	var topic sync.WaitGroup
+	defer topic.Wait()
+	defer resource.Close()
+	topic.Go(func() {
+		if out, err := runSampleTopic(t, dir, "hung cleanup"); err == nil || !strings.Contains(out, "Parent still runs") {
+			t.Errorf("the topic returns %v, want an error that names the parent:\n%s", err, out)
+		}
+		if !strings.Contains(readWorkLog(dir), "-waiting") {
+			t.Error("the topic was aborted while a subtest waited for a resource")
+		}
+	})
+	awaitWork(t, dir, "-quick", 1)
+	time.Sleep(sampleHungAfter + time.Second) // This gives a faulty scheduler time to abort the topic.
 }
 
 func TestLongTestGetsAFreeSlotBeforeAnOrdinaryTest(t *testing.T) {
