@@ -21,9 +21,11 @@ simulate_with_race() {
 prepare_fixtures
 run_stage "simulations with the race detector" simulate_with_race >"$work/simulations" &
 simulations=$!
-run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients,release -run "^$tests\$" -v $(list_topics "^func $tests\(")
+run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients,release -run "^$tests\$" $(list_topics "^func $tests\(")
 wait $simulations
 cat "$work/simulations"
 run_stage "fuzzing" scripts/test/fuzz.sh 2s unguided
+# The fixtures include the binaries, which the last stage must build with its own Go.
+unset ROLLCALL_E2E_DIR
 run_stage "make test with the newest Go" scripts/with-go.sh newest make test BIN="$ROLLCALL_E2E_BIN/newest-go"
 report_stages
