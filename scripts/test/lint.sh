@@ -21,7 +21,7 @@ $built go vet ./...
 $built go vet -tags grpcnotrace,long,clients,release ./e2e/... ./eds/internal/bench/fanout
 $built "$staticcheck" ./...
 $built "$staticcheck" -tags grpcnotrace,long,clients,release ./e2e/... ./eds/internal/bench/fanout
-fixes=$($built go fix -diff ./... 2>/dev/null || true)
+fixes=$($built go fix -diff ./...) || [ -n "$fixes" ] || fail "go fix could not run; it says why above"
 [ -z "$fixes" ] || { echo "$fixes"; fail "go fix wants to change the above"; }
 go mod verify >/dev/null || fail "a module is not what go.sum says"
 go mod tidy -diff >/dev/null || fail "go.mod is not tidy: run go mod tidy"
