@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
@@ -158,10 +159,12 @@ func (m *recipeMachine) start(script string) *localfleet.Process {
 	return m.StartOn(recipeHost, m.asUser(script))
 }
 
-// run returns the standard output of a script that must succeed.
+// run returns the standard output of a script that must succeed. Its deadline is longer than usual, because an
+// application's client can need many seconds of CPU time, which it shares with the builds of other tests.
 func (m *recipeMachine) run(script string) string {
 	m.T.Helper()
-	return m.Script(recipeHost, "exec "+m.asUser("set -x\n"+script))
+	ctx := harness.ContextFor(m.T, 5*time.Minute)
+	return must.Get(m.TryScript(ctx, recipeHost, "exec "+m.asUser("set -x\n"+script)))(m.T)
 }
 
 // asUser returns a command that runs a script with the machine's hosts file and without privileges, because Gitea and
