@@ -1,11 +1,12 @@
-"""Plays a container engine with one running container, so that an agent has something to register."""
+"""Plays a container engine with running containers, so that an agent has something to register."""
 
 import json
 import os
 import socketserver
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
@@ -14,20 +15,29 @@ CONTAINER_ID = "c0ffee" * 10 + "beef"
 LABELS = {"rollcall.service": "billing", "rollcall.health": "/healthz", "rollcall.tag.version": "4"}
 
 
-def serve(socket: Path, port: int, started: int, labels: Mapping[str, str]) -> None:
-    """Answers the three requests of an agent. The container publishes the port, and started at that Unix time."""
+@dataclass
+class Container:
+    id: str
+    name: str
+    port: int  # The published port.
+    labels: Mapping[str, str]
+
+
+def serve(socket: Path, started: int, containers: Sequence[Container]) -> None:
+    """Answers the three kinds of request of an agent. The containers started at that Unix time."""
     start = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(started))
-    answers = {
-        "/containers/json": [{"Id": CONTAINER_ID, "State": "running", "Labels": labels}],
-        f"/containers/{CONTAINER_ID}/json": {
-            "Id": CONTAINER_ID,
-            "Name": "/billing-1",
-            "State": {"Status": "running", "Pid": os.getpid(), "StartedAt": start},
-            "Config": {"Labels": labels},
-            "HostConfig": {"NetworkMode": "bridge"},
-            "NetworkSettings": {"Ports": {"8080/tcp": [{"HostIp": "0.0.0.0", "HostPort": str(port)}]}},
-        },
+    answers: dict[str, object] = {
+        "/containers/json": [{"Id": c.id, "State": "running", "Labels": c.labels} for c in containers],
     }
+    for c in containers:
+        answers[f"/containers/{c.id}/json"] = {
+            "Id": c.id,
+            "Name": f"/{c.name}",
+            "State": {"Status": "running", "Pid": os.getpid(), "StartedAt": start},
+            "Config": {"Labels": c.labels},
+            "HostConfig": {"NetworkMode": "bridge"},
+            "NetworkSettings": {"Ports": {"8080/tcp": [{"HostIp": "0.0.0.0", "HostPort": str(c.port)}]}},
+        }
 
     class Engine(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -35,7 +45,7 @@ def serve(socket: Path, port: int, started: int, labels: Mapping[str, str]) -> N
             self.send_response(200 if path in answers or path == "/events" else 404)
             self.end_headers()
             if path == "/events":
-                self.rfile.read()  # Nothing happens to the container, so the stream is idle until the agent closes it.
+                self.rfile.read()  # Nothing happens to a container, so the stream is idle until the agent closes it.
             elif path in answers:
                 self.wfile.write(json.dumps(answers[path]).encode())
 
