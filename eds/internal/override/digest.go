@@ -19,14 +19,14 @@ func (s *Store) Digest() replica.Digest {
 }
 
 // Records iterates over the latest override for each key in the buckets for which include returns true, in no particular
-// order. That includes expired and revoked overrides.
+// order. That includes expired and revoked overrides, unless they are dormant.
 func (s *Store) Records(include func(bucket byte) bool) iter.Seq[Override] {
 	return func(yield func(Override) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		now := s.now()
 		for r := range s.records.InBuckets(include) {
-			if !yield(r.withRemaining(now)) {
+			if !r.isDormant && !yield(r.withRemaining(now)) {
 				return
 			}
 		}
@@ -41,9 +41,6 @@ func (r record) DigestBucket() byte {
 	sum := sha256.Sum256([]byte(r.Key.encode()))
 	return sum[len(sum)-1]
 }
-
-// VersionHash implements replica.Entry.
-func (r record) VersionHash() replica.VersionHash { return r.sum }
 
 // etag is the XOR of the hashes of a service's active overrides.
 type etag [16]byte

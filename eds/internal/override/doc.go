@@ -6,9 +6,9 @@
 //
 // Each override has a stamp from a hybrid logical clock, with the server's ID as a tie-breaker. For each key the
 // highest stamp wins, so servers converge even if messages are reordered or repeated. Revoking an override writes a
-// tombstone, which is kept for 30 days, or for 2 days if the override targets a process. The expiry time is part of the
-// override, so each server expires it independently. An override that was superseded while a partition hid it still
-// appears in the audit log.
+// tombstone, which is replicated for 30 days and then kept for as long as there is space (see dormant.go). If the override
+// targets a process, its tombstone is deleted after 2 days. The expiry time is part of the override, so each server expires
+// it independently. An override that was superseded while a partition hid it still appears in the audit log.
 //
 // A write that changes nothing at this server still wins against an earlier write that the server has missed (see
 // repeat.go).

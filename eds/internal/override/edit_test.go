@@ -272,7 +272,7 @@ func TestOverrideLimitAppliesToLocalAndReplicatedWrites(t *testing.T) {
 	}
 }
 
-func TestTombstonesAreDeletedPermanentlyAfterTheRetentionPeriod(t *testing.T) {
+func TestTombstonesAreNotReplicatedAfterTheRetentionPeriod(t *testing.T) {
 	clock := &fakeClock{epoch}
 	s := newStore(t)
 	s.now = clock.now
@@ -296,7 +296,7 @@ func TestTombstonesAreDeletedPermanentlyAfterTheRetentionPeriod(t *testing.T) {
 		}
 	}
 	if s.Digest() != (replica.Digest{}) {
-		t.Error("the digest is not empty after all records were deleted")
+		t.Error("the digest is not empty after the retention period of all records")
 	}
 }
 

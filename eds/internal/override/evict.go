@@ -14,7 +14,8 @@ import (
 // An override has ended if it has expired, or if it was revoked and replaced by a tombstone. Its record is kept,
 // because otherwise a server that was offline could resurrect the override by replicating an older, active version. The
 // store holds at most 2*maxActive records. When that space is used up, it evicts the ended record with the lowest stamp
-// (the version timestamp that orders writes), and remembers the highest stamp that it has evicted.
+// (the version timestamp that orders writes), and remembers the highest stamp that it has evicted. Dormant records go
+// first, so that they never displace a record that a server without them still replicates.
 //
 // That stamp stands in for the evicted records. Suppose that it is 100, and another server sends an override for a key
 // that is unknown here:
@@ -68,7 +69,7 @@ func (b *batch) noteEvicted(s replica.Stamp) {
 	}
 }
 
-// oldestEnded returns the ended override with the lowest stamp, and leaves it at the top of the heap.
+// oldestEnded returns the ended override to evict next, and leaves it at the top of the heap.
 func (b *batch) oldestEnded() (record, bool) {
 	if b.evictable == nil {
 		b.evictable = new(evictionHeap)
@@ -101,7 +102,7 @@ func (b *batch) dropIfOldest(o Override) bool {
 		return true
 	}
 	r, ok := b.oldestEnded()
-	if !b.isAtRecordLimit() || !ok || o.Stamp.Compare(r.Stamp) > 0 {
+	if !b.isAtRecordLimit() || !ok || r.isDormant || o.Stamp.Compare(r.Stamp) > 0 {
 		return false
 	}
 	b.noteEvicted(o.Stamp)
@@ -115,13 +116,19 @@ func (b *batch) trackEvictable(change recordChange) {
 	}
 }
 
-// evictionHeap is a min-heap of ended overrides, ordered by stamp.
+// evictionHeap is a min-heap of ended overrides, ordered by stamp, with the dormant ones first.
 type evictionHeap []record
 
-func (o evictionHeap) Len() int           { return len(o) }
-func (o evictionHeap) Less(i, j int) bool { return o[i].Stamp.Compare(o[j].Stamp) < 0 }
-func (o evictionHeap) Swap(i, j int)      { o[i], o[j] = o[j], o[i] }
-func (o *evictionHeap) Push(x any)        { *o = append(*o, x.(record)) }
+func (o evictionHeap) Less(i, j int) bool {
+	if o[i].isDormant != o[j].isDormant {
+		return o[i].isDormant
+	}
+	return o[i].Stamp.Compare(o[j].Stamp) < 0
+}
+
+func (o evictionHeap) Len() int      { return len(o) }
+func (o evictionHeap) Swap(i, j int) { o[i], o[j] = o[j], o[i] }
+func (o *evictionHeap) Push(x any)   { *o = append(*o, x.(record)) }
 
 func (o *evictionHeap) Pop() any {
 	last := len(*o) - 1

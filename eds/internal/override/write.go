@@ -139,6 +139,9 @@ func (s *Store) publish(b *batch) uint64 {
 			s.outbox.Add(change.Override)
 		}
 	}
+	for _, o := range b.replies {
+		s.outbox.Add(o)
+	}
 	if b.rescanned {
 		s.rebuildExpiry()
 	}
