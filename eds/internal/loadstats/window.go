@@ -32,6 +32,14 @@ func (c Count) tally() tally {
 	return tally{done: uint32(min(c.Done, math.MaxUint32)), failed: uint32(min(c.Failed, math.MaxUint32))}
 }
 
+// sentTally counts the requests that got a connection. A gRPC client, which reports localities, counts no others.
+func (c TargetCount) sentTally() tally {
+	if !c.Addr.IsValid() {
+		return Count{Done: c.Done}.tally()
+	}
+	return Count{Done: c.Issued}.tally()
+}
+
 func (a tally) plus(b tally) tally {
 	return tally{a.done + b.done, a.failed + b.failed, a.coveredMillis + b.coveredMillis}
 }
