@@ -124,12 +124,14 @@ func TestEffectsDoNotRepeatAnExplanationThatTheirCauseLacks(t *testing.T) {
 func TestFooterWarnsOfCommandsWithLastingEffects(t *testing.T) {
 	for command, warning := range map[string]string{
 		"rollcall dismiss unanswered --service web": "hides every later hang",
-		"rollcall dismiss failing --service web":    "hides errors with a new cause",
 		"rollcall machines revoke web-2":            "locks the machine out",
 	} {
 		lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: command}}})
 		if len(lines) != 2 || lines[0] != command || !strings.Contains(lines[1], warning) {
 			t.Errorf("the footer is %q, want the warning %q", lines, warning)
 		}
+	}
+	if lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: "rollcall dismiss failing --service web"}}}); len(lines) != 1 {
+		t.Errorf("the footer is %q, want no warning", lines)
 	}
 }

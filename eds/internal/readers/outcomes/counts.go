@@ -42,6 +42,14 @@ func (c *counts) add(other counts) {
 // belong to requests of an earlier interval.
 func (c counts) unanswered() uint64 { return c.requests - min(c.responses, c.requests) }
 
+// timedResponses returns the number of responses whose latency is known.
+func (c counts) timedResponses() (n uint64) {
+	for _, inBucket := range c.latency {
+		n += inBucket
+	}
+	return n
+}
+
 func (c counts) view() client.Callers {
 	return client.Callers{
 		Requests:     max(c.requests, c.responses),
@@ -55,11 +63,7 @@ func (c counts) view() client.Callers {
 // latencyQuantile estimates a quantile in milliseconds, by linear interpolation within its bucket. It returns zero for an
 // empty histogram.
 func (c counts) latencyQuantile(q float64) float64 {
-	var total uint64
-	for _, n := range c.latency {
-		total += n
-	}
-	rank := q * float64(total)
+	rank := q * float64(c.timedResponses())
 	lower := 0.0
 	for i, upper := range latencyBounds {
 		n := float64(c.latency[i])
