@@ -20,7 +20,10 @@ type Dismissal struct {
 }
 
 // Dismiss tells all EDS servers that the current occurrence of a finding needs no further attention, and returns the
-// findings that it dismissed. Only a finding whose Dismiss field is set can be dismissed.
+// findings that it dismissed. Only a finding whose Dismiss field is set can be dismissed. If the dismissal retires a
+// service, the Answer's warnings list the overrides that its name keeps.
 func (c *Client) Dismiss(ctx context.Context, d Dismissal) (Answer[[]Finding], error) {
-	return fetch[[]Finding](ctx, c, request{method: http.MethodPost, path: "/dismissals", body: d}, "dismissed")
+	a, err := fetch[[]Finding](ctx, c, request{method: http.MethodPost, path: "/dismissals", body: d}, "dismissed")
+	a.Warnings = readWarnings(a.JSON)
+	return a, err
 }
