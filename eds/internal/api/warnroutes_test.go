@@ -1,0 +1,40 @@
+package api
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestApplyWarnsWhenItRemovesARouteThatIsInUse(t *testing.T) {
+	const (
+		owner   = "/declared/127.0.0.1"
+		toOwn   = `{"routes":{"a.test":"myservice"}}`
+		warning = "this removes the route a.test, which is in use by "
+	)
+	for name, tt := range map[string]struct {
+		file   string
+		change func(*fleet.Member)
+		want   string
+	}{
+		"its service is healthy":     {toOwn, func(*fleet.Member) {}, warning + "myservice:"},
+		"its service is down":        {toOwn, func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, warning + "myservice:"},
+		"its service does not exist": {toOwn, func(m *fleet.Member) { m.Service = "other" }, ""},
+		"its service has shut down":  {toOwn, func(m *fleet.Member) { m.Liveness = fleet.Left }, ""},
+		"its service claims it":      {toOwn, func(m *fleet.Member) { m.Routes = []fleet.Route{{Host: "a.test", Prefix: "/"}} }, ""},
+		"its service claims another": {toOwn, func(m *fleet.Member) { m.Routes = []fleet.Route{{Host: "b.test", Prefix: "/"}} }, warning},
+		"its manual list goes too": {
+			`{"routes":{"a.test":"legacy"},"services":{"legacy":{"merge":{"hosts":["10.0.0.1:80"]}}}}`, func(*fleet.Member) {}, warning + "legacy:",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRigWithoutClients(t)
+			m := upstream()
+			tt.change(m)
+			r.registry.members = []*fleet.Member{m}
+			r.must(http.StatusOK, "PUT", owner, tt.file)
+			r.assertWarning("PUT", owner, `{}`, tt.want)
+		})
+	}
+}
