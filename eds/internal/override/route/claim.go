@@ -30,6 +30,8 @@ type claim struct {
 
 	rejection string // Why the claim is rejected, or "" if it is accepted.
 	heldBy    string // The service that holds the route or its parent, if that is why the claim is rejected.
+
+	isNextInLine bool // See Conflict.IsNextInLine.
 }
 
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents

@@ -1,0 +1,37 @@
+package status
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestRouteConflictSaysThatARestartHandsOverTheRoute(t *testing.T) {
+	const reason = "staging was not granted the route *.example.org: shop has it"
+	for isNextInLine, want := range map[bool]string{
+		false: reason,
+		true: reason + "; staging takes over and keeps the route as soon as no copy of shop is running, as in a restart; " +
+			"to prevent that, run `rollcall route set '*.example.org' shop`",
+	} {
+		snap := settled()
+		snap.Routes = &route.Table{Conflicts: []route.Conflict{{
+			Route:        fleet.Route{Host: "*.example.org", Prefix: "/"},
+			Service:      "staging",
+			HeldBy:       "shop",
+			Reason:       "shop has it",
+			IsNextInLine: isNextInLine,
+		}}}
+		if problems := Evaluate(Input{Snapshot: snap}).Problems; len(problems) != 1 || problems[0].Text != want {
+			t.Errorf("the problems are %+v, want %q", problems, want)
+		}
+	}
+}
+
+func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
+	text := routeConflictText(route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/"}, HeldBy: "--yes", IsNextInLine: true})
+	if want := "`rollcall route set -- h --yes`"; !strings.HasSuffix(text, want) {
+		t.Errorf("the text is %q, want it to end with %s", text, want)
+	}
+}
