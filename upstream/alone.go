@@ -8,7 +8,7 @@ import (
 // aloneWarningDelay is long enough for an EDS server that starts at the same time as the application.
 const aloneWarningDelay = 15 * time.Second
 
-// warnIfAlone logs the only message of an upstream that has no logger. Without it, an application that cannot register
+// warnIfAlone logs a warning for an upstream that has no logger. Without it, an application that cannot register
 // would serve forever without a request or an error.
 func (r *Registration) warnIfAlone() {
 	select {
