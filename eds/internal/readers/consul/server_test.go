@@ -96,6 +96,18 @@ func TestErrorsAreTextThatReadersKnow(t *testing.T) {
 	})
 }
 
+func TestLookupWithAWrongMethodGets405(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
+		for _, path := range []string{"/v1/health/service/web", "/v1/catalog/services", "/v1/agent/self"} {
+			w := httptest.NewRecorder()
+			r.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost"+path, nil))
+			if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != "GET, HEAD" {
+				t.Errorf("%s: %d %v", path, w.Code, w.Header())
+			}
+		}
+	})
+}
+
 func TestWritingWhatIsNotKeptIsRefused(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		for path, want := range map[string]string{
