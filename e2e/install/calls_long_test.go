@@ -159,7 +159,7 @@ func (f callsFleet) runReadme() {
 	f.server.sh("docker tag my/shop my/cart")
 	f.worker.sh("docker tag my/curl curlimages/curl")
 
-	cart := f.server.sh(readme("docker run -d -p"))
+	cart := f.server.sh("docker run -d -p 10.0.0.5::8080 -l rollcall.service=cart -l rollcall.health=/healthz my/cart")
 	f.worker.sh(readme("rollcall init --calls"))
 	f.worker.awaitSuccess(readme("docker run --rm"))
 	f.server.sh("rollcall stop " + cart + "; docker rm " + cart)
