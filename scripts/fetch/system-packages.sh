@@ -18,6 +18,7 @@ need prometheus-alertmanager prometheus-alertmanager
 need dig bind9-dnsutils
 need systemd-analyze systemd
 need curl curl
+need jq jq
 need redis-server redis-server
 need podman podman
 need dbus-daemon dbus
