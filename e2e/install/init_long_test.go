@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,6 +113,24 @@ func (m *rentedMachine) mentions(lines string, texts ...string) string {
 	}
 	return out
 }
+
+// follow is like mentions, for commands of the page "Go to production". It also fails the test if they print a warning
+// that the page does not show.
+func (m *rentedMachine) follow(lines string, texts ...string) string {
+	t := m.fleet.T
+	t.Helper()
+	out := m.mentions(lines, texts...)
+	shown := m.fleet.Renames.Replace(strings.Join(docs.CodeBlocks(t, docs.GoToProductionPage, "text"), "\n"))
+	for _, warning := range warningLine.FindAllString(out, -1) {
+		if !strings.Contains(shown, strings.TrimSpace(warning)) {
+			t.Errorf("%s prints a warning that %s does not show:\n%s", lines, docs.GoToProductionPage, warning)
+		}
+	}
+	return out
+}
+
+// warningLine matches a line with a warning in any of the forms that rollcall's commands use.
+var warningLine = regexp.MustCompile(`(?m)^.*\b([Ww]arning|WARN)\b.*$`)
 
 // leavesUnchanged is like mentions, and also checks that the configuration and the units' processes stay the same.
 func (m *rentedMachine) leavesUnchanged(lines string, texts ...string) {
@@ -230,6 +249,8 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	start := time.Now()
 	first.sh(readme("apt install"))
 	first.mentions(readme("rollcall init --domain"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
+	// The page sets its route at this point, before Envoy has a certificate. The README's container claims it instead.
+	first.follow(page("rollcall route set") + " --dry-run")
 	container := first.sh(readme("docker run -d --restart"))
 	t.Log("the three commands gave HTTPS after", first.awaitSite(1, start))
 	name := first.sh("docker ps --format '{{.Names}}' --filter id=" + container)
@@ -248,9 +269,9 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	// The fleet moves to a real address.
 	assertFirstNeverFailed := first.startLoad()
 	first.refuses(found, "\n    "+name+"\n", "both -p 127.0.0.1::8080 and -p 10.0.0.5::8080")
-	first.sh(page("rollcall route set"))
+	first.follow(page("rollcall route set"))
 	first.sh("rollcall replace shop --settle 1s -- " + withPorts(run, "-p 127.0.0.1::8080 -p 10.0.0.5::8080"))
-	first.mentions(found, "Moved the fleet to 10.0.0.5", "18000 on 10.0.0.5", "rollcall-envoy is running")
+	first.follow(found, "Moved the fleet to 10.0.0.5", "18000 on 10.0.0.5", "rollcall-envoy is running")
 	first.leavesUnchanged(found, "Nothing needed to be changed")
 	first.awaitSuccess(`curl -sS http://127.0.0.1:9901/clusters | grep ^shop >endpoints
 		grep ::10.0.0.5: endpoints
@@ -264,13 +285,13 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	for _, rule := range docs.CommandsStarting(t, docs.GoToProductionPage, "ufw") {
 		second.sh(page(rule))
 	}
-	invitation := first.sh(page("rollcall invite") + " --yes")
-	second.sh(strings.Replace(page("rollcall join"), "TOKEN", invitation[strings.LastIndex(invitation, " ")+1:], 1))
+	invitation := first.follow(page("rollcall invite") + " --yes")
+	second.follow(strings.Replace(page("rollcall join"), "TOKEN", invitation[strings.LastIndex(invitation, " ")+1:], 1))
 	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], true))
 	second.refuses("rollcall init", "cannot fetch the fleet's settings")
 	must.NoError(t, f.Network.Cut(t.Context(), f.Index[pebble.SecondServer], false))
 	unused = slices.DeleteFunc(unused, func(c string) bool { return c == "rollcall init" })
-	second.mentions("rollcall init", "-p 10.0.0.6::8080", page("rollcall route set"))
+	second.follow("rollcall init", "-p 10.0.0.6::8080", page("rollcall route set"))
 	assertSecondNeverFailed := second.startLoad()
 	second.sh(withPorts(run, "-p 10.0.0.6::8080"))
 	first.awaitSite(2, start)
@@ -279,17 +300,17 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 		"curl -sSf --noproxy '*' --cacert "+f.Dir+"/acme-ca.pem https://"+pebble.CAHost+":15000/roots/0"))))
 	first.sh("CURL_CA_BUNDLE=site-ca.pem " + page("curl") + " --fail")
 	first.awaitSuccess("rollcall status")
-	if status := first.mentions(page("rollcall status"), "all is well"); strings.Contains(status, "127.0.0.1") {
+	if status := first.follow(page("rollcall status"), "all is well"); strings.Contains(status, "127.0.0.1") {
 		t.Errorf("the status reports something from before the move:\n%s", status)
 	}
 
 	const settleBriefly = "export ROLLCALL_SETTLE=1s; "
-	first.sh(settleBriefly + update)
-	second.sh(settleBriefly + withPorts(update, "-p 10.0.0.6::8080"))
+	first.follow(settleBriefly + update)
+	second.follow(settleBriefly + withPorts(update, "-p 10.0.0.6::8080"))
 	if release := second.caller().Get(t.Context()).Header.Get("X-Release"); release != "2" {
 		t.Errorf("release %q answers after the update, want 2", release)
 	}
-	first.sh(page("rollcall backup"))
+	first.follow(page("rollcall backup"))
 	first.mentions(page("tar")+"; tar -tf config.tar.gz", "eds.yaml", "route-policy.yaml")
 
 	// A further domain needs no restart, and survives an edit of the server's file.

@@ -67,14 +67,14 @@ func newProductionFleet(t *testing.T, app string) *productionFleet {
 	p := rentProductionMachines(t, app)
 	p.web1.sh(p.pageCommand("apt install"))
 	p.web2.sh(p.pageCommand("apt install"))
-	p.web1.sh(p.pageCommand("rollcall init --ip"))
-	invitation := strings.Fields(p.web1.sh(p.pageCommand("rollcall invite") + " --yes"))
-	p.web2.sh(strings.Replace(p.pageCommand("rollcall join"), "TOKEN", invitation[len(invitation)-1], 1))
-	p.web2.sh("rollcall init")
+	p.web1.follow(p.pageCommand("rollcall init --ip"))
+	invitation := strings.Fields(p.web1.follow(p.pageCommand("rollcall invite") + " --yes"))
+	p.web2.follow(strings.Replace(p.pageCommand("rollcall join"), "TOKEN", invitation[len(invitation)-1], 1))
+	p.web2.follow("rollcall init")
 	p.monitor = startFleetMonitor(p)
 
 	p.setDNS("shop", publicWeb1, publicWeb2)
-	p.web1.sh(p.pageCommand("rollcall route set"))
+	p.web1.follow(p.pageCommand("rollcall route set"))
 	p.onBothMachines(p.pageCommand("docker run"))
 	return p
 }
