@@ -144,6 +144,9 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 		w.nextTick = soon // The servers only take turns while the endpoint is healthy.
 	}
 	w.verified = id != uuid.Nil && id == w.target.ID
+	if w.target.ThirdParty {
+		w.detector.idUsage = w.detector.idUsage.afterThirdPartyResponse(good, id, w.target.ID)
+	}
 	w.detector.onResponse(good, id)
 	if waited && w.mode() == modeHTTPOneShot {
 		w.oneShotLatency = now.Sub(w.sentAt)
