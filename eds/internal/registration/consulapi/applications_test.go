@@ -55,7 +55,7 @@ func (r *fixture) dial(ctx context.Context, _, address string) (net.Conn, error)
 	case r.cutOff.Load() || status == drops:
 		<-ctx.Done()
 		return nil, ctx.Err()
-	case r.dead.Load() || status == refuses:
+	case r.dead.Load() && !r.reopened.Load(), status == refuses:
 		return nil, syscall.ECONNREFUSED
 	}
 	client, server := net.Pipe()

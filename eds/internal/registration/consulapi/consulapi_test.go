@@ -46,10 +46,11 @@ type fixture struct {
 	dead  atomic.Bool // all ports refuse
 	noted []override.AuditEvent
 
-	apps   applications
-	cutOff atomic.Bool // Connections to all endpoints time out.
-	paused atomic.Bool
-	log    syncBuffer
+	apps     applications
+	cutOff   atomic.Bool // Connections to all endpoints time out.
+	reopened atomic.Bool // The ports accept connections, although the prober still finds them dead.
+	paused   atomic.Bool
+	log      syncBuffer
 }
 
 // withFixture runs a test in virtual time with an Agent that runs.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -134,6 +135,79 @@ func TestProcessThatTakesOverAPortMustPassFirst(t *testing.T) {
 		r.apps.set(webAddr, http.StatusServiceUnavailable)
 		r.dead.Store(false)
 		r.put(one, "service/register", withHTTPCheck(`,"FailuresBeforeCritical":100`))
+		r.servesNone()
+	})
+}
+
+const slowCheck = `{"Name":"web","Port":80,"Check":{"HTTP":"http://web.test/health","Interval":"1h","FailuresBeforeCritical":5}}`
+
+func TestIntervalOfACheckDoesNotApplyToTheProbeOfThePort(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.put(one, "service/register", slowCheck)
+		reg, member, _ := r.store.Lookup(netip.MustParseAddrPort(webAddr))
+		stored, err := fleet.Decode(reg.Metadata) // This is what a server of an earlier release uses.
+		if err != nil || stored.Probe.Interval != 0 || member.Probe.Interval != 0 {
+			t.Fatalf("the probe is %+v, and is stored as %+v: %v", member.Probe, stored.Probe, err)
+		}
+
+		// A server of an earlier release stores the interval. It applies only if the prober runs the check itself.
+		for p, want := range map[fleet.Probe]time.Duration{
+			{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: time.Hour}:             0,
+			{Kind: fleet.ProbeHTTP, Path: "/", OnBehalf: true, Interval: time.Hour}: time.Hour,
+		} {
+			stored.Probe = p
+			if reg.Metadata, err = fleet.Encode(stored); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := reg.Member(); err != nil || got.Probe.Interval != want {
+				t.Errorf("the stored probe %+v gives %+v, want the interval %s: %v", p, got, want, err)
+			}
+		}
+	})
+}
+
+// setDead changes the prober's verdict, and lets the checks react to it.
+func (r *fixture) setDead(isDead bool) {
+	r.dead.Store(isDead)
+	r.Update(r.decide())
+	synctest.Wait()
+}
+
+func TestCheckRunsAtOnceWhenThePortOpensAgain(t *testing.T) {
+	for status, want := range map[int]string{http.StatusOK: passing, http.StatusServiceUnavailable: critical} {
+		withFixture(t, func(r *fixture) {
+			r.put(one, "service/register", slowCheck)
+			r.setDead(true)
+			r.wantStatus(webCheck, critical)
+			r.apps.set(webAddr, status)
+			r.setDead(false)
+			r.wantStatus(webCheck, want)
+		})
+	}
+}
+
+func TestCheckKeepsItsIntervalWhileThePortIsOpen(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.apps.set(webAddr, http.StatusServiceUnavailable)
+		r.put(one, "service/register", slowCheck)
+		r.apps.set(webAddr, http.StatusOK)
+		r.put(one, "service/maintenance/web?enable=true", "") // This changes the endpoint, but not its port.
+		r.put(one, "service/maintenance/web?enable=false", "")
+		sleep(59 * time.Minute)
+		r.servesNone()
+		sleep(time.Minute)
+		r.serves(webAddr, 1)
+	})
+}
+
+func TestProcessThatOpensThePortBeforeTheCheckIsRefusedMustPassFirst(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.put(one, "service/register", slowCheck)
+		r.serves(webAddr, 1)
+		r.apps.set(webAddr, http.StatusServiceUnavailable)
+		r.reopened.Store(true)
+		r.setDead(true)
+		r.setDead(false)
 		r.servesNone()
 	})
 }

@@ -33,6 +33,8 @@ type checkAttempt struct {
 	machineAnswers bool
 	// The failure detector has concluded that the endpoint's process has exited.
 	endpointIsDead bool
+	// This is the first attempt since the endpoint died, so a response comes from a process that has just opened the port.
+	followsExit bool
 }
 
 // checkHistory holds one server's recent results for one check, and turns them into the check's status. It has no clock
@@ -51,6 +53,7 @@ type checkHistory struct {
 //	The attempt                                    Effect on the status
 //	was skipped                                    none
 //	passed, or returned a warning                  a success, see applySuccess
+//	connected to a new process, but failed         critical at once
 //	connected, but failed                          a failure, see applyFailure
 //	could not connect, within contradictionHold    none, because this server's own path is suspected
 //	could not connect, and the process has exited  critical at once
@@ -73,15 +76,14 @@ func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 	switch {
 	case attempt.Outcome == healthcheck.Passed, attempt.Outcome == healthcheck.Warned:
 		h.applySuccess(c, attempt.Outcome)
+	case attempt.Outcome.Connected() && attempt.followsExit:
+		h.requireNewPass(c)
 	case attempt.Outcome.Connected():
 		h.applyFailure(c, attempt.Outcome)
 	case attempt.at.Before(h.distrustUntil):
 	case attempt.endpointIsDead:
-		// Whatever listens on the port next is another process, which has to pass the check first.
-		h.successes = 0
+		h.requireNewPass(c)
 		h.reportedNoConnection = true
-		c.Status = critical
-		c.Hanging = false
 	case attempt.machineAnswers:
 		h.applyFailure(c, attempt.Outcome)
 		h.reportedNoConnection = c.Status == critical
@@ -95,6 +97,13 @@ func (h *checkHistory) apply(c *check, attempt checkAttempt) {
 		c.Output = output
 	}
 	h.lastOutput = output
+}
+
+// requireNewPass makes c critical whatever its thresholds are, because the process that passed it has exited.
+func (h *checkHistory) requireNewPass(c *check) {
+	h.successes = 0
+	c.Status = critical
+	c.Hanging = false
 }
 
 func (h *checkHistory) applySuccess(c *check, outcome healthcheck.Outcome) {
