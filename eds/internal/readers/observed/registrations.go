@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
@@ -12,6 +13,14 @@ import (
 type AgentReport struct {
 	IP netip.Addr
 	agentproto.MachineReport
+	SelfRegistered []SelfRegisteredContainer
+}
+
+// SelfRegisteredContainer is a container whose address has another registration, which takes precedence over the agent's.
+// The texts of its members must be sanitized before they are displayed.
+type SelfRegisteredContainer struct {
+	Labels      *fleet.Member // What the container's labels ask for.
+	Application *fleet.Member // The registration that has the address.
 }
 
 // UnreadyEndpoint is an endpoint that tries to register over HTTP but fails its first health check.

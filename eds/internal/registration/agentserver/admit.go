@@ -38,6 +38,7 @@ func (a *agent) enqueueCandidate(ep *endpoint, req regstore.Request) {
 		a.candidates = slices.DeleteFunc(a.candidates, func(cand candidate) bool { return cand.ctx.Err() != nil })
 	}
 	a.candidates = append(a.candidates, candidate{ctx: ep.startTask(a.ctx), endpoint: ep, request: req})
+	ep.wanted = new(req.Member)
 	if a.checkWorkers < maxFirstChecksPerAgent {
 		a.checkWorkers++
 		a.work.Go(a.checkCandidates)

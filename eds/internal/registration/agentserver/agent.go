@@ -64,6 +64,8 @@ type endpoint struct {
 	revision uint64             // The Store's revision that a Snapshot must include to have the decision about the endpoint.
 	// Releases the hold on the registration. Nil while the endpoint is not registered.
 	release func()
+	// What the agent wants to register. Nil unless the endpoint is a candidate.
+	wanted *fleet.Member
 }
 
 func (s *Server) newAgent(ctx context.Context, machineIP netip.Addr, engine string, session int64, out io.Writer) *agent {
@@ -184,6 +186,7 @@ func (e *endpoint) cancelTask() {
 	if e.stop != nil {
 		e.stop()
 		e.stop = nil
+		e.wanted = nil
 	}
 }
 

@@ -10,7 +10,11 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -53,6 +57,65 @@ func TestReportOmitsContainersThatAreRegisteredAndEndsWithTheConnection(t *testi
 		disconnect()
 		if got := r.Reports(); len(got) > 0 {
 			t.Errorf("without an agent the reports are %+v", got)
+		}
+	})
+}
+
+func TestReportListsAContainerWhileItsApplicationHasRegisteredItself(t *testing.T) {
+	for service, wantUnserved := range map[string]int{"shop": 0, "other": 1} {
+		withFixture(t, func(r *fixture) {
+			running := r.entry(agentproto.Running, "a")
+			own, _ := fleet.Decode(running.Meta)
+			own.Service = service
+			id, _, err := r.store.Put(regstore.Request{Member: own, By: fleet.Registered{By: machine.String()}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			a, disconnect := r.agent()
+			defer disconnect()
+			want := func(when string, selfRegistered, unserved int) observed.AgentReport {
+				t.Helper()
+				got := r.Reports()[0]
+				if len(got.SelfRegistered) != selfRegistered || len(got.Unserved) != unserved {
+					t.Fatalf("as %s, %s: the report is %+v", service, when, got)
+				}
+				return got
+			}
+			r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: &agentproto.MachineReport{
+				Unserved: []agentproto.UnservedContainer{{Container: "shop-1", Service: "shop", Addr: address}},
+			}})
+			r.hear(a, r.entry(agentproto.Starting, "a"))
+			want("before the agent's check has passed", 0, 1)
+
+			r.hear(a, running)
+			synctest.Wait()
+			got := want("once the container runs", 1, wantUnserved).SelfRegistered[0]
+			if got.Labels.Service != "shop" || got.Application.ID != id {
+				t.Errorf("the labels are %+v, and the application is %+v", got.Labels, got.Application)
+			}
+
+			r.store.Observe(probe.Key{ID: id, Addr: address}, regstore.AnyRevision, regstore.Evicted)
+			want("after the application's registration has ended", 0, 1)
+			time.Sleep(maxBackoff)
+			want("after the agent has registered the container", 0, 0)
+		})
+	}
+}
+
+func TestReportOmitsASelfRegisteredContainerThatIsBeingStopped(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		running := r.entry(agentproto.Running, "a")
+		own, _ := fleet.Decode(running.Meta)
+		if _, _, err := r.store.Put(regstore.Request{Member: own, By: fleet.Registered{By: machine.String()}}); err != nil {
+			t.Fatal(err)
+		}
+		a, disconnect := r.agent()
+		defer disconnect()
+		r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: new(agentproto.MachineReport)})
+		r.hear(a, running)
+		r.hear(a, r.entry(agentproto.Draining, "a"))
+		if got := r.Reports()[0].SelfRegistered; len(got) > 0 {
+			t.Errorf("the report lists %+v", got)
 		}
 	})
 }
