@@ -37,6 +37,9 @@ func exactPercent(percent float64) string { return strconv.FormatFloat(percent, 
 // describeSplitDeviation describes where the actual shares differ from the configured ones, or returns "" if they
 // match.
 func describeSplitDeviation(s client.Shared) string {
+	if s.Ramp != nil && s.Ramp.Finished {
+		return ""
+	}
 	var text []string
 	for _, g := range s.Groups {
 		switch deviation := g.Reached - g.Share; {
@@ -54,6 +57,9 @@ func describeSplitDeviation(s client.Shared) string {
 
 // Ramp describes the progress of a ramp, which is a split that changes one group's share in timed steps.
 func Ramp(now time.Time, r client.Ramp) string {
+	if r.Finished {
+		return "finished, so it has no effect any more"
+	}
 	text := fmt.Sprintf("step %d of %d", r.Step, r.Of)
 	switch r.State {
 	case "back":
@@ -64,11 +70,14 @@ func Ramp(now time.Time, r client.Ramp) string {
 	if r.Actor != "" {
 		text += " by " + r.Actor
 	}
-	if r.State == "running" {
+	if r.State == "running" && r.Waiting == "" {
 		text += ", next step in " + age(now, r.Next)
 	}
 	if r.Reason != "" {
 		text += ": " + r.Reason
+	}
+	if r.Waiting != "" {
+		text += "; waiting for a healthy endpoint to roll back to, because " + r.Waiting
 	}
 	return client.Printable(text)
 }

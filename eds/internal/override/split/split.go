@@ -27,7 +27,7 @@ const MaxGroups = 16
 type Split struct {
 	Tag      string  // The API's name of the tag: az, region, canary or a custom tag.
 	Groups   []Group // Sorted by value, with the rest last. The shares add up to Whole.
-	Overflow bool    // Give the share of a group without endpoints to the other groups.
+	Overflow bool    // Give the share of a group without endpoints to the other groups, however small they are.
 	Ramp     *Ramp   // How the first group reaches its share. Nil means at once.
 }
 
@@ -81,6 +81,38 @@ func (s *Split) GroupOf(value string) int {
 		}
 	}
 	return -1
+}
+
+// GroupOfEndpoint returns the index of e's group, or -1 if there is none.
+func (s *Split) GroupOfEndpoint(e *fleet.Endpoint) int { return s.GroupOf(s.TagValue(e)) }
+
+// FailingShare returns the share of the requests that fail if only the groups for which hasEndpoint is true can serve.
+// The requests of the empty groups go to the others if those can take them. The first row that matches applies:
+//
+//	The groups that have endpoints                         What fails
+//	are only the rest of a ramp, even at 0%                nothing, because the rest had all requests before the ramp
+//	have no share                                          everything
+//	have the majority, or the split overflows              nothing; with a majority, their load less than doubles
+//	have half of the shares or less                        the other shares, so that a small canary is not overrun
+//
+// A named group with 0% never stands in, because that is how a version is rolled back.
+func (s *Split) FailingShare(hasEndpoint func(group int) bool) Share {
+	var present Share
+	for g, group := range s.Groups {
+		if hasEndpoint(g) {
+			present += group.Share
+		}
+	}
+	switch {
+	case s.Ramp != nil && hasEndpoint(1) && !hasEndpoint(0):
+		return 0
+	case present == 0:
+		return Whole
+	case 2*present > Whole, s.Overflow:
+		return 0
+	default:
+		return Whole - present
+	}
 }
 
 // SameGroups reports whether s and o group endpoints in the same way, ignoring the shares. Either may be nil.
