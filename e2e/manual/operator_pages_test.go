@@ -54,6 +54,7 @@ var manualCommands = map[string]map[string]string{
 const (
 	maintenanceSection = "Show a maintenance page"
 	retireSection      = "Retire a service"
+	fixedShareSection  = "Set a fixed share"
 )
 
 // sectionTests maps the sections of docs.DrainPage that need a fleet of their own to the tests that run them.
@@ -126,8 +127,16 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 		if len(steps) < 5 {
 			t.Errorf("%s has %d commands", page, len(steps))
 		}
+		var canary *localfleet.Process
 		for _, step := range steps {
-			if sectionTests[step.section] == "" {
+			if step.section == fixedShareSection && canary != nil { // The guide says to stop a version that was rolled back.
+				must.NoError(t, canary.Stop(harness.Context(t)))
+				canary = nil
+			}
+			switch {
+			case strings.HasPrefix(step.command, "rollcall upstream"): // It runs until it is stopped, or the test ends.
+				canary = harness.Terminal(t, home, step.command)
+			case sectionTests[step.section] == "":
 				runStep(t, home, step)
 			}
 		}
@@ -187,9 +196,6 @@ func runStep(t *testing.T, home string, step pageStep) {
 	t.Helper()
 	var output string
 	switch line := step.command; {
-	case strings.HasPrefix(line, "rollcall upstream"): // It runs until the test ends.
-		harness.Terminal(t, home, line)
-		return
 	case strings.HasPrefix(line, "curl -N"): // It runs until it is interrupted.
 		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+strings.Fields(line)[2], nil))(t)
 		resp := must.Get(http.DefaultClient.Do(req))(t)
