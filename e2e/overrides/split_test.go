@@ -36,13 +36,18 @@ func splitsOff(t *testing.T, percent float64, requests int64, off float64) {
 	h.AwaitRemoval(canary[1])
 	h.AssertShare(requests, percent, off, canary...)
 
-	canary[0].Kill() // and no endpoint of the others gets its requests
+	canary[0].Kill()
 	h.AwaitRemoval(canary[0])
 	fewer := min(requests/2, 4_000)
-	if failed := h.AssertShare(fewer, 0, off, canary...); failed < 0.7*percent || failed > 1.3*percent {
-		t.Errorf("%.2f %% of the requests failed without a canary, want %v %%", failed, percent)
+	if failed := h.AssertShare(fewer, 0, off, canary...); failed > 0 {
+		t.Errorf("%.2f %% of the requests failed without the canary, although the others can take them", failed)
 	}
-	h.Rollcall("split", h.Service, fmt.Sprintf("version=2:%v%%", percent), "rest:", "--overflow", "--wait")
+	// A small group does not get the requests of a large one.
+	h.Rollcall("split", h.Service, "version=2:80%", "rest:", "--wait", "--yes")
+	if failed := h.AssertShare(fewer, 0, off, canary...); failed < 70 || failed > 90 {
+		t.Errorf("%.2f %% of the requests failed without the large group, want 80 %%", failed)
+	}
+	h.Rollcall("split", h.Service, "version=2:80%", "rest:", "--overflow", "--wait")
 	if failed := h.AssertShare(fewer, 0, off, canary...); failed > 0 {
 		t.Errorf("%.2f %% of the requests failed with --overflow", failed)
 	}

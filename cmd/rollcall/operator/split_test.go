@@ -81,3 +81,14 @@ func TestSplitWarnsAboutRollbackFlagsWithoutARamp(t *testing.T) {
 		}
 	}
 }
+
+func TestRampBackWarnsIfNoEndpointIsLeft(t *testing.T) {
+	only := member(firstID, "web", 8081)
+	only.Endpoint.Tags = map[string]string{"version": "2"}
+	r := newTestAPIWith(t, only)
+	r.runSteps(step{"split web version=2 --ramp 60%/10m,100%", 0, ""})
+	stderr, err := runAtTerminal(t, "", "ramp", "back", "web")
+	if err != nil || !strings.Contains(stderr, "warning: web is left with no endpoint in service") {
+		t.Errorf("error %v, and it printed %q", err, stderr)
+	}
+}

@@ -158,3 +158,56 @@ func TestTrafficRampStaysRolledBackWhenAStaleServerAdvancesIt(t *testing.T) {
 		}
 	})
 }
+
+func TestFinishedRampStaysFinishedAtEveryServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "db")
+		a, db := open(t, path)
+		early, late := newStore(t), newStore(t)
+		set(t, a, rampOverride())
+		exchange(t, a, early)
+		time.Sleep(time.Hour)
+		if err := a.FinishRamp(rampOf(t, a)); err != nil {
+			t.Fatal(err)
+		}
+		_ = db.Close()
+		a, _ = open(t, path)
+		exchange(t, a, early)
+		exchange(t, a, late)
+		// A server of an earlier release does not know that there is nothing left to pause.
+		if err := a.ControlRamp(rampOf(t, a), false, split.Course{Step: 1, At: time.Hour, Paused: true}, "ann", ""); err != nil {
+			t.Fatal(err)
+		}
+		for name, s := range map[string]*Store{"has restarted": a, "knew the ramp": early, "joins later": late} {
+			if list, _ := s.Active(); !list[0].Finished || list[0].Step != 2 {
+				t.Errorf("at a server that %s, the ramp is %+v", name, list[0])
+			}
+		}
+		if entries, err := early.Audit(time.Time{}, 1, ""); err != nil || entries[0].Action != RampFinished {
+			t.Errorf("the audit log has %+v (%v)", entries, err)
+		}
+		if err := a.ControlRamp(rampOf(t, a), true, split.Course{}, "ann", ""); err != nil {
+			t.Fatal(err)
+		}
+		if r := rampOf(t, a); r.Finished || r.Step != split.RolledBack {
+			t.Errorf("after a rollback by hand, the ramp is at %+v", r.Position)
+		}
+	})
+}
+
+func TestRefreshOfARampDoesNotOverwriteALaterChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		set(t, s, rampOverride())
+		var stale Ramp
+		for _, step := range []int{1, 2} {
+			stale = rampOf(t, s)
+			if err := s.ControlRamp(stale, false, split.Course{Step: step, At: time.Second}, "ann", ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.RefreshRamp(stale); err != nil || rampOf(t, s).Course.Step != 2 {
+			t.Errorf("the course is %+v (%v), want the later one", rampOf(t, s).Course, err)
+		}
+	})
+}

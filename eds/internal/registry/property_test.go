@@ -45,7 +45,7 @@ func randomLine(t *rapid.T, s *script, verbs []string) []string {
 	case "warmup":
 		return append(line, verb, rapid.SampledFrom([]string{"10s", "60s", "off"}).Draw(t, "in"))
 	case "split":
-		return append(line, verb, rapid.SampledFrom([]string{"0", "5", "100", "off"}).Draw(t, "share"))
+		return append(line, verb, rapid.SampledFrom([]string{"0", "5", "60", "100", "ramped", "ramped", "finished", "back", "off"}).Draw(t, "share"))
 	case "manual", "probe", "pin":
 		return append(line, append([]string{verb}, rapid.SliceOfN(rapid.SampledFrom(randomEndpoints[:6]), 0, 3).Draw(t, verb)...)...)
 	case "drain", "exclude", "force", "release":

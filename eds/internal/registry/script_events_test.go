@@ -155,11 +155,19 @@ func (s *script) setOverrides(state override.State, words []string) {
 }
 
 // split sends the given percentage of requests to version 2, and the rest to the other endpoints. "off" removes the
-// split.
+// split. "ramped", "finished" and "back" set a ramp that is at 100%, has finished or was rolled back.
 func (s *script) split(percent string) {
 	k := override.Key{Service: "s", Endpoint: override.SplitKey}
 	if percent == "off" {
 		delete(s.overrides, k)
+		return
+	}
+	if step, isRamp := map[string]int{"ramped": 1, "finished": 1, "back": split.RolledBack}[percent]; isRamp {
+		s.split("100")
+		o := s.overrides[k]
+		o.Split.Ramp = &split.Ramp{Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: split.Whole}}}
+		o.Step, o.Finished = step, percent == "finished"
+		s.overrides[k] = o
 		return
 	}
 	p, err := strconv.ParseFloat(percent, 64)

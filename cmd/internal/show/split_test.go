@@ -1,0 +1,34 @@
+package show
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+func TestRampSaysThatItHasFinishedOrWhyItWaits(t *testing.T) {
+	for want, r := range map[string]client.Ramp{
+		"finished, so it has no effect any more": {State: "done", Step: 2, Of: 2, Finished: true},
+		"step 1 of 2; waiting for a healthy endpoint to roll back to, because the guard keeps endpoints in service": {
+			State: "running", Step: 1, Of: 2, Waiting: "the guard keeps endpoints in service",
+		},
+	} {
+		if got := Ramp(time.Now(), r); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestFinishedRampIsListedAsFinishedAndMissesNoShare(t *testing.T) {
+	var table strings.Builder
+	o := client.Override{Service: "web", Split: &client.Split{Tag: "version", Shares: map[string]float64{"2": 100}}, Finished: true}
+	if err := Overrides(&table, time.Now(), []client.Override{o}); err != nil || !strings.Contains(table.String(), "version=2:100% (finished)") {
+		t.Errorf("the table is %q (%v)", table.String(), err)
+	}
+	s := client.Shared{Groups: []client.Group{{Name: "version=2", Share: 100}}, Ramp: &client.Ramp{Finished: true}}
+	if got := describeSplitDeviation(s); got != "" {
+		t.Errorf("the deviation is %q", got)
+	}
+}

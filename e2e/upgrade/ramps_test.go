@@ -1,0 +1,25 @@
+package upgrade
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+)
+
+// To release 0.7.0, the record that finishes a ramp says that the ramp continues at its last step.
+func TestServerOfAnEarlierReleaseKeepsAFinishedRampAtItsLastStep(t *testing.T) {
+	harness.Parallel(t)
+	f := mixed.New(t, harness.Binary)
+	f.StartServer(1, harness.Release(t, "0.7.0"))
+	f.AddUpstream("--tag", "version=2")
+	f.AwaitServed(f.Service, 1)
+	f.AwaitCommandAt(1, 0, "split "+f.Service+" version=2 --ramp 60%/1h,100%")
+	f.AwaitCommandAt(0, 0, "services", "step 1 of 2")
+
+	// This writes the same record as a server that has seen the group alone for ten minutes.
+	f.Rollcall("ramp", "go", f.Service, "--actor", "rollcall", "--reason", "its group has replaced all other endpoints")
+	f.AwaitCommandAt(0, 0, "services", "finished, so it has no effect any more")
+	f.AwaitCommandAt(1, 0, "services", "step 2 of 2")
+	f.AwaitVerdictAt("all is well", 0, 1)
+}
