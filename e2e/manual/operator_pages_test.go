@@ -229,7 +229,13 @@ func runStep(t *testing.T, home string, step pageStep) {
 		if output = p.Log(); p.ExitCode() != want {
 			t.Errorf("%s\nexit code %d, want %d: %s", line, p.ExitCode(), want, output)
 		}
-		if !strings.HasPrefix(line, "rollcall merge") { // It warns that nothing listens at the example's address.
+		switch {
+		case strings.HasPrefix(line, "rollcall merge"): // It warns that nothing listens at the example's address.
+		case strings.HasPrefix(line, "rollcall drain 127.0.0.1 "): // That machine has every endpoint of the example.
+			if !strings.Contains(output, "myservice is left with no endpoint in service") {
+				t.Errorf("%s does not warn about the outage: %s", line, output)
+			}
+		default:
 			docs.AssertNoWarning(t, line, output)
 		}
 	}

@@ -14,7 +14,7 @@ func TestServerOfAnEarlierReleaseKeepsAFinishedRampAtItsLastStep(t *testing.T) {
 	f.StartServer(1, harness.Release(t, "0.7.0"))
 	f.AddUpstream("--tag", "version=2")
 	f.AwaitServed(f.Service, 1)
-	f.AwaitCommandAt(1, 0, "split "+f.Service+" version=2 --ramp 60%/1h,100%")
+	f.AwaitCommandAt(1, 0, "split "+f.Service+" version=2 --ramp 5%/1h,100% --overflow")
 	f.AwaitCommandAt(0, 0, "services", "step 1 of 2")
 
 	// This writes the same record as a server that has seen the group alone for ten minutes.
