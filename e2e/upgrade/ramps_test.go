@@ -15,11 +15,12 @@ func TestServerOfAnEarlierReleaseKeepsAFinishedRampAtItsLastStep(t *testing.T) {
 	f.AddUpstream("--tag", "version=2")
 	f.AwaitServed(f.Service, 1)
 	f.AwaitCommandAt(1, 0, "split "+f.Service+" version=2 --ramp 5%/1h,100% --overflow")
-	f.AwaitCommandAt(0, 0, "services", "step 1 of 2")
+	path := "/edsservice/" + f.Service
+	f.Eventually("the ramp is replicated", harness.Responds(f.APIs[0], path, `"state":"running"`))
 
 	// This writes the same record as a server that has seen the group alone for ten minutes.
 	f.Rollcall("ramp", "go", f.Service, "--actor", "rollcall", "--reason", "its group has replaced all other endpoints")
-	f.AwaitCommandAt(0, 0, "services", "finished, so it has no effect any more")
-	f.AwaitCommandAt(1, 0, "services", "step 2 of 2")
+	f.AwaitCommandAt(0, 0, "overrides", "(finished)")
+	f.Eventually("0.7.0 is at the last step", harness.Responds(f.APIs[1], path, `"state":"done"`))
 	f.AwaitVerdictAt("all is well", 0, 1)
 }
