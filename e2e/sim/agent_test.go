@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -37,7 +38,7 @@ func (w *world) startAgent(m *machine) {
 		}
 		w.must(err)
 		opts := agent.Options{
-			Name:          m.name,
+			Name:          m.agentName,
 			Address:       m.addr,
 			EngineSocket:  engineSocket,
 			ControlSocket: controlSocket,
@@ -115,7 +116,7 @@ func (w *world) startEngine(m *machine) {
 func (e *engine) add(a *app) {
 	e.containers[a.containerID()] = a
 	binding := object{"HostIp": "0.0.0.0", "HostPort": strconv.Itoa(int(a.addr.Port()))}
-	e.api.Add(a.containerID(), a.containerName(), containerPID, object{
+	e.api.Add(a.containerID(), a.nameInEngine(), containerPID, object{
 		"Config":          object{"Labels": a.labels()},
 		"HostConfig":      object{"AutoRemove": true},
 		"NetworkSettings": object{"Ports": object{"8080/tcp": []object{binding}}},
@@ -129,9 +130,14 @@ func (e *engine) remove(a *app) {
 	e.publish("die", a)
 }
 
+func (e *engine) rename(a *app) {
+	e.api.Set(a.containerID(), object{"Name": "/" + a.nameInEngine()})
+	e.publish("rename", a)
+}
+
 func (e *engine) publish(action string, a *app) {
 	attributes := a.labels()
-	attributes["name"] = a.containerName()
+	attributes["name"] = a.nameInEngine()
 	if action == "kill" {
 		attributes["signal"] = "15"
 	}
@@ -142,8 +148,10 @@ type object = map[string]any
 
 func (a *app) containerID() string { return fmt.Sprintf("%064x", a.number) }
 
-func (a *app) containerName() string { return fmt.Sprint(a.service, "-", a.number) }
+func (a *app) nameInEngine() string {
+	return cmp.Or(a.containerName, fmt.Sprint(a.service, "-", a.number))
+}
 
 func (a *app) labels() map[string]string {
-	return map[string]string{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": versionAt(a.addr)}
+	return map[string]string{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": a.version}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -35,6 +36,11 @@ type slot struct {
 	service string
 	app     *app   // The latest run.
 	retired []*app // Earlier runs that have deregistered but still listen.
+
+	// The fields below are set only in the seeds with releases.
+	release       string   // The version of every run.
+	containerName string   // The name of every run, as with docker run --name. Empty unless the kind is inContainer.
+	formerNames   []string // The container's earlier names, as NAME@MACHINE.
 }
 
 // app is one run of an application.
@@ -42,6 +48,7 @@ type app struct {
 	*slot
 	number    int
 	addr      netip.AddrPort
+	version   string // The tag by which splits divide a service.
 	process   *process
 	startedAt time.Time
 
@@ -76,7 +83,7 @@ func (k appKind) usesHTTP() bool { return k != withLibrary && k != withRegistrar
 
 func (a *app) isRunning() bool { return a != nil && a.process.isRunning() }
 
-// versionAt returns the tag by which splits divide a service. It depends on the port, so an Envoy's assignment shows it.
+// versionAt returns the version in the seeds without releases. It depends on the port, so an Envoy's assignment shows it.
 func versionAt(addr netip.AddrPort) string { return strconv.Itoa(int(addr.Port() % 2)) }
 
 func (m *machine) isPortFree(port uint16) bool {
@@ -104,6 +111,7 @@ func (w *world) startApp(s *slot, port uint16) {
 		slot:       s,
 		number:     len(w.apps) + 1,
 		addr:       m.at(port),
+		version:    cmp.Or(s.release, versionAt(m.at(port))),
 		startedAt:  time.Now(),
 		nextServer: m.dice.IntN(len(w.servers)),
 		requests:   make(map[*call]bool),

@@ -55,6 +55,7 @@ type envoy struct {
 type envoyRun struct {
 	process  *process
 	clusters map[string]cluster           // By service.
+	drops    map[string]bool              // By service: whether its assignment tells the Envoy to fail a share of the requests.
 	routes   map[string]string            // The service for each host name.
 	versions map[string]map[string]string // By type and name. State-of-the-world has one version, with the name "".
 	load     map[target]*load
@@ -91,6 +92,7 @@ func (w *world) startEnvoy(of *envoy) {
 	of.envoyRun = &envoyRun{
 		process:    w.newProcess(of.machine, of.machine.name),
 		clusters:   make(map[string]cluster),
+		drops:      make(map[string]bool),
 		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
 		load:       make(map[target]*load),
 		addedAt:    make(map[target]time.Time),
@@ -345,6 +347,7 @@ func (w *world) applyAssignments(e *envoy, resources ...*anypb.Any) {
 		var assignment endpointv3.ClusterLoadAssignment
 		w.must(resource.UnmarshalTo(&assignment))
 		update[assignment.GetClusterName()] = clusterOf(&assignment)
+		e.drops[assignment.GetClusterName()] = len(assignment.GetPolicy().GetDropOverloads()) > 0
 	}
 	w.setClusters(e, update)
 }

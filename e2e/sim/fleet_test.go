@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
@@ -41,17 +42,24 @@ func (w *world) addEnvoy(isDynamic bool) {
 }
 
 func (w *world) addOperator() {
-	w.operator = newOperator(w.addMachine("laptop", 31, joinclient.Operator))
+	o := newOperator(w.addMachine("laptop", 31, joinclient.Operator))
+	o.route = o.add(routeRecord())
+	o.split = o.add(splitRecord())
+	w.operator = o
 }
 
 // addApps gives a machine one application of each kind. They belong to the services in turn.
 func (w *world) addApps(m *machine, kinds ...appKind) {
 	for _, kind := range kinds {
-		s := &slot{machine: m, kind: kind, service: services[len(w.slots)%len(services)]}
-		m.slots = append(m.slots, s)
-		w.slots = append(w.slots, s)
-		m.hasAgent = m.hasAgent || kind == inContainer
+		w.addSlot(&slot{machine: m, kind: kind, service: services[len(w.slots)%len(services)]})
 	}
+}
+
+func (w *world) addSlot(s *slot) {
+	m := s.machine
+	m.slots = append(m.slots, s)
+	w.slots = append(w.slots, s)
+	m.hasAgent = m.hasAgent || s.kind == inContainer
 }
 
 func (w *world) startFleet() {
@@ -69,6 +77,17 @@ func (w *world) startFleet() {
 }
 
 func (w *world) describeFleet() string {
-	return fmt.Sprintf("EDS servers: %d, own CA: %t, containers on eds-1: %t",
+	var b strings.Builder
+	fmt.Fprintf(&b, "EDS servers: %d, own CA: %t, containers on eds-1: %t",
 		len(w.servers), w.hasCA, w.servers[0].machine.hasAgent)
+	for _, s := range filter(w.slots, func(s *slot) bool { return s.release != "" }) {
+		fmt.Fprintf(&b, "\n  %s has version %s", s.app, s.release)
+		if s.kind == inContainer {
+			fmt.Fprintf(&b, ", and is named %s", s.fullName())
+		}
+	}
+	for _, r := range filter(w.operator.records, func(r *record) bool { return r.settled != absent }) {
+		fmt.Fprintf(&b, "\n  before this round, %s was %s", r.name, r.settled)
+	}
+	return b.String()
 }

@@ -21,7 +21,9 @@ var routineIsNoProblem = &invariant{"`rollcall status` reports no problem while 
 func TestAHealthyFleetReportsNoProblem(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const seedWithThreeServersAndCA = 2
-	runSeed(t, seedWithThreeServersAndCA, &tally{counts: make(map[string]int)}, (*world).playRoutineRound)
+	routine := faultRounds
+	routine.playRound = (*world).playRoutineRound
+	runSeed(t, seedWithThreeServersAndCA, &tally{counts: make(map[string]int)}, routine)
 }
 
 // playRoutineRound restarts some applications in turn, as a deploy does, and then every Envoy. The rounds of a seed

@@ -30,6 +30,8 @@ type machine struct {
 	envoy    *envoy  // May be nil.
 	slots    []*slot
 	hasAgent bool
+	// agentName is the name that its agent announces. It differs from name once the machine has been renamed.
+	agentName string
 
 	isOff          bool
 	bootedAt       time.Time
@@ -43,7 +45,7 @@ type machine struct {
 // addMachine gives the machine an address in a range that is reserved for documentation.
 func (w *world) addMachine(name string, lastByte int, role joinclient.Role) *machine {
 	addr := netip.AddrFrom4([4]byte{198, 51, 100, byte(lastByte)})
-	m := &machine{name: name, addr: addr, net: w.net.AddMachine(addr), role: role}
+	m := &machine{name: name, agentName: name, addr: addr, net: w.net.AddMachine(addr), role: role}
 	m.dice = dice{rand.New(rand.NewPCG(w.seed, 100+uint64(lastByte)))}
 	if w.hasCA {
 		m.dir = joinclient.Dir(filepath.Join(w.dir, name))

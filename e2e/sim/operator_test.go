@@ -22,10 +22,14 @@ const (
 )
 
 type operator struct {
-	machine      *machine
-	route, split *record
-	drains       map[target]*record
-	records      []*record // All of the above.
+	machine *machine
+	// The seeds with releases have no route, and the others have no pin.
+	route, split, pin *record
+	drains            map[target]*record
+	drainsByName      map[string]*record // By a container's NAME@MACHINE, or by a machine's name.
+	records           []*record          // All of the above.
+
+	canaries map[string]*canary // By the value that split has for them.
 }
 
 // record is one override, and what the operator may expect of it.
@@ -47,10 +51,17 @@ type record struct {
 }
 
 func newOperator(m *machine) *operator {
-	o := &operator{machine: m, drains: make(map[target]*record)}
-	o.route = o.add(routeRecord())
-	o.split = o.add(splitRecord())
-	return o
+	return &operator{
+		machine:      m,
+		drains:       make(map[target]*record),
+		drainsByName: make(map[string]*record),
+		canaries:     make(map[string]*canary),
+	}
+}
+
+// mayBe reports whether any server may have a value for the record.
+func (r *record) mayBe(value string) bool {
+	return r.settled == value || slices.Contains(r.possible, value)
 }
 
 func (o *operator) add(r *record) *record {
@@ -141,10 +152,25 @@ func (w *world) drainRecord(t target) *record {
 	return w.operator.drains[t]
 }
 
-// mayBeDrained reports whether any server may have an override that drains t.
-func (w *world) mayBeDrained(t target) bool {
-	r := w.operator.drains[t]
-	return r != nil && (r.settled == drained || slices.Contains(r.possible, drained))
+// mayBeKeptOut reports whether any server may have an override that keeps an application out of service.
+func (w *world) mayBeKeptOut(a *app) bool {
+	for value, c := range w.operator.canaries {
+		if a.service == splitService && w.operator.split.mayBe(value) && c.mayKeepOut(a) {
+			return true
+		}
+	}
+	if pin := w.operator.pin; pin != nil && a.service == pinnedService {
+		pinsAnother := func(name string) bool { return name != absent && name != a.fullName() }
+		if pinsAnother(pin.settled) || slices.ContainsFunc(pin.possible, pinsAnother) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(w.drainsOf(a), func(r *record) bool { return r.mayBe(drained) })
+}
+
+// staysDrained reports whether an application is certain to have been drained throughout this round.
+func (w *world) staysDrained(a *app) bool {
+	return slices.ContainsFunc(w.drainsOf(a), func(r *record) bool { return !r.mayBe(absent) })
 }
 
 // setRecord writes a record at most once per round, because the order of two writes is undefined if the first got no

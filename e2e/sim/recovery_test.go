@@ -36,6 +36,7 @@ func (w *world) awaitRecovery() {
 
 // settle makes the converged state the starting point of the next round.
 func (w *world) settle(values map[*record]string) {
+	w.settleCanary(values)
 	everywhere := write{holders: w.servers, at: time.Now()}
 	for _, r := range w.operator.records {
 		r.settled = values[r]
@@ -89,14 +90,18 @@ func (w *world) readServed(s *server, service string) (served []netip.AddrPort, 
 // its requests.
 func (w *world) compareEndpoints(who, service string, has []netip.AddrPort, values map[*record]string) *violation {
 	var wanted []netip.AddrPort
-	for _, s := range w.slots {
-		a := s.app
-		isDrained := values[w.operator.drains[a.target()]] == drained
-		if s.service != service || isDrained || s.machine.isRevoked {
+	candidates := w.candidates(service, values)
+	c := w.canaryIn(values, service)
+	pinned, isPinned := w.pinIn(values, service)
+	for _, a := range candidates {
+		// A pin keeps a renamed container only until that registers anew.
+		isOptional := isPinned && slices.Contains(a.formerNames, pinned)
+		isOutsidePin := isPinned && a.fullName() != pinned && !isOptional
+		if isOutsidePin || (c != nil && !c.serves(a, candidates)) {
 			continue
 		}
 		wanted = append(wanted, a.addr)
-		if !slices.Contains(has, a.addr) {
+		if !slices.Contains(has, a.addr) && !isOptional {
 			return &violation{invariant: invariantFor(a), app: a, text: fmt.Sprintf("%s lacks %s", who, a)}
 		}
 	}
@@ -107,6 +112,23 @@ func (w *world) compareEndpoints(who, service string, has []netip.AddrPort, valu
 		}
 	}
 	return nil
+}
+
+// healthyApps returns the applications that are meant to run for a service, except on revoked machines.
+func (w *world) healthyApps(service string) (apps []*app) {
+	for _, s := range w.slotsOf(service) {
+		if !s.machine.isRevoked && s.app != nil {
+			apps = append(apps, s.app)
+		}
+	}
+	return apps
+}
+
+// candidates returns the healthy applications that are not drained, given the values of the operator's records.
+func (w *world) candidates(service string, values map[*record]string) []*app {
+	return filter(w.healthyApps(service), func(a *app) bool {
+		return !slices.ContainsFunc(w.drainsOf(a), func(r *record) bool { return values[r] == drained })
+	})
 }
 
 // invariantFor tells a lost request from other reasons why an application is or is not in service.

@@ -42,7 +42,7 @@ func (w *world) registerRequest(a *app, by *registrant, method, query string) re
 		body: object{
 			"health":   healthPath,
 			"instance": fmt.Sprint("run-", by.number),
-			"tags":     object{"version": versionAt(a.addr)},
+			"tags":     object{"version": a.version},
 		},
 	}
 }
@@ -137,7 +137,7 @@ func (w *world) keepConsulCheckPassing(a *app, by *registrant) {
 				"Name":  a.service,
 				"ID":    a.consulID(),
 				"Port":  a.addr.Port(),
-				"Tags":  []string{"version=" + versionAt(a.addr)},
+				"Tags":  []string{"version=" + a.version},
 				"Check": object{"TTL": consulTTL.String(), "Status": "passing"},
 			}
 		}

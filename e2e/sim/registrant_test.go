@@ -50,7 +50,7 @@ func (w *world) startRegistrant(a *app) *registrant {
 // joinPool makes r a member of the gossip pool. A registrar has no listener.
 func (w *world) joinPool(a *app, r *registrant, lis net.Listener) {
 	settings := w.settings(a.machine)
-	service := upstream.Service{Name: a.service, Tags: map[string]string{"version": versionAt(a.addr)}}
+	service := upstream.Service{Name: a.service, Tags: map[string]string{"version": a.version}}
 	opts := []upstream.Option{
 		upstream.WithHealthPath(healthPath),
 		upstream.WithSeeds(w.gossipSeeds(nil)...),

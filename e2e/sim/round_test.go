@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+var faultRounds = story{buildFleet: (*world).buildFleet, playRound: (*world).playRound, rounds: roundsPerSeed}
+
 // round is one or two faults, the activities during them, and the recovery.
 type round struct {
 	number  int
@@ -17,6 +19,7 @@ type round struct {
 	lostDisks  []*server
 	diskLostAt time.Time
 	reported   map[string]bool // The known violations that have been counted.
+	escaped    []*slot         // The containers that a rename has freed from their drains.
 }
 
 // agentReconnectLimit is how long after the rotation of the gossip key the servers remove the containers of absent agents.
@@ -47,9 +50,7 @@ func (w *world) playRound() {
 		offset := w.plan.between(-500*time.Millisecond, pick(w.plan, []time.Duration{2 * time.Second, 8 * time.Second}))
 		w.later(moment+offset, pick(w.plan, activities)(w))
 	}
-	for i := 0; i < len(w.round.tasks); i++ { // A task may add further tasks.
-		w.await(w.round.tasks[i])
-	}
+	w.awaitTasks()
 	w.repeatLostWrites()
 	w.awaitRecovery()
 	for _, m := range w.machines {
@@ -68,13 +69,24 @@ func (w *world) later(delay time.Duration, task func()) {
 	}))
 }
 
-func (w *world) planFaults() (faults []*fault) {
-	var kinds []faultKind
+func (w *world) awaitTasks() {
+	for i := 0; i < len(w.round.tasks); i++ { // A task may add further tasks.
+		w.await(w.round.tasks[i])
+	}
+}
+
+// allowedFaultKinds returns the kinds that -faults allows, each as often as its weight says.
+func allowedFaultKinds() (kinds []faultKind) {
 	for _, kind := range faultKinds {
 		if *faultsFlag == "" || slices.Contains(strings.Split(*faultsFlag, ","), kind.name) {
 			kinds = append(kinds, slices.Repeat([]faultKind{kind}, kind.weight)...)
 		}
 	}
+	return kinds
+}
+
+func (w *world) planFaults() (faults []*fault) {
+	kinds := allowedFaultKinds()
 	wanted := 1 + w.plan.IntN(2)
 	for attempt := 0; len(faults) < wanted && attempt < 20; attempt++ {
 		kind := pick(w.plan, kinds)

@@ -177,7 +177,7 @@ func TestAnEmptiedMachineIsNotReportedDownBecauseOfEarlierCrashes(t *testing.T) 
 		w.stopApp(b.slot.app)
 		for range 10 { // A loss is a problem for ten minutes.
 			w.sleep(time.Minute)
-			if v := w.findFalseAlarm(); v != nil {
+			if v := w.findFalseAlarm(nil); v != nil {
 				w.report(*v)
 			}
 		}

@@ -17,21 +17,31 @@ import (
 
 var (
 	seedFlag     = flag.Uint64("seed", 0, "run only this seed")
-	durationFlag = flag.Duration("duration", 0, "run new seeds for this long")
+	durationFlag = flag.Duration("duration", 0, "run new seeds for this long, half of it in each of the two tests")
+	seedsFlag    = flag.Int("seeds", 0, "run this many new seeds in each of the two tests, however long they take")
 	faultsFlag   = flag.String("faults", "", "use only these kinds of fault, separated by commas")
 	strictFlag   = flag.Bool("strict", false, "fail on known violations too")
 )
 
 const (
-	fixedSeeds      = 24
-	fixedShortSeeds = 3
-	roundsPerSeed   = 6
+	fixedSeeds             = 24
+	fixedShortSeeds        = 3
+	fixedReleaseSeeds      = 8
+	fixedShortReleaseSeeds = 1
+	roundsPerSeed          = 6
 	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
 	// holder waits for time to pass.
 	realTimeLimit = 10 * time.Minute
 )
 
-func TestFleetKeepsItsPromises(t *testing.T) {
+func TestFleetKeepsItsPromises(t *testing.T) { runSeeds(t, faultRounds, fixedSeeds, fixedShortSeeds) }
+
+func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
+	runSeeds(t, releases, fixedReleaseSeeds, fixedShortReleaseSeeds)
+}
+
+// runSeeds plays a story with the seeds that the flags ask for, or else with the given number of fixed seeds.
+func runSeeds(t *testing.T, s story, fixed, fixedIfShort uint64) {
 	requireKnownFaults(t)
 	// Few goroutines are runnable at any moment of virtual time, so a second processor would only spin.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -40,19 +50,25 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 	began := time.Now()
 	switch {
 	case *seedFlag != 0:
-		runSeed(t, *seedFlag, total, (*world).playRound)
-	case *durationFlag > 0:
+		runSeed(t, *seedFlag, total, s)
+	case *seedsFlag > 0, *durationFlag > 0:
 		failsFast := flag.Lookup("test.failfast").Value.String() == "true"
-		for time.Since(began) < *durationFlag && !(failsFast && t.Failed()) {
-			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total, (*world).playRound)
+		isDone := func(played int) bool {
+			if *seedsFlag > 0 {
+				return played >= *seedsFlag
+			}
+			return time.Since(began) >= *durationFlag/2
+		}
+		for played := 0; !isDone(played) && !(failsFast && t.Failed()); played++ {
+			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total, s)
 		}
 	case testing.Short():
-		for seed := range uint64(fixedShortSeeds) {
-			runSeed(t, seed+1, total, (*world).playRound)
+		for seed := range fixedIfShort {
+			runSeed(t, seed+1, total, s)
 		}
 	default:
-		for seed := range uint64(fixedSeeds) {
-			runSeed(t, seed+1, total, (*world).playRound)
+		for seed := range fixed {
+			runSeed(t, seed+1, total, s)
 		}
 	}
 	fmt.Print(total.summary(time.Since(began)))
@@ -74,7 +90,7 @@ func requireKnownFaults(t *testing.T) {
 	}
 }
 
-func runSeed(t *testing.T, seed uint64, total *tally, playRound func(*world)) {
+func runSeed(t *testing.T, seed uint64, total *tally, s story) {
 	watchdog := time.AfterFunc(realTimeLimit, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d has not finished after %s of real time", seed, realTimeLimit))
@@ -84,7 +100,7 @@ func runSeed(t *testing.T, seed uint64, total *tally, playRound func(*world)) {
 	defer os.RemoveAll(dir)
 	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			newWorld(t, seed, dir, total).run(playRound)
+			newWorld(t, seed, dir, total).run(s)
 		})
 	})
 }

@@ -47,7 +47,7 @@ func (w *world) sendRequests(e *envoy) {
 	for w.sleepUnlessDone(e.process.ctx, w.jitter.between(0, maxRequestGap)) {
 		service := pick(w.jitter, services)
 		endpoints := e.clusters[service].healthy()
-		if len(endpoints) == 0 {
+		if len(endpoints) == 0 || w.areCallersIdle {
 			continue
 		}
 		c := &call{

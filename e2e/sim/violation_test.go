@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
 )
@@ -34,10 +35,11 @@ func (w *world) report(v violation) {
 	w.hasStopped = true
 	file, err := w.trace.save(w.seed)
 	w.must(err)
+	testName, _, _ := strings.Cut(w.t.Name(), "/")
 	w.t.Errorf("seed %d, round %d: %s\n\nThe promise: %s\nThe fleet: %s\nThe faults:\n%s\n%s\n"+
-		"The whole trace, with the logs of all processes: %s\nTo try again: make sim ARGS=\"-seed %d -count 10\"",
+		"The whole trace, with the logs of all processes: %s\nTo try again: make sim ARGS=\"-run %s -seed %d -count 10\"",
 		w.seed, w.round.number, v.text, v.invariant.promise, w.describeFleet(), w.round.describeFaults(),
-		w.trace.format(w.round.beganAt, false), file, w.seed)
+		w.trace.format(w.round.beganAt, false), file, testName, w.seed)
 }
 
 // countKnown counts a known violation once per round.

@@ -48,6 +48,17 @@ type world struct {
 	restoredAt     time.Time // When the restored server last started from a backup.
 	hasEverLostAll bool      // All servers have lost their data in one round.
 	hasStopped     bool      // A violation has ended this seed, or it is being shut down.
+
+	lastRelease      int  // The newest version of splitService.
+	hasAbandonedApps bool // Applications have crashed, and will not be started again.
+	hasAwaitedFinish bool
+	areCallersIdle   bool
+}
+
+// story is what the seeds of one test have in common.
+type story struct {
+	buildFleet, playRound func(*world)
+	rounds                int // How often playRound is called.
 }
 
 func newWorld(t *testing.T, seed uint64, dir string, total *tally) *world {
@@ -64,17 +75,16 @@ func newWorld(t *testing.T, seed uint64, dir string, total *tally) *world {
 	}
 }
 
-// run starts the fleet, and calls playRound for each round.
-func (w *world) run(playRound func(*world)) {
+func (w *world) run(s story) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	defer w.shutDown()
 	w.tally.seeds++
-	w.buildFleet()
+	s.buildFleet(w)
 	w.startFleet()
 	w.awaitRecovery()
-	for i := 0; i < roundsPerSeed && !w.hasStopped; i++ {
-		playRound(w)
+	for i := 0; i < s.rounds && !w.hasStopped; i++ {
+		s.playRound(w)
 	}
 }
 
