@@ -9,5 +9,6 @@
 // so the same seed may need several runs to show a violation again. A bubble has one clock and cannot freeze a
 // goroutine, so clock skew, paused processes and hung disks are left to the end-to-end tests.
 //
-// Start reading at invariants_test.go, faults_test.go and round_test.go.
+// Start reading at invariants_test.go, faults_test.go and round_test.go. The releases are in release_test.go, and
+// their promises in outage_test.go.
 package sim
