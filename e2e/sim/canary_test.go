@@ -220,6 +220,6 @@ func (c *canary) describeState() string {
 	case c.progress.isBack():
 		return "rolled back by hand"
 	default:
-		return "ramp " + c.progress.State
+		return c.progress.State
 	}
 }

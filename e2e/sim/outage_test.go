@@ -20,13 +20,13 @@ type outageCause struct {
 }
 
 var (
-	causedByDrain    = outageCause{"a drain", []string{"drained", "the drain"}}
-	causedByPin      = outageCause{"a pin", []string{"pinned", "the pin"}}
-	causedBySplit    = outageCause{"a split", []string{"split"}}
-	causedByRollback = outageCause{"a rollback", []string{"rolled back", "rollback"}}
+	causedByDrain    = &outageCause{"a drain", []string{"drained", "the drain"}}
+	causedByPin      = &outageCause{"a pin", []string{"pinned", "the pin"}}
+	causedBySplit    = &outageCause{"a split", []string{"split"}}
+	causedByRollback = &outageCause{"a rollback", []string{"rolled back", "rollback"}}
 )
 
-func (c outageCause) isNamedBy(p client.Seen) bool {
+func (c *outageCause) isNamedBy(p client.Seen) bool {
 	return slices.ContainsFunc(c.words, func(word string) bool { return p.Kind == word || strings.Contains(p.Text, word) })
 }
 
@@ -58,7 +58,7 @@ func (w *world) findUnexplainedOutage(service string, values map[*record]string)
 		var verdict client.Verdict
 		err := w.ask(s, "/verdict", &verdict)
 		problems := filter(verdict.Problems, func(p client.Seen) bool { return p.Service == service })
-		isNamed := func(cause outageCause) bool { return slices.ContainsFunc(problems, cause.isNamedBy) }
+		isNamed := func(cause *outageCause) bool { return slices.ContainsFunc(problems, cause.isNamedBy) }
 		if !slices.ContainsFunc(causes, isNamed) {
 			return unexplained("and no problem at %s names %s as the cause: %s %+v",
 				s.machine.name, causes[0].name, outcome(err), problems)
@@ -68,7 +68,7 @@ func (w *world) findUnexplainedOutage(service string, values map[*record]string)
 }
 
 // causesOfOutage returns the overrides because of which a service's requests may fail.
-func (w *world) causesOfOutage(service string, values map[*record]string) (causes []outageCause) {
+func (w *world) causesOfOutage(service string, values map[*record]string) (causes []*outageCause) {
 	candidates := w.candidates(service, values)
 	c := w.canaryIn(values, service)
 	pinned, isPinned := w.pinIn(values, service)
@@ -161,7 +161,7 @@ func (w *world) followsFromOverrides(p client.Seen, values map[*record]string) b
 	case "ramp": // It was rolled back or paused, or waits for a target.
 		return c != nil && c.isRamp
 	case "pin":
-		return slices.ContainsFunc(w.causesOfOutage(p.Service, values), func(c outageCause) bool { return c.name == causedByPin.name })
+		return slices.Contains(w.causesOfOutage(p.Service, values), causedByPin)
 	case "drain":
 		return !slices.ContainsFunc(services, func(service string) bool { return !w.envoys[0].failsRequests(service) })
 	case "drain_missed":

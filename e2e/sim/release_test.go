@@ -143,10 +143,13 @@ func (w *world) releaseWithRamp(next []*slot) {
 	}
 	w.startVersion(next)
 	w.startRamp(version)
-	if w.plan.chance(0.4) {
+	switch draw := w.plan.Float64(); {
+	case draw < 0.25:
+		w.crash(pick(w.plan, next))
+	case draw < 0.55:
 		w.playMishap()
 	}
-	isRolledBackByHand := w.plan.chance(0.25)
+	isRolledBackByHand := w.plan.chance(0.2)
 	if isRolledBackByHand {
 		w.step("roll back", func() { w.steerRamp("back") })
 		w.playMishap()
@@ -159,7 +162,7 @@ func (w *world) releaseWithRamp(next []*slot) {
 	}
 	w.stopOtherVersions(version)
 	if w.plan.chance(0.4) {
-		w.crash(pick(w.plan, w.slotsOf(splitService)), w.plan.between(time.Second, 5*time.Second))
+		playCrash(w)
 	}
 	// Waiting takes as much CPU time as the rest of a seed, so it happens at most once.
 	if w.plan.chance(0.6) && !w.hasAwaitedFinish {
@@ -248,19 +251,23 @@ func (w *world) playMishap() {
 	})(w)
 }
 
-func playCrash(w *world) {
-	w.crash(pick(w.plan, w.slotsOf(splitService)), w.plan.between(time.Second, 5*time.Second))
-}
+func playCrash(w *world) { w.crash(pick(w.plan, w.slotsOf(splitService))) }
 
-func (w *world) crash(s *slot, pause time.Duration) {
+func (w *world) crash(s *slot) {
+	pause := w.plan.between(time.Second, 5*time.Second)
 	w.step("crash", func() {
+		c := w.settledCanary()
+		if c != nil && c.isRampAtWhole() && !slices.ContainsFunc(w.healthyApps(splitService), c.isInOtherGroup) {
+			w.count("crashes under a ramp at 100% that has no other version: " + c.describeState())
+		}
 		w.endApp(s.app)
 		w.sleep(pause)
 		w.startApp(s, s.app.addr.Port())
 	})
 }
 
-// playCrashForGood lets every copy of one version crash, unless no other version runs. Nobody starts them again.
+// playCrashForGood lets the copies of one version crash, and starts none of them again. One survives if no other version
+// runs.
 func playCrashForGood(w *world) {
 	all := w.slotsOf(splitService)
 	version := pick(w.plan, all).release
@@ -268,10 +275,6 @@ func playCrashForGood(w *world) {
 	if len(victims) == len(all) {
 		victims = victims[1:]
 	}
-	w.crashForGood(victims)
-}
-
-func (w *world) crashForGood(victims []*slot) {
 	w.step("crash for good", func() {
 		for _, s := range victims {
 			w.endApp(s.app)
