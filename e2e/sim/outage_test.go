@@ -20,8 +20,8 @@ type outageCause struct {
 }
 
 var (
-	causedByDrain    = &outageCause{"a drain", []string{"drained", "the drain"}}
-	causedByPin      = &outageCause{"a pin", []string{"pinned", "the pin"}}
+	causedByDrain    = &outageCause{"a drain", []string{"drained"}}
+	causedByPin      = &outageCause{"a pin", []string{"pinned", "the pin", "pin of"}}
 	causedBySplit    = &outageCause{"a split", []string{"split"}}
 	causedByRollback = &outageCause{"a rollback", []string{"rolled back", "rollback"}}
 )

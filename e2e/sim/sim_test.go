@@ -26,7 +26,7 @@ var (
 const (
 	fixedSeeds             = 24
 	fixedShortSeeds        = 3
-	fixedReleaseSeeds      = 6
+	fixedReleaseSeeds      = 8
 	fixedShortReleaseSeeds = 1
 	roundsPerSeed          = 6
 	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
