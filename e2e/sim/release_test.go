@@ -219,7 +219,10 @@ func (w *world) awaitFinish() {
 		}
 		var service client.Service
 		w.must(w.ask(w.servers[0], "/edsservice/"+splitService, &service))
-		isOther := func(h client.Host) bool { return h.Tags.Further["version"] != c.version }
+		isOther := func(h client.Host) bool {
+			isLeaving := h.State == "draining" || h.State == "left"
+			return h.Tags.Further["version"] != c.version && !isLeaving
+		}
 		if service.Served == 0 || slices.ContainsFunc(service.Hosts, isOther) {
 			return
 		}
