@@ -24,7 +24,7 @@ func TestSuggestedDrainPassesTheNewMachineNameAsTheValueOfTheFlag(t *testing.T) 
 		problems := status.Evaluate(status.Input{
 			Now:             time.Now(),
 			Snapshot:        new(registry.Snapshot),
-			RenamedMachines: []status.RenamedMachine{{Name: "web-1", NewName: newName, IP: "10.0.0.7"}},
+			OverrideRenames: status.Renames{Machines: []status.RenamedMachine{{Name: "web-1", NewName: newName, IP: "10.0.0.7"}}},
 		}).Problems
 		if !slices.ContainsFunc(problems, func(f client.Finding) bool { return f.Then == want }) {
 			t.Errorf("no problem suggests %q: %+v", want, problems)
@@ -65,7 +65,7 @@ func TestRenameIsReportedWhileOnlyTheNewNameIsInUse(t *testing.T) {
 		}
 		slices.SortFunc(shop.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
 		snap := &registry.Snapshot{Members: step.members, Services: []registry.Service{shop}}
-		if got := tracker.Observe(snap, drain); !slices.Equal(got, step.want) {
+		if got := tracker.Observe(snap, drain).Machines; !slices.Equal(got, step.want) {
 			t.Errorf("step %d: got %v, want %v", i, got, step.want)
 		}
 	}

@@ -1,0 +1,68 @@
+package status
+
+import (
+	"fmt"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// checkOverrideNames reports the overrides that have lost their machine or container. It is a problem if that has escaped
+// the override under a new name. Otherwise it may only have stopped, which gets a note.
+func (s *statusBuilder) checkOverrideNames(in Input) {
+	type subject struct{ service, name string }
+	isReported := make(map[subject]bool)
+	for _, r := range in.OverrideRenames.Machines {
+		isReported[subject{name: r.Name}] = true
+		s.addProblem(finding.KindDrainMissed, client.Finding{
+			Name: r.Name,
+			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
+				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
+			Command: "rollcall overrides",
+			Then:    "rollcall drain --machine " + shellword.Quote(r.NewName),
+		})
+	}
+	for _, r := range in.OverrideRenames.Containers {
+		isReported[subject{r.Override.Service, r.Name}] = true
+		s.addProblem(finding.KindDrainMissed, describeRenamedContainer(r))
+	}
+	notes := 0
+	for _, o := range in.Overrides {
+		for _, name := range in.Snapshot.UnmatchedNames(o) {
+			if isReported[subject{o.Service, name}] {
+				continue
+			}
+			isReported[subject{o.Service, name}] = true
+			notes++
+			s.addNote(notes, finding.KindDrainMissed, client.Finding{
+				Service: o.Service,
+				Name:    name,
+				Text: fmt.Sprintf("%s: nothing is running under the name %s; it may have been stopped, removed or renamed",
+					describeOverride(o), sanitize.Clean(name)),
+				Command: "rollcall overrides",
+			})
+		}
+	}
+}
+
+func describeRenamedContainer(r RenamedContainer) client.Finding {
+	o := r.Override
+	command, effect := string(o.State), "gets traffic again"
+	if o.Mode == override.Pin {
+		command, effect = "pin", "gets no traffic"
+	}
+	f := client.Finding{
+		Service: o.Service,
+		Name:    r.Name,
+		Text: fmt.Sprintf("%s: the container %s is now called %s and %s, because this override stays with the old name: %s%s",
+			o.Service, sanitize.Clean(r.Name), sanitize.Clean(r.NewName), effect, describeOverride(o), actorSuffix(o)),
+		Command: "rollcall overrides",
+	}
+	if len(o.Endpoints) <= 1 { // A new pin would drop the other entries of a longer list.
+		f.Then = "rollcall " + shellword.Join([]string{command, o.Service, r.NewName})
+	}
+	return f
+}

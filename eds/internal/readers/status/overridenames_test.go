@@ -1,0 +1,113 @@
+package status_test
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// containerRun returns a run of the container NAME@MACHINE of the service web. n is both its ID and its port.
+func containerRun(n byte, key string) *fleet.Member {
+	name, machine, _ := strings.Cut(key, "@")
+	return &fleet.Member{
+		ID: uuid.UUID{n}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive,
+		Probe:      fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true},
+		Registered: fleet.Registered{By: "10.0.0.7", Watched: true},
+		Endpoint: fleet.Endpoint{
+			Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.7"), uint16(n)), Weight: 1, Health: fleet.Healthy,
+			Tags: map[string]string{agentproto.TagContainer: name, agentproto.TagMachine: machine},
+		},
+	}
+}
+
+func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
+	type fleetState = []*fleet.Member
+	first, renamed := containerRun(1, "a@m1"), containerRun(1, "b@m1")
+	exited := containerRun(1, "a@m1")
+	exited.Liveness, exited.Registered.Refused = fleet.Dead, true
+	elsewhere := containerRun(2, "a@m2")
+	elsewhere.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:2")
+
+	byName := func(key string, state override.State) override.Override {
+		return override.Override{Key: override.Key{Service: "web", Endpoint: key}, State: state}
+	}
+	list := func(mode override.Mode, members ...*fleet.Member) []override.Override {
+		o := override.Override{Key: override.Key{Service: "web"}, Mode: mode}
+		for _, m := range members {
+			o.Endpoints = append(o.Endpoints, override.Endpoint{Endpoint: m.Endpoint})
+		}
+		return []override.Override{o}
+	}
+	drain, exclude := []override.Override{byName("a@m1", override.Drain)}, []override.Override{byName("a@m1", override.Exclude)}
+	weight := []override.Override{{Key: drain[0].Key, Weight: 5}}
+	machine := []override.Override{{Key: override.Selection{override.WithTag + agentproto.TagMachine: "m1"}.Key(), State: override.Drain}}
+	pin, movedPin := list(override.Pin, first), list(override.Pin, containerRun(9, "a@m1"))
+
+	// Each case begins with the container "first", and goes through its states.
+	for name, tt := range map[string]struct {
+		overrides []override.Override
+		states    []fleetState
+		want      string
+	}{
+		"it is running":                    {drain, nil, ""},
+		"it has restarted":                 {drain, []fleetState{{exited, containerRun(2, "a@m1")}}, ""},
+		"it has exited":                    {drain, []fleetState{{exited}}, "note a@m1"},
+		"it has been replaced":             {drain, []fleetState{{containerRun(2, "b@m1")}}, "note a@m1"},
+		"another machine has a namesake":   {drain, []fleetState{{elsewhere}}, "note a@m1"},
+		"it has escaped a drain":           {drain, []fleetState{{renamed}}, "problem a@m1: rollcall drain web b@m1"},
+		"it has escaped an exclusion":      {exclude, []fleetState{{renamed}}, "problem a@m1: rollcall exclude web b@m1"},
+		"it has escaped a weight":          {weight, []fleetState{{renamed}}, "note a@m1"},
+		"it has escaped and restarted":     {drain, []fleetState{{renamed}, {}, {containerRun(2, "b@m1")}}, "problem a@m1: rollcall drain web b@m1"},
+		"another has taken its old name":   {drain, []fleetState{{renamed, containerRun(2, "a@m1")}}, "problem a@m1: rollcall drain web b@m1"},
+		"it has its old name again":        {drain, []fleetState{{renamed}, {first}}, ""},
+		"it is drained under its new name": {append(drain[:1:1], byName("b@m1", override.Drain)), []fleetState{{renamed}}, "note a@m1"},
+		"its machine has a new name":       {drain, []fleetState{{containerRun(1, "a@m2")}}, "problem a@m1: rollcall drain web a@m2"},
+		"its machine reboots with one":     {drain, []fleetState{{exited}, {containerRun(2, "a@m2")}}, "problem a@m1: rollcall drain web a@m2"},
+		"a second agent has a namesake":    {drain, []fleetState{{containerRun(2, "a@m2"), containerRun(3, "a@m1")}}, ""},
+		"a pin still serves its address":   {pin, []fleetState{{renamed}}, "note a@m1"},
+		"it has escaped a pin":             {movedPin, []fleetState{{renamed}}, "problem a@m1: rollcall pin web b@m1"},
+		"a pin has a new namesake":         {movedPin, []fleetState{{renamed, containerRun(9, "a@m1")}}, ""},
+		"it has escaped a longer pin": {
+			list(override.Pin, containerRun(8, "a@m1"), containerRun(9, "a@m1")), []fleetState{{renamed}}, "problem a@m1",
+		},
+		"it has two overrides":          {append(pin[:1:1], weight...), []fleetState{{}}, "note a@m1"},
+		"a merged list has its tags":    {list(override.Merge, first), []fleetState{{}}, ""},
+		"a drained machine is running":  {machine, nil, ""},
+		"a drained machine has stopped": {machine, []fleetState{{exited}}, "note m1"},
+		"a drained machine is renamed":  {machine, []fleetState{{containerRun(1, "a@m2")}}, "problem m1: rollcall drain --machine m2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var tracker status.RenameTracker
+			in := status.Input{Now: time.Now(), Overrides: tt.overrides}
+			for _, members := range slices.Concat([]fleetState{{first}}, tt.states) {
+				in.Snapshot, _ = registry.New(registry.Options{}).
+					Decide(registry.Input{Now: in.Now, Settled: true, Members: members, Overrides: tt.overrides})
+				in.OverrideRenames = tracker.Observe(in.Snapshot, tt.overrides)
+			}
+			result := status.Evaluate(in)
+			var got []string
+			for severity, findings := range map[string][]client.Finding{"problem": result.Problems, "note": result.Notes} {
+				for _, f := range findings {
+					if f.Kind == string(finding.KindDrainMissed) {
+						got = append(got, strings.TrimSuffix(severity+" "+f.Name+": "+f.Then, ": "))
+					}
+				}
+			}
+			if strings.Join(got, "; ") != tt.want {
+				t.Errorf("the status has %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
