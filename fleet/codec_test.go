@@ -172,6 +172,7 @@ func TestDecodeRejectsInvalidMetadata(t *testing.T) {
 		"garbage":                   {"\x00\x01\x02", "not a JSON object"},
 		"an array":                  {`[1]`, "not a JSON object"},
 		"null":                      {`null`, "format version 0"},
+		"an unknown port choice":    {with("pc", `"x"`), "port choice"},
 		"no version":                {`{"r":"eds"}`, "format version 0, this server reads 1"},
 		"a later version":           {`{"v":2,"what":"ever"}`, "format version 2, this server reads 1"},
 		"a field twice":             {strings.Replace(string(valid), "{", `{"s":"x",`, 1), `field "s" occurs twice`},
@@ -226,6 +227,20 @@ func TestUnknownMetadataFieldsSurviveARoundTrip(t *testing.T) {
 		t.Errorf("Decode = %+v\nwant     %+v", got, want)
 	}
 	roundTrip(t, got)
+}
+
+// Release 0.7.0 writes a field that it does not know after the extra settings, and must arrive at the same bytes.
+func TestPortChoiceIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
+	older := fullMember()
+	older.Settings.Hold, older.HealthDetail = "30s", "slow"
+	current := older
+	older.Unknown, current.PortChoice = `"pc":"r"`, fleet.PortRandom
+	roundTrip(t, current)
+	want, olderErr := fleet.Encode(older)
+	got, err := fleet.Encode(current)
+	if err != nil || olderErr != nil || string(got) != string(want) {
+		t.Errorf("the metadata is %s (%v), want %s (%v)", got, err, want, olderErr)
+	}
 }
 
 func BenchmarkDecode(b *testing.B) {

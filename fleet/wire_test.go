@@ -33,6 +33,7 @@ var longestFields = map[string]wireMember{
 	"b": {Protocol: ProtocolHTTPS},
 	"x": {Signed: strings.Repeat("A", signatureFieldSize-len(`,"x":""`))},
 
+	"pc": {PortChoice: PortFixed},
 	"sp": {wireSettings: wireSettings{StripPrefix: "true"}},
 	"in": {wireSettings: wireSettings{Internal: "true"}},
 	"st": {wireSettings: wireSettings{Sticky: "true"}},

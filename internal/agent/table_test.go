@@ -75,6 +75,32 @@ func TestContainerWithLongLabelsIsServedWithoutTheTagsOfItsAgent(t *testing.T) {
 	}
 }
 
+func TestPortChoiceNeverDisplacesTheTagsOfTheAgent(t *testing.T) {
+	announce := func(padding int, choice fleet.PortChoice) fleet.Member {
+		tab := newTestTable(t, t.Context(), io.Discard)
+		e := testEndpoint("1")
+		e.Member.PortChoice = choice
+		e.Member.Endpoint.Tags = map[string]string{
+			"a": strings.Repeat("a", 120), "b": strings.Repeat("b", 120), "c": strings.Repeat("c", padding),
+		}
+		tab.setContainers([]containers.Endpoint{e}, nil)
+		entries, _ := tab.entries()
+		m, _ := fleet.Decode(entries[at].Meta) // A container that does not fit at all has no tags.
+		return m
+	}
+	choices := make(map[fleet.PortChoice]bool)
+	for padding := 1; padding <= 120; padding++ {
+		with, without := announce(padding, fleet.PortRandom), announce(padding, "")
+		if !maps.Equal(with.Endpoint.Tags, without.Endpoint.Tags) {
+			t.Errorf("with %d more bytes, the tags are %v, want %v", padding, with.Endpoint.Tags, without.Endpoint.Tags)
+		}
+		choices[with.PortChoice] = true
+	}
+	if !choices[fleet.PortRandom] || !choices[""] {
+		t.Errorf("the announced port choices are %v, want it to fit only at first", choices)
+	}
+}
+
 // A signature takes longer than all else that a change of the table costs.
 func TestEndpointIsSignedOnce(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)

@@ -57,6 +57,18 @@ func (e *FakeEngine) Add(service string, app *localfleet.Upstream, moreLabels ..
 	return id
 }
 
+// AddOnRandomPort is like Add, for a container with this name whose published port the engine has picked.
+func (e *FakeEngine) AddOnRandomPort(service, name string, app *localfleet.Upstream) string {
+	id := uuid.NewString()
+	bindings := []fakedocker.Object{{"HostIp": "0.0.0.0", "HostPort": strconv.Itoa(app.Port)}}
+	e.docker.Add(id, name, app.PID(), fakedocker.Object{
+		"Config":          fakedocker.Object{"Labels": map[string]string{"rollcall.service": service}},
+		"NetworkSettings": fakedocker.Object{"Ports": fakedocker.Object{"8080/tcp": bindings}},
+	})
+	e.docker.Publish("container", "start", id, nil)
+	return id
+}
+
 // Remove reports that a container has exited.
 func (e *FakeEngine) Remove(id string) {
 	e.docker.Remove(id)

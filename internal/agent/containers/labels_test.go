@@ -201,6 +201,27 @@ func TestAPublishedPortOfEachFamily(t *testing.T) {
 	}
 }
 
+func TestAgentKnowsWhoChoseAContainersPort(t *testing.T) {
+	for name, tt := range map[string]struct {
+		recorded, key, asked string // key and asked are the port and the host port in Docker's PortBindings.
+		want                 fleet.PortChoice
+	}{
+		"-p 33593:8080":         {"published", "8080/tcp", "33593", fleet.PortFixed},
+		"-p 8080":               {"published", "8080/tcp", "", fleet.PortRandom},
+		"-p 33000-34000:8080":   {"published", "8080/tcp", "33000-34000", fleet.PortRandom},
+		"-P -p 33593:53/udp":    {"published", "53/udp", "33593", fleet.PortRandom},
+		"--network host":        {"host", "", "", fleet.PortFixed},
+		"an address of its own": {"lan", "", "", ""},
+	} {
+		c := recordedContainer(t, tt.recorded, "rollcall.service=shop", "rollcall.port=8080")
+		c.HostConfig.PortBindings = map[string][]portBinding{tt.key: {{HostPort: tt.asked}}}
+		served, refused := endpointsFromLabels(c, home)
+		if len(served) != 1 || served[0].Member.PortChoice != tt.want {
+			t.Errorf("%s: served %+v and refused %v, want the port choice %q", name, served, refused, tt.want)
+		}
+	}
+}
+
 // A container names any number of services, and what is wrong with one does not count for the others.
 func TestServicesOfAContainerStandAlone(t *testing.T) {
 	labels := map[string]string{"rollcall.service": "shop", "rollcall.port": "8080"}

@@ -37,6 +37,10 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 	first, renamed := containerRun(1, "a@m1"), containerRun(1, "b@m1")
 	exited := containerRun(1, "a@m1")
 	exited.Liveness, exited.Registered.Refused = fleet.Dead, true
+	heir := containerRun(1, "b@m1")
+	heir.ID, heir.PortChoice = uuid.UUID{7}, fleet.PortFixed
+	exitedHeir := *heir
+	exitedHeir.Liveness, exitedHeir.Registered.Refused = fleet.Dead, true
 	elsewhere := containerRun(2, "a@m2")
 	elsewhere.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:2")
 
@@ -77,6 +81,8 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		"its machine reboots with one":     {drain, []fleetState{{exited}, {containerRun(2, "a@m2")}}, "problem a@m1: rollcall drain web a@m2"},
 		"a second agent has a namesake":    {drain, []fleetState{{containerRun(2, "a@m2"), containerRun(3, "a@m1")}}, ""},
 		"a pin still serves its address":   {pin, []fleetState{{renamed}}, "note a@m1"},
+		"a successor has inherited a pin":  {pin, []fleetState{{heir}}, ""},
+		"that successor has exited":        {pin, []fleetState{{&exitedHeir}}, "note a@m1"},
 		"it has escaped a pin":             {movedPin, []fleetState{{renamed}}, "problem a@m1: rollcall pin web b@m1"},
 		"a pin has a new namesake":         {movedPin, []fleetState{{renamed, containerRun(9, "a@m1")}}, ""},
 		"it has escaped a longer pin": {

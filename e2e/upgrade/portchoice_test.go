@@ -1,0 +1,48 @@
+package upgrade
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// An agent says who chose a container's port. It is connected to the first server, so the second learns that by replication.
+// A pin stays away from a copy that got its port by chance only if both the agent and the deciding server know of the field.
+func TestPortChoicePassesThroughOlderServers(t *testing.T) {
+	harness.Parallel(t)
+	older, current := harness.Release(t, "0.7.0"), harness.Binary
+	for name, tt := range map[string]struct {
+		agent   string
+		servers [2]string
+		served  [2]int
+	}{
+		"older first server":  {current, [2]string{older, current}, [2]int{1, 0}},
+		"older second server": {current, [2]string{current, older}, [2]int{0, 1}},
+		"older agent":         {older, [2]string{current, current}, [2]int{1, 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			f := mixed.New(t, tt.servers[0])
+			agent := f.StartAgent(tt.agent)
+			f.StartServer(1, tt.servers[1])
+			port, _ := startStatusApp(t)
+			app := &localfleet.Upstream{Process: agent.Process, Port: port} // Any running process can stand for the container's.
+			pinned := agent.Engine.AddOnRandomPort(f.Service, "pinned", app)
+			f.AwaitServed(f.Service, 1)
+			f.RequestAt(f.APIs[0], http.MethodPut, "/edsservice/"+f.Service,
+				fmt.Sprintf(`{"hosts": [{"ip_address": "127.0.0.1", "port": %d}]}`, port))
+			agent.Engine.Remove(pinned)
+			f.AwaitServed(f.Service, 0)
+
+			agent.Engine.AddOnRandomPort(f.Service, "by-chance", app)
+			for i, api := range f.APIs {
+				f.Eventually("the server has the copy", harness.Responds(api, "/edsservice/"+f.Service, "by-chance"))
+				f.Eventually("the server has decided", harness.HasServedCount(api, f.Service, tt.served[i]))
+			}
+		})
+	}
+}
