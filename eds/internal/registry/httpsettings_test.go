@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -42,6 +43,67 @@ func TestServiceUsesTheHTTPSettingsThatMostEndpointsDeclare(t *testing.T) {
 		if hidden := snap.Routes.Public != nil && len(snap.Routes.Public.Rules) == 0; hidden != tt.want.IsInternal() {
 			t.Errorf("%s: the public table is %+v", tt.name, snap.Routes.Public)
 		}
+	}
+}
+
+func TestCanaryOrEndpointThatIsTakenOutDoesNotDecideTheHTTPSettings(t *testing.T) {
+	ofOld, ofCanary := fleet.HTTPSettings{StripPrefix: "true"}, fleet.HTTPSettings{RequestTimeout: "1s"}
+	old, canary := declaring(1, "web", ofOld), declaring(2, "web", ofCanary) // The canary would win a tie.
+	canary.Endpoint.Tags = map[string]string{"version": "2"}
+	unhealthy := func(m fleet.Member) *fleet.Member {
+		m.Endpoint.Health = fleet.Unhealthy
+		return &m
+	}
+	canaryAt := func(percent split.Share) override.Override {
+		share := percent * split.Whole / 100
+		return override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: &split.Split{
+			Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}},
+		}}
+	}
+	set := func(m *fleet.Member, state override.State) override.Override {
+		return override.Override{Key: override.Key{Service: "web", Endpoint: m.Endpoint.Addr.String()}, State: state}
+	}
+	list := func(mode override.Mode, m *fleet.Member) override.Override {
+		return override.Override{Key: override.Key{Service: "web"}, Mode: mode, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
+	}
+	type overrides = []override.Override
+	for _, tt := range []struct {
+		name        string
+		old, canary *fleet.Member
+		overrides   overrides
+		want        fleet.HTTPSettings
+	}{
+		{"a canary at 0%", old, canary, overrides{canaryAt(0)}, ofOld},
+		{"a canary at 25%", old, canary, overrides{canaryAt(25)}, ofOld},
+		{"equal shares", old, canary, overrides{canaryAt(50)}, ofCanary},
+		{"a canary at 75%", old, canary, overrides{canaryAt(75)}, ofCanary},
+		{"only the canary serves", unhealthy(*old), canary, overrides{canaryAt(25)}, ofCanary},
+		{"the largest group is unhealthy", old, unhealthy(*canary), overrides{canaryAt(75)}, ofOld},
+		{"the largest group is drained", old, canary, overrides{set(canary, override.Drain), canaryAt(75)}, ofOld},
+		{"the only copy restarts", unhealthy(*old), canary, overrides{canaryAt(0)}, ofOld},
+		{"only a canary at 0% is left", lost(*old), canary, overrides{canaryAt(0)}, ofCanary},
+		{"a drain", old, canary, overrides{set(canary, override.Drain)}, ofOld},
+		{"an exclusion", old, canary, overrides{set(canary, override.Exclude)}, ofOld},
+		{"all are drained", old, unhealthy(*canary), overrides{set(old, override.Drain), set(canary, override.Drain)}, ofOld},
+		{"a pin", old, canary, overrides{list(override.Pin, old)}, ofOld},
+		{"forced despite a pin", old, canary, overrides{list(override.Pin, old), set(canary, override.Force)}, ofCanary},
+		{"a merged address keeps its vote", old, canary, overrides{list(override.Merge, canary)}, ofCanary},
+	} {
+		in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{tt.old, tt.canary}}
+		for _, o := range tt.overrides {
+			in.Overrides = append(in.Overrides, stamped(1, o))
+		}
+		if snap, _ := New(Options{}).Decide(in); snap.Services[0].HTTPSettings != tt.want {
+			t.Errorf("%s: the service has %+v, want %+v", tt.name, snap.Services[0].HTTPSettings, tt.want)
+		}
+	}
+
+	canary.Settings.Internal = "true"
+	snap, _ := New(Options{}).Decide(Input{
+		Now: epoch, Settled: true, Members: []*fleet.Member{old, canary}, Overrides: overrides{stamped(1, canaryAt(0))},
+	})
+	if !snap.Services[0].HTTPSettings.IsInternal() {
+		t.Error("a canary at 0% that declares internal must still make the service internal")
 	}
 }
 
