@@ -1,6 +1,6 @@
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { aboutOf, moment, overrideOf } from '../lib/words.js'
+import { aboutOf, actionOf, moment, overrideOf } from '../lib/words.js'
 import { since } from './history.js'
 import { table } from './table.js'
 
@@ -15,7 +15,7 @@ export function audit(app) {
     problem && h('p', { class: 'banner bad' }, problem),
     value && list.length === 0 ? h('p', { class: 'empty' }, `No operator changed anything in the last ${span}.`)
       : table([
-        ['Time', (e) => h('time', { datetime: e.at, title: moment(e.at) }, moment(e.at).slice(0, 19))], ['Action', (e) => h('b', {}, e.action)],
+        ['Time', (e) => h('time', { datetime: e.at, title: moment(e.at) }, moment(e.at).slice(0, 19))], ['Action', (e) => h('b', {}, actionOf(e.action))],
         ['Target', (e) => [e.override.service && h('a', { href: link(['services', e.override.service]), 'data-row': true }, e.override.service), e.override.service && ' ', about(e)], 'text'],
         ['Change', change, 'text'], ['Operator', (e) => e.override.actor ?? '', 'text'], ['Reason', (e) => e.override.reason ?? '', 'text long'],
       ], list, { key: (e) => e.id, label: 'Audit', stack: true }),

@@ -20,9 +20,17 @@ const icons = {
 }
 
 /** @param {Happening} happening */
-export function happeningIcon({ group, kind }) {
+function happeningIcon({ group, kind }) {
   return h('span', { class: `happening-icon ${kind ?? ''}`, 'aria-hidden': 'true' },
     h('svg', { class: 'icon', viewBox: '0 0 20 20' }, h('path', { d: icons[kind === 'good' ? 'recovery' : group] })))
+}
+
+/**
+ * clusterIcon stands for all happenings of a cluster, and says how many there are.
+ * @param {import('../lib/clusters.js').Cluster} cluster
+ */
+export function clusterIcon({ lead, happenings }) {
+  return h('span', { class: 'cluster-icon', 'data-count': happenings.length > 1 && happenings.length }, happeningIcon(lead))
 }
 
 /**

@@ -84,7 +84,7 @@ function factColumns(app, service) {
     ['Share', (host) => (host.served ? formatShare(host) : '–'), 'wide number share'],
     service.load && ['Requests/s', requestsCell, 'wide number'],
     service.load && ['In flight', (host) => host.load?.in_flight, 'wide number'],
-    ['Weight', weightOf, 'wide number'],
+    ['Weight', (host) => host.base_weight ?? weightOf(host), 'wide number'],
     !hasPlaces && service.hosts.some((host) => host.tags.az) && ['Zone', (host) => host.tags.az, 'wide'],
     ['Acknowledged', acked, 'wide'],
   ]

@@ -6,7 +6,7 @@ import { h } from '../lib/dom.js'
 import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { addressOf, age, count, overrideOf, percent, shareOf } from '../lib/words.js'
+import { addressOf, age, count, overrideOf, percent } from '../lib/words.js'
 import { listActions, may, release } from './actions.js'
 import { assignment } from './assignment.js'
 import { badge, card, pageHeading, withCommas } from './blocks.js'
@@ -21,7 +21,8 @@ import { endpointTable } from './service-endpoints.js'
 import { hostNameCard, serviceFigures, versionCard } from './service-facts.js'
 import { troubleOf } from './services.js'
 import { editSettings } from './settings.js'
-import { editSplit, rampActions, rampOf } from './split.js'
+import { isRolledBack, splitBanner } from './split-banner.js'
+import { editSplit } from './split.js'
 import { isVirtualized } from './table.js'
 import { topology } from './topology.js'
 
@@ -31,19 +32,13 @@ import { topology } from './topology.js'
 /**
  * @typedef {object} HostDetails
  * @property {string} [id]
+ * @property {number} [base_weight] - its own weight, if a split or a warm-up has scaled the one in its tags
  * @property {boolean} [gone] - the service has lost the endpoint, and no longer lists it
  * @property {{ have: number, of: number, unconfirmed?: number }} acked
  * @property {{ requests_per_second: number, failed_per_second: number, in_flight: number }} [load]
  */
 
-/**
- * @typedef {object} Split
- * @property {{ name: string, served: number, reached: number }[]} groups
- * @property {number} [dropped] - the percentage of requests whose group has no endpoints
- * @property {object} [ramp]
- * @property {Override & { split: { tag: string } }} [override]
- */
-
+/** @typedef {import('./split-banner.js').Split} Split */
 /** @typedef {import('../lib/types.js').Host & HostDetails} Host */
 /** @typedef {{ hosts: Host[], override?: Override, settings?: Override, split?: Split }} ServiceDetails */
 /** @typedef {Omit<import('../lib/types.js').Service, 'hosts'> & ServiceDetails} Service */
@@ -98,9 +93,11 @@ function troubles(app, service) {
   const problems = problemsOfService(status, service.name)
   // The verdict waits before it reports a problem, and leaves out those that an operator has dismissed.
   const trouble = problems.length === 0 && troubleOf(app, service)
+  /** @param {import('../lib/types.js').Finding} problem */
+  const isInSplitBanner = (problem) => problem.kind === 'ramp' && isRolledBack(service)
   const zoneNotes = (status?.notes ?? []).filter((note) => note.kind === 'leaves_zone' && note.service === service.name)
   return [
-    problemList(app, problems),
+    problemList(app, problems.filter((problem) => !isInSplitBanner(problem))),
     trouble && h('p', { class: 'banner held' }, trouble),
     unservedContainers(app, service.name),
     zoneNotes.map((note) => h('p', { key: note.text, class: 'banner out' }, note.text)),
@@ -109,10 +106,10 @@ function troubles(app, service) {
 
 /** @type {(app: App, service: Service) => unknown} */
 function overrideBanners(app, service) {
-  const ofService = [service.override, service.settings, service.split?.override]
+  const ofService = [service.override, service.settings]
   return [
     ofService.map((override) => override && overrideBanner(app, override)),
-    service.split && shares(app, service, service.split),
+    service.split && splitBanner(app, service, service.split),
     isVirtualized(service.hosts) && overriddenEndpoints(service),
   ]
 }
@@ -141,18 +138,6 @@ function overrideBanner(app, override) {
     reason && ` (${reason})`,
     until ? `. Expires in ${age(app.now, until)}. ` : '. No expiry. ',
     may(app) && h('button', { onclick: () => end(app, override) }, 'Revoke'))
-}
-
-/** @type {(app: App, service: Service, split: Split) => object} */
-function shares(app, service, { groups, dropped = 0, ramp }) {
-  const parts = [
-    ...groups.map((group) => `${group.name} (${count(group.served, 'endpoint')}): ${shareOf(group.reached)}`),
-    dropped > 0 && `failing because a group has no endpoints: ${shareOf(dropped)}`,
-    ramp && rampOf(ramp, app.now),
-  ]
-  return h('p', { key: 'shares', class: `banner ${dropped > 0 ? 'held' : 'out'}` },
-    `Traffic split: ${parts.filter(Boolean).join(' · ')} `,
-    h('span', { class: 'buttons' }, rampActions(app, service)))
 }
 
 /**

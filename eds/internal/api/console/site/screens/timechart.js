@@ -2,10 +2,11 @@
 // moment. The cursor follows a mouse, a finger or the arrow keys.
 
 import { sentenceOf } from '../lib/activity.js'
+import { clustersOf } from '../lib/clusters.js'
 import { h } from '../lib/dom.js'
 import { moment } from '../lib/words.js'
 import { axisLimit } from './chart.js'
-import { happeningIcon } from './happenings.js'
+import { clusterIcon } from './happenings.js'
 
 /** @typedef {import('../lib/activity.js').Happening} Happening */
 /** @typedef {{ from: number, to: number }} Period - in milliseconds */
@@ -158,13 +159,14 @@ function tooltip(panel, step) {
  * @param {Panel} panel
  */
 function flags(panel) {
-  const oldestFirst = [...panel.marks].reverse()
-  return oldestFirst.length > 0 && h('div', { class: 'flags' }, oldestFirst.map((mark, i) => {
-    const left = i > 0 ? percentAt(panel, oldestFirst[i - 1].begin) : 0
-    const style = { left: `${left}%`, width: `${percentAt(panel, mark.begin) - left}%` }
+  const clusters = clustersOf(panel.marks, panel, '.flags')
+  return clusters.length > 0 && h('div', { class: 'flags' }, clusters.map((cluster, i) => {
+    const left = i > 0 ? percentAt(panel, clusters[i - 1].begin) : 0
+    const style = { left: `${left}%`, width: `${percentAt(panel, cluster.begin) - left}%` }
+    const labels = new Set(cluster.happenings.map((mark) => mark.version ?? mark.label))
     return h('span', { class: 'flag', style },
-      h('span', { class: 'flag-text' }, h('span', {}, mark.version ?? mark.label)),
-      happeningIcon(mark))
+      h('span', { class: 'flag-text' }, h('span', {}, [...labels].join(', '))),
+      clusterIcon(cluster))
   }))
 }
 
