@@ -155,6 +155,7 @@ func (r *Registration) replacePool() error {
 		return err
 	}
 	r.ledger.clear()
+	r.splitNotices.clear()
 	r.member.Store(&joined)
 	r.pool.Store(pool)
 	return oldPool.Close()

@@ -27,6 +27,10 @@ type Status struct {
 	// Unlinked has the gossip addresses of the active EDS servers that have no TCP connection to Gossip. A server
 	// connects within moments of admitting the endpoint, so an entry that persists suggests a firewall.
 	Unlinked []netip.AddrPort
+
+	// NoShare says why the service's traffic split gives the endpoint no requests. Needed says which requests would fail
+	// without the endpoint, if it is the last of its group in the split. EDS servers before 0.8.0 report neither.
+	NoShare, Needed string
 }
 
 // Status returns the registration's current status.
@@ -51,6 +55,8 @@ func (r *Registration) Status() Status {
 			s.Members++
 		}
 	}
+	notice := r.splitNotices.current(pool.Members())
+	s.NoShare, s.Needed = notice.NoShare, notice.Needed
 	if why := r.denialReason.Load(); why != nil {
 		s.Refused = *why
 	}
@@ -85,6 +91,8 @@ func (s Status) Problem() string {
 		return "the pool has no EDS server"
 	case s.Health != fleet.Healthy:
 		return "it announces that it is " + string(s.Health)
+	case s.NoShare != "":
+		return "the service's split keeps it out: " + s.NoShare
 	default:
 		return ""
 	}

@@ -54,3 +54,30 @@ systemctl start rollcall-eds other; systemctl start rollcall@web1 rollcall@web2`
 	h.Sh("nft add rule inet test in tcp dport 7951 drop; echo 'ready-timeout: 2s' >>/etc/rollcall/web1.yaml")
 	assertStopsAtFirst("it runs, but does not serve yet")
 }
+
+func TestRollingRestartSaysWhatASplitMeansForAnInstance(t *testing.T) {
+	harness.Parallel(t)
+	h := systemd.NewHost(t, true)
+	h.WriteFile("/etc/rollcall/eds.yaml", 0o644, []byte("http: 127.0.0.1:8080\ngossip: 10.0.0.5:7946\ninsecure: true\ndata-dir: /var/lib/rollcall\n"))
+	for i := 1; i <= 2; i++ {
+		h.WriteFile(fmt.Sprintf("/etc/rollcall/web%d.yaml", i), 0o644, fmt.Appendf(nil,
+			"service: shop\nport: 900%d\nhealth: /\ninsecure: true\naddress: 10.0.0.5\njoin: 10.0.0.5\ngossip: 10.0.0.5:795%[1]d\n"+
+				"drain-timeout: 1s\nprogram: [python3, -m, http.server, 900%[1]d]\n", i))
+	}
+	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
+systemctl start rollcall-eds; systemctl start rollcall@web1 rollcall@web2`)
+	h.AwaitInService("shop", 2)
+
+	// The second instance becomes the last of its group only while the command runs.
+	h.Sh("rollcall split shop version=2:0% rest:; echo 'tag: version=2' | tee -a /etc/rollcall/web1.yaml /etc/rollcall/web2.yaml")
+	said := h.Sh("rollcall rolling-restart 'rollcall@web*' 2>&1")
+	harness.AssertContains(t, said, "warning: rollcall@web2.service: 100 % of the requests to shop would fail without it",
+		"2 of 2: rollcall@web2.service started after")
+	if strings.Count(said, "warning") != 1 {
+		t.Errorf("want a warning only about the second instance:\n%s", said)
+	}
+
+	h.Sh(`printf 'ready: serving\nready-timeout: 8s\n' >>/etc/rollcall/web1.yaml`)
+	harness.AssertContains(t, h.Sh("rollcall rolling-restart rollcall@web1 2>&1 || true"),
+		"does not serve yet: the service's split keeps it out: version=2 gets 0 % of the requests")
+}

@@ -173,5 +173,7 @@ func (fakeRegistration) EDSServers() int         { return 0 }
 func (fakeRegistration) Ready() <-chan struct{}  { return nil }
 func (fakeRegistration) Status() upstream.Status { return upstream.Status{} }
 
+func (fakeRegistration) SplitChanged() <-chan struct{} { return nil }
+
 func (r fakeRegistration) Failed() <-chan error { return r.failure }
 func (r fakeRegistration) Close() error         { r.note("leave"); return nil }

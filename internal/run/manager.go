@@ -59,7 +59,7 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	)
 	for {
 		s := member.Status()
-		if line := statusLine(s); line != lastStatus {
+		if line := systemd.WithRestartWarning(statusLine(s), s.Needed); line != lastStatus {
 			m.Notify(systemd.Status(line))
 			lastStatus = line
 		}
@@ -86,6 +86,7 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 			started = nil
 		case <-timeout.C:
 			isOverdue = true
+		case <-member.SplitChanged(): // rolling-restart may be about to read the warning.
 		case <-time.After(interval):
 		case <-ctx.Done():
 			return

@@ -37,6 +37,8 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 	unlinked.Gossip = netip.MustParseAddrPort("10.0.0.7:7951")
 	unlinked.Unlinked = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:7946")}
 	rejected.Refused = "no UDP"
+	noShare, needed := waits, serves
+	noShare.NoShare, needed.Needed = "version=2 gets 0 %", "95 % would fail"
 	const unaccepted = "STATUS=no EDS server has accepted the endpoint: check that TCP and UDP to 10.0.0.7:7951 are allowed"
 	for name, tt := range map[string]struct {
 		member  stubRegistration
@@ -48,6 +50,8 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 		"in service":               {stubRegistration{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
 		"in service, but too slow": {stubRegistration{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waiting for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
 		"not in service yet":       {stubRegistration{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waiting for the first Envoy to have the endpoint"}},
+		"its version has 0%":       {stubRegistration{joined: done, ready: never, status: noShare}, true, time.Hour, []string{"STATUS=the service's split keeps it out: version=2 gets 0 %"}},
+		"the last of its group":    {stubRegistration{joined: done, ready: done, status: needed}, true, time.Hour, []string{"STATUS=in service; warning: 95 % would fail"}},
 		"not accepted yet":         {stubRegistration{joined: done, ready: never, status: unlinked}, false, time.Hour, []string{unaccepted, "READY=1", "ERRNO=115"}},
 		"rejected":                 {stubRegistration{joined: done, ready: never, status: rejected}, false, time.Hour, []string{"STATUS=an EDS server refuses the endpoint: no UDP", "READY=1", "ERRNO=111"}},
 		"drains":                   {stubRegistration{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},

@@ -21,6 +21,7 @@ type registration interface {
 	Joined() <-chan struct{}
 	Ready() <-chan struct{}
 	Status() upstream.Status
+	SplitChanged() <-chan struct{}
 	EDSServers() int
 	Close() error
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
@@ -45,7 +46,7 @@ rollcall-eds goes first, because EDS servers must be upgraded before everything 
 				_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(units, "\n"))
 				return err
 			}
-			return restartEach(c.Context(), c.OutOrStdout(), units)
+			return restartEach(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), units)
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the units in order without restarting them")
@@ -61,8 +62,12 @@ func serverFirst(units []string) []string {
 	return slices.Concat(units[i:i+1], units[:i], units[i+1:])
 }
 
-func restartEach(ctx context.Context, out io.Writer, units []string) error {
+func restartEach(ctx context.Context, out, errOut io.Writer, units []string) error {
 	for i, unit := range units {
+		// If systemd does not answer, the restart fails too, and says how to continue.
+		if warning, _ := systemd.RestartWarning(ctx, unit); warning != "" {
+			fmt.Fprintf(errOut, "rollcall: warning: %s: %s\n", unit, client.Printable(warning))
+		}
 		fmt.Fprintf(out, "%d of %d: %s ", i+1, len(units), unit)
 		start := time.Now()
 		if err := systemd.Restart(ctx, unit); err != nil {

@@ -102,6 +102,9 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 	if o.BeforeStop != nil {
 		err = o.BeforeStop(ctx)
 	}
+	if err == nil && result.WasServed {
+		o.warnOfDroppedRequests(ctx, agentSocket, c.ID)
+	}
 	if err == nil {
 		err = o.stop(ctx, c.ID)
 	}
@@ -110,6 +113,15 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 	}
 	result.TotalTime = time.Since(began)
 	return result, err
+}
+
+// warnOfDroppedRequests warns if a group of the service's split is empty. It asks after the drain, because none of several
+// containers that are stopped together is the last of its group before.
+func (o Options) warnOfDroppedRequests(ctx context.Context, agentSocket, id string) {
+	// The container is stopped with or without this warning.
+	if status, _, _ := agent.QueryContainer(ctx, agentSocket, id); status.Dropping != "" {
+		o.OnProgress("warning: " + status.Dropping + "; start an endpoint of that group, or change the split with rollcall split")
+	}
 }
 
 // drain asks the agents to drain a container's endpoints. It returns the socket of the agent that did, or "" if the

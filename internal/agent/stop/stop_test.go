@@ -81,6 +81,7 @@ func (m *fakeMachine) listen(name string, says cannedResponses) string {
 const (
 	inspect = "GET /containers/shop-1/json"
 	drain   = "POST /drain/" + id
+	query   = "GET /containers/" + id
 	undrain = "DELETE /drain/" + id
 	end     = "POST /containers/" + id + "/stop"
 )
@@ -96,17 +97,20 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 		err   string
 	}{
 		{"served", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", query, end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"while an Envoy is cut off", nil, cannedResponses{inspect: runs, drain: `200 {"done":true,"warnings":["edge is cut off"]}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", "tells warning: edge is cut off", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells warning: edge is cut off", query, end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
+		{"that was the last of a split's group", nil, cannedResponses{inspect: runs, drain: `200 {"done":true}`, query: `200 {"dropping":"95 % fail"}`, end: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", query, "tells warning: 95 % fail; start an endpoint of that group, or change the split with rollcall split", end},
+			stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"with a time to end", &five, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: "304"},
-			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
+			[]string{inspect, drain + "?ends=5s&wait=1s", query, end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"not served", nil, cannedResponses{inspect: runs, drain: "404", end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true}, ""},
 		{"with a request that does not end", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b", PendingClients: []string{"shop: envoy-1"}}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", query, end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b", PendingClients: []string{"shop: envoy-1"}}, ""},
 		{"that the engine does not stop", nil, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, "the container engine could not stop it: it hangs"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", query, end, undrain}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, "the container engine could not stop it: it hangs"},
 		{"whose agent ends", nil, cannedResponses{inspect: runs, drain: "200"},
 			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it is still running"},
 		{"that is drained by another command", nil, cannedResponses{inspect: runs, drain: `200 {"undone":true}`},

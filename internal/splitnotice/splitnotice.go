@@ -1,0 +1,45 @@
+// Package splitnotice defines the message in which an EDS server tells an upstream what its service's split means for it.
+//
+// A notice travels as a pending receipt for revision 0, which no drain has. Members before 0.8.0 reject a receipt
+// with a new state, whereas this one has no effect on them.
+package splitnotice
+
+import (
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// Notice replaces the sender's previous notice. At most one field is set, and the zero value only withdraws.
+type Notice struct {
+	NoShare string // Why the split gives the endpoint no requests.
+	Needed  string // Which requests would fail without the endpoint.
+}
+
+// The details of the receipt start with one of these. They are part of the wire format.
+const (
+	noSharePrefix = "no share:"
+	neededPrefix  = "needed:"
+)
+
+// Receipt returns the receipt that carries n.
+func (n Notice) Receipt() fleet.Receipt {
+	if n.NoShare != "" {
+		return fleet.Receipt{State: fleet.ReceiptPending, Behind: noSharePrefix + n.NoShare}
+	}
+	return fleet.Receipt{State: fleet.ReceiptPending, Behind: neededPrefix + n.Needed}
+}
+
+// FromReceipt returns the notice in r, and false if r is an ordinary receipt.
+func FromReceipt(r fleet.Receipt) (Notice, bool) {
+	if r.Revision != 0 || r.State != fleet.ReceiptPending {
+		return Notice{}, false
+	}
+	if text, ok := strings.CutPrefix(r.Behind, noSharePrefix); ok {
+		return Notice{NoShare: text}, true
+	}
+	if text, ok := strings.CutPrefix(r.Behind, neededPrefix); ok {
+		return Notice{Needed: text}, true
+	}
+	return Notice{}, false
+}
