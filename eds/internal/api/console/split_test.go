@@ -17,7 +17,7 @@ func openSplitShop(t *testing.T, ramp object, problems []object, hosts ...object
 		},
 		"override": object{
 			"id": "shop/split", "actor": "ann", "since": ago(time.Hour),
-			"split": object{"tag": "version", "shares": object{"3": 0}, "rest": 100},
+			"split": object{"tag": "version", "shares": object{"3": 0}, "rest": 100, "ramp": []object{{"share": 0, "for": "1h"}, {"share": 100}}},
 		},
 	})
 	verdict := withField(read(t, "incident.json")["verdict"].(object), "problems", append([]object{}, problems...))
@@ -29,20 +29,50 @@ func TestServicePageHasOneBannerForASplit(t *testing.T) {
 	old, canary := shopHost("10.0.0.7", "2"), withField(shopHost("10.0.0.8", "3"), "served", false)
 	automatic := object{"state": "back", "actor": "rollcall", "reason": "9 of 20 requests failed"}
 	byHand := object{"state": "back", "actor": "bob"}
-	problem := object{"kind": "ramp", "service": "shop", "text": "shop: version=3 no longer gets traffic"}
+	problems := []object{
+		{"kind": "ramp", "service": "shop", "text": "rolled back"},
+		{"kind": "part", "service": "shop", "text": "one is down"},
+		{"kind": "failing", "service": "shop", "text": "attempts fail"},
+	}
 	const buttons = " Start a new ramp Revoke"
 	for want, c := range map[string]*canned{
 		"version=3 was rolled back automatically: 9 of 20 requests failed It gets no requests while the split lasts. " +
-			"Stop its 1 endpoint first, and then revoke the split." + buttons: openSplitShop(t, automatic, []object{problem}, old, canary),
+			"Stop its 1 endpoint first, and then revoke the split." + buttons: openSplitShop(t, automatic, problems, old, canary),
 		"version=3 was rolled back by bob Its endpoints have stopped, so revoke the split. " +
 			"Until you do, a new endpoint with version=3 gets no requests." + buttons: openSplitShop(t, byHand, nil, old),
 		"version=3 was rolled back by bob No other endpoint is in service. " +
 			"Start the previous version, or revoke the split to let version=3 serve again." + buttons: openSplitShop(t, byHand, nil, canary),
-		"The ramp to version=3 has finished Its split has no effect any more, and the next release needs no change to it. " +
-			"You can revoke it. Revoke": openSplitShop(t, object{"state": "done", "finished": true}, nil, old),
+		"The ramp to version=3 has finished Its split has no effect any more, " +
+			"so you can revoke it or leave it in place. Revoke": openSplitShop(t, object{"state": "done", "finished": true}, nil, old),
 		"Traffic split: version=3: 0% · the rest (1 endpoint): 100% Override by ann. No expiry. Revoke": openSplitShop(t, nil, nil, old, canary),
 	} {
 		c.awaitTexts("main :is(.banner, .trouble)", want)
+	}
+
+	down := withField(withField(shopHost("10.0.0.9", "2"), "served", false), "state", "dead")
+	failing := withField(old, "load", object{"requests_per_second": 10, "failed_per_second": 5, "in_flight": 0})
+	openSplitShop(t, automatic, problems, failing, down, canary).awaitTexts(".trouble b", "one is down | attempts fail")
+}
+
+func TestServicePageSaysThatARampHasNothingToRollBackTo(t *testing.T) {
+	t.Parallel()
+	waiting := object{"state": "running", "step": 1, "of": 2, "waiting": "9 of 20 requests failed"}
+	c := openSplitShop(t, waiting, nil, shopHost("10.0.0.8", "3"))
+	c.shows("step 1 of 2 · waiting for a healthy endpoint to roll back to: 9 of 20 requests failed")
+	c.until("click('', 'Roll back')")
+	c.shows("No other endpoint is available, so every request to this service will fail")
+}
+
+func TestListsOfOverridesSayWhichHaveNoEffect(t *testing.T) {
+	t.Parallel()
+	overrides := object{"overrides": []object{
+		{"id": "a", "service": "shop", "host": "bad@web-1", "state": "drain", "since": ago(time.Hour), "unmatched": []string{"bad@web-1"}},
+		{"id": "b", "service": "shop", "host": "split", "since": ago(time.Hour), "finished": true, "split": object{"tag": "version", "shares": object{"3": 100}}},
+	}}
+	for _, screen := range []string{"#/overrides", "#/services"} {
+		c := openShop(t, screen, object{"overrides": overrides}, shopHost("10.0.0.7", "3"))
+		c.shows("nothing is running under the name bad@web-1")
+		c.shows("its ramp has finished, so it has no effect")
 	}
 }
 

@@ -21,7 +21,7 @@ import { endpointTable } from './service-endpoints.js'
 import { hostNameCard, serviceFigures, versionCard } from './service-facts.js'
 import { troubleOf } from './services.js'
 import { editSettings } from './settings.js'
-import { isRolledBack, splitBanner } from './split-banner.js'
+import { coveredByBanner, splitBanner } from './split-banner.js'
 import { editSplit } from './split.js'
 import { isVirtualized } from './table.js'
 import { topology } from './topology.js'
@@ -91,13 +91,12 @@ function heading(app, service) {
 function troubles(app, service) {
   const { status } = app.state
   const problems = problemsOfService(status, service.name)
+  const covered = coveredByBanner(service)
   // The verdict waits before it reports a problem, and leaves out those that an operator has dismissed.
-  const trouble = problems.length === 0 && troubleOf(app, service)
-  /** @param {import('../lib/types.js').Finding} problem */
-  const isInSplitBanner = (problem) => problem.kind === 'ramp' && isRolledBack(service)
+  const trouble = problems.length === 0 && troubleOf(app, service, covered.includes('part'))
   const zoneNotes = (status?.notes ?? []).filter((note) => note.kind === 'leaves_zone' && note.service === service.name)
   return [
-    problemList(app, problems.filter((problem) => !isInSplitBanner(problem))),
+    problemList(app, problems.filter((problem) => !covered.includes(problem.kind))),
     trouble && h('p', { class: 'banner held' }, trouble),
     unservedContainers(app, service.name),
     zoneNotes.map((note) => h('p', { key: note.text, class: 'banner out' }, note.text)),

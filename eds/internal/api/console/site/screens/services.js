@@ -4,7 +4,7 @@ import { h } from '../lib/dom.js'
 import { healthOfService, needsAttention, rowClassOf, worstFirst } from '../lib/health.js'
 import { choose, link } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { aboutOf, addressOf, age, byName, conditionOf, count, overrideOf } from '../lib/words.js'
+import { aboutOf, addressOf, age, byName, caveatOf, conditionOf, count, overrideOf } from '../lib/words.js'
 import { badge, pageHeading, proportions } from './blocks.js'
 import { firstSteps } from './firststeps.js'
 import { found } from './search.js'
@@ -186,7 +186,7 @@ const maxOverrideLines = 3
 /** @param {Row} row */
 function overrideList({ service, overrides }) {
   const listed = overrides.length > maxOverrideLines ? overrides.slice(0, maxOverrideLines - 1) : overrides
-  const lines = listed.map((override) => describeOverride(service, override))
+  const lines = listed.map((override) => [describeOverride(service, override), caveatOf(override)].filter(Boolean).join(': '))
   if (listed.length < overrides.length) lines.push(`${overrides.length - listed.length} more`)
   return overrideLines(lines)
 }
@@ -232,8 +232,9 @@ export function bar(service) {
  * troubleOf says in a few words what is wrong with a service's endpoints, or returns ''.
  * @param {{ now: number }} app
  * @param {Service} service
+ * @param {boolean} [omitsDown] - leaves out the number of endpoints that are down
  */
-export function troubleOf({ now }, service) {
+export function troubleOf({ now }, service, omitsDown = false) {
   const { guard, last, refused } = service
   const { served, missing, out } = tally(service)
   if (guard) return `The guard has kept ${count(guard.held, 'unreachable endpoint')} in service for ${age(now, guard.since)}`
@@ -242,5 +243,5 @@ export function troubleOf({ now }, service) {
     return `The last endpoint, ${last.host}, has been ${word} for ${age(now, last.since)}: ${reason}`
   }
   if (refused) return `${count(refused.members, 'member')} rejected: ${refused.reason}`
-  return missing > out ? `${count(missing - out, 'endpoint')} down` : ''
+  return missing > out && !omitsDown ? `${count(missing - out, 'endpoint')} down` : ''
 }

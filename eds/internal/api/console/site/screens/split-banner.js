@@ -1,15 +1,15 @@
 // The one banner for a service's split. It says what the split does now, and what to do next.
 
 import { h } from '../lib/dom.js'
-import { age, count, shareOf } from '../lib/words.js'
+import { age, conditionOf, count, shareOf } from '../lib/words.js'
 import { may } from './actions.js'
 import { end } from './overrides.js'
-import { editSplit, rampActions, rampOf } from './split.js'
+import { editSplit, isInRampedGroup, rampActions, rampOf } from './split.js'
 
 /** @typedef {import('../lib/types.js').App} App */
 /** @typedef {import('./service.js').Service} Service */
 /** @typedef {{ name: string, share: number, served: number, reached: number }} Group */
-/** @typedef {{ state: string, finished?: boolean, actor?: string, reason?: string }} Ramp */
+/** @typedef {{ state: string, finished?: boolean, waiting?: string, actor?: string, reason?: string }} Ramp */
 /** @typedef {import('../lib/types.js').Override & { split: { tag: string, shares: Record<string, number> } }} SplitOverride */
 
 /**
@@ -24,11 +24,27 @@ import { editSplit, rampActions, rampOf } from './split.js'
 const systemActor = 'rollcall'
 
 /** @param {Service} service */
-export const isRolledBack = (service) => service.split?.ramp?.state === 'back'
+const isRolledBack = (service) => service.split?.ramp?.state === 'back'
+
+/**
+ * coveredByBanner returns the kinds of problem that only repeat what the banner says about a rollback. An endpoint that is
+ * down or fails its requests outside the ramp's group is another matter.
+ * @param {Service} service
+ */
+export function coveredByBanner(service) {
+  if (!service.split || !isRolledBack(service)) return []
+  const { split } = service
+  const others = service.hosts.filter((host) => !isInRampedGroup(split, host))
+  return [
+    'ramp',
+    ...(others.some((host) => conditionOf(host).word === 'down') ? [] : ['part']),
+    ...(others.some((host) => host.load?.failed_per_second) ? [] : ['failing']),
+  ]
+}
 
 /** @type {(app: App, service: Service, split: Split) => object} */
 export function splitBanner(app, service, split) {
-  const needsAttention = isRolledBack(service) || Boolean(split.dropped)
+  const needsAttention = isRolledBack(service) || Boolean(split.dropped || split.ramp?.waiting)
   const [state, detail] = describeSplit(app, service, split)
   return h('div', { key: 'split', class: `banner split ${needsAttention ? 'held' : 'out'}` },
     h('div', {}, h('p', {}, state), h('p', {}, detail)),
@@ -51,7 +67,7 @@ function describeSplit(app, service, split) {
   }
   if (ramp?.finished) {
     const what = h('b', {}, `The ramp to ${groups[0].name} has finished`)
-    return [what, 'Its split has no effect any more, and the next release needs no change to it. You can revoke it.']
+    return [what, 'Its split has no effect any more, so you can revoke it or leave it in place.']
   }
   const parts = [
     ...groups.map(describeGroup),
@@ -73,9 +89,9 @@ function describeGroup({ name, share, served, reached }) {
 }
 
 /** @type {(service: Service, split: Split) => string} */
-function adviceAfterRollback({ hosts }, { groups: [{ name }], override: { split } }) {
-  const [value] = Object.keys(split.shares)
-  const remaining = hosts.filter((host) => !host.gone && String(host.tags[split.tag] ?? '') === value)
+function adviceAfterRollback({ hosts }, split) {
+  const [{ name }] = split.groups
+  const remaining = hosts.filter((host) => !host.gone && isInRampedGroup(split, host))
   if (remaining.length === 0) {
     return `Its endpoints have stopped, so revoke the split. Until you do, a new endpoint with ${name} gets no requests.`
   }
