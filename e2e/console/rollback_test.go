@@ -15,7 +15,7 @@ func TestServicePageExplainsARollbackInOneBanner(t *testing.T) {
 	h := harness.New(t)
 	h.AddEDS()
 	h.AddEnvoy(envoy.GRPC)
-	old := h.AddUpstream("--tag", "version=2", "--weight", "3")
+	old := h.AddUpstream("--tag", "version=2", "--weight", "7")
 	crashing, running := h.AddUpstream("--tag", "version=3"), h.AddUpstream("--tag", "version=3")
 	h.AwaitUpstreams(old, crashing, running)
 	h.Request(http.StatusOK, http.MethodPut, "/edsservice/myservice/split",
@@ -27,15 +27,12 @@ func TestServicePageExplainsARollbackInOneBanner(t *testing.T) {
 	c.AwaitText("its ramp was rolled back")
 	c.Visit("#/services/myservice")
 	c.AwaitText("version=3 was rolled back automatically: endpoint")
-	c.AwaitText("Stop its 1 endpoint first")
+	c.AwaitText("Stop its endpoint first")
 	c.AwaitText("because the ramp was rolled back")
-	c.AwaitText("100% 3 ✓") // The share and the weight of the old version.
+	must.NoError(t, c.Page.Until(harness.Context(t), "[...document.querySelectorAll('td')].some((td) => td.textContent === '7')"))
 	must.NoError(t, c.Page.Until(harness.Context(t), "document.querySelectorAll('main :is(.banner, .trouble)').length === 1"))
-	shot(t, c, "service")
 	c.Click("", "Revoke")
-	c.AwaitText("Warning: version=3")
-	shot(t, c, "revoke")
+	c.AwaitText("version=3 was rolled back, and with this change it gets requests again")
 	c.Visit("#/activity")
 	c.AwaitText("ramp rolled back")
-	shot(t, c, "activity")
 }

@@ -37,7 +37,7 @@ func TestServicePageHasOneBannerForASplit(t *testing.T) {
 	const buttons = " Start a new ramp Revoke"
 	for want, c := range map[string]*canned{
 		"version=3 was rolled back automatically: 9 of 20 requests failed It gets no requests while the split lasts. " +
-			"Stop its 1 endpoint first, and then revoke the split." + buttons: openSplitShop(t, automatic, problems, old, canary),
+			"Stop its endpoint first, and then revoke the split." + buttons: openSplitShop(t, automatic, problems, old, canary),
 		"version=3 was rolled back by bob Its endpoints have stopped, so revoke the split. " +
 			"Until you do, a new endpoint with version=3 gets no requests." + buttons: openSplitShop(t, byHand, nil, old),
 		"version=3 was rolled back by bob No other endpoint is in service. " +
@@ -85,11 +85,12 @@ func TestServicePageShowsAnEndpointsOwnWeightDuringASplit(t *testing.T) {
 func TestActivityPageMergesTheMarksOfARollbackThatWouldOverlap(t *testing.T) {
 	t.Parallel()
 	marks := []object{
-		{"at": ago(time.Minute), "service": "shop", "text": override.RampRolledBack},
+		{"at": ago(time.Minute), "service": "shop", "text": override.RampRolledBack, "actor": override.SystemActor},
 		{"at": ago(65 * time.Second), "service": "shop", "text": "split version"},
 		{"at": ago(50 * time.Minute), "service": "shop", "text": "drain 10.0.0.8:80"},
 	}
 	c := openShop(t, "#/activity", object{"timeline": object{"marks": marks}, "verdict": emptyFleet(t)["verdict"]})
+	c.shows("2 changes by operators")
 	c.shows("Override shop ramp rolled back")
 	c.until("[...document.querySelectorAll('.swimlane .cluster-icon')].map((icon) => icon.dataset.count ?? 1).join() === '1,2'")
 	c.until("/split version[^]*ramp rolled back/.test(document.querySelector('.swimlane-icon:last-child').title)")

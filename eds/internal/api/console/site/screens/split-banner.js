@@ -1,7 +1,7 @@
 // The one banner for a service's split. It says what the split does now, and what to do next.
 
 import { h } from '../lib/dom.js'
-import { age, conditionOf, count, shareOf } from '../lib/words.js'
+import { age, conditionOf, count, shareOf, systemActor } from '../lib/words.js'
 import { may } from './actions.js'
 import { end } from './overrides.js'
 import { editSplit, isInRampedGroup, rampActions, rampOf } from './split.js'
@@ -19,9 +19,6 @@ import { editSplit, isInRampedGroup, rampActions, rampOf } from './split.js'
  * @property {Ramp} [ramp]
  * @property {SplitOverride} override
  */
-
-// The actor of whatever an EDS server does by itself.
-const systemActor = 'rollcall'
 
 /** @param {Service} service */
 const isRolledBack = (service) => service.split?.ramp?.state === 'back'
@@ -98,5 +95,6 @@ function adviceAfterRollback({ hosts }, split) {
   if (!hosts.some((host) => host.served)) {
     return `No other endpoint is in service. Start the previous version, or revoke the split to let ${name} serve again.`
   }
-  return `It gets no requests while the split lasts. Stop its ${count(remaining.length, 'endpoint')} first, and then revoke the split.`
+  const endpoints = remaining.length === 1 ? 'endpoint' : count(remaining.length, 'endpoint')
+  return `It gets no requests while the split lasts. Stop its ${endpoints} first, and then revoke the split.`
 }

@@ -163,7 +163,8 @@ function flags(panel) {
   return clusters.length > 0 && h('div', { class: 'flags' }, clusters.map((cluster, i) => {
     const left = i > 0 ? percentAt(panel, clusters[i - 1].begin) : 0
     const style = { left: `${left}%`, width: `${percentAt(panel, cluster.begin) - left}%` }
-    const labels = new Set(cluster.happenings.map((mark) => mark.version ?? mark.label))
+    const { happenings, lead } = cluster
+    const labels = happenings.length === 1 ? [lead.version ?? lead.label] : new Set(happenings.map((mark) => mark.label))
     return h('span', { class: 'flag', style },
       h('span', { class: 'flag-text' }, h('span', {}, [...labels].join(', '))),
       clusterIcon(cluster))
