@@ -41,6 +41,8 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 	heir.ID, heir.PortChoice = uuid.UUID{7}, fleet.PortFixed
 	exitedHeir := *heir
 	exitedHeir.Liveness, exitedHeir.Registered.Refused = fleet.Dead, true
+	unhealthy := containerRun(1, "b@m1")
+	unhealthy.Endpoint.Health = fleet.Unhealthy
 	elsewhere := containerRun(2, "a@m2")
 	elsewhere.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:2")
 
@@ -84,6 +86,9 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		"a successor has inherited a pin":  {pin, []fleetState{{heir}}, ""},
 		"that successor has exited":        {pin, []fleetState{{&exitedHeir}}, "note a@m1"},
 		"it has escaped a pin":             {movedPin, []fleetState{{renamed}}, "problem a@m1: rollcall pin web b@m1"},
+		"it is renamed and then drained":   {append(pin[:1:1], byName("b@m1", override.Drain)), []fleetState{{renamed}}, "note a@m1"},
+		"it is renamed and then excluded":  {append(pin[:1:1], byName("b@m1", override.Exclude)), []fleetState{{renamed}}, "note a@m1"},
+		"it is renamed and unhealthy":      {movedPin, []fleetState{{unhealthy}}, "note a@m1"},
 		"a pin has a new namesake":         {movedPin, []fleetState{{renamed, containerRun(9, "a@m1")}}, ""},
 		"it has escaped a longer pin": {
 			list(override.Pin, containerRun(8, "a@m1"), containerRun(9, "a@m1")), []fleetState{{renamed}}, "problem a@m1",
