@@ -62,7 +62,7 @@ func describeRenamedContainer(r RenamedContainer) client.Finding {
 		Command: "rollcall overrides",
 	}
 	if len(o.Endpoints) <= 1 { // A new pin would drop the other entries of a longer list.
-		f.Then = "rollcall " + shellword.Join([]string{command, o.Service, r.NewName})
+		f.Then = fmt.Sprintf("rollcall %s %s %s", command, shellQuote(o.Service), shellword.Quote(r.NewName))
 	}
 	return f
 }
