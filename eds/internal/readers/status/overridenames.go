@@ -2,10 +2,12 @@ package status
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -65,4 +67,17 @@ func describeRenamedContainer(r RenamedContainer) client.Finding {
 		f.Then = fmt.Sprintf("rollcall %s %s %s", command, shellQuote(o.Service), shellword.Quote(r.NewName))
 	}
 	return f
+}
+
+// describeStalePinTags returns "" unless a drain selects a pin's entry but not the container that the entry stands for. That
+// happens when a drained machine is renamed, because the entry keeps the old name. Undoing the drain still ends the outage.
+func describeStalePinTags(svc *registry.Service, spare *registry.Spare) string {
+	if svc.Mode != override.Pin || spare.Source != registry.Manual || spare.By[0].Kind() != override.KindSelection {
+		return ""
+	}
+	isUndrainedContainer := func(e *registry.Endpoint) bool { return e.Container != "" && e.Override == nil }
+	if !slices.ContainsFunc(svc.EndpointsAt(spare.Addr), isUndrainedContainer) {
+		return ""
+	}
+	return "the drain matches the tags that the pin lists for this container, and not its current ones"
 }
