@@ -70,10 +70,9 @@ func findMisspellings(unrequested, unknown, served []string) map[string][]string
 		if i*len(unrequested) > maxNameComparisons {
 			break
 		}
-		if slices.Contains(served, name) {
-			continue // The server that reports the name as unknown has not learned of the service yet.
-		}
-		if service := spelling.Nearest(name, unrequested); service != "" {
+		service := spelling.Nearest(name, unrequested)
+		// If the name is served here, the server that reports it as unknown has not learned of the service yet.
+		if service != "" && !slices.Contains(served, name) {
 			misspellings[service] = append(misspellings[service], name)
 		}
 	}
