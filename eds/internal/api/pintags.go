@@ -52,8 +52,8 @@ func (a *apiHandler) tagPinnedContainers(pin *override.Override, source pinSourc
 		if warning := t.describeDisagreement(entry, chosen); warning != "" {
 			warnings = append(warnings, warning)
 		}
-		// The decision takes a container that had a listed port before the pin was set for the pinned one under a new name.
-		// An entry whose port is stale must therefore not make the pin look new.
+		// A container that had a listed port before the pin was set is assumed to be the pinned container under a new name
+		// (see inheritsPin in package decide). An entry whose port is stale must therefore not make the pin look new.
 		isStale := chosen != "" && chosen != t.containerAt(entry) && t.isPinned(entry, chosen)
 		if isStale && pin.Until.Sub(t.active.Since) <= override.MaxDuration {
 			pin.Since = t.active.Since

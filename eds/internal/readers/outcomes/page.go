@@ -50,7 +50,7 @@ func (s *service) trackPin(now time.Time, svc *registry.Service) {
 
 // countUnreached estimates how many errors of the open interval are Envoy's own, as after a refused connection or a timeout.
 // Envoy records a latency only for an endpoint's response, but may report it one interval late. A lack of latencies in the
-// open interval therefore counts only as far as the closed intervals, whose latencies have all arrived, confirm it.
+// open interval is therefore trusted only if the closed intervals, whose latencies have all arrived, show the same lack.
 func (s *service) countUnreached() uint64 {
 	closed := s.window().sum()
 	suspected := s.open.responses - min(s.open.responses, s.open.timedResponses())

@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// checkOverrideNames reports the overrides that have lost their machine or container. It is a problem if that has escaped
-// the override under a new name. Otherwise it may only have stopped, which gets a note.
+// checkOverrideNames reports the overrides that have lost their machine or container. One that has escaped its override
+// under a new name is a problem. Any other may only have stopped, and gets a note.
 func (s *statusBuilder) checkOverrideNames(in Input) {
 	type subject struct{ service, name string }
 	isReported := make(map[subject]bool)
