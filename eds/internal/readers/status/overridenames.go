@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
@@ -24,12 +25,12 @@ func (s *statusBuilder) checkOverrideNames(in Input) {
 			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
 				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
 			Command: "rollcall overrides",
-			Then:    "rollcall drain --machine " + shellword.Quote(r.NewName),
+			Then:    "rollcall drain --machine " + shellword.Quote(r.NewName) + formatExpiryFlag(in.Now, r.Until),
 		})
 	}
 	for _, r := range in.OverrideRenames.Containers {
 		isReported[subject{r.Override.Service, r.Name}] = true
-		s.addProblem(finding.KindDrainMissed, describeRenamedContainer(r))
+		s.addProblem(finding.KindDrainMissed, describeRenamedContainer(in.Now, r))
 	}
 	notes := 0
 	for _, o := range in.Overrides {
@@ -50,10 +51,10 @@ func (s *statusBuilder) checkOverrideNames(in Input) {
 	}
 }
 
-func describeRenamedContainer(r RenamedContainer) client.Finding {
+func describeRenamedContainer(now time.Time, r RenamedContainer) client.Finding {
 	o := r.Override
-	command, effect := string(o.State), "gets traffic again"
-	if o.Mode == override.Pin {
+	command, effect := string(o.State)+formatExpiryFlag(now, o.Until), "gets traffic again"
+	if o.Mode == override.Pin { // A new pin keeps the expiry of the one that it replaces.
 		command, effect = "pin", "gets no traffic"
 	}
 	f := client.Finding{
@@ -67,6 +68,15 @@ func describeRenamedContainer(r RenamedContainer) client.Finding {
 		f.Then = fmt.Sprintf("rollcall %s %s %s", command, shellQuote(o.Service), shellword.Quote(r.NewName))
 	}
 	return f
+}
+
+// formatExpiryFlag returns the flag with which a suggested override lasts as long as the one that it repeats, rounded up to
+// a minute. It returns "" if until is zero.
+func formatExpiryFlag(now, until time.Time) string {
+	if until.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf(" --for %dm", max(until.Sub(now), 0)/time.Minute+1)
 }
 
 // describeStalePinTags returns "" unless a drain selects a pin's entry but not the container that the entry stands for. That

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -19,7 +20,7 @@ import (
 
 func TestRemedyForARenameDoesNotTurnAServiceIntoAFlag(t *testing.T) {
 	drain := override.Override{Key: override.Key{Service: "--all", Endpoint: "a@m1"}, State: override.Drain}
-	f := describeRenamedContainer(RenamedContainer{Override: drain, Name: "a@m1", NewName: "b@m1"})
+	f := describeRenamedContainer(time.Now(), RenamedContainer{Override: drain, Name: "a@m1", NewName: "b@m1"})
 	if want := "rollcall drain -- '--all' b@m1"; f.Then != want {
 		t.Errorf("the remedy is %q, want %q", f.Then, want)
 	}

@@ -59,6 +59,11 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 	drain, exclude := []override.Override{byName("a@m1", override.Drain)}, []override.Override{byName("a@m1", override.Exclude)}
 	weight := []override.Override{{Key: drain[0].Key, Weight: 5}}
 	machine := []override.Override{{Key: override.Selection{override.WithTag + agentproto.TagMachine: "m1"}.Key(), State: override.Drain}}
+	expiring := func(overrides []override.Override) []override.Override {
+		o := overrides[0]
+		o.Until = time.Now().Add(90*time.Minute - time.Second)
+		return []override.Override{o}
+	}
 	pin, movedPin := list(override.Pin, first), list(override.Pin, containerRun(9, "a@m1"))
 
 	// Each case begins with the container "first", and goes through its states.
@@ -92,6 +97,12 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		"a pin has a new namesake":         {movedPin, []fleetState{{renamed, containerRun(9, "a@m1")}}, ""},
 		"it has escaped a longer pin": {
 			list(override.Pin, containerRun(8, "a@m1"), containerRun(9, "a@m1")), []fleetState{{renamed}}, "problem a@m1",
+		},
+		"the drain that it has escaped expires": {
+			expiring(drain), []fleetState{{renamed}}, "problem a@m1: rollcall drain --for 90m web b@m1",
+		},
+		"the drain of a renamed machine expires": {
+			expiring(machine), []fleetState{{containerRun(1, "a@m2")}}, "problem m1: rollcall drain --machine m2 --for 90m",
 		},
 		"it has two overrides":          {append(pin[:1:1], weight...), []fleetState{{}}, "note a@m1"},
 		"a merged list has its tags":    {list(override.Merge, first), []fleetState{{}}, ""},
