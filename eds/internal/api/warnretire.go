@@ -15,6 +15,9 @@ func leftoverWarnings(service string, active []override.Override) (warnings []st
 		if o.Service != service && !slices.ContainsFunc(o.To, isService) {
 			continue
 		}
+		if o.TargetsProcess() { // No later process has the same ID.
+			continue
+		}
 		remedy := "run `rollcall undo " + o.ID + "`"
 		switch {
 		case o.IsDeclared():

@@ -24,11 +24,12 @@ func (k Key) canBeDormant() bool {
 	case KindClaim, KindCourse, KindRollback:
 		return false
 	default:
-		return !k.targetsProcess()
+		return !k.TargetsProcess()
 	}
 }
 
-func (k Key) targetsProcess() bool { return uuid.Validate(k.Endpoint) == nil }
+// TargetsProcess reports whether k specifies an endpoint by the UUID of its process.
+func (k Key) TargetsProcess() bool { return uuid.Validate(k.Endpoint) == nil }
 
 // isDormantAt depends only on the time, so a record wakes up again when a clock that was ahead is corrected.
 func (r record) isDormantAt(now time.Time) bool {
