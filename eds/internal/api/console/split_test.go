@@ -63,6 +63,21 @@ func TestServicePageSaysThatARampHasNothingToRollBackTo(t *testing.T) {
 	c.shows("No other endpoint is available, so every request to this service will fail")
 }
 
+func TestRollbackDialogWarnsIfTheOldVersionIsShuttingDown(t *testing.T) {
+	t.Parallel()
+	const warning = "No other endpoint is available"
+	openDialog := func(oldState string) *canned {
+		old := shopHost("10.0.0.7", "2")
+		old["served"], old["cause_code"], old["state"] = false, "no_share", oldState
+		c := openSplitShop(t, object{"state": "done", "step": 2, "of": 2}, nil, old, shopHost("10.0.0.8", "3"))
+		c.until("click('', 'Roll back')")
+		c.shows("The ramp cannot be resumed afterwards")
+		return c
+	}
+	openDialog("healthy").until("!document.querySelector('dialog').innerText.includes('" + warning + "')")
+	openDialog("draining").shows(warning)
+}
+
 func TestListsOfOverridesSayWhichHaveNoEffect(t *testing.T) {
 	t.Parallel()
 	overrides := object{"overrides": []object{
