@@ -122,6 +122,25 @@ func TestRampFinishesAfterTenUninterruptedMinutesAlone(t *testing.T) {
 	}
 }
 
+func TestRampThatEndsBelowTheWholeDoesNotFinishByAnEarlierStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		ramp, _ := r.store.Ramp("web")
+		_, _, err := r.store.Edit(override.Edit{Key: ramp.Key, Change: func(o override.Override, _ bool) (override.Override, error) {
+			steps := []split.Step{{Share: split.Whole, For: split.FinishAfter + time.Minute}, {Share: split.Whole / 2}}
+			o.Split = (&split.Split{Tag: "version", Groups: o.Split.Groups, Ramp: &split.Ramp{Steps: steps}}).AtStep(1)
+			return o, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.decide("2") // This Snapshot is not replaced after the step, as if the registry were slow.
+		if r.after(split.FinishAfter+time.Minute+time.Second, 1).Finished {
+			t.Error("the ramp has finished, so its last share has no effect")
+		}
+	})
+}
+
 func TestPauseDoesNotKeepARampFromFinishing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRamp(t)
