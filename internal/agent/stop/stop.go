@@ -115,8 +115,8 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 	return result, err
 }
 
-// warnOfDroppedRequests warns if a group of the service's split is empty. It asks after the drain, because none of several
-// containers that are stopped together is the last of its group before.
+// warnOfDroppedRequests warns if requests fail because a group of the service's split is empty. It runs after the drain,
+// because a check before it would miss a group whose containers are all stopped at the same time.
 func (o Options) warnOfDroppedRequests(ctx context.Context, agentSocket, id string) {
 	// The container is stopped with or without this warning.
 	if status, _, _ := agent.QueryContainer(ctx, agentSocket, id); status.Dropping != "" {
