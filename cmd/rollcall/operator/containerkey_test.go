@@ -145,6 +145,20 @@ func TestNameOfAPinnedContainerDoesNotMeanTheNextOwnerOfItsPort(t *testing.T) {
 	r.assertOverridden("", "app@m1")
 }
 
+func TestPinningAContainerAgainStoresTheNewNameOfItsMachine(t *testing.T) {
+	r := newTestAPIWith(t, container(firstID, "app@m2", 8081))
+	file := filepath.Join(t.TempDir(), "fleet.yaml")
+	pin := `services: {web: {pin: {hosts: [{ip_address: 127.0.0.1, port: 8081, tags: {container: app, machine: m1}}]}}}`
+	if err := os.WriteFile(file, []byte(pin), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.mustRun("apply", "-f", file, "--yes")
+	r.mustRun("pin", "web", "app", "--yes")
+	if got := agentproto.ContainerKey(r.overrides()[0].Hosts[0].Tags.Further); got != "app@m2" {
+		t.Errorf("the pin follows %q, want app@m2", got)
+	}
+}
+
 func TestRevocationWarnsOfTheMachinesDrainedContainers(t *testing.T) {
 	survey := revocationSurvey{overrides: []client.Override{
 		{ID: "1", Service: "web", Host: "app@m1", State: client.Drain},
