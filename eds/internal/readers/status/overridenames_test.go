@@ -104,6 +104,10 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		"the drain of a renamed machine expires": {
 			expiring(machine), []fleetState{{containerRun(1, "a@m2")}}, "problem m1: rollcall drain --machine m2 --for 90m",
 		},
+		"a pin serves the renamed machine": {
+			append(list(override.Pin, containerRun(1, "a@m0")), machine...), []fleetState{{containerRun(1, "a@m2")}},
+			"note a@m0; problem m1: rollcall drain --machine m2",
+		},
 		"it has two overrides":          {append(pin[:1:1], weight...), []fleetState{{}}, "note a@m1"},
 		"a merged list has its tags":    {list(override.Merge, first), []fleetState{{}}, ""},
 		"a drained machine is running":  {machine, nil, ""},
@@ -127,6 +131,7 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 					}
 				}
 			}
+			slices.Sort(got)
 			if strings.Join(got, "; ") != tt.want {
 				t.Errorf("the status has %q, want %q", got, tt.want)
 			}
