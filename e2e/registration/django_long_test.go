@@ -117,7 +117,8 @@ func TestLongDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
 	m.StartOn(fleetServer, "rollcall envoy run --dynamic --tls-dir "+c.LiveDir())
 	engine := engines.StartPodman(m, fleetMachine)[0]
-	engine.Sh("packages=" + packages + "\n" + importDjangoImage)
+	// Copying Python's library can take more than the minute that Sh allows while other tests use the disk and the CPUs.
+	engine.ShExit(0, "packages="+packages+"\n"+importDjangoImage)
 	engine.Start("rollcall agent --insecure --join 10.0.0.5 --name web-1")
 
 	engine.Sh(docs.CommandsStarting(t, docs.ProgramsPage, "docker run")[0])
