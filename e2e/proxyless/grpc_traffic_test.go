@@ -48,7 +48,9 @@ func givesACanaryItsShare(h *harness.Fleet, command []string) {
 	h.Request(200, "PUT", "/edsservice/payments?wait=acked", `{"hosts":[`+strings.Join(hosts[1:], ",")+`]}`)
 	share("one of a version", 15, canary)
 	h.Request(200, "PUT", "/edsservice/payments?wait=acked", `{"hosts":[`+strings.Join(hosts[2:], ",")+`]}`)
-	share("none of a version", 85, all[2:]) // the other calls fail
+	share("none of the small version", 100, all[2:])
+	h.Rollcall("split", "payments", "version=2:85%", "version=1:15%", "--wait", "--yes")
+	share("none of the large version", 15, all[2:]) // The other calls fail.
 }
 
 // usesItsZoneFirst is for gRPC programs what TestEnvoyUsesTheEndpointsOfItsZoneFirst is for Envoy.
