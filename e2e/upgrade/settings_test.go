@@ -64,10 +64,14 @@ func TestNewSettingsNeitherGetLostAtAnOlderServerNorHoldBackOldOnes(t *testing.T
 	replaceSecondServer(f, harness.Binary)
 	f.AwaitSameOverrides(2)
 	f.AwaitCommandAt(0, 0, set+"10s --compress")
-	resp := must.Get(behindSecond.Proxy(harness.Context(t), http.MethodGet, "example.org", "/"))(t)
-	if got := resp.Header.Get("X-Site"); got != "Shop" {
-		t.Errorf("after the upgrade, the header is %q", got)
-	}
+	// The command cannot wait for the Envoy, which may not have reconnected to the upgraded server yet.
+	f.Eventually("the Envoy sends the header after the upgrade", func(ctx context.Context) error {
+		resp, err := behindSecond.Proxy(ctx, http.MethodGet, "example.org", "/")
+		if err == nil && resp.Header.Get("X-Site") != "Shop" {
+			return fmt.Errorf("the header is %q", resp.Header.Get("X-Site"))
+		}
+		return err
+	})
 
 	replaceSecondServer(f, release)
 	f.AwaitCommandAt(0, 0, set+"10s --internal")
