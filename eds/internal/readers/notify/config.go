@@ -266,7 +266,10 @@ func (c *config) keyError(key string, err error) error {
 func (c *config) receivers() (urls []string, err error) {
 	switch {
 	case c.WebhookFile != "":
-		secret, err := readSecretURL(c.WebhookFile)
+		secret, err := readSecret(c.WebhookFile)
+		if err == nil && checkURL(secret) != nil {
+			err = fmt.Errorf("%s: %s", c.WebhookFile, wantURL) // The error must not include the secret.
+		}
 		return []string{secret}, err
 	case c.Webhook != "":
 		return []string{c.Webhook}, nil
@@ -282,15 +285,23 @@ func (c *config) readHeartbeatURL() (string, error) {
 	if reload.IsPipe(c.HeartbeatFile) {
 		return "", fmt.Errorf("%s is a pipe, which can be read only once: want a regular file", c.HeartbeatFile)
 	}
-	return readSecretURL(c.HeartbeatFile)
-}
-
-func readSecretURL(path string) (string, error) {
-	secret, err := readSecret(path)
-	if err == nil && checkURL(secret) != nil {
-		err = fmt.Errorf("%s: %s", path, wantURL) // The error must not include the secret.
+	secret, err := readSecret(c.HeartbeatFile)
+	// A heartbeat carries no alert, so it may cross a private network unencrypted.
+	if err == nil && checkURL(secret) != nil && !isPrivateHTTP(secret) {
+		err = fmt.Errorf("%s: want an https URL, or an http URL with a private IP address, such as http://10.0.0.9:3001/",
+			c.HeartbeatFile) // The error must not include the secret.
 	}
 	return secret, err
+}
+
+// isPrivateHTTP accepts no host names, because they may resolve to any address.
+func isPrivateHTTP(s string) bool {
+	u, err := url.Parse(s)
+	if err != nil || u.Scheme != "http" {
+		return false
+	}
+	addr, err := netip.ParseAddr(u.Hostname())
+	return err == nil && addr.IsPrivate()
 }
 
 func readSecret(path string) (string, error) {

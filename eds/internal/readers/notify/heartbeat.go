@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 )
 
 const heartbeatInterval = time.Minute
+
+// unknownCheckReply is what healthchecks.io answers, with the status 200, for a check that does not exist.
+const unknownCheckReply = "OK (not found)"
 
 // heartbeat tells a dead man's switch that this server would report a problem. Every server sends its own, so a URL that
 // several servers share means that at least one of them is alive. Only one goroutine may call beat.
@@ -55,10 +59,14 @@ func (h *heartbeat) send(ctx context.Context, c *config, now time.Time) error {
 	if err != nil {
 		return errors.New("its URL cannot be used")
 	}
-	err = doRequest(h.client, req, now)
+	body, err := doRequest(h.client, req, now)
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	if isUntrusted && c.CAFile != "" {
-		err = doRequest(c.client, req, now)
+		body, err = doRequest(c.client, req, now)
+	}
+	if strings.TrimSpace(body) == unknownCheckReply {
+		err = fmt.Errorf("the monitor answered %q, so it will never alert you: store the URL of an existing check in "+
+			"heartbeat_file", unknownCheckReply)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", hostOf(h.url), err)

@@ -115,6 +115,15 @@ func TestFailedHeartbeatIsReportedWithoutItsURL(t *testing.T) {
 	expect("404 Not Found")
 	monitor.answers(nil)
 	expect("")
+	for _, test := range []struct{ body, want string }{
+		{"OK (not found)", "an existing check"},
+		{"OK", ""},
+		{"OK (not found)\n", "an existing check"},
+		{`{"ok":true}`, ""},
+	} {
+		monitor.answers(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, test.body) })
+		expect(test.want)
+	}
 	monitor.Close()
 	expect("connection refused")
 	if err := os.Remove(n.config().HeartbeatFile); err != nil {
@@ -138,6 +147,36 @@ func TestHeartbeatTrustsTheCAFile(t *testing.T) {
 		n.heartbeat.beat(t.Context(), n.config(), n.now)
 		if failure := n.HeartbeatFailure(); (failure == "") != isTrusted {
 			t.Errorf("with %q, the failure is %q", yaml, failure)
+		}
+	}
+}
+
+func TestOnlyTheHeartbeatMayUseHTTPWithAPrivateAddress(t *testing.T) {
+	for target, isAllowed := range map[string]bool{
+		"http://10.0.0.9:3001/api/push/a": true,
+		"http://192.168.1.9/a":            true,
+		"http://[fd00::9]:3001/a":         true,
+		"http://203.0.113.9/a":            false,
+		"http://10.0.0.9.example.org/a":   false,
+		"http://10.0.0.9@example.org/a":   false,
+		"ftp://10.0.0.9/a":                false,
+		"10.0.0.9:3001":                   false,
+	} {
+		var monitor virtualServer
+		n := newHeartbeatNotifier(t, target, "")
+		n.heartbeat.client = &http.Client{Transport: &monitor}
+		n.heartbeat.beat(t.Context(), n.config(), n.now)
+		wasSent := monitor.requests.Load() == 1
+		if failure := n.HeartbeatFailure(); wasSent != isAllowed || (failure == "") != isAllowed {
+			t.Errorf("%s: sent is %t, and the failure is %q", target, wasSent, failure)
+		}
+		for _, yaml := range []string{
+			"webhook: " + target, "webhook_file: " + n.config().HeartbeatFile, "alertmanagers:\n- " + target,
+		} {
+			write(t, n.File, yaml)
+			if _, _, err := Files(n.File); err == nil || !strings.Contains(err.Error(), wantURL) {
+				t.Errorf("%q with %s: %v, want %q", yaml, target, err, wantURL)
+			}
 		}
 	}
 }
