@@ -15,5 +15,8 @@ func (a *apiHandler) getSetup(w http.ResponseWriter, r *http.Request) error {
 	if a.RoutePolicy != nil {
 		setup.RoutePolicy = a.RoutePolicy()
 	}
+	if a.HasNotifications != nil {
+		setup.Notifications = a.HasNotifications()
+	}
 	return writeJSON(w, http.StatusOK, setup)
 }

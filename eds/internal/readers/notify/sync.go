@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -77,14 +78,37 @@ func (n *Notifier) Answer(b []byte) ([]byte, bool) {
 	if n.config() == nil {
 		return nil, false // The other servers must not wait for this one to take its turn.
 	}
-	var q struct {
-		Peer string `json:"peer"`
-	}
-	if json.Unmarshal(b, &q) != nil || q.Peer != "notes" {
+	if !isSyncRequest(b) {
 		return nil, false
 	}
 	n.mergeMessage(b)
 	return encode(n.localView()), true
+}
+
+func isSyncRequest(b []byte) bool {
+	var q struct {
+		Peer string `json:"peer"`
+	}
+	return json.Unmarshal(b, &q) == nil && q.Peer == "notes"
+}
+
+// PeerDetector tells a server without a Notifier whether another server has one. It relies on the requests that every
+// Notifier sends to all servers, so it also detects earlier releases. The zero value is ready for concurrent use.
+type PeerDetector struct {
+	lastRequest atomic.Pointer[time.Time]
+}
+
+// Observe inspects a request from another EDS server.
+func (d *PeerDetector) Observe(request []byte) {
+	if isSyncRequest(request) {
+		d.lastRequest.Store(new(time.Now()))
+	}
+}
+
+// OthersNotify reports whether another running server sends notifications.
+func (d *PeerDetector) OthersNotify() bool {
+	last := d.lastRequest.Load()
+	return last != nil && time.Since(*last) < 3*syncInterval
 }
 
 func (n *Notifier) localView() syncMessage {
