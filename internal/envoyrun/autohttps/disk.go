@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/sys/atomicfile"
@@ -26,6 +27,10 @@ func makePrivateDir(dir string) error {
 	return os.Chmod(dir, 0o700) // #nosec G302 -- a directory needs the search permission
 }
 
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
 func load(dir string) ([]sitekeys.Certificate, error) {
 	content, err := os.ReadFile(filepath.Join(dir, fileName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -42,6 +47,9 @@ func load(dir string) ([]sitekeys.Certificate, error) {
 func store(dir string, certificates []sitekeys.Certificate) error {
 	content, err := json.Marshal(savedFile{certificates})
 	if err != nil {
+		return err
+	}
+	if err := makePrivateDir(dir); err != nil {
 		return err
 	}
 	return atomicfile.Write(filepath.Join(dir, fileName), content, nil)

@@ -73,7 +73,8 @@ func Open(opts Options) (*Keeper, error) {
 		servers:      make(map[string]*serverState),
 		lastSuccess:  time.Now(),
 	}
-	if err := makePrivateDir(opts.Dir); err != nil {
+	// Envoy can serve without saving anything, and the next save tries again and reports its failure.
+	if err := makePrivateDir(opts.Dir); err != nil && !isDiskFull(err) {
 		return nil, fmt.Errorf("create a directory for the sites' keys: %w", err)
 	}
 	saved, err := load(opts.Dir)
