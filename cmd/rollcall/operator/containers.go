@@ -19,9 +19,9 @@ const containerNoteKind = "container"
 // containerQueryTimeout keeps an unreachable EDS server from holding up the list of endpoints for long.
 const containerQueryTimeout = 3 * time.Second
 
-// unservedContainers describes the containers that have no endpoint, because their agent has refused them or they have
-// never passed a health check. An empty service selects all services. It returns nothing if the query fails, because
-// the endpoints are still worth showing.
+// unservedContainers describes the containers that have no endpoint, because their agent has refused them, they have
+// never passed a health check, or they stopped with their engine. An empty service selects all services. It returns nothing
+// if the query fails, because the endpoints are still worth showing.
 func unservedContainers(ctx context.Context, c *client.Client, service string) (lines []string) {
 	ctx, cancel := context.WithTimeout(ctx, containerQueryTimeout)
 	defer cancel()

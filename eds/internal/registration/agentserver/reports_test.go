@@ -151,6 +151,20 @@ func TestLabelMistakesAndImageChecksAreLimitedAndSafeToDisplay(t *testing.T) {
 	})
 }
 
+func TestStrandedContainersAreLimitedAndSafeToDisplay(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, disconnect := r.agent()
+		defer disconnect()
+		stranded := func(text string, count int) []agentproto.StrandedContainer {
+			return slices.Repeat([]agentproto.StrandedContainer{{Container: text, Service: text, RestartPolicy: text}}, count)
+		}
+		r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: &agentproto.MachineReport{Stranded: stranded("a\nb", 100)}})
+		if got := r.Reports()[0].Stranded; !slices.Equal(got, stranded("a b", agentproto.MaxStranded)) {
+			t.Errorf("the stranded containers are %+v", got)
+		}
+	})
+}
+
 func TestAgentLearnsWhichClientsLackItsOwnEndpoint(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.Barrier.Roster = func() roster.List { return roster.List{{Member: new(fleet.Member), State: roster.Active}} }
