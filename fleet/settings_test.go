@@ -18,6 +18,11 @@ func TestHTTPSettingValuesAreValidatedAndNormalizedWhenParsed(t *testing.T) {
 		"request-timeout": {"2m": "2m0s", "Off": "off", "30": "", "0s": "", "-1s": "", "25h": "", "true": ""},
 		"hold":            {"1s": "1s", "60s": "1m0s", "Off": "off", "30": "", "999ms": "", "61s": "", "true": ""},
 		"retry_on":        {"503, 502,503": "502,503", "off": "off", "200": "", "600": "", "502,": "", "5xx": ""},
+		"forward-auth": {
+			" gate/Check ": "gate/Check", "sso/": "sso/", "a/authz/*": "a/authz/*", "gate/a?group=b": "gate/a?group=b", "OFF": "off",
+			"gate": "", "/check": "", "http://gate/check": "", "gate:80/check": "", "gate/a b": "", "gate/a\nb": "", "gate/a#b": "",
+			"gate/ü": "", "gate/" + strings.Repeat("x", 256): "", "": "",
+		},
 		"canonical-host": {
 			" Example.ORG. ": "example.org", "off": "off", "https://example.org": "", "example.org:443": "", "example.org/a": "",
 			"*.example.org": "", "shop": "", "192.0.2.1": "", "": "",
@@ -42,6 +47,25 @@ func TestEveryHTTPSettingHasAMatchingJSONField(t *testing.T) {
 		if b, err := json.Marshal(s); err != nil || string(b) != fmt.Sprintf(`{%q:"x"}`, setting.Name) {
 			t.Errorf("%s is encoded as %s, %v", setting.Name, b, err)
 		}
+	}
+}
+
+func TestEndpointCannotDeclareALogin(t *testing.T) {
+	const command = "rollcall set SERVICE --forward-auth"
+	setting, _ := fleet.FindHTTPSetting("forward-auth")
+	for _, text := range []string{"gate/check", "not valid"} {
+		var declared fleet.HTTPSettings
+		if err := setting.Declare(&declared, text); err == nil || !strings.Contains(err.Error(), command) || declared.RequiresLogin() {
+			t.Errorf("declaring %q gives %+v, %v", text, declared, err)
+		}
+	}
+	_, err := fleet.Encode(fleet.Member{
+		Role: fleet.RoleUpstream, Started: time.Unix(1, 0), Service: "web", Probe: fleet.Probe{Kind: fleet.ProbeTCP},
+		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 1, Health: fleet.Healthy},
+		Settings: fleet.HTTPSettings{ForwardAuth: "gate/check"},
+	})
+	if err == nil || !strings.Contains(err.Error(), command) {
+		t.Errorf("encoding a member with a login gives %v", err)
 	}
 }
 

@@ -39,7 +39,18 @@ func newSite(h *harness.Fleet, handler http.Handler) *site {
 	h.T.Helper()
 	app := httptest.NewServer(handler)
 	h.T.Cleanup(func() { app.CloseClientConnections(); app.Close() })
-	s := &site{HTTPS: h.NewHTTPS(), app: app.Listener.Addr().String()}
+	s := newSiteCaller(h)
+	s.app = app.Listener.Addr().String()
+	s.AddEDS()
+	s.Request(http.StatusCreated, http.MethodPost, "/edsservice/shop", harness.WeightedHosts(map[string]int{s.app: 1}))
+	s.runFromPage("rollcall route set example.org")
+	return s
+}
+
+// newSiteCaller returns a site that has only its certificate and its client.
+func newSiteCaller(h *harness.Fleet) *site {
+	h.T.Helper()
+	s := &site{HTTPS: h.NewHTTPS()}
 	s.client = &http.Client{
 		Timeout:       harness.Timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -49,9 +60,6 @@ func newSite(h *harness.Fleet, handler http.Handler) *site {
 	}
 	h.T.Cleanup(s.client.CloseIdleConnections)
 	s.Issue("example.org", "*.example.org")
-	s.AddEDS()
-	s.Request(http.StatusCreated, http.MethodPost, "/edsservice/shop", harness.WeightedHosts(map[string]int{s.app: 1}))
-	s.runFromPage("rollcall route set example.org")
 	return s
 }
 
