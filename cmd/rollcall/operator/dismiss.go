@@ -27,7 +27,8 @@ Envoy that stopped responding is still serving callers or was switched off.
 
 The dismissal applies to all EDS servers and is recorded in the audit log. It
 covers only the current occurrence: if the same thing happens again, it is
-reported again. Only "unanswered" and "mixed" stay dismissed for their service.
+reported again. Only "unanswered", "mixed" and "unprotected" stay dismissed
+for their service.
 Without NAME, every current finding of the kind is dismissed.`,
 		Example:           "  rollcall dismiss cut_off edge-2@10.0.0.7 --reason \"machine was switched off\"",
 		Args:              cli.NArgs(1, 2),

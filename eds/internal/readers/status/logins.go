@@ -1,0 +1,163 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+)
+
+// This file reports the protected services whose requests get 503, because Envoy gets no verdict from the login service.
+// Site checks pass all the same, and the load reports of a protected service do not include those requests.
+
+// loginRestartPeriod is how long a login service may be gone after a normal shutdown, before that is a problem.
+const loginRestartPeriod = 30 * time.Second
+
+// checkLogins must run after the checks that report failing services.
+func (s *statusBuilder) checkLogins(in Input) {
+	table := in.Snapshot.Routes
+	if table == nil {
+		return
+	}
+	byLogin, publicByLogin := servicesByLogin(table), servicesByLogin(cmp.Or(table.Public, table))
+	if len(byLogin) == 0 {
+		return
+	}
+	for _, login := range slices.Sorted(maps.Keys(byLogin)) {
+		s.checkLoginService(in, login, byLogin[login])
+	}
+	for _, e := range in.Envoys {
+		if e.Public {
+			s.checkLoginsOfEnvoy(in.Snapshot, e, publicByLogin)
+		} else {
+			s.checkLoginsOfEnvoy(in.Snapshot, e, byLogin)
+		}
+	}
+}
+
+// servicesByLogin returns the sorted names of the services that depend on each login service. It reads the routes, because
+// a service without the setting has a login too where it shares a split route with a protected service.
+func servicesByLogin(table *route.Table) map[string][]string {
+	byLogin := make(map[string][]string)
+	for _, rule := range table.Rules {
+		if login, _ := rule.Settings.Login(); login != "" {
+			for _, to := range rule.To {
+				byLogin[login] = append(byLogin[login], to.Service)
+			}
+		}
+	}
+	for login, services := range byLogin {
+		slices.Sort(services)
+		byLogin[login] = slices.Compact(services)
+	}
+	return byLogin
+}
+
+// checkLoginService reports a login service that cannot check requests. The first case that fits applies:
+//
+//	The login service                                  Problem
+//	protects no service with an endpoint in service    no, because a login is set before its application starts
+//	has an endpoint in service                         if it is failing
+//	has shut down within loginRestartPeriod            no
+//	has no endpoint in service, or is unknown          yes, even if an operator has retired it
+func (s *statusBuilder) checkLoginService(in Input, name string, dependents []string) {
+	affected := slices.DeleteFunc(slices.Clone(dependents), func(service string) bool { return !isServed(in.Snapshot, service) })
+	login, _ := in.Snapshot.Find(name)
+	f := client.Finding{
+		Service: name,
+		Text:    fmt.Sprintf("%s: the login service of %s ", name, joinFirst(maxListedPerKind, affected)),
+		Command: "rollcall hosts " + shellQuote(name),
+	}
+	switch {
+	case len(affected) == 0:
+		return
+	case isServing(&login):
+		if !s.isLoginFailing(in, &login, affected) {
+			return
+		}
+		f.Text += "fails or hangs, and each request that it cannot check gets 503"
+	case login.Last != nil && login.Last.IsLeaving() && in.Now.Sub(login.OutSince) < loginRestartPeriod:
+		return
+	default:
+		f.Text += "has no endpoint in service, so those requests get 503"
+		f.Since = login.OutSince
+		f.Because = s.causes.keyForService(name)
+		if login.Last == nil {
+			f.Text += "; start it, or check the spelling of its name"
+			f.Command = "rollcall services"
+		}
+	}
+	s.addProblem(finding.KindLoginDown, f)
+	for i := range s.Problems {
+		if p := &s.Problems[i]; p.Kind == string(finding.KindFailing) && slices.Contains(affected, p.Service) {
+			p.Because = cmp.Or(p.Because, findingKey(string(finding.KindLoginDown), name, ""))
+		}
+	}
+}
+
+// isLoginFailing reports whether a login service that has endpoints in service fails its requests, or leaves them
+// unanswered. Envoy counts each check as a request to the login service.
+func (s *statusBuilder) isLoginFailing(in Input, login *registry.Service, affected []string) bool {
+	isSymptom := func(f client.Finding) bool {
+		isAboutCallers := f.Kind == string(finding.KindFailing) || f.Kind == string(finding.KindUnanswered)
+		return isAboutCallers && f.Service == login.Name && len(withoutDismissed([]client.Finding{f}, in.Dismissed)) > 0
+	}
+	if slices.ContainsFunc(s.Problems, isSymptom) || login.Dropped() > 0 {
+		return true
+	}
+	// A crawler can fail at the login service's own pages, but it cannot cause errors at a protected service that way.
+	hasErrors := func(service string) bool { return in.Outcomes.TooQuiet[service] }
+	trustsFewFailures := !mayBeOneCrawler(in, login.Name) || slices.ContainsFunc(affected, hasErrors)
+	for e := range login.EachServed() {
+		_, hasFailures := in.FailingPaths[login.Name][e.Addr]
+		isFailing := e.IsDown() || isOutlier(login, e.Addr) || (hasFailures && trustsFewFailures)
+		if !isFailing {
+			return false
+		}
+	}
+	return true
+}
+
+// checkLoginsOfEnvoy reports an Envoy that cannot ask a login service, however well that service works.
+func (s *statusBuilder) checkLoginsOfEnvoy(snap *registry.Snapshot, e ledger.Envoy, byLogin map[string][]string) {
+	for _, login := range slices.Sorted(maps.Keys(byLogin)) {
+		reason := ""
+		switch {
+		case e.LacksLogins:
+			reason = "only rollcall envoy run --dynamic of this release, with Envoy 1.40 or later, can do that; upgrade and reload it"
+		case isHiddenFrom(snap, e, login):
+			reason = "it does not receive that service; add it to the Envoy's entry in the --xds-policy file"
+		default:
+			continue
+		}
+		affected := slices.DeleteFunc(slices.Clone(byLogin[login]), func(service string) bool { return isHiddenFrom(snap, e, service) })
+		if len(affected) == 0 {
+			continue
+		}
+		s.addProblem(finding.KindLoginDown, client.Finding{
+			Name: clientName(e) + " to " + login,
+			Text: fmt.Sprintf("%s answers requests for %s with 503, because it cannot ask the login service %s: %s",
+				describeClient(e), joinFirst(maxListedPerKind, affected), login, reason),
+			Command: "rollcall clients",
+		})
+	}
+}
+
+// isHiddenFrom reports whether an Envoy that asks for all services is not given one of them. An Envoy that is behind may be
+// about to subscribe.
+func isHiddenFrom(snap *registry.Snapshot, e ledger.Envoy, service string) bool {
+	isSubscribed := slices.ContainsFunc(e.Services, func(p ledger.Progress) bool { return p.Name == service })
+	return e.All && !isSubscribed && e.BehindSince().IsZero() && isServed(snap, service)
+}
+
+func isServed(snap *registry.Snapshot, service string) bool {
+	svc, _ := snap.Find(service)
+	return isServing(&svc)
+}

@@ -1,0 +1,190 @@
+package status
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// protectedPool has a dynamic Envoy, and the services gate, web and canary. gate is the login service of web.
+func protectedPool(t *testing.T) *pool {
+	p := poolOf(t, "gate", "web", "canary")
+	p.in.Envoys[0].All = true
+	p.in.Envoys[0].Kinds = []ledger.TypeProgress{{Name: "routes"}}
+	protect("web", "gate/check")(p)
+	p.expectProblem(time.Minute, "")
+	return p
+}
+
+func overrideIs(o override.Override) func(*pool) {
+	return func(p *pool) {
+		o.Stamp, o.Since = replica.Stamp{Wall: p.in.Now.Unix() + int64(len(p.overrides))}, p.in.Now
+		others := slices.DeleteFunc(slices.Clone(p.overrides), func(old override.Override) bool { return old.Key == o.Key })
+		p.overrides = append(others, o)
+		slices.SortFunc(p.overrides, func(a, b override.Override) int { return a.Compare(b.Key) })
+	}
+}
+
+func protect(service, login string) func(*pool) {
+	o := override.Override{Key: override.Key{Service: service, Endpoint: override.SettingsKey}}
+	o.ForwardAuth = login
+	return overrideIs(o)
+}
+
+func pinTo(service, addr string) func(*pool) {
+	return overrideIs(override.Override{
+		Key: override.Key{Service: service}, Mode: override.Pin,
+		Endpoints: []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort(addr), Weight: 1}}},
+	})
+}
+
+func stopGateFor(d time.Duration) func(*pool) {
+	return func(p *pool) {
+		p.shutDown(fleet.Left, 0, 1, 2)
+		p.advance(0)
+		p.advance(d)
+	}
+}
+
+// checksFailAt makes all requests to the first n endpoints of gate fail. The quiet services have had a few errors.
+func checksFailAt(n int, quiet ...string) func(*pool) {
+	return func(p *pool) {
+		p.in.FailingPaths = loadstats.FailingPaths{"gate": {}}
+		for _, m := range p.members[:n] {
+			p.in.FailingPaths["gate"][m.Endpoint.Addr] = loadstats.FailingPath{Nodes: []string{"edge"}}
+		}
+		p.in.Outcomes.TooQuiet = make(map[string]bool)
+		for _, service := range quiet {
+			p.in.Outcomes.TooQuiet[service] = true
+		}
+	}
+}
+
+func envoyIs(change func(*ledger.Envoy)) func(*pool) {
+	return func(p *pool) { change(&p.in.Envoys[0]) }
+}
+
+// expectOnly expects one problem of the kind that contains want, or none if want is empty.
+func (p *pool) expectOnly(kind finding.Kind, want string) (found client.Seen) {
+	p.Helper()
+	problems := slices.DeleteFunc(p.verdictAfter(0).Problems, func(f client.Seen) bool { return f.Kind != string(kind) })
+	if len(problems) > 0 {
+		found = problems[0]
+	}
+	if len(problems) > 1 || !strings.Contains(found.Text, want) || (want == "") != (len(problems) == 0) {
+		p.Errorf("the problems are %+v, want %q", problems, want)
+	}
+	return found
+}
+
+func TestLoginServiceThatCannotCheckRequestsIsAProblem(t *testing.T) {
+	const missing, failing = "gate: the login service of web has no endpoint in service", "gate: the login service of web fails or hangs"
+	crash := func(p *pool) { p.setVerdict("gate", probe.Dead, 1, 2, 3) }
+	retire := inputIs(func(in *Input) { in.Dismissed = dismissal.Set{{Kind: "empty", Service: "gate", Through: in.Now}} })
+	split := overrideIs(override.Override{
+		Key: override.Key{Route: "example.org"}, To: []override.Target{{Service: "canary", Weight: 9}, {Service: "web", Weight: 1}},
+	})
+	hasOutage := func(o outcomes.Outage) func(*pool) {
+		return inputIs(func(in *Input) { in.Outcomes.Outages = []outcomes.Outage{o} })
+	}
+	onlySubscribesTo := func(services ...string) func(*pool) {
+		return envoyIs(func(e *ledger.Envoy) { e.Services = envoySubscribedTo("", services...).Services })
+	}
+	isOld := envoyIs(func(e *ledger.Envoy) { e.LacksLogins = true })
+	for _, f := range []fault{
+		{"neither service exists yet", protect("wiki", "sso/"), ""},
+		{"its name is mistyped", protect("web", "gat/check"), "gat: the login service of web has no endpoint"},
+		{"it has crashed", crash, missing},
+		{"it is restarting", stopGateFor(loginRestartPeriod - time.Second), ""},
+		{"it stays stopped", stopGateFor(loginRestartPeriod), missing},
+		{"it was forgotten", together(stopGateFor(2*time.Hour), func(p *pool) { p.members = p.members[3:] }), missing},
+		{"it was retired", together(stopGateFor(time.Minute), retire), missing},
+		{"both are stopped", together(func(p *pool) { p.shutDown(fleet.Left, webMembers...) }, stopGateFor(time.Minute)), ""},
+		{"a split route shares it", together(split, crash), "the login service of canary, web has no endpoint"},
+		{"it gives errors", hasOutage(outcomes.Outage{Service: "gate", Failing: symptomSince(now)}), failing},
+		{"callers give up on it", hasOutage(outcomes.Outage{Service: "gate", Unanswered: symptomSince(now)}), failing},
+		{"only the application gives errors", hasOutage(outcomes.Outage{Service: "web", Failing: symptomSince(now)}), ""},
+		{"it fails at a quiet site", checksFailAt(3, "gate", "web"), failing},
+		{"a crawler fails at its own pages", checksFailAt(3, "gate"), ""},
+		{"one of its endpoints works", checksFailAt(2), ""},
+		{"an Envoy is too old", isOld, "Envoy edge answers requests for web with 503, because it cannot ask the login service gate"},
+		{"an Envoy may not read it", onlySubscribesTo("web"), "--xds-policy"},
+		{"an old Envoy may read neither", together(isOld, onlySubscribesTo("canary")), ""},
+	} {
+		t.Run(f.what, func(t *testing.T) {
+			p := protectedPool(t)
+			f.inject(p)
+			if got := p.expectOnly(finding.KindLoginDown, f.want); got.IfIntended != "" {
+				t.Errorf("the problem suggests %q, which would not end it", got.IfIntended)
+			}
+		})
+	}
+}
+
+func TestErrorsOfAProtectedServiceAreListedUnderItsLoginService(t *testing.T) {
+	p := protectedPool(t)
+	protect("web", "sso/")(p)
+	p.in.Outcomes.Outages = []outcomes.Outage{{Service: "web", Failing: symptomSince(now)}}
+	s := p.expectProblem(0, "login_down", "check the spelling", "→ rollcall services")
+	p.expectEffects(s, "failing")
+}
+
+func TestWaysAroundALoginAreProblems(t *testing.T) {
+	const webAddr, otherAddr = "10.0.0.1:81", "10.0.0.9:80"
+	addEnvoy := func(node string, change func(*ledger.Envoy), services ...string) func(*pool) {
+		e := envoySubscribedTo(node, services...)
+		change(&e)
+		return inputIs(func(in *Input) { in.Envoys = append(in.Envoys, e) })
+	}
+	asIs := func(*ledger.Envoy) {}
+	for _, f := range []fault{
+		{"a current server", otherServerIs(observed.Server{}), ""},
+		{"an older server", otherServerIs(observed.Server{IgnoresLogins: true}), "10.0.0.6:7946 runs an older release, so its Envoys serve web"},
+		{"--service", addEnvoy("static", asIs, "canary", "web"), "Envoy static serves web without a login"},
+		{"--service with HTTPS", addEnvoy("static", func(e *ledger.Envoy) { e.Public = true }, "web"), "Envoy static serves web"},
+		{"--service for others", addEnvoy("static", asIs, "canary", "gate"), ""},
+		{"--service without access", addEnvoy("static", func(e *ledger.Envoy) { e.Services[0].Denied = "policy" }, "web"), ""},
+		{"--service with a dynamic Envoy's ID", addEnvoy("edge", func(e *ledger.Envoy) { e.Peer = otherAddr }, "web"), "as with --service"},
+		{"a dynamic Envoy's separate streams", addEnvoy("edge", asIs, "web"), ""},
+		{"--tcp", envoyIs(func(e *ledger.Envoy) { e.TCPServices = []string{"canary", "web"} }), "serves web without a login: it forwards TCP"},
+		{"--tcp for others", envoyIs(func(e *ledger.Envoy) { e.TCPServices = []string{"canary"} }), ""},
+		{"an open service at its address", pinTo("alias", webAddr), "web: the service alias leads to its endpoint " + webAddr},
+		{"a protected service at its address", together(pinTo("alias", webAddr), protect("alias", "gate/other")), ""},
+		{"a reused port", together(func(p *pool) { p.setVerdict("web", probe.Dead, 1) }, pinTo("alias", webAddr)), ""},
+		{"a shared maintenance page", together(pinTo("web", otherAddr), pinTo("canary", otherAddr)), ""},
+		{"two pins to one application", together(protect("nas", "gate/"), pinTo("nas", otherAddr), pinTo("alias", otherAddr)), "nas: the service"},
+	} {
+		t.Run(f.what, func(t *testing.T) {
+			p := protectedPool(t)
+			f.inject(p)
+			p.expectOnly(finding.KindUnprotected, f.want)
+		})
+	}
+}
+
+func TestDismissalOfASharedAddressHidesNothingElse(t *testing.T) {
+	p := protectedPool(t)
+	pinTo("alias", "10.0.0.1:81")(p)
+	p.expectOnly(finding.KindUnprotected, "alias")
+	p.in.Dismissed, _ = Dismiss([]Report{ReportOf(p.in)}, dismissal.Dismissal{Kind: string(finding.KindUnprotected)})
+	p.advance(time.Hour)
+	pinTo("alias", "10.0.0.2:81")(p)
+	p.expectOnly(finding.KindUnprotected, "")
+
+	pinTo("other", "10.0.0.2:81")(p)
+	p.expectOnly(finding.KindUnprotected, "the service other")
+}

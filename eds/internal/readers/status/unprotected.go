@@ -1,0 +1,117 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+)
+
+// checkUnprotected reports the ways in which a request can reach a protected service without its login.
+func (s *statusBuilder) checkUnprotected(in Input) {
+	var protected []string
+	for i := range in.Snapshot.Services {
+		if svc := &in.Snapshot.Services[i]; svc.RequiresLogin() {
+			protected = append(protected, svc.Name)
+		}
+	}
+	if len(protected) == 0 {
+		return
+	}
+	for _, peer := range in.Servers {
+		if peer.IgnoresLogins {
+			s.addProblem(finding.KindUnprotected, client.Finding{
+				Name: "EDS server " + peer.Address,
+				Text: fmt.Sprintf("EDS server %s runs an older release, so its Envoys serve %s without a login over plain HTTP, "+
+					"and not at all over HTTPS; upgrade it", peer.Address, joinFirst(maxListedPerKind, protected)),
+				Command: "rollcall members",
+			})
+		}
+	}
+	s.checkUnprotectedListeners(in.Envoys, protected)
+	s.checkSharedAddresses(in.Snapshot, protected)
+}
+
+// checkUnprotectedListeners reports the Envoys that reach a protected service without the EDS servers' routes.
+func (s *statusBuilder) checkUnprotectedListeners(envoys []ledger.Envoy, protected []string) {
+	// Without ADS, an Envoy's streams for endpoints are listed apart from its other streams, but share their connection.
+	takesConfig := make(map[[2]string]bool)
+	for _, e := range envoys {
+		if len(e.Kinds) > 0 {
+			takesConfig[[2]string{e.Node, e.Peer}] = true
+		}
+	}
+	for _, e := range envoys {
+		isUnaffected := func(service string) bool {
+			isDenied := func(p ledger.Progress) bool { return p.Name == service && p.Denied != "" }
+			return !slices.Contains(protected, service) || slices.ContainsFunc(e.Services, isDenied)
+		}
+		services, reason := slices.Clone(e.TCPServices), "it forwards TCP connections there; remove that --tcp entry"
+		if !takesConfig[[2]string{e.Node, e.Peer}] && len(services) == 0 {
+			services = servicesWithOwnRoutes(e, protected)
+			reason = "it has routes of its own, as with --service; use --dynamic instead"
+		}
+		if services = slices.DeleteFunc(services, isUnaffected); len(services) > 0 {
+			s.addProblem(finding.KindUnprotected, client.Finding{
+				Name:    clientName(e),
+				Text:    fmt.Sprintf("%s serves %s without a login: %s", describeClient(e), joinFirst(maxListedPerKind, services), reason),
+				Command: "rollcall clients",
+			})
+		}
+	}
+}
+
+// checkSharedAddresses reports each service without a login that leads to an endpoint of a protected service. The finding
+// is about the pair of services, so that its dismissal outlasts their addresses.
+func (s *statusBuilder) checkSharedAddresses(snap *registry.Snapshot, protected []string) {
+	owners := make(map[netip.AddrPort][]*registry.Service)
+	for _, name := range protected {
+		svc, _ := snap.Find(name)
+		showsPage := showsPageInsteadOfApplication(&svc)
+		for _, e := range svc.Endpoints {
+			// The port of a stopped application may belong to another by now, and a maintenance page is no secret.
+			isRunning := !e.IsDown() && !e.IsLeaving() && !e.HasLostPort
+			isPage := showsPage && e.Source == registry.Manual
+			if isRunning && !isPage {
+				owners[e.Addr] = append(owners[e.Addr], &svc)
+			}
+		}
+	}
+	for i := range snap.Services {
+		open := &snap.Services[i]
+		if open.RequiresLogin() {
+			continue
+		}
+		reported := make(map[string]bool)
+		for e := range open.EachServed() {
+			for _, owner := range owners[e.Addr] {
+				if !reported[owner.Name] {
+					reported[owner.Name] = true
+					s.addProblem(finding.KindUnprotected, describeSharedAddress(owner, open, e))
+				}
+			}
+		}
+	}
+}
+
+// showsPageInsteadOfApplication tells a maintenance page from a lasting pin to an application that never registers.
+func showsPageInsteadOfApplication(svc *registry.Service) bool {
+	isRegistered := func(e *registry.Endpoint) bool { return e.Source == registry.Gossip }
+	return svc.ShowsPage() && (!svc.List.Until.IsZero() || slices.ContainsFunc(slices.Collect(svc.Each()), isRegistered))
+}
+
+func describeSharedAddress(protected, open *registry.Service, e *registry.Endpoint) client.Finding {
+	return dismissible(finding.KindUnprotected, client.Finding{
+		Service: protected.Name,
+		Name:    open.Name,
+		Since:   slices.MaxFunc([]time.Time{protected.Settings.Since, e.Since}, time.Time.Compare),
+		Text: fmt.Sprintf("%s: the service %s leads to its endpoint %s too, but has no login; set one there as well",
+			protected.Name, open.Name, e.Addr),
+		Command: "rollcall hosts " + shellQuote(open.Name),
+	})
+}
