@@ -12,7 +12,8 @@ import (
 const (
 	// clusterCountersFilter makes Envoy send only the counters that readClusterCounters uses.
 	clusterCountersFilter = `^cluster\..*\.upstream_(cx_none_healthy|` +
-		`rq_(total|pending_failure_eject|pending_overflow|cancelled|retry|completed|5xx))$|^` + envoyconfig.HoldRefusals + `$`
+		`rq_(total|pending_failure_eject|pending_overflow|cancelled|retry|completed|5xx))$|^` + envoyconfig.HoldRefusals + `$|` +
+		`^cluster\..*\.ext_authz\.(denied|error)$`
 	latencyFilter = `^cluster\..*\.upstream_rq_time$`
 
 	latencyBuckets = 19 // The number of Envoy's default histogram buckets.
@@ -25,6 +26,7 @@ type clusterCounters struct {
 	responses, serverErrors uint64
 	connectFailures         uint64 // The attempts whose connection failed.
 	holdRefusals            uint64 // The connection failures of held requests. Envoy has only the sum for all clusters.
+	loginRefusals           uint64 // The requests that a login service refused. Envoy counts a response for each, but no attempt.
 }
 
 // hasHeldSince reports whether the cluster seems to have had held requests since an earlier sample.
@@ -45,9 +47,15 @@ func (c *clusterCounters) add(stat string, value uint64) {
 	case "upstream_rq_retry":
 		c.retries = value
 	case "upstream_rq_completed":
-		c.responses = value
+		c.responses += value
 	case "upstream_rq_5xx":
-		c.serverErrors = value
+		c.serverErrors += value
+	case "denied":
+		c.loginRefusals = value
+	case "error": // The login service gave no verdict. The caller gets 503, which none of the cluster's other counters has.
+		c.attempts += value
+		c.responses += value
+		c.serverErrors += value
 	}
 }
 
@@ -110,11 +118,16 @@ func readLatencies(ctx context.Context, admin *envoyadmin.Client) (map[string]hi
 	return clusters, nil
 }
 
-// splitStatName splits a name such as "cluster.shop.eu.upstream_rq_total". A cluster's name can contain dots.
+// splitStatName splits a name such as "cluster.shop.eu.upstream_rq_total" or "cluster.shop.eu.ext_authz.error". A cluster's
+// name can contain dots.
 func splitStatName(name string) (cluster, stat string) {
 	name = strings.TrimPrefix(name, "cluster.")
 	dot := strings.LastIndexByte(name, '.')
-	return name[:max(0, dot)], name[dot+1:]
+	cluster, stat = name[:max(0, dot)], name[dot+1:]
+	if !strings.HasPrefix(stat, "upstream_") {
+		cluster = strings.TrimSuffix(cluster, ".ext_authz")
+	}
+	return cluster, stat
 }
 
 // parseHistogram parses a text such as "B0.5(0,2) B1(1,7) ...". The second number of each pair counts the values up to

@@ -30,9 +30,9 @@ type outcomeMeter struct {
 
 // baseline is how much of a cluster's statistics has been reported.
 type baseline struct {
-	counters clusterCounters
-	requests uint64
-	latency  histogram
+	counters            clusterCounters
+	requests, responses uint64
+	latency             histogram
 }
 
 func newOutcomeMeter(serviceOf map[string]string) *outcomeMeter {
@@ -99,9 +99,11 @@ func (b *baseline) advanceCounters(current clusterCounters) client.OutcomeCounts
 	}
 	// Envoy counts a retry before its attempt, so the difference between them dips while the retry waits.
 	requests := max(b.requests, current.attempts-min(current.retries, current.attempts))
+	// A login service's refusals are left out, because they would hide the errors and hangs of the requests that it approves.
+	responses := max(b.responses, current.responses-min(current.loginRefusals, current.responses))
 	counts := client.OutcomeCounts{
 		Requests:     saturate(requests - b.requests),
-		Responses:    saturate(current.responses - b.counters.responses),
+		Responses:    saturate(responses - b.responses),
 		ServerErrors: saturate(current.serverErrors - b.counters.serverErrors),
 	}
 	// A held request makes many attempts, and Envoy counts none of them as a retry. It is therefore counted by its response.
@@ -109,7 +111,7 @@ func (b *baseline) advanceCounters(current clusterCounters) client.OutcomeCounts
 		counts.Requests = counts.Responses
 	}
 	b.counters = current
-	b.requests = requests
+	b.requests, b.responses = requests, responses
 	return counts
 }
 

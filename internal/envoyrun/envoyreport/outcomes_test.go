@@ -20,6 +20,10 @@ func TestOutcomesAreReadFromEnvoysStatistics(t *testing.T) {
 	stats := map[string]string{
 		"Counters": strings.Repeat("cluster.shop.eu.external.upstream_rq_completed: 9\n", 30_000) + // More than 1 MiB.
 			`cluster.cache.upstream_rq_total: 4
+cluster.wiki.eu.ext_authz.denied: 50
+cluster.wiki.eu.ext_authz.error: 3
+cluster.wiki.eu.upstream_rq_completed: 51
+cluster.wiki.eu.upstream_rq_total: 2
 cluster.service_backend.upstream_cx_none_healthy: 1
 cluster.shop.eu.upstream_rq_5xx: 2
 cluster.shop.eu.upstream_rq_cancelled: 1
@@ -42,6 +46,7 @@ cluster.xds_cluster.upstream_rq_total: 2
 	meter := newOutcomeMeter(map[string]string{"service_backend": "blog", "cache": ""})
 	want := &client.EnvoyOutcomes{Sequence: 1, Services: map[string]client.OutcomeCounts{
 		"blog":    {Requests: 1},
+		"wiki.eu": {Requests: 5, Responses: 4, ServerErrors: 3},
 		"shop.eu": {Requests: 11, Responses: 9, ServerErrors: 2, Latency: []uint32{2, 0, 7}},
 	}}
 	if got := meter.measure(t.Context(), admin); !reflect.DeepEqual(got, want) {
@@ -71,6 +76,9 @@ func TestEachRequestIsReportedOnce(t *testing.T) {
 		{"a request is held", clusterCounters{attempts: 9, responses: 2, connectFailures: 6, holdRefusals: 6}, 0, 0},
 		{"it succeeds", clusterCounters{attempts: 12, responses: 3, connectFailures: 8, holdRefusals: 8}, 1, 1},
 		{"another service is held", clusterCounters{attempts: 13, responses: 3, connectFailures: 8, holdRefusals: 20}, 1, 0},
+		{"a refusal lacks its response so far", clusterCounters{attempts: 13, responses: 3, loginRefusals: 1}, 0, 0},
+		{"its response is counted", clusterCounters{attempts: 13, responses: 4, loginRefusals: 1}, 0, 0},
+		{"an approved request is answered", clusterCounters{attempts: 13, responses: 5, loginRefusals: 1}, 0, 1},
 	} {
 		if got := base.advanceCounters(step.counters); got.Requests != step.requests || got.Responses != step.responses {
 			t.Errorf("%s: got %+v, want %d requests and %d responses", step.what, got, step.requests, step.responses)
