@@ -51,12 +51,19 @@ var failureFields = map[string]string{
 }
 
 // failureLog returns the log that writes a Failure for each failed request.
-func (b *Builder) failureLog() *accesslogv3.AccessLog {
+func (b *Builder) failureLog(l Listener) *accesslogv3.AccessLog {
+	// The flags select the failures that have another status: responses that are cut off, and gRPC calls.
+	failed := []*requestFilter{
+		statusAtLeast(statusInternalError), hasAnyFlag("UH", "UF", "UO", "UT", "UC", "UR", "UPE", "NC", "DO", "UDO"),
+	}
+	if l.checksLogins() {
+		isGRPC := hasHeader(HeaderMatcher("content-type", prefixMatcher("application/grpc")))
+		failed = append(failed, allOf(hasAnyFlag("UAEX"), isGRPC))
+	}
 	config := &streamv3.StderrAccessLog{AccessLogFormat: &streamv3.StderrAccessLog_LogFormat{LogFormat: jsonFormat(failureFields)}}
 	return &accesslogv3.AccessLog{
 		Name:       "envoy.access_loggers.stderr",
 		ConfigType: &accesslogv3.AccessLog_TypedConfig{TypedConfig: b.Any(config)},
-		// The flags select the failures that have another status: responses that are cut off, and gRPC calls.
-		Filter: anyOf(statusAtLeast(statusInternalError), hasAnyFlag("UH", "UF", "UO", "UT", "UC", "UR", "UPE", "NC", "DO", "UDO")),
+		Filter:     anyOf(failed...),
 	}
 }

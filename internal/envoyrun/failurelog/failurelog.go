@@ -126,6 +126,8 @@ func (w *Writer) addRecord(record []byte) {
 		w.omit(service)
 	case failure.Status == http.StatusSwitchingProtocols:
 		// Envoy flags every WebSocket that the application closes.
+	case failure.Details == "ext_authz_denied":
+		// Envoy gives a login service's refusal of a gRPC call the same flag as its failure.
 	case w.total >= maxLines, w.logged[service] >= maxLinesPerService:
 		w.omit(service)
 	default:

@@ -81,6 +81,18 @@ func TestRecordBecomesOneLineWhereverAWriteEnds(t *testing.T) {
 	}
 }
 
+func TestFailuresOfALoginAreLoggedButNotItsRefusals(t *testing.T) {
+	for want, f := range map[string]envoyconfig.Failure{
+		"the login service is missing, failed":    {Status: 503, Flags: "UAEX", Details: "ext_authz_error"},
+		"this Envoy cannot ask the login service": {Status: 503, Details: "direct_response"},
+		"": {Status: 200, Flags: "UAEX", Details: "ext_authz_denied"},
+	} {
+		if got := logOf(record(f)); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v is logged as %q, want %q", f, got, want)
+		}
+	}
+}
+
 func TestCallersTextIsQuoted(t *testing.T) {
 	for _, text := range []string{"a\nb", "a b", "status=200", `"`, "\x1b[2J", "\u2028", "\u202e"} {
 		got := logOf(record(envoyconfig.Failure{ID: text, Method: text, Host: text, Path: text}))
