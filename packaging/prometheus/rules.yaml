@@ -50,6 +50,14 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallinternalserviceexposed
+      - alert: RollcallLoginBypassed
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="unprotected"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallloginbypassed
       - alert: RollcallSecondFleet
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="refounded"})
@@ -190,6 +198,14 @@ groups:
         annotations:
           summary: 'No endpoint of {{ $labels.service }} is served'
           runbook: docs/alerts.md#rollcallservicehasnoendpoint
+      - alert: RollcallLoginDown
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="login_down"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcalllogindown
       - alert: RollcallSiteDown
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="site_down"})
