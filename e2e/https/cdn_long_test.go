@@ -64,10 +64,13 @@ func TestLongCertificateIsRenewedBehindACDNThatRedirectsToHTTPS(t *testing.T) {
 	f.Script(pebble.FirstServer, "rollcall route set "+ownHost+" shop; rollcall route set "+pebble.ShopHost+"/api shop")
 	first := awaitCertificate(f, pebble.ShopHost, nil, pebble.FirstEdge)
 
+	// The challenges need no login, so they pass although the login service is missing.
+	f.Script(pebble.FirstServer, "rollcall set shop --forward-auth gate/check --ahead --wait")
 	redirects.Store(true)
 	f.Script(pebble.FirstServer, httpsPageCommand(f, "rollcall certs renew"))
 	awaitCertificate(f, pebble.ShopHost, first, pebble.FirstEdge)
 	expectIssued(f, 2)
+	f.Script(pebble.FirstServer, "rollcall set shop --forward-auth auto --wait")
 
 	// The application still gets the challenges of a host with its own certificate. Some CDNs send no server name.
 	for host, want := range map[string]string{pebble.ShopHost: "token.", ownHost: "seen-forwarded-for"} {
