@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -82,17 +81,17 @@ func newCaddySite(t *testing.T) caddySite {
 	t.Helper()
 	m := lan.New(t, fleetServer, fleetMachine, caddyCaller)
 	s := caddySite{Engine: engines.StartDocker(m, fleetMachine)}
-	s.writeFile("import.sh", importCaddyImages)
-	s.writeFile("admin.Caddyfile", adminCaddyfile)
-	s.writeFile("public/index.html", caddyHomePage)
-	s.writeFile("routes.yaml", "site: [example.org]")
+	s.WriteFile("import.sh", importCaddyImages)
+	s.WriteFile("admin.Caddyfile", adminCaddyfile)
+	s.WriteFile("public/index.html", caddyHomePage)
+	s.WriteFile("routes.yaml", "site: [example.org]")
 	server := m.StartOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --route-policy routes.yaml")
 
 	ca := must.Get(certs.NewCA("authority for tests", 0))(t)
 	chain, key, err := ca.Issue(certs.Leaf{Hosts: []string{"example.org"}})
 	must.NoError(t, err)
-	s.writeFile("tls/site.crt", string(chain))
-	s.writeFile("tls/site.key", string(key))
+	s.WriteFile("tls/site.crt", string(chain))
+	s.WriteFile("tls/site.key", string(key))
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate())
 	transport := &http.Transport{
@@ -110,23 +109,16 @@ func newCaddySite(t *testing.T) caddySite {
 	return s
 }
 
-func (s caddySite) writeFile(name, text string) {
-	s.T.Helper()
-	path := filepath.Join(s.Home, name)
-	must.NoError(s.T, os.MkdirAll(filepath.Dir(path), 0o700))
-	must.NoError(s.T, os.WriteFile(path, []byte(text), 0o600))
-}
-
 func (s caddySite) followRecipe() {
 	t := s.T
-	s.writeFile("compose.yaml", s.Renames.Replace(string(harness.ReadFile(t, "examples/caddy/compose.yaml"))))
+	s.WriteFile("compose.yaml", s.Renames.Replace(string(harness.ReadFile(t, "examples/caddy/compose.yaml"))))
 
 	// The test has no terminal, so it pipes the password in.
 	hashPassword := docs.CommandsStarting(t, docs.CaddyExample, "docker run --rm")[0]
 	s.Sh("echo " + caddyPassword + " | " + strings.Replace(hashPassword, " -it ", " -i ", 1) + " >hash")
 	hash := strings.TrimSpace(string(harness.ReadFile(t, filepath.Join(s.Home, "hash"))))
 	caddyfile := string(harness.ReadFile(t, "examples/caddy/Caddyfile"))
-	s.writeFile("Caddyfile", strings.Replace(caddyfile, "YOUR_HASH", hash, 1))
+	s.WriteFile("Caddyfile", strings.Replace(caddyfile, "YOUR_HASH", hash, 1))
 
 	s.Sh(docs.CommandsStarting(t, docs.CaddyExample, "docker compose")[0])
 }

@@ -26,7 +26,7 @@ func TestReleaseGiteaRecipeServesGit(t *testing.T) {
 	harness.Parallel(t)
 	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "gitea"))
 	// These settings and the next two commands do the work of Gitea's installer.
-	m.write("app.ini", docs.CodeBlockWith(t, recipesPage, "ini", "[server]")+`
+	m.WriteFile("app.ini", docs.CodeBlockWith(t, recipesPage, "ini", "[server]")+`
 [database]
 DB_TYPE = sqlite3
 [security]
@@ -41,7 +41,7 @@ ENABLED = false
 	m.run(gitea + "admin user create --admin --username alice --password correct-horse --email alice@example.org")
 	m.followRecipe("gitea")
 
-	m.write(".netrc", "default login alice password correct-horse\n")
+	m.WriteFile(".netrc", "default login alice password correct-horse\n")
 	// Git sends a pack of more than 1 MiB in chunks, and Envoy cannot buffer it.
 	m.run(`git init -b main source; cd source; head -c 8M /dev/urandom >data; git add data
 		git -c user.name=Alice -c user.email=alice@example.org commit -m data`)
@@ -82,15 +82,15 @@ func TestReleaseJupyterLabRecipeRunsANotebook(t *testing.T) {
 	harness.Parallel(t)
 	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "jupyter"))
 	m.env = append(m.env, "JUPYTER_TOKEN=correct-horse")
-	m.write(".jupyter/jupyter_server_config.py", docs.CodeBlockWith(t, recipesPage, "python", "ServerApp"))
+	m.WriteFile(".jupyter/jupyter_server_config.py", docs.CodeBlockWith(t, recipesPage, "python", "ServerApp"))
 	m.followRecipe("jupyter")
 
 	// The cell prints the command that started its kernel, which shows that it ran in JupyterLab and not in the client.
-	m.write("parent.ipynb", `{"nbformat": 4, "nbformat_minor": 4, "metadata": {}, "cells": [{
+	m.WriteFile("parent.ipynb", `{"nbformat": 4, "nbformat_minor": 4, "metadata": {}, "cells": [{
 		"cell_type": "code", "metadata": {}, "execution_count": null, "outputs": [],
 		"source": "import psutil; print(psutil.Process().parent().cmdline())"}]}`)
 	// The gateway client does not send its token when it opens a WebSocket.
-	m.write(".jupyter/jupyter_nbconvert_config.py", `import functools, websocket
+	m.WriteFile(".jupyter/jupyter_nbconvert_config.py", `import functools, websocket
 header = {"Authorization": "token correct-horse"}
 websocket.create_connection = functools.partial(websocket.create_connection, header=header)
 `)
@@ -123,12 +123,12 @@ func newRecipeMachine(t *testing.T, programs ...string) *recipeMachine {
 	for _, name := range []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "GIT_SSL_CAINFO"} {
 		m.env = append(m.env, name+"=$HOME/tls/site.crt")
 	}
-	m.write("hosts", "127.0.0.1 localhost git.example.org s3.example.org minio.example.org lab.example.org\n"+
+	m.WriteFile("hosts", "127.0.0.1 localhost git.example.org s3.example.org minio.example.org lab.example.org\n"+
 		calls.IP+" gitea minio jupyter\n")
 	m.Script(recipeHost, "mkdir tls; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=site "+
 		"-addext 'subjectAltName=DNS:*.example.org' -keyout tls/site.key -out tls/site.crt")
 	// This does the work of calls.NetworkUnit. Without an owner, the rules outlast the process that loads them.
-	m.write("calls.nft", strings.ReplaceAll(string(harness.ReadFile(t, "packaging/calls/calls.nft")), "flags owner", ""))
+	m.WriteFile("calls.nft", strings.ReplaceAll(string(harness.ReadFile(t, "packaging/calls/calls.nft")), "flags owner", ""))
 	m.Script(recipeHost, "nft --file calls.nft; ip address add "+calls.IP+" dev lo scope host")
 
 	m.StartOn(recipeHost, "rollcall eds --no-site-checks")
@@ -176,12 +176,4 @@ func (m *recipeMachine) asUser(script string) string {
 	must.NoError(m.T, os.WriteFile(file, []byte(exports+script+"\n"), 0o600))
 	return "unshare --pid --kill-child --mount-proc sh -ec " +
 		"'mount --bind hosts /etc/hosts; unshare --map-user=65534 --map-group=65534 sh -e " + file + "'"
-}
-
-// write creates a file in the machine's home directory.
-func (m *recipeMachine) write(name, content string) {
-	m.T.Helper()
-	path := filepath.Join(m.Home, name)
-	must.NoError(m.T, os.MkdirAll(filepath.Dir(path), 0o700))
-	must.NoError(m.T, os.WriteFile(path, []byte(content), 0o600))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -57,6 +58,14 @@ func (m *Machines) JoinedDir(host string) string {
 
 // DataDir returns the default --data-dir of a host.
 func (m *Machines) DataDir(host string) string { return filepath.Join(m.Home, host, "rollcall") }
+
+// WriteFile creates a file in the home directory, along with its parent directories.
+func (m *Machines) WriteFile(name, text string) {
+	m.T.Helper()
+	path := filepath.Join(m.Home, name)
+	must.NoError(m.T, os.MkdirAll(filepath.Dir(path), 0o700))
+	must.NoError(m.T, os.WriteFile(path, []byte(text), 0o600))
+}
 
 // Dialer returns a function that opens connections from a machine.
 func (m *Machines) Dialer(host string) localfleet.Dial { return m.Network.Dialer(m.Index[host]) }
