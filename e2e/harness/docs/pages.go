@@ -18,6 +18,7 @@ const (
 	HTTPSPage             = "docs/guides/serve-https.md"
 	InstallPage           = "docs/guides/install-configure-and-upgrade.md"
 	InstallationReference = "docs/reference/installation.md"
+	LoginPage             = "docs/guides/require-a-login.md"
 	MachinesPage          = "docs/guides/add-and-remove-machines.md"
 	MachinesReference     = "docs/reference/joining-renewal-and-init.md"
 	MigratingPage         = "docs/guides/coming-from-consul-traefik-or-caddy.md"

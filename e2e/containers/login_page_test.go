@@ -1,0 +1,29 @@
+package containers
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
+)
+
+func TestLoginPageCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	const (
+		password  = "TestReleasePasswordRecipeProtectsAContainer"
+		signOn    = "TestReleaseSingleSignOnRecipeSignsInWithABrowser"
+		allowList = "TestReleaseAllowListRecipeAdmitsOnlyListedCallers"
+	)
+	by := make(map[string]string)
+	for text, test := range map[string]string{
+		"hash-password": password, "--name gate": password, "my/dash": password, "https://dash.": password,
+		"keygen": password, "restart gate": password, "--forward-auth auto": password,
+		"--name sso": signOn, "my/wiki": signOn, "https://wiki.": signOn,
+		"--name allow": allowList, "my/admin": allowList, "https://admin.": allowList,
+	} {
+		for _, command := range docs.CommandsIn(docs.CodeBlockWith(t, docs.LoginPage, "sh", text)) {
+			by[command] = test
+		}
+	}
+	docs.AssertCovered(t, docs.LoginPage, docs.Commands(t, docs.LoginPage), by)
+}
