@@ -72,6 +72,12 @@
 //   - TestServiceCannotClaimAHostnameWithoutPermission and TestLiveServiceKeepsItsRouteAgainstLaterClaims in
 //     eds/internal/override/route
 //
+// A caller reaches a protected service only with the approval of its login service, and cannot choose the identity that the
+// application sees. A registration cannot declare a login, and a service key keeps others from posing as the login service:
+//   - TestNoUnapprovedRequestReachesAProtectedService and TestOnlyTheLoginServiceIdentifiesTheUser in e2e/routing
+//   - TestRegistrationCannotDeclareALogin in eds/internal/api
+//   - TestReleasePasswordRecipeProtectsAContainer in e2e/containers
+//
 // An Envoy can read only what the policy allows, although it may keep what it has already received, and cannot use more
 // resources than the limits allow. The load reports of a single Envoy cannot remove an endpoint from other Envoys:
 //   - TestAnEnvoyReadsOnlyWhatThePolicySays
