@@ -106,6 +106,9 @@ func (s Settings) Get(name string) string {
 	return s[name][0]
 }
 
+// Name returns the machine's name in the fleet.
+func (s Settings) Name() string { return s.Get(nameSetting) }
+
 // Role returns the machine's role.
 func (s Settings) Role() Role { return Role(s.Get(roleSetting)) }
 
