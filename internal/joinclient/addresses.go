@@ -1,6 +1,7 @@
 package joinclient
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -132,7 +133,8 @@ func isDefaultSource(host hostos.OS, source netip.Addr, remote netip.AddrPort) b
 	if host.IsSimulated() || source.IsLoopback() || source == remote.Addr() {
 		return true
 	}
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(remote))
+	dialer := net.Dialer{Control: preferStableAddress}
+	conn, err := dialer.DialContext(context.Background(), "udp", remote.String())
 	if err != nil {
 		return false
 	}
