@@ -58,3 +58,15 @@ func TestMachineKeepsTheNameThatItAskedFor(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiredMachineAsksForItsSavedName(t *testing.T) {
+	s := newServer(t)
+	s.Backdate(100 * 24 * time.Hour)
+	dir := joinedTo(t, s)
+	if _, err := dir.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); err != nil {
+		t.Fatal(err)
+	}
+	if requests, _ := s.Requests(); requests[1].Name != "web" {
+		t.Errorf("it asks for the name %q, want web", requests[1].Name)
+	}
+}

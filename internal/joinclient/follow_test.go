@@ -145,3 +145,38 @@ func TestSilentServersCannotUseUpTheDeadline(t *testing.T) {
 		})
 	}
 }
+
+func TestMachineRemembersOnlyTheAddressesThatItReplacedByItself(t *testing.T) {
+	type move struct {
+		to     byte
+		origin addressOrigin
+	}
+	addr := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, n}) }
+	var roaming []move
+	for n := range byte(10) {
+		roaming = append(roaming, move{n + 2, byReplacement})
+	}
+	for name, tt := range map[string]struct {
+		moves    []move
+		want     byte
+		wantLost []byte
+	}{
+		"one outage":                      {[]move{{2, byReplacement}}, 2, []byte{1}},
+		"two processes notice it":         {[]move{{2, byReplacement}, {2, byReplacement}}, 2, []byte{1}},
+		"the first of two is back":        {[]move{{2, byReplacement}, {3, byReplacement}, {1, byReturn}}, 1, nil},
+		"the second of two is back":       {[]move{{2, byReplacement}, {3, byReplacement}, {2, byReturn}}, 2, []byte{1}},
+		"the user confirms the new one":   {[]move{{2, byReplacement}, {2, byUser}}, 2, nil},
+		"the user chooses while it moves": {[]move{{2, byReplacement}, {3, byUser}, {1, byReturn}}, 3, nil},
+		"a laptop":                        {roaming, 11, []byte{3, 4, 5, 6, 7, 8, 9, 10}},
+	} {
+		var book addressBook
+		got := addr(1)
+		for _, m := range tt.moves {
+			got = book.recordMove(got, addr(m.to), m.origin)
+			got = book.recordMove(got, netip.Addr{}, byUser) // This is an ordinary renewal.
+		}
+		if got != addr(tt.want) || !slices.EqualFunc(book.Lost, tt.wantLost, func(a netip.Addr, n byte) bool { return a == addr(n) }) {
+			t.Errorf("%s: it has %s and has lost %v, want %d and %v", name, got, book.Lost, tt.want, tt.wantLost)
+		}
+	}
+}
