@@ -54,7 +54,7 @@ kill $! || true`)
 		t.Helper()
 		t.Log("the site was back", m.awaitSite(1, time.Now()), "after the boot")
 		m.awaitSuccess("rollcall join && rollcall status")
-		m.mentions("rollcall machines; rollcall hosts shop -o json", `"web-1"`)
+		m.mentions("rollcall hosts shop -o json", `"machine": "web-1"`)
 		if after := m.sh(identity); after != before {
 			t.Errorf("the machine has changed from\n%s\nto\n%s", before, after)
 		}
