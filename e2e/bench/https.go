@@ -200,19 +200,32 @@ func startReferenceEnvoy(f *localfleet.Fleet, certPrefix string) (p *localfleet.
 
 // envoyCPUDuring returns the CPU time that p's child Envoy uses while do runs.
 func envoyCPUDuring(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
+	pid, err := envoyPIDOf(p)
+	if err != nil {
+		return 0, err
+	}
+	return cpuDuring(ctx, pid, do)
+}
+
+// envoyPIDOf returns the process ID of p's child Envoy.
+func envoyPIDOf(p *localfleet.Process) (int, error) {
 	children, err := scenarios.ChildPIDs(p)
 	if err != nil || len(children) == 0 {
 		return 0, fmt.Errorf("%s runs no Envoy (%w)", p.Name, err)
 	}
-	envoyPID := children[0]
-	before, err := scenarios.CPUTimeOfPID(envoyPID)
+	return children[0], nil
+}
+
+// cpuDuring returns the CPU time that a process uses while do runs.
+func cpuDuring(ctx context.Context, pid int, do func(context.Context) error) (time.Duration, error) {
+	before, err := scenarios.CPUTimeOfPID(pid)
 	if err != nil {
 		return 0, err
 	}
 	if err := do(ctx); err != nil {
 		return 0, err
 	}
-	after, err := scenarios.CPUTimeOfPID(envoyPID)
+	after, err := scenarios.CPUTimeOfPID(pid)
 	return after - before, err
 }
 

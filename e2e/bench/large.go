@@ -32,21 +32,74 @@ var largeRow = row{
 	setup:     killOneOfMany,
 }
 
-func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+// largeCPURows returns the rows for the CPU time that the same crash costs, while there are no requests.
+func largeCPURows() []row {
+	serverPID := func(f *localfleet.Fleet) (int, error) { return f.Processes()[0].PID(), nil }
+	envoyPID := func(f *localfleet.Fleet) (int, error) { return envoyPIDOf(f.Processes()[1]) }
+	return []row{
+		{name: "crash among 10,000 endpoints → the EDS server's CPU time", maxTrials: 10, setup: crashCPUSetup(serverPID)},
+		{name: "crash among 10,000 endpoints → Envoy's CPU time", maxTrials: 10, setup: crashCPUSetup(envoyPID)},
+	}
+}
+
+// crashCPUSetup measures the process that pidOf selects, from a kill until a second later.
+func crashCPUSetup(pidOf func(*localfleet.Fleet) (int, error)) setup {
+	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		if _, err := startLargeService(ctx, f); err != nil {
+			return nil, err
+		}
+		pid, err := pidOf(f)
+		if err != nil {
+			return nil, err
+		}
+		return func(ctx context.Context) (time.Duration, error) {
+			u, err := startUpstream(ctx, f, "--weight", largeWeight)
+			if err != nil {
+				return 0, err
+			}
+			if err := u.Await(ctx, func(ctx context.Context) error { return checkHealthy(ctx, f, largeServiceSize) }); err != nil {
+				return 0, err
+			}
+			time.Sleep(time.Second) // Let both processes finish with the previous change.
+			used, err := cpuDuring(ctx, pid, func(context.Context) error {
+				defer time.Sleep(time.Second)
+				return u.Signal(syscall.SIGKILL)
+			})
+			return used, errors.Join(err, checkHealthy(ctx, f, largeServiceSize-1))
+		}, nil
+	}
+}
+
+func checkHealthy(ctx context.Context, f *localfleet.Fleet, want int) error {
+	n, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
+	if err == nil && n != want {
+		err = fmt.Errorf("envoy has %d endpoints, want %d", n, want)
+	}
+	return err
+}
+
+// startLargeService starts an EDS server, an Envoy and all of the large service but one upstream. It returns the port of
+// the endpoints that are not upstreams.
+func startLargeService(ctx context.Context, f *localfleet.Fleet) (port int, err error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
-		return nil, err
+		return 0, err
 	}
 	for range largeServiceUpstreams - 1 {
 		if _, err := startUpstream(ctx, f, "--weight", largeWeight); err != nil {
-			return nil, err
+			return 0, err
 		}
 	}
-	port, err := localfleet.FreePort()
-	if err != nil {
-		return nil, err
+	if port, err = localfleet.FreePort(); err != nil {
+		return 0, err
 	}
-	if _, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service,
-		loopbackHostList(largeServiceSize-largeServiceUpstreams, port)); err != nil {
+	_, err = f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service,
+		loopbackHostList(largeServiceSize-largeServiceUpstreams, port))
+	return port, err
+}
+
+func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	port, err := startLargeService(ctx, f)
+	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
@@ -76,8 +129,8 @@ func measureKillInLargeService(ctx context.Context, f *localfleet.Fleet) (time.D
 	}
 	// Wait before querying Envoy, because admin requests run on the thread that also processes the update.
 	time.Sleep(time.Second)
-	if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err != nil || n != largeServiceSize-1 {
-		return 0, errors.Join(fmt.Errorf("envoy has %d endpoints a second later", n), err)
+	if err := checkHealthy(ctx, f, largeServiceSize-1); err != nil {
+		return 0, fmt.Errorf("a second after the kill: %w", err)
 	}
 	answers, err := finishLoad(ctx, load)
 	return timeOfLast(answers, killed, func(a localfleet.Answer) bool { return a.Failure() != nil }), err

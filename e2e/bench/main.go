@@ -24,7 +24,7 @@ import (
 var rows = append([]row{
 	startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)),
 	putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow,
-}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), serialAppRows(), zoneRows(),
+}, slices.Concat(largeCPURows(), edgeRows(), overrideRows(), rollingRows(), restartRows(), serialAppRows(), zoneRows(),
 	rampRows(), callerRows(), consulRows(), registeredRows(), faultRows(), idleRows(), memoryRows())...)
 
 func main() {
