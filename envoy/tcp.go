@@ -73,7 +73,7 @@ func (b *builder) declareTCPServices(settings map[string]any) {
 	for _, l := range b.TCP {
 		services = append(services, l.Service)
 	}
-	addIfFits(settings, map[string]any{envoyconfig.NodeTCP: services})
+	envoyconfig.AddIfFits(settings, map[string]any{envoyconfig.NodeTCP: services})
 }
 
 // tcpListeners returns the listeners for Options.TCP. They are part of the bootstrap, so they work with EDS servers of

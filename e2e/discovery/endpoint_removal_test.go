@@ -30,12 +30,16 @@ func writeHealthCheckingBootstrap(h *harness.Fleet, api envoy.API, args ...strin
 	cluster := boot.Cluster(localfleet.Backend)
 	delete(cluster, "ignore_health_on_host_removal")
 	delete(cluster, "common_lb_config")
+	addHealthChecks(cluster)
+	return h.WriteYAML("checking.yaml", boot)
+}
+
+func addHealthChecks(cluster map[string]any) {
 	cluster["health_checks"] = []any{map[string]any{
 		"interval": "1s", "timeout": "1s", "no_traffic_interval": "1s",
 		"healthy_threshold": 1, "unhealthy_threshold": 1000,
 		"http_health_check": map[string]any{"path": "/healthz"},
 	}}
-	return h.WriteYAML("checking.yaml", boot)
 }
 
 // An Envoy with active health checks keeps a host that EDS has removed until a check fails. The EDS

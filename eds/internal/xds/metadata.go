@@ -53,6 +53,7 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 			EndpointMetadata json.RawMessage `json:"endpoint_metadata"`
 			HostName         json.RawMessage `json:"hostname"`
 			ContainerNames   json.RawMessage `json:"container_names"`
+			OneStep          json.RawMessage `json:"one_step"`
 		} `json:"rollcall"`
 	}
 	if json.Unmarshal(b, &read) != nil {
@@ -63,6 +64,7 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 		settingEndpointMetadata:        read.Rollcall.EndpointMetadata,
 		envoyconfig.NodeHostName:       read.Rollcall.HostName,
 		envoyconfig.NodeContainerNames: read.Rollcall.ContainerNames,
+		envoyconfig.NodeOneStep:        read.Rollcall.OneStep,
 	} {
 		if value := new(structpb.Value); len(raw) <= maxMetadataBytes && protojson.Unmarshal(raw, value) == nil {
 			fields[key] = value

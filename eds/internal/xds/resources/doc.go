@@ -17,6 +17,9 @@
 // sent depends only on the resource and on the last push that it acknowledged. No client has to wait for another, and
 // the same rule covers streams and polls.
 //
+// A client that declares that it needs no first step (Variant.OneStep) is treated as if it had already acknowledged
+// that step. It still receives lingering endpoints as unhealthy (linger.go), and a drain waits for its real ACK.
+//
 // A drained endpoint is always removed in the end. It is not sent as DRAINING, because Envoy treats that like
 // UNHEALTHY, and sends requests to unhealthy endpoints again when it falls below its panic threshold. A removed
 // endpoint gets no new requests, and its requests in flight finish.
