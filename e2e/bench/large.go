@@ -42,7 +42,7 @@ func largeCPURows() []row {
 	}
 }
 
-// crashCPUSetup measures the process that pidOf selects, from a kill until a second later.
+// crashCPUSetup measures the process that pidOf selects.
 func crashCPUSetup(pidOf func(*localfleet.Fleet) (int, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := startLargeService(ctx, f); err != nil {
@@ -61,13 +61,27 @@ func crashCPUSetup(pidOf func(*localfleet.Fleet) (int, error)) setup {
 				return 0, err
 			}
 			time.Sleep(time.Second) // Let both processes finish with the previous change.
-			used, err := cpuDuring(ctx, pid, func(context.Context) error {
-				defer time.Sleep(time.Second)
-				return u.Signal(syscall.SIGKILL)
-			})
-			return used, errors.Join(err, checkHealthy(ctx, f, largeServiceSize-1))
+			return cpuForKill(ctx, f, pid, u)
 		}, nil
 	}
+}
+
+// cpuForKill kills u, and returns the CPU time that the process pid uses, beyond its idle rate, until Envoy has forgotten u.
+func cpuForKill(ctx context.Context, f *localfleet.Fleet, pid int, u *localfleet.Upstream) (time.Duration, error) {
+	idlePerSecond, err := cpuDuring(ctx, pid, func(context.Context) error { time.Sleep(time.Second); return nil })
+	if err != nil {
+		return 0, err
+	}
+	killed := time.Now()
+	used, err := cpuDuring(ctx, pid, func(ctx context.Context) error {
+		err := u.Signal(syscall.SIGKILL)
+		for n := largeServiceSize; err == nil && n == largeServiceSize; {
+			time.Sleep(time.Second) // Each query costs Envoy CPU time too.
+			n, err = f.Admin.HostCount(ctx, localfleet.Backend)
+		}
+		return err
+	})
+	return used - time.Duration(float64(idlePerSecond)*time.Since(killed).Seconds()), err
 }
 
 func checkHealthy(ctx context.Context, f *localfleet.Fleet, want int) error {

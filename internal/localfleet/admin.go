@@ -131,6 +131,11 @@ func (a *Admin) MembershipChanges(ctx context.Context, cluster string) (int, err
 	return a.readStat(ctx, "cluster."+cluster+".membership_change")
 }
 
+// HostCount returns the number of hosts in a cluster, healthy or not.
+func (a *Admin) HostCount(ctx context.Context, cluster string) (int, error) {
+	return a.readStat(ctx, "cluster."+cluster+".membership_total")
+}
+
 // Updates returns how many endpoint updates Envoy has accepted for a cluster.
 func (a *Admin) Updates(ctx context.Context, cluster string) (int, error) {
 	return a.readStat(ctx, "cluster."+cluster+".update_success")
