@@ -69,4 +69,5 @@ kill $! || true`)
 	m.awaitSuccess(shifted + "rollcall join; rollcall machines 2>&1 | grep 'not valid before'")
 	bootWithClock(0)
 	assertRecovers()
+	m.sh("systemctl start rollcall-renew") // It has no capabilities, and must read a certificate of the server's user.
 }
