@@ -5,16 +5,19 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient/jointest"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // joinedTo returns the folder of a machine that has joined at s.
@@ -88,6 +91,36 @@ func TestCertificateIsRenewedAfterAThirdOfItsLife(t *testing.T) {
 		if renewed && keyOf(t, asked.CSR) != keyOf(t, requests[0].CSR) {
 			t.Error("it asks for another key")
 		}
+	}
+}
+
+// silentTunnel is an operating system on which the first connection gets no response.
+type silentTunnel struct {
+	hostos.Simulator
+	hasDialed atomic.Bool
+}
+
+func (*silentTunnel) ForbidRealDials(ctx context.Context) context.Context { return ctx }
+
+func (s *silentTunnel) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if !s.hasDialed.Swap(true) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+func TestLostAddressWithoutTrafficCannotUseUpTheDeadline(t *testing.T) {
+	t.Parallel()
+	f := joinedTo(t, newServer(t))
+	if err := f.Write("addresses.json", []byte(`{"lost":["127.0.0.2"]}`)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), joinclient.QuickRenewalTimeout)
+	defer cancel()
+	r, err := f.Renew(hostos.Simulated(new(silentTunnel)).Context(ctx))
+	if err != nil || r.Address != "127.0.0.1" {
+		t.Errorf("the renewal gives the address %q (%v), want the saved one", r.Address, err)
 	}
 }
 
