@@ -3,7 +3,6 @@ package containers
 import (
 	"cmp"
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -28,7 +27,7 @@ type seenContainer struct {
 	Stranded             // Since is zero unless the container may have stopped with the engine.
 	diedAt     time.Time // When its latest run ended.
 	wasStopped bool      // Whether the engine has reported a completed request to stop its latest run.
-	dueAt      time.Time // When it counts as stranded. Zero until the engine has returned.
+	dueAt      time.Time // When it is reported as stranded. Zero until the engine has returned.
 }
 
 func (c *seenContainer) isSuspect() bool { return !c.Since.IsZero() }
@@ -99,8 +98,8 @@ func (l *strandedLog) recordEvent(e event) {
 // has not confirmed.
 //
 // Docker sends the same events for its own shutdown as for docker stop. But it closes its socket first, so it confirms
-// none of those exits, however long the shutdown takes. A confirmed exit only counts if it came just before the end and
-// without a request to stop, as when the runtime below the engine goes first.
+// none of those exits, however long the shutdown takes. A confirmed exit is suspect only if it came just before the
+// loss and without a request to stop, as when the runtime below the engine exits first.
 func (l *strandedLog) recordEngineLoss(running map[string]*containerState, now time.Time) {
 	for id, c := range l.byID {
 		hasJustDied := !c.wasStopped && now.Sub(c.diedAt).Abs() < lastExitsWindow
@@ -139,6 +138,6 @@ func (l *strandedLog) list(now time.Time) (all []Stranded) {
 			all = append(all, c.Stranded)
 		}
 	}
-	sort.Slice(all, func(i, j int) bool { return all[i].Container < all[j].Container })
+	slices.SortFunc(all, func(a, b Stranded) int { return cmp.Compare(a.Container, b.Container) })
 	return all
 }
