@@ -54,7 +54,9 @@ var flagGroups = []flagGroup{
 func settingFlags() string {
 	var names []string
 	for _, setting := range fleet.AllHTTPSettings() {
-		names = append(names, setting.Flag())
+		if setting.Kind != fleet.SettingLogin { // An endpoint cannot declare it.
+			names = append(names, setting.Flag())
+		}
 	}
 	return strings.Join(names, " ")
 }

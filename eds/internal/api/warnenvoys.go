@@ -31,6 +31,22 @@ func (a *apiHandler) newFleetEnvoys(ctx context.Context) fleetEnvoys {
 	}
 }
 
+// namesOf returns the sorted names of the Envoys that match, on all servers that respond.
+func (f fleetEnvoys) namesOf(matches func(client.Follower) bool) (names []string) {
+	others, _ := f.elsewhere()
+	all := slices.Clone(others)
+	for _, e := range f.local() {
+		all = append(all, viewClient(e))
+	}
+	for _, c := range all {
+		if matches(c) {
+			names = append(names, c.Node)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // noneMatches reports whether the fleet is known to have Envoys, none of which matches.
 func (f fleetEnvoys) noneMatches(matches func(client.Follower) bool) bool {
 	if slices.ContainsFunc(f.local(), func(e ledger.Envoy) bool { return matches(viewClient(e)) }) {
