@@ -54,3 +54,26 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.AwaitText(warning)
 	c.AssertNoProblems(noMachines, "?dry_run=true") // The preview of the invalid value fails.
 }
+
+func TestConsoleProtectsAServiceBeforeItExistsAndRemovesTheLogin(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	c := webconsole.Open(h)
+
+	c.Visit("#/services")
+	c.Click("", "Require a login")
+	c.Fill("Service to protect", "wiki")
+	c.Fill("Login service and path", "gate/password")
+	c.AwaitText("Warning: the login service gate has no endpoint in service")
+	c.Submit("Save")
+	h.AwaitWords("forward-auth gate/password operator", "set", "wiki")
+
+	c.Visit("#/services/wiki")
+	c.AwaitText("forward-auth gate/password. No expiry.")
+	c.Click("", "Settings")
+	c.Fill("forward-auth", "")
+	c.AwaitText("Warning: this takes the login from the service wiki")
+	c.Submit("Save")
+	h.AwaitWords("revoked", "audit")
+}

@@ -5,9 +5,11 @@ import { healthOfService, needsAttention, rowClassOf, worstFirst } from '../lib/
 import { choose, link } from '../lib/route.js'
 import { tally } from '../lib/state.js'
 import { aboutOf, addressOf, age, byName, caveatOf, conditionOf, count, overrideOf } from '../lib/words.js'
+import { may } from './actions.js'
 import { badge, pageHeading, proportions } from './blocks.js'
 import { firstSteps } from './firststeps.js'
 import { found } from './search.js'
+import { requireLogin } from './settings.js'
 import { table } from './table.js'
 import { trafficColumns, trafficOf } from './traffic.js'
 
@@ -37,8 +39,10 @@ export function services(app) {
       title, ' ', h('span', { class: 'tally' }, rows.filter(includes).length)))
   const active = app.state.status?.overrides.in_force ?? 0
   return [
-    pageHeading('Services', 'What callers got in the last minute, and what runs where. The worst come first.',
-      active > 0 && h('a', { class: 'quiet', href: link(['overrides']) }, count(active, 'override'))),
+    pageHeading('Services', 'What callers got in the last minute, and what runs where. The worst come first.', [
+      active > 0 && h('a', { class: 'quiet', href: link(['overrides']) }, count(active, 'override')),
+      may(app) && h('button', { onclick: () => requireLogin(app) }, 'Require a login'),
+    ]),
     problem && h('p', { class: 'banner bad' }, problem),
     rows.length === 0 && app.state.loaded && firstSteps(app.state.status),
     rows.length > 0 && [

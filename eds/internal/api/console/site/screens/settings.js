@@ -94,3 +94,34 @@ export async function editSettings(app, service) {
     },
   }, form)
 }
+
+/**
+ * requireLogin opens a dialog that takes the service's name, so that a service can be protected before it first starts.
+ * @param {object} app
+ */
+export function requireLogin(app) {
+  const form = { service: '', login: '', end: '', reason: '' }
+  /** @type {(label: string, name: 'service' | 'login', placeholder: string, set: (change: object) => void) => object} */
+  const field = (label, name, placeholder, set) => h('label', {}, label, h('input', {
+    value: form[name],
+    required: true,
+    placeholder,
+    oninput: (/** @type {{ target: HTMLInputElement }} */ e) => set({ [name]: e.target.value.trim() }),
+  }))
+  plan(app, {
+    title: 'Require a login',
+    does: () => 'Save',
+    ends: () => false,
+    fields: (_, set) => [
+      h('p', {}, 'The service need not exist yet, so check its spelling. To change or remove its login later, use Settings on its page.'),
+      field('Service to protect', 'service', 'wiki', set),
+      field('Login service and path', 'login', 'gate/password', set),
+    ],
+    writes: () => {
+      if (!form.service || !form.login) return []
+      const body = { forward_auth: form.login, ...(form.reason && { reason: form.reason }) }
+      return [{ method: 'PATCH', path: servicePath(form.service), query: { ahead: true }, body }]
+    },
+    command: () => commandOf(form, ['set', form.service, `--forward-auth=${form.login}`, '--ahead'], false),
+  }, form)
+}
