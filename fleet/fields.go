@@ -18,7 +18,7 @@ var knownFields = func() []string {
 		}
 	}
 	for _, setting := range httpSettings {
-		if setting.Extra {
+		if setting.key != "" {
 			names = append(names, setting.key)
 		}
 	}
