@@ -137,7 +137,9 @@ func (s *statusBuilder) checkLoginsOfEnvoy(snap *registry.Snapshot, e ledger.Env
 		default:
 			continue
 		}
-		affected := slices.DeleteFunc(slices.Clone(byLogin[login]), func(service string) bool { return isHiddenFrom(snap, e, service) })
+		// Only a service with endpoints shows whether the Envoy may read it.
+		isUnaffected := func(service string) bool { return !isServed(snap, service) || isHiddenFrom(snap, e, service) }
+		affected := slices.DeleteFunc(slices.Clone(byLogin[login]), isUnaffected)
 		if len(affected) == 0 {
 			continue
 		}

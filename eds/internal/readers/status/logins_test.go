@@ -94,6 +94,7 @@ func (p *pool) expectOnly(kind finding.Kind, want string) (found client.Seen) {
 func TestLoginServiceThatCannotCheckRequestsIsAProblem(t *testing.T) {
 	const missing, failing = "gate: the login service of web has no endpoint in service", "gate: the login service of web fails or hangs"
 	crash := func(p *pool) { p.setVerdict("gate", probe.Dead, 1, 2, 3) }
+	stopWeb := func(p *pool) { p.shutDown(fleet.Left, webMembers...) }
 	retire := inputIs(func(in *Input) { in.Dismissed = dismissal.Set{{Kind: "empty", Service: "gate", Through: in.Now}} })
 	split := overrideIs(override.Override{
 		Key: override.Key{Route: "example.org"}, To: []override.Target{{Service: "canary", Weight: 9}, {Service: "web", Weight: 1}},
@@ -113,7 +114,7 @@ func TestLoginServiceThatCannotCheckRequestsIsAProblem(t *testing.T) {
 		{"it stays stopped", stopGateFor(loginRestartPeriod), missing},
 		{"it was forgotten", together(stopGateFor(2*time.Hour), func(p *pool) { p.members = p.members[3:] }), missing},
 		{"it was retired", together(stopGateFor(time.Minute), retire), missing},
-		{"both are stopped", together(func(p *pool) { p.shutDown(fleet.Left, webMembers...) }, stopGateFor(time.Minute)), ""},
+		{"both are stopped", together(stopWeb, stopGateFor(time.Minute)), ""},
 		{"a split route shares it", together(split, crash), "the login service of canary, web has no endpoint"},
 		{"it gives errors", hasOutage(outcomes.Outage{Service: "gate", Failing: symptomSince(now)}), failing},
 		{"callers give up on it", hasOutage(outcomes.Outage{Service: "gate", Unanswered: symptomSince(now)}), failing},
@@ -124,6 +125,7 @@ func TestLoginServiceThatCannotCheckRequestsIsAProblem(t *testing.T) {
 		{"an Envoy is too old", isOld, "Envoy edge answers requests for web with 503, because it cannot ask the login service gate"},
 		{"an Envoy may not read it", onlySubscribesTo("web"), "--xds-policy"},
 		{"an old Envoy may read neither", together(isOld, onlySubscribesTo("canary")), ""},
+		{"an Envoy may read neither, and the application is stopped", together(onlySubscribesTo("canary"), stopWeb), ""},
 	} {
 		t.Run(f.what, func(t *testing.T) {
 			p := protectedPool(t)
