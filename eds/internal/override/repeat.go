@@ -43,9 +43,11 @@ func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 	return err
 }
 
-// wasRepeatedAfter reports whether prev has a repetition that is later than missed, a write from another server.
+// wasRepeatedAfter reports whether prev has a repetition that is later than missed, a write from another server. A
+// repetition never wins against a new login, because the operator got no warning that the write would remove one.
 func (b *batch) wasRepeatedAfter(prev record, missed Override) bool {
-	if prev.Repeated == nil {
+	addsLogin := missed.RequiresLogin() && !prev.RequiresLogin()
+	if prev.Repeated == nil || addsLogin {
 		return false
 	}
 	isLater := prev.Repeated.Stamp.Compare(missed.Stamp) > 0
