@@ -44,6 +44,34 @@ func countSubscribers(envoys []ledger.Envoy) map[string]subscriberCount {
 	return counts
 }
 
+// addPlaceholderHolders counts the dynamic Envoys as subscribers of the services that have no known endpoint, but that an
+// operator's route leads to or that have failed. Those Envoys have a placeholder cluster, and so do not subscribe.
+func addPlaceholderHolders(counts map[string]subscriberCount, in Input) {
+	dynamic := 0
+	for _, e := range in.Envoys {
+		if e.All {
+			dynamic++
+		}
+	}
+	add := func(name string) {
+		if dynamic > 0 && counts[name].total == 0 {
+			counts[name] = subscriberCount{total: dynamic}
+		}
+	}
+	for _, o := range in.Overrides {
+		for _, to := range o.To {
+			if svc, known := in.Snapshot.Find(to.Service); !known || svc.HasNoRecords {
+				add(to.Service)
+			}
+		}
+	}
+	for name, e := range in.EmptyServices {
+		if svc, _ := in.Snapshot.Find(name); svc.HasNoRecords && e.HasFailed {
+			add(name)
+		}
+	}
+}
+
 // checkClients reports clients that rejected (NACKed) an update, and clients that are slow to acknowledge one, longest
 // wait first. A client from which updates are withheld is behind too, but gets only a note, because that ends by itself.
 func (s *statusBuilder) checkClients(in Input) {

@@ -2,10 +2,13 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -34,6 +37,38 @@ func TestForgottenServiceIsAProblemWhileItIsAskedForByName(t *testing.T) {
 	if empty := p.in.EmptyServices.Observe(p.in.Now, p.in.Snapshot, healthy); len(empty) > 0 || len(p.in.EmptyServices) != 1 {
 		t.Errorf("after its return the empty services are %v, and the earlier ones %v", empty, p.in.EmptyServices)
 	}
+}
+
+func TestServiceWithAPlaceholderClusterIsStillAskedFor(t *testing.T) {
+	routeTo := func(service string) func(*pool) {
+		route := override.Override{Key: override.Key{Route: "example.org"}, To: []override.Target{{Service: service, Weight: 1}}}
+		return together(overrideIs(route), func(p *pool) { p.in.Overrides = p.overrides })
+	}
+	crash := func(p *pool) { p.setVerdict("web", probe.Dead, 1, 2, 3) }
+	stop := func(p *pool) { p.shutDown(fleet.Left, webMembers...) }
+	for _, f := range []fault{
+		{"it has crashed", crash, "web: no endpoint in service; Envoys ask for it"},
+		{"it has stopped, and a route leads to it", together(stop, routeTo("web")), "web: no endpoint in service"},
+		{"it has stopped", stop, ""},
+	} {
+		t.Run(f.what, func(t *testing.T) {
+			p := protectedPool(t) // The login keeps web in the Snapshot.
+			f.inject(p)
+			p.advance(0)
+			p.in.EmptyServices = p.in.EmptyServices.Observe(p.in.Now, new(registry.Snapshot), p.in.Snapshot)
+			p.members = slices.DeleteFunc(slices.Clone(p.members), func(m *fleet.Member) bool { return m.Service == "web" })
+			p.in.Envoys[0].Services = envoySubscribedTo("", "canary", "gate").Services
+			p.advance(time.Hour)
+			p.expectOnly(finding.KindEmpty, f.want)
+		})
+	}
+	t.Run("a route has a mistyped name", func(t *testing.T) {
+		p := protectedPool(t)
+		routeTo("wbe")(p)
+		if got := p.expectProblem(0, "").AskedOnly; !slices.Equal(got, []string{"wbe"}) {
+			t.Errorf("the unknown services are %q, want wbe", got)
+		}
+	})
 }
 
 func TestRetiredServiceStaysRetiredOnceItIsForgotten(t *testing.T) {
