@@ -109,12 +109,24 @@ func TestRampTakesItsStepsOnTime(t *testing.T) {
 	})
 }
 
+func TestRestartedServerContinuesARampAtItsStoredStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		r.after(121*time.Second, lastStep)
+		r.ramps = NewRamps(r.ramps.RampsOptions)
+		r.after(rampInterval, lastStep)
+	})
+}
+
 func TestRampPausesForAllWhereClientsOrServersAreMissing(t *testing.T) {
 	for name, tt := range map[string]struct {
 		missing  func(*rampFixture)
 		patience time.Duration
 	}{
 		"clients": {func(r *rampFixture) { r.behind = true }, split.ClientAckTimeout},
+		"endpoints": {func(r *rampFixture) {
+			r.snap.Knowledge = registry.Conditions{Settled: true, Isolated: true}.Knowledge()
+		}, split.PeerTimeout},
 		"servers": {func(r *rampFixture) { r.alone = true }, split.PeerTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -200,6 +212,48 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 				}
 				r.snap, r.nack, r.failed = registrytest.Settled(registrytest.Service("web", "10.0.0.1:80")), nil, 0
 				r.after(time.Hour, split.RolledBack)
+			})
+		})
+	}
+}
+
+func TestRampIsNotRolledBackForTroubleThatItDidNotCause(t *testing.T) {
+	canaryIs := func(state string, age time.Duration) func(*rampFixture) {
+		return func(r *rampFixture) {
+			canary := r.snap.Services[0].Endpoints[1]
+			canary.State, canary.Since = state, time.Now().Add(-age)
+		}
+	}
+	const noNACK, recent, old = -1, 0, time.Hour
+	clientHas := func(nackAge time.Duration, progress ledger.Progress) func(*rampFixture) {
+		return func(r *rampFixture) {
+			var nack *ledger.NACK
+			if nackAge != noNACK {
+				nack = &ledger.NACK{At: time.Now().Add(-nackAge)}
+			}
+			r.ramps.Clients = func(uint64) ([]ledger.Client, uint64) {
+				return []ledger.Client{{Node: "edge-1", Services: []ledger.Progress{progress}, NACK: nack}}, 1
+			}
+		}
+	}
+	unacked := ledger.Progress{Name: "web", Sent: "2", Acked: "1"}
+	for name, trouble := range map[string]func(*rampFixture){
+		"an endpoint was dead before the ramp":     canaryIs(registry.StateDead, time.Hour),
+		"an endpoint has just started":             canaryIs(registry.StateHealthy, 0),
+		"an endpoint has recovered, and is damped": canaryIs(registry.StateDamped, 0),
+		"a client is only slow":                    clientHas(noNACK, unacked),
+		"a client rejected an update before":       clientHas(old, unacked),
+		"a client rejects another service":         clientHas(recent, ledger.Progress{Name: "shop", Sent: "2", Acked: "1"}),
+		"a client has accepted this service":       clientHas(recent, ledger.Progress{Name: "web", Sent: "2", Acked: "2"}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRamp(t)
+				r.after(time.Second, 0)
+				trouble(r)
+				if ramp := r.after(time.Second, 0); ramp.Position.Waiting != (split.Waiting{}) {
+					t.Errorf("it waits to roll back: %+v", ramp.Position)
+				}
 			})
 		})
 	}
