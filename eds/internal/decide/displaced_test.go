@@ -25,12 +25,21 @@ func TestEndpointOfADeadSidecarIsMarkedReplacedWhenAnotherServiceTakesItsAddress
 		"registered just before the lost registrar": {func(old, other *fleet.Member) {
 			old.Started, other.Started = lost.Add(-5*time.Second), lost.Add(-6*time.Second)
 		}, false},
-		"the registrar is alive": {func(old, _ *fleet.Member) { old.Liveness = fleet.Alive }, false},
-		"both are lost":          {func(_, other *fleet.Member) { other.Liveness = fleet.Dead }, false},
-		"at another address":     {func(_, other *fleet.Member) { other.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.1:81") }, false},
-		"refused":                {func(_, other *fleet.Member) { other.Quarantine = "bad" }, false},
-		"of the same service":    {func(old, other *fleet.Member) { other.Service = old.Service }, false},
-		"not healthy":            {func(_, other *fleet.Member) { other.Endpoint.Health = fleet.Unhealthy }, false},
+		"the registrar is alive":           {func(old, _ *fleet.Member) { old.Liveness = fleet.Alive }, false},
+		"both are lost":                    {func(_, other *fleet.Member) { other.Liveness = fleet.Dead }, false},
+		"at another address":               {func(_, other *fleet.Member) { other.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.1:81") }, false},
+		"refused":                          {func(_, other *fleet.Member) { other.Quarantine = "bad" }, false},
+		"of the same service":              {func(old, other *fleet.Member) { other.Service = old.Service }, false},
+		"an EDS server":                    {func(_, other *fleet.Member) { other.Role = fleet.RoleEDS }, false},
+		"the lost member had no registrar": {func(old, _ *fleet.Member) { old.Probe.OnBehalf = false }, false},
+		"of the same service, on a machine whose clock is ahead": {func(old, other *fleet.Member) {
+			other.Service, old.Started, other.Started = old.Service, lost.Add(time.Second), lost.Add(2*time.Second)
+		}, false},
+		"registered long before gossip lost the registrar": {func(_, other *fleet.Member) { other.Started = start.Add(time.Minute) }, false},
+		"registered long before the agent was lost": {func(old, other *fleet.Member) {
+			old.Registered, other.Started = fleet.Registered{By: "m1", Watched: true}, start.Add(time.Minute)
+		}, false},
+		"not healthy": {func(_, other *fleet.Member) { other.Endpoint.Health = fleet.Unhealthy }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			member := func(n byte, service string, live fleet.Liveness, started time.Time) *fleet.Member {
@@ -56,6 +65,9 @@ func TestEndpointOfADeadSidecarIsMarkedReplacedWhenAnotherServiceTakesItsAddress
 				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.isReplaced || (got && !moved) {
 					t.Errorf("the lost registrar is replaced: %t, want %t", got, tt.isReplaced)
 				}
+				if e, isFinal := kept.finalEvidence[probe.KeyOf(old)]; isFinal && !e.Since.Equal(lost.Add(time.Second)) {
+					t.Errorf("it is replaced since %v, want the time at which that was noticed", e.Since)
+				}
 				left := *other
 				left.Liveness = fleet.Left
 				kept.update(lost.Add(time.Minute), []*fleet.Member{old, &left}, nil, good)
@@ -73,13 +85,27 @@ func TestEndpointOfADeadSidecarIsKeptWhenAServiceSharingItsAddressRegistersAgain
 			Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Health: fleet.Healthy}, Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true},
 		}
 	}
-	old, before, after := member(1, "old", fleet.Dead, start), member(2, "other", fleet.Left, start), member(3, "other", fleet.Alive, lost.Add(time.Hour))
+	old, after := member(1, "old", fleet.Dead, start), member(3, "other", fleet.Alive, lost.Add(time.Hour))
 	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}, probe.KeyOf(after): {Verdict: probe.Good, Probed: true, Since: lost}}
-	var kept targetSet
-	kept.update(lost, []*fleet.Member{old, before}, nil, good)
-	kept.update(lost.Add(time.Hour), []*fleet.Member{old, before, after}, nil, good)
-	if kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced {
-		t.Error("a live endpoint was marked as replaced")
+	earlier := start.Add(-time.Minute)
+	for name, tt := range map[string]struct {
+		change     func(before *fleet.Member)
+		isReplaced bool
+	}{
+		"has left":   {func(*fleet.Member) {}, false},
+		"still runs": {func(m *fleet.Member) { m.Liveness, m.Started, m.Since = fleet.Alive, earlier, earlier }, false},
+		"left soon after the lost one had started":     {func(m *fleet.Member) { m.Started, m.Since = earlier, start.Add(time.Second) }, false},
+		"died long after the lost one had started":     {func(m *fleet.Member) { m.Liveness, m.Started = fleet.Dead, earlier }, false},
+		"was the application itself, which has exited": {func(m *fleet.Member) { m.Probe.OnBehalf = false }, true},
+	} {
+		before := member(2, "other", fleet.Left, start)
+		tt.change(before)
+		var kept targetSet
+		kept.update(lost, []*fleet.Member{old, before}, nil, good)
+		kept.update(lost.Add(time.Hour), []*fleet.Member{old, before, after}, nil, good)
+		if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.isReplaced {
+			t.Errorf("the earlier registrar %s: the endpoint is replaced: %t, want %t", name, got, tt.isReplaced)
+		}
 	}
 }
 

@@ -12,13 +12,17 @@ func TestSnapshotsStopWaitingForASlowDiskAfterOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, quick := make(chan struct{}), make(chan struct{})
 		close(quick)
-		next := (<-chan struct{})(slow)
+		var next <-chan struct{}
 		l := &Loop{Options: Options{Store: func(*registry.Snapshot) <-chan struct{} { return next }}}
 		took := func() time.Duration {
 			start := time.Now()
 			l.persist(nil)
 			return time.Since(start)
 		}
+		if d := took(); d != 0 {
+			t.Errorf("waited for %s although nothing was written", d)
+		}
+		next = slow
 		if d := took(); d != storeTimeout {
 			t.Errorf("waited for %s, want %s", d, storeTimeout)
 		}

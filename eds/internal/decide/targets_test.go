@@ -156,6 +156,87 @@ func TestServersTakeTurnsProbingThirdPartyApplications(t *testing.T) {
 	}
 }
 
+func TestOnlyAdmittedUpstreamsThatMayStillRunAreProbed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change   func(*fleet.Member)
+		isProbed bool
+	}{
+		"it is overdue":     {overdue, true},
+		"it has left":       {stopped, false},
+		"it has exited":     {exited, false},
+		"it is quarantined": {func(m *fleet.Member) { m.Quarantine = "rejected" }, false},
+		"it is a server":    {func(m *fleet.Member) { m.Role = fleet.RoleEDS }, false},
+	} {
+		if target := targetOf(container("pay-1", 1, checkedByTCP, tt.change), healthcheck.Turn{}); (target != nil) != tt.isProbed {
+			t.Errorf("%s: the target is %+v", name, target)
+		}
+	}
+}
+
+func checkedByTCP(m *fleet.Member) { m.Probe.Kind = fleet.ProbeTCP }
+
+func TestProberLearnsOfAVanishedMachineOnlyForAHealthyEndpoint(t *testing.T) {
+	for _, tt := range []struct {
+		hasVanished bool
+		health      fleet.Health
+		want        bool
+	}{{true, fleet.Healthy, true}, {true, fleet.Unhealthy, false}, {false, fleet.Healthy, false}} {
+		m := container("pay-1", 1, checkedByTCP)
+		m.Registered.Vanished, m.Endpoint.Health = tt.hasVanished, tt.health
+		if since := targetOf(m, healthcheck.Turn{}).Vanished; since.Equal(m.Since) != tt.want {
+			t.Errorf("%+v: the target has vanished since %v", tt, since)
+		}
+	}
+}
+
+func TestManualEndpointsAreProbedOnRequestWithTheirServicesProtocol(t *testing.T) {
+	overrides := probedList(2)
+	overrides[0].Endpoints[1].Probe = false
+	settings := override.Override{Key: override.Key{Service: "manual", Endpoint: override.SettingsKey}}
+	settings.Protocol = override.HTTPS
+	overrides = append(overrides, settings)
+	var kept targetSet
+	var servers []*fleet.Member
+	for n := range 2 { // The servers share the work as they join.
+		servers = append(slices.Clone(servers), &fleet.Member{ID: uuid.UUID{byte(n)}, Role: fleet.RoleEDS, Liveness: fleet.Alive})
+		kept.update(time.Time{}, servers, overrides, nil)
+		if len(kept.list) != 1 {
+			t.Fatalf("there are %d targets, want 1", len(kept.list))
+		}
+		if got := kept.list[0]; got.Addr != overrides[0].Endpoints[0].Addr || !got.TLS || got.Turn.Count != len(servers) {
+			t.Errorf("with %d servers, the target is %+v", len(servers), got)
+		}
+	}
+}
+
+func TestPortOfAMergedAddressIsCheckedOnceItsContainerHasExited(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		pay := container("pay-1", 1)
+		m.run(pay)
+		merged := pinOf(pay)
+		merged.Mode = override.Merge
+		m.store(merged)
+		if list := m.loop.targets.list; len(list) != 0 {
+			t.Errorf("while the container runs, the targets are %v", list)
+		}
+		m.run(changed(pay, exited))
+		if list := m.loop.targets.list; len(list) != 1 || list[0].Key != (probe.Key{Addr: atPort(1)}) {
+			t.Errorf("the targets are %v, want the merged address", list)
+		}
+	})
+}
+
+func TestReplacedProcessStaysReplacedAfterProbingStops(t *testing.T) {
+	m := container("pay-1", 1, checkedByTCP)
+	evidence := map[probe.Key]probe.Evidence{probe.KeyOf(m): {Verdict: probe.Replaced, Probed: true}}
+	var kept targetSet
+	kept.update(m.Since, sorted(m), nil, evidence)
+	kept.update(m.Since, sorted(changed(m, overdue)), nil, evidence)
+	if e := kept.finalEvidence[probe.KeyOf(m)]; len(kept.list) != 0 || e.Verdict != probe.Replaced {
+		t.Errorf("there are %d targets and the final evidence %+v", len(kept.list), e)
+	}
+}
+
 func TestDeadProcessStaysMarkedDeadAfterProbingStops(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{1}, Role: fleet.RoleUpstream, Liveness: fleet.Dead, Since: time.Unix(1, 0), Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 	other := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleUpstream, Liveness: fleet.Alive, Probe: fleet.Probe{Kind: fleet.ProbeTCP}, Gossip: m.Gossip}
