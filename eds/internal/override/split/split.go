@@ -90,7 +90,7 @@ func (s *Split) GroupOfEndpoint(e *fleet.Endpoint) int { return s.GroupOf(s.TagV
 // The requests of the empty groups go to the others if those can take them. The first row that matches applies:
 //
 //	The groups that have endpoints                         What fails
-//	are only the rest of a ramp, even at 0%                nothing, because the rest had all requests before the ramp
+//	include the rest of a ramp, even at 0%                 nothing, because the rest had all requests before the ramp
 //	have no share                                          everything
 //	have the majority, or the split overflows              nothing; with a majority, their load less than doubles
 //	have half of the shares or less                        the other shares, so that a small canary is not overrun
@@ -104,7 +104,7 @@ func (s *Split) FailingShare(hasEndpoint func(group int) bool) Share {
 		}
 	}
 	switch {
-	case s.Ramp != nil && hasEndpoint(1) && !hasEndpoint(0):
+	case s.Ramp != nil && hasEndpoint(1):
 		return 0
 	case present == 0:
 		return Whole
