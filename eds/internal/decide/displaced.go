@@ -69,11 +69,10 @@ func mayHaveStartedAfterDeath(m, dead *fleet.Member) bool {
 // hour, so an earlier one may also have had the port before or after the lost one, which proves nothing.
 func isRestartedRegistrar(m, lost *fleet.Member, members []*fleet.Member) bool {
 	return slices.ContainsFunc(members, func(before *fleet.Member) bool {
-		isPredecessor := before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr &&
-			before.Started.Before(m.Started)
+		isSameEndpoint := before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr
 		ranAlongside := before.Liveness == fleet.Alive || before.Since.After(lost.Started)
 		lostItsPort := before.Liveness == fleet.Dead && mayHaveStartedAfterDeath(lost, before)
-		tookThePort := mayHaveStartedAfterDeath(before, lost)
-		return isPredecessor && ranAlongside && !lostItsPort && !tookThePort && before.Probe.OnBehalf
+		tookThePort := mayHaveStartedAfterDeath(before, lost) // This includes m itself and any later registrar.
+		return isSameEndpoint && ranAlongside && !lostItsPort && !tookThePort && before.Probe.OnBehalf
 	})
 }
