@@ -1,6 +1,14 @@
 package registry
 
-import "testing"
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
 
 func TestOnlyOneEndpointIsServedAtASharedAddress(t *testing.T) {
 	for name, lines := range map[string]string{
@@ -91,6 +99,13 @@ func TestOnlyOneEndpointIsServedAtASharedAddress(t *testing.T) {
 			3s a a2 b silent
 			9s a a2 lost
 			want held a b`,
+		"a lost successor that no probe has reached does not displace a lost registrar's application": `
+			b join
+			a behalf
+			a b answer
+			1s a2 behalf
+			2s a a2 lost
+			want served a b`,
 		"a manual endpoint takes precedence over a member": `
 			a b join
 			1s manual a
@@ -159,5 +174,52 @@ func TestProbeResultsApplyToManuallyAddedEndpointsOnlyIfProbingIsEnabled(t *test
 			want served b c`,
 	} {
 		t.Run(name, func(t *testing.T) { play(t, lines) })
+	}
+}
+
+func TestManualEndpointHasItsStateSinceItWasListed(t *testing.T) {
+	if ep := decideOnce(Input{Overrides: []override.Override{manual(override.Merge, 80)}}).Endpoints[0]; !ep.Since.Equal(epoch) {
+		t.Errorf("it is %s since %v, want %v", ep.State, ep.Since, epoch)
+	}
+}
+
+func TestListedAddressShowsItsMembersStateAgainWhenItsMergeBecomesAPin(t *testing.T) {
+	m, r := upstream(1, func(m *fleet.Member) { m.Liveness = fleet.Left }), New(defaults)
+	openPort := map[probe.Key]probe.Evidence{{Addr: m.Endpoint.Addr}: {Verdict: probe.Good, Probed: true}}
+	list := manual(override.Merge, 8081)
+	for _, want := range []string{StateUnprobed, StateLeft} {
+		snap, _ := r.Decide(Input{Now: epoch, Members: []*fleet.Member{m}, Overrides: []override.Override{list}, Evidence: openPort})
+		if got := snap.Services[0].Endpoints[0].State; got != want {
+			t.Errorf("in the mode %s it is %s, want %s", list.Mode, got, want)
+		}
+		list.Mode = override.Pin
+	}
+}
+
+// Readers compare endpoints by pointer. A reused pointer would hide a change, and a new one causes an update.
+func TestEndpointKeepsItsPointerExactlyWhileItsOutcomeStaysTheSame(t *testing.T) {
+	at := func(seconds time.Duration) time.Time { return epoch.Add(seconds * time.Second) }
+	outcomes := []outcome{
+		{served: true},
+		{},
+		{since: at(1), until: at(9)},
+		{since: at(2), until: at(9)},
+		{served: true, lying: true, since: at(1)},
+		{served: true, lying: true, since: at(2)},
+		{served: true, lying: true, since: at(2), basis: basisTooManyOutliers},
+	}
+	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy })
+	cand := memberCandidate(m, probe.KeyOf(m), probe.Evidence{})
+	for _, first := range outcomes {
+		for _, second := range outcomes {
+			cached, fresh := rankedCandidate{candidate: cand}, rankedCandidate{candidate: cand}
+			cached.applyOutcome(first)
+			before := cached.endpoint
+			cached.applyOutcome(second)
+			fresh.applyOutcome(second)
+			if !reflect.DeepEqual(cached.endpoint, fresh.endpoint) || (cached.endpoint == before) != (first == second) {
+				t.Errorf("from %+v to %+v, the endpoint went from %p to %p: %+v", first, second, before, cached.endpoint, cached.endpoint)
+			}
+		}
 	}
 }

@@ -1,6 +1,9 @@
 package registry
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // An endpoint is contradicted if its ports refuse connections while its process answers a challenge over UDP.
 func TestEndpointThatRefusesConnectionsIsServedWhileItsProcessAnswersOverUDP(t *testing.T) {
@@ -44,6 +47,14 @@ func TestEndpointThatRefusesConnectionsIsServedWhileItsProcessAnswersOverUDP(t *
 			2s f g silent
 			want served a-e h-j
 			want held a-e`,
+		"contradicted endpoints count as serving": fleetOfTen + `
+			1s a-d contradicted
+			2s e-h silent
+			want served a-d i j`,
+		"drained endpoints do not count as serving, even if they are contradicted": fleetOfTen + `
+			1s a-d contradicted and drain a-d
+			2s e-h silent
+			want served e-j`,
 		"the guard is active until both silent and contradicted endpoints recover": fleetOfTen + `
 			1s a contradicted
 			2s b-g silent
@@ -328,5 +339,16 @@ func TestHangingEndpointsAreServedIfNoOtherEndpointAnswers(t *testing.T) {
 			want held b-j`,
 	} {
 		t.Run(name, func(t *testing.T) { play(t, lines) })
+	}
+}
+
+func TestGuardOfContradictedEndpointsBeginsWithTheEarliestContradiction(t *testing.T) {
+	svc, _ := play(t, "a-d join\nall good").snap.Find("s")
+	if svc.Guard.HoldsSilent() {
+		t.Error("a service without a guard holds silent endpoints")
+	}
+	svc, _ = play(t, "a-d join\nall good\n1s b contradicted\n2s a contradicted\n3s c contradicted").snap.Find("s")
+	if g := svc.Guard; !g.Since.Equal(epoch.Add(time.Second)) || g.HoldsSilent() {
+		t.Errorf("the guard is %+v, want only contradicted endpoints, since 1s", g)
 	}
 }

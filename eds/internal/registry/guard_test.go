@@ -228,6 +228,25 @@ func TestMassRemovalGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing
 			2s h silent
 			want guard on
 			want served a-n`,
+		"a drained endpoint does not count as healthy": fleetOfTen + `
+			drain a-d
+			1s e-h silent
+			want held e-h`,
+		"members that gossip lost before a pause still count as missing after it": `
+			a-j join
+			f-j good
+			1s a-e lost
+			want served f-j
+			2s woke
+			10s f silent
+			want held f`,
+		"the guard ends only once the server trusts its probes again after a pause": guardHoldsSix + `
+			30s woke and all good
+			31s a late
+			want guard on
+			40s
+			want guard off
+			want quiet`,
 		"the guard resumes after a pin is removed": guardHoldsSix + `
 			keep
 			3s pin k

@@ -44,6 +44,17 @@ func TestHealthTimestampOfARecoveredOutlierIsTheTimeOfItsFirstSuccess(t *testing
 	}
 }
 
+func TestSuccessfulRequestsDoNotChangeSinceWhenAPinnedEndpointIsUnhealthy(t *testing.T) {
+	s := play(t, `
+		ab join and ab good and pin ab
+		1s a failing
+		2s a fail
+		4m a work`)
+	if a := s.snap.Services[0].Endpoints[0]; a.State != StateUnhealthy || !a.Since.Equal(epoch.Add(time.Second)) {
+		t.Errorf("the endpoint is %s since %s, want unhealthy since 1s", a.State, a.Since.Sub(epoch))
+	}
+}
+
 func TestOutlierIsEjectedIfEjectionIsEnabled(t *testing.T) {
 	play(t, `
 		a-d join and a-d good

@@ -142,6 +142,36 @@ func TestDrainingOrForcingAnEndpointTakesPrecedenceOverItsHealth(t *testing.T) {
 			want served b
 			release a
 			want served a b`,
+		"a process's later override replaces the force of its pinned address": `
+			a b join
+			pin a b
+			force at a
+			1s exclude a
+			want served b`,
+		"one drain ends as another begins": `
+			a b join
+			drain b
+			1s release b and drain a
+			want served b`,
+		"a forced endpoint that fails is damped if a split removes it": `
+			a b join
+			b newer
+			all good
+			1s a dead
+			2s a good and force a
+			3s a dead
+			4s split 100
+			5s release a and split off
+			6s a good
+			want a damped until 7s`,
+		"a forced process that fails leaves its address damped for its successor": `
+			a b join
+			all good
+			1s a dead
+			2s a good and force a
+			3s a dead
+			4s a2 join
+			want a2 damped until 5s`,
 		"manual lists apply if there is no endpoint override": `
 			a b join
 			manual c
@@ -251,6 +281,56 @@ func TestZoneDrainAppliesToAnEndpointThatAnOperatorMovedIntoTheZone(t *testing.T
 	svc, _ = decide(Input{Members: []*fleet.Member{m}, Overrides: []override.Override{drain, own}}).Find(m.Service)
 	if h := svc.Endpoints[0]; h.Served || h.Override.Key != drain.Key || h.Weight != 7 {
 		t.Errorf("an endpoint that an operator has moved to the zone is %+v", h)
+	}
+}
+
+func TestLatestOfSeveralFleetWideOverridesDecides(t *testing.T) {
+	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Locality.Zone = "a" })
+	for latest := range 2 {
+		overrides := []override.Override{
+			stamped(1, override.Override{Key: override.Selection{override.InZone: "a"}.Key(), State: override.Drain}),
+			stamped(1, override.Override{Key: override.Selection{override.AtAddress: "127.0.0.1"}.Key(), State: override.Drain}),
+		}
+		slices.SortFunc(overrides, func(a, b override.Override) int { return a.Compare(b.Key) })
+		overrides[latest].Stamp.Wall++
+		if got := decideOnce(Input{Members: []*fleet.Member{m}, Overrides: overrides}).Endpoints[0].Override; got.Key != overrides[latest].Key {
+			t.Errorf("%s decides, want %s", got.Key, overrides[latest].Key)
+		}
+	}
+}
+
+func TestOverrideAppliesOnlyToItsOwnService(t *testing.T) {
+	web, shop := upstream(1), upstream(2, func(m *fleet.Member) { m.Service = "shop" })
+	drain := overrideFor(shop.ID.String(), override.Drain)
+	drain.Service = shop.Service
+	snap := decide(Input{Members: []*fleet.Member{web, shop}, Overrides: []override.Override{overrideFor(web.ID.String(), override.Force), drain}})
+	if !snap.Serves(web) || snap.Serves(shop) {
+		t.Errorf("%v are served, want only the endpoint that is not drained", snap.InService())
+	}
+}
+
+// Stamps only order the versions of one override, so two overrides can have the same stamp.
+func TestDrainMovesToAnotherEndpointUnderTheSameStamp(t *testing.T) {
+	r, members := New(defaults), []*fleet.Member{upstream(1), upstream(2)}
+	for _, drained := range members {
+		snap, _ := r.Decide(Input{Now: epoch, Members: members, Overrides: []override.Override{overrideFor(drained.ID.String(), override.Drain)}})
+		if served := snap.InService(); len(served) != 1 || served[drained.ID] {
+			t.Errorf("%v are served while %s is drained", served, drained.ID)
+		}
+	}
+}
+
+func TestWeightAppliesToAPinnedAddressButForcesNothingIntoService(t *testing.T) {
+	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy })
+	weight := overrideFor(m.ID.String(), "")
+	weight.Weight = 7
+	in := Input{Members: []*fleet.Member{m}, Overrides: []override.Override{weight}}
+	if len(decideOnce(in).Served()) > 0 {
+		t.Error("an unhealthy endpoint is served because it has a weight")
+	}
+	in.Overrides = []override.Override{manual(override.Pin, 8081), weight}
+	if served := decideOnce(in).Served(); len(served) != 1 || served[0].Weight != 7 {
+		t.Errorf("the pin serves %+v, want the weight 7", served)
 	}
 }
 

@@ -1,6 +1,12 @@
 package registry
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
 
 // Most cases use a service that is large enough for the guard, to show which failures the guard does not delay.
 func TestGossipAndProbeResultsDecideWhetherAnEndpointIsServed(t *testing.T) {
@@ -55,6 +61,17 @@ func TestGossipAndProbeResultsDecideWhetherAnEndpointIsServed(t *testing.T) {
 			want guard off
 			want isolated off
 			want a hanging`,
+		"a hanging endpoint is removed if a manual endpoint can take over": `
+			a join
+			a good
+			manual b
+			1s a hanging
+			want served b`,
+		"a hanging endpoint is removed if a member that cannot be probed can take over": `
+			a b join
+			a good and b unable
+			1s a hanging
+			want served b`,
 		"endpoints that report themselves unhealthy are removed": fleetOfTen + `
 			1s a-f unhealthy
 			want served g-j
@@ -143,5 +160,51 @@ func TestGossipAndProbeResultsDecideWhetherAnEndpointIsServed(t *testing.T) {
 			want served all`,
 	} {
 		t.Run(name, func(t *testing.T) { play(t, lines) })
+	}
+}
+
+// The member's last change is at the epoch. The basis selects the explanation that operators get.
+func TestStateOfAMemberFollowsFromHowItWasRegisteredAndWhatProbesFound(t *testing.T) {
+	earlier, later := epoch.Add(-time.Minute), epoch.Add(time.Minute)
+	probed := func(v probe.Verdict, since time.Time) probe.Evidence {
+		return probe.Evidence{Verdict: v, Probed: true, Since: since}
+	}
+	var (
+		lost      = func(m *fleet.Member) { m.Liveness = fleet.Dead }
+		unhealthy = func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }
+		hanging   = func(m *fleet.Member) { m.Endpoint.Health = fleet.Hanging }
+		wrapped   = func(m *fleet.Member) { m.Probe = fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true} }
+		overHTTP  = func(m *fleet.Member) { m.Registered.By = "alice" }
+		vanished  = func(m *fleet.Member) { m.Registered.Vanished = true }
+	)
+	type changes = []func(*fleet.Member)
+	for name, tt := range map[string]struct {
+		member   changes
+		evidence probe.Evidence
+		state    string
+		basis    stateBasis
+		since    time.Time
+	}{
+		"a new container":                         {changes{byAgent}, probe.Evidence{}, StateHealthy, basisObserved, epoch},
+		"an exited container":                     {changes{byAgent, exited}, probe.Evidence{}, StateDead, basisAgentReported, epoch},
+		"an unconfirmed container":                {changes{byAgent, exited, unconfirmed}, probe.Evidence{}, StateDead, basisUnconfirmed, epoch},
+		"an ended registration":                   {changes{overHTTP, exited}, probe.Evidence{}, StateDead, basisRegistrationEnded, epoch},
+		"a lost member":                           {changes{lost}, probe.Evidence{}, StateSilent, basisLostByGossip, epoch},
+		"a lost agent, and a first timeout":       {changes{byAgent, lost}, probe.Evidence{Probed: true, TimedOut: true}, StateSilent, basisLostByGossip, epoch},
+		"a vanished machine, and no probe":        {changes{byAgent, lost, vanished}, probe.Evidence{}, StateSilent, basisObserved, epoch},
+		"unhealthy, and silent since the loss":    {changes{byAgent, lost, unhealthy}, probed(probe.Silent, later), StateUnhealthy, basisSelfReported, epoch},
+		"unhealthy and lost, without an agent":    {changes{lost, unhealthy}, probed(probe.Good, later), StateUnhealthy, basisSelfReported, epoch},
+		"a lost wrapper that has exited":          {changes{wrapped, lost}, probe.Evidence{Verdict: probe.Good, Probed: true, WrapperGone: true, Since: earlier}, StateHealthy, basisObserved, earlier},
+		"a lost wrapper, and an unverified pass":  {changes{wrapped, lost}, probed(probe.Good, earlier), StateSilent, basisLostByGossip, epoch},
+		"an overdue registration without checks":  {changes{wrapped, overHTTP, lost}, probed(probe.Good, earlier), StateSilent, basisRegistrationEnded, epoch},
+		"hanging, and silent before it said so":   {changes{hanging}, probed(probe.Silent, earlier), StateHanging, basisSelfReported, earlier},
+		"hanging, and silent after it said so":    {changes{hanging}, probed(probe.Silent, later), StateHanging, basisSelfReported, epoch},
+		"hanging, and silent for an unknown time": {changes{hanging}, probed(probe.Silent, time.Time{}), StateHanging, basisSelfReported, epoch},
+		"hanging, although probes have passed":    {changes{hanging}, probed(probe.Good, earlier), StateHanging, basisSelfReported, epoch},
+	} {
+		p := proposalForMember(upstream(1, tt.member...), tt.evidence)
+		if p.state != tt.state || p.basis != tt.basis || !p.since.Equal(tt.since) {
+			t.Errorf("%s: %s with basis %d since %v, want %s with %d since %v", name, p.state, p.basis, p.since, tt.state, tt.basis, tt.since)
+		}
 	}
 }

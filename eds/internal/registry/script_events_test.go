@@ -216,7 +216,7 @@ func (s *script) probes(names []string, keyOf func(string) probe.Key, change fun
 		e := s.in.Evidence[keyOf(name)]
 		was := e.Verdict
 		change(&e)
-		e.Probed = true
+		e.Probed = !e.NoStream || e.Verdict != probe.Unknown
 		e.Responded = e.Responded || e.Verdict == probe.Good || e.Verdict == probe.Failing
 		if e.Verdict != was {
 			e.Since = s.in.Now
