@@ -33,6 +33,18 @@ func TestForkedRegistryProducesTheSameSnapshotAsTheOriginal(t *testing.T) {
 	})
 }
 
+// The decision loop reads the same state while a preview runs on another goroutine.
+func TestForkDoesNotWriteToTheStateOfAnEndpointThatAnOperatorReleased(t *testing.T) {
+	s := play(t, "ab join\nall good\n1s a contradicted\n2s confirm")
+	shared := s.registry.states["s"].silences[s.key("a")]
+	before := *shared
+	s.event([]string{"a", "hanging"})
+	s.registry.Fork().Decide(s.in)
+	if *shared != before {
+		t.Errorf("the fork changed the original's state from %+v to %+v", before, *shared)
+	}
+}
+
 // silentFleet returns a Registry with 10,000 endpoints that all have both guard and damping state.
 func silentFleet() (*Registry, Input) {
 	in := manyMembers(10_000, func(int) string { return "myservice" })
