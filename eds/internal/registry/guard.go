@@ -80,7 +80,7 @@ func (s *silenceState) updateHanging(now time.Time, others reachability) {
 		s.hold(now)
 	case noneAnswering:
 	}
-	s.contradicted = s.contradicted || s.held
+	s.contradicted = s.held
 }
 
 // isHeld reports whether the endpoint is in service despite the evidence. s may be nil.
@@ -146,7 +146,7 @@ func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	total := tally.serving + missing
 	majority := opts.Guard > 0 && float64(missing+tally.timedOut) > opts.Guard*float64(total)
 	// A guard that was suspended starts its full time again.
-	if g.active && g.isSuspended() {
+	if g.isSuspended() {
 		g.until = now.Add(opts.GuardHold)
 	}
 	canProtect := holdable > 0 && total >= minGuardEndpoints
