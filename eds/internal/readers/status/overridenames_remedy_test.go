@@ -38,17 +38,18 @@ func TestOutageOfAPinnedContainerOnARenamedMachineOffersOnlyAnUndoThatEndsIt(t *
 	undo := "rollcall undo " + drain.Key.ID()
 	for name, tt := range map[string]struct {
 		machine               string
-		isAway                bool
+		isAway, isUnwatched   bool
 		wantUndo, wantPinTags bool
 	}{
 		"the machine has its old name":    {machine: "m1", wantUndo: true},
 		"the pin still has the container": {machine: "m2", wantUndo: true, wantPinTags: true},
+		"the address has no container":    {machine: "m2", isUnwatched: true, wantUndo: true},
 		"the pin has lost the container":  {machine: "m2", isAway: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			container := &fleet.Member{
 				ID: uuid.UUID{1}, Role: fleet.RoleUpstream, Service: "cart", Liveness: fleet.Alive, Endpoint: onMachine(tt.machine),
-				Probe: fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, Registered: fleet.Registered{By: "10.0.0.7", Watched: true},
+				Probe: fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, Registered: fleet.Registered{By: "10.0.0.7", Watched: !tt.isUnwatched},
 			}
 			pin := override.Override{
 				Key: override.Key{Service: "cart"}, Mode: override.Pin,

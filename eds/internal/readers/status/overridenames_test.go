@@ -45,6 +45,10 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 	unhealthy.Endpoint.Health = fleet.Unhealthy
 	elsewhere := containerRun(2, "a@m2")
 	elsewhere.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:2")
+	unconfirmed := containerRun(2, "a@m2")
+	unconfirmed.Registered.Unconfirmed = true
+	page := containerRun(2, "")
+	page.Endpoint.Tags = nil
 
 	byName := func(key string, state override.State) override.Override {
 		return override.Override{Key: override.Key{Service: "web", Endpoint: key}, State: state}
@@ -57,6 +61,8 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		return []override.Override{o}
 	}
 	drain, exclude := []override.Override{byName("a@m1", override.Drain)}, []override.Override{byName("a@m1", override.Exclude)}
+	force := byName(first.Endpoint.Addr.String(), override.Force)
+	force.Stamp.Wall = 1
 	weight := []override.Override{{Key: drain[0].Key, Weight: 5}}
 	machine := []override.Override{{Key: override.Selection{override.WithTag + agentproto.TagMachine: "m1"}.Key(), State: override.Drain}}
 	expiring := func(overrides []override.Override) []override.Override {
@@ -107,6 +113,19 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 		"a pin serves the renamed machine": {
 			append(list(override.Pin, containerRun(1, "a@m0")), machine...), []fleetState{{containerRun(1, "a@m2")}},
 			"note a@m0; problem m1: rollcall drain --machine m2",
+		},
+		"a later force of its address outranks the drain": {append([]override.Override{force}, drain...), nil, ""},
+		"its machine reboots with a new name at once": {
+			drain, []fleetState{{exited, containerRun(2, "a@m2")}}, "problem a@m1: rollcall drain web a@m2",
+		},
+		"its machine had a third name in between": {
+			drain, []fleetState{{unconfirmed, containerRun(3, "a@m3")}}, "problem a@m1: rollcall drain web a@m3",
+		},
+		"the drain still keeps the pin of the renamed machine out": {
+			append(machine[:1:1], pin...), []fleetState{{containerRun(1, "a@m2")}}, "note m1; problem a@m1: rollcall pin web a@m2",
+		},
+		"a pinned page has the port that the renamed machine has lost": {
+			append(machine[:1:1], list(override.Pin, page)...), []fleetState{{unconfirmed}}, "note m1",
 		},
 		"it has two overrides":          {append(pin[:1:1], weight...), []fleetState{{}}, "note a@m1"},
 		"a merged list has its tags":    {list(override.Merge, first), []fleetState{{}}, ""},

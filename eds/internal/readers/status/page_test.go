@@ -71,6 +71,13 @@ func TestErrorsUnderAnyOtherPinAreAProblem(t *testing.T) {
 	}
 }
 
+func TestErrorsUnderAPinAreNoProblemIfTheCheckForFailuresIsOff(t *testing.T) {
+	p := poolWithPage(t)
+	p.overrides[0].Until = time.Time{}
+	p.in.MaxFailureRatio = 0
+	p.expectProblem(time.Minute, "")
+}
+
 func TestLoadReportsFromJustBeforeAnUnpinAreNoProblem(t *testing.T) {
 	p := poolWithPage(t)
 	p.overrides = nil

@@ -44,6 +44,7 @@ func TestLabelsThatHaveNoEffectAreReportedWithTheirContainer(t *testing.T) {
 		{"a member that has left", false, func(_, app *fleet.Member) { app.Liveness = fleet.Left }, ""},
 		{"a container that has exited", false, func(labels, _ *fleet.Member) { labels.Registered.Refused = true }, ""},
 		{"a container that is draining", false, func(labels, _ *fleet.Member) { labels.Endpoint.Health = fleet.Draining }, ""},
+		{"a container that was rejected", false, func(labels, _ *fleet.Member) { labels.Service, labels.Quarantine = "admin", "no key" }, ""},
 		{"no container", false, func(labels, _ *fleet.Member) { labels.Registered.Watched = false }, ""},
 	} {
 		now := time.Now()

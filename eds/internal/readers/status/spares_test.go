@@ -58,6 +58,10 @@ func TestOutageNamesTheOverrideThatKeepsAHealthyEndpointOut(t *testing.T) {
 			explanation: "; 10.0.0.2:80 is healthy, but drained by ann: a leak"}, undrain},
 		"a drain with a long reason": {incident{state: registry.StateDead, change: withDrainedSpare(strings.Repeat("x", override.MaxReasonBytes)),
 			explanation: "its ports refuse connections; 10.0.0.2:80 is healthy, but drained by ann: xxx"}, undrain},
+		"an exclusion with a long reason beside a drain": {incident{state: registry.StateDead, change: func(in *Input) {
+			in.Snapshot.Services[0].Last.Override = &override.Override{State: override.Exclude, Reason: strings.Repeat("x", override.MaxReasonBytes)}
+			withDrainedSpare("a leak")(in)
+		}, explanation: "; 10.0.0.2:80 is healthy, but drained by ann: a leak"}, undrain},
 		"errors beside a drain": {incident{state: registry.StateHealthy, isServed: true, change: withDrainedSpare(""),
 			explanation: "; 10.0.0.2:80 is healthy, but drained by ann"}, undrain},
 		"a release under a leftover split": {incident{state: registry.StateLeft, change: withLeftover,
@@ -91,6 +95,38 @@ func TestDrainOfTheLastEndpointIsMentionedOnce(t *testing.T) {
 	}
 }
 
+func TestOutageMentionsASplitThatWouldStillKeepTheDrainedLastEndpointOut(t *testing.T) {
+	in := incident{state: registry.StateHealthy}.input()
+	shop := &in.Snapshot.Services[0]
+	shop.Last.Override = &override.Override{Key: override.Key{Service: "shop", Endpoint: "old@m1"}, State: override.Drain}
+	shop.Split = splitOfShop("2", split.Whole, 0, 0)
+	if f := Evaluate(in).Problems[0]; !strings.Contains(f.Text, "drained, and kept out by the split") {
+		t.Errorf("the first problem is %+v", f)
+	}
+}
+
+func TestSplitsProblemIsShownByAServerThatHasNotReceivedTheSplit(t *testing.T) {
+	shop := service("shop", endpoint("10.0.0.1:80", registry.StateHealthy, true))
+	local := ReportOf(Input{Now: now, Server: client.Server{ID: "1"}, Snapshot: settled(shop)})
+	shop.Split = splitOfShop("2", 20_000, 0, 1)
+	peer := sendReport(t, ReportOf(Input{Now: now, Server: client.Server{ID: "2"}, Snapshot: settled(shop)}))
+	if problems := MergeReports([]Report{local, peer}, nil).Problems; len(problems) != 1 || problems[0].IfIntended == "rollcall split shop auto" {
+		t.Errorf("the problems are %+v", problems)
+	}
+}
+
+func TestNoteAboutASplitListsTheEndpointsThatWouldReturnWithoutIt(t *testing.T) {
+	in := Input{Now: now, Snapshot: settled(service("shop", endpoint("10.0.0.1:80", registry.StateHealthy, true)))}
+	addSpare(&in)
+	s := splitOfShop("2", 0, 0, 1)
+	s.Override.Owner = ""
+	in.Snapshot.Services[0].Split, in.Overrides = s, []override.Override{*s.Override}
+	const want = "; without it, " + spareAddr + " would get traffic again"
+	if notes := Evaluate(in).Notes; !slices.ContainsFunc(notes, func(f client.Finding) bool { return strings.HasSuffix(f.Text, want) }) {
+		t.Errorf("the notes are %+v, want %q", notes, want)
+	}
+}
+
 func TestSplitsProblemSaysWhatToDo(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change                 func(*Input, *registry.Split)
@@ -102,6 +138,17 @@ func TestSplitsProblemSaysWhatToDo(t *testing.T) {
 			s.Override.Split.Groups = slices.Insert(s.Override.Split.Groups, 1, split.Group{Value: "3"})
 			s.Served = []int{0, 0, 1}
 		}, "the others get its requests", "", ""},
+		"a canary is gone, and two other versions serve": {func(in *Input, s *registry.Split) {
+			third := addSpare(in)
+			third.Tags["version"], third.Served = "3", true
+			s.Override.Split.Groups = []split.Group{{Value: "2", Share: 20_000}, {Value: "3", Share: 40_000}, {Rest: true, Share: 40_000}}
+			s.Served = []int{0, 1, 1}
+		}, "the others get its requests", "", ""},
+		"the main version is gone, and a rolled-back one is healthy": {func(in *Input, s *registry.Split) {
+			addSpare(in)
+			s.Override.Split.Groups = []split.Group{{Value: "1", Share: 95_000}, {Value: "2"}, {Rest: true, Share: 5_000}}
+			s.Served, s.Dropped = []int{0, 0, 1}, 95_000
+		}, "(declared in a file)", "rollcall split shop auto", ""},
 		"the main version is drained": {func(in *Input, s *registry.Split) {
 			withDrainedSpare("")(in)
 			s.Dropped = 95_000
