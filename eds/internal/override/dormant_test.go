@@ -133,6 +133,30 @@ func TestDormantTombstonesMakeRoomForAnOlderRecordThatIsStillReplicated(t *testi
 	}
 }
 
+func TestDormantTombstoneGivesWayToAnOlderVersionThatHasExpiredRecently(t *testing.T) {
+	s, clock := storeWithClock(t, 5)
+	other, _ := storeWithClock(t, 5)
+	expired := drain(t, other, drained, 35*day)
+	passDays(t, s, clock, 1)
+	mustRevoke(t, s, drain(t, s, drained, 0).Key)
+	passDays(t, s, clock, 40)
+	mustMerge(t, s, expired)
+	if s.Digest() != other.Digest() {
+		t.Errorf("the digests differ, and the store replicates %+v", recordsByKey(s))
+	}
+}
+
+func TestTombstoneThatIsStillReplicatedIsNotSentInReply(t *testing.T) {
+	s, _ := storeWithClock(t, 5)
+	old := pin(t, s, pinned(0))
+	mustRevoke(t, s, old.Key)
+	s.DrainOutbox()
+	mustMerge(t, s, old)
+	if sent := s.DrainOutbox(); len(sent) > 0 {
+		t.Errorf("the reply is %+v", sent)
+	}
+}
+
 func TestClaimsAndControlRecordsAreRefreshedAfter15DaysAndDeletedAfter30(t *testing.T) {
 	s, clock := storeWithClock(t, 5)
 	if err := s.RecordClaims(map[string]string{"a.test": "shop"}); err != nil {

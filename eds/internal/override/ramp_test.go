@@ -1,6 +1,7 @@
 package override
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -210,4 +211,94 @@ func TestRefreshOfARampDoesNotOverwriteALaterChange(t *testing.T) {
 			t.Errorf("the course is %+v (%v), want the later one", rampOf(t, s).Course, err)
 		}
 	})
+}
+
+func control(t *testing.T, s *Store, rollBack bool, c split.Course, actor, reason string) {
+	t.Helper()
+	if err := s.ControlRamp(rampOf(t, s), rollBack, c, actor, reason); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestPauseIsNotMistakenForTheEndOfARamp(t *testing.T) {
+	for actor, reason := range map[string]string{SystemActor: "another EDS server does not answer", "ann": finishReason} {
+		s := newStore(t)
+		set(t, s, rampOverride())
+		control(t, s, false, split.Course{Paused: true}, actor, reason)
+		if r := rampOf(t, s); r.Finished || r.Step != 0 {
+			t.Errorf("after a pause by %s, the ramp is at %+v", actor, r.Position)
+		}
+	}
+}
+
+func TestRampThatHasBeenReplacedCannotBeControlled(t *testing.T) {
+	s := newStore(t)
+	set(t, s, rampOverride())
+	replaced := rampOf(t, s)
+	set(t, s, rampOverride())
+	if err := s.ControlRamp(replaced, true, split.Course{}, "ann", ""); !errors.Is(err, ErrStale) {
+		t.Errorf("the rollback returned %v, want ErrStale", err)
+	}
+}
+
+func TestEveryChangeOfCourseIsAudited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		set(t, s, rampOverride())
+		pause := split.Course{Paused: true}
+		control(t, s, false, split.Course{Step: 1}, "ann", "")
+		control(t, s, false, pause, "ann", "")
+		time.Sleep(time.Second)
+		control(t, s, false, pause, "bob", "")
+		if entries, err := s.Audit(time.Time{}, 10, ""); err != nil || len(entries) != 4 {
+			t.Errorf("the audit log has %+v (%v), want the ramp and three changes", entries, err)
+		}
+	})
+}
+
+func TestRefreshReplacesOnlyAStoppedRampThatNoFileDeclares(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isDeclared, rollBack bool
+		course               split.Course
+		staysRamp            bool
+	}{
+		"rolled back":               {rollBack: true},
+		"paused":                    {course: split.Course{Step: 1, Paused: true}},
+		"paused at its last step":   {course: split.Course{Step: 2, Paused: true}, staysRamp: true},
+		"declared, and rolled back": {isDeclared: true, rollBack: true, staysRamp: true},
+	} {
+		s, o := newStore(t), rampOverride()
+		put := func(Override, bool) (Override, error) { return o, nil }
+		if _, _, err := s.Edit(Edit{Key: o.Key, Actor: "git", SetOwner: tt.isDeclared, Change: put}); err != nil {
+			t.Fatal(err)
+		}
+		if rampOf(t, s).NeedsRefresh(time.Now().Add(2 * refreshAfter)) {
+			t.Errorf("%s: a ramp without a control record needs a refresh", name)
+		}
+		control(t, s, tt.rollBack, tt.course, "ann", "")
+		if err := s.RefreshRamp(rampOf(t, s)); err != nil {
+			t.Fatal(err)
+		}
+		if _, isRamp := s.Ramp("web"); isRamp != tt.staysRamp {
+			t.Errorf("%s: it is still a ramp: %t", name, isRamp)
+		}
+	}
+}
+
+// The registry reuses what it has computed from an override for as long as the version is the same.
+func TestEachStepOfARampIsANewVersionOfItsOverride(t *testing.T) {
+	s := newStore(t)
+	set(t, s, rampOverride())
+	for _, tt := range []struct {
+		position split.Position
+		isSame   bool
+	}{{split.Position{Step: 2}, false}, {split.Position{Step: 2}, true}, {split.Position{Step: 2, Finished: true}, false}} {
+		before, revision := s.Active()
+		if err := s.SavePosition(rampOf(t, s), tt.position); err != nil {
+			t.Fatal(err)
+		}
+		if after, next := s.Active(); after[0].IsSameVersion(before[0]) != tt.isSame || (next == revision) != tt.isSame {
+			t.Errorf("at %+v, the revision went from %d to %d, and the version is the same: %t", tt.position, revision, next, after[0].IsSameVersion(before[0]))
+		}
+	}
 }
