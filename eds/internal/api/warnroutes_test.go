@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -36,5 +37,18 @@ func TestApplyWarnsWhenItRemovesARouteThatIsInUse(t *testing.T) {
 			r.must(http.StatusOK, "PUT", owner, tt.file)
 			r.assertWarning("PUT", owner, `{}`, tt.want)
 		})
+	}
+}
+
+func TestApplyWarnsIfAnotherServicesClaimTakesOverARemovedRouteButNotIfTheFileMovesIt(t *testing.T) {
+	const owner = "/declared/127.0.0.1"
+	for file, want := range map[string]bool{`{}`: true, `{"routes":{"a.test":"other"}}`: false} {
+		r := newRigWithThreeEndpoints(t)
+		other := r.registry.members[2]
+		other.Service, other.Routes = "other", []fleet.Route{{Host: "a.test", Prefix: "/"}}
+		r.must(http.StatusOK, "PUT", owner, `{"routes":{"a.test":"myservice"}}`)
+		if got := r.must(http.StatusOK, "PUT", owner, file).body; strings.Contains(got, "which is in use by myservice:") != want {
+			t.Errorf("applying %s returns %s", file, got)
+		}
 	}
 }
