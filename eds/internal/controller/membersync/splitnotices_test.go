@@ -6,12 +6,14 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/splitnotice"
@@ -82,4 +84,48 @@ func TestUpstreamIsToldWhatTheSplitMeansForItWheneverThatChanges(t *testing.T) {
 		decide(5_000, first, second, canary, container)
 		expect("after the return of the other", nil, map[uint16]string{2: "withdrawn"})
 	})
+}
+
+func TestNoticeGoesOnlyToALiveMemberThatTheSplitKeepsOutAndOnlyFromASettledServer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(in *registry.Input, canary *fleet.Member)
+		want   int
+	}{
+		"the canary has no share":    {func(*registry.Input, *fleet.Member) {}, 1},
+		"the server is starting":     {func(in *registry.Input, _ *fleet.Member) { in.Settled = false }, 0},
+		"the canary is unhealthy":    {func(_ *registry.Input, m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, 0},
+		"gossip has lost the canary": {func(_ *registry.Input, m *fleet.Member) { m.Liveness = fleet.Dead }, 0},
+		"the canary is only listed": {func(in *registry.Input, m *fleet.Member) {
+			list := override.Override{Key: override.Key{Service: m.Service}, Mode: override.Merge, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
+			in.Members, in.Overrides = in.Members[:2], append([]override.Override{list}, in.Overrides...)
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				canary := new(backend(3))
+				canary.Endpoint.Tags = map[string]string{"version": "2"}
+				in := registry.Input{
+					Now: time.Now(), Settled: true, Members: []*fleet.Member{new(backend(1)), new(backend(2)), canary},
+					Evidence: map[probe.Key]probe.Evidence{probe.KeyOf(canary): {Verdict: probe.Good, Probed: true, Verified: true}},
+					Overrides: []override.Override{{Key: override.Key{Service: canary.Service, Endpoint: override.SplitKey}, Split: &split.Split{
+						Tag: "version", Groups: []split.Group{{Value: "2"}, {Rest: true, Share: split.Whole}},
+					}}},
+				}
+				tt.change(&in, canary)
+				snap, _ := registry.New(registry.Options{}).Decide(in)
+				var sent atomic.Int32
+				n := splitNotices{latest: latest.New[*registry.Snapshot](), send: func(*fleet.Member, fleet.Receipt) error {
+					sent.Add(1)
+					return nil
+				}}
+				n.latest.Put(snap)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				n.run(ctx)
+				if got := int(sent.Load()); got != tt.want {
+					t.Errorf("%d notices were sent, want %d", got, tt.want)
+				}
+			})
+		})
+	}
 }
