@@ -36,6 +36,9 @@ func TestEndpointOfADeadSidecarIsMarkedReplacedWhenAnotherServiceTakesItsAddress
 			other.Service, old.Started, other.Started = old.Service, lost.Add(time.Second), lost.Add(2*time.Second)
 		}, false},
 		"registered long before gossip lost the registrar": {func(_, other *fleet.Member) { other.Started = start.Add(time.Minute) }, false},
+		"registered itself long before gossip lost the registrar": {func(_, other *fleet.Member) {
+			other.Probe.OnBehalf, other.Started = false, start.Add(time.Minute)
+		}, false},
 		"registered long before the agent was lost": {func(old, other *fleet.Member) {
 			old.Registered, other.Started = fleet.Registered{By: "m1", Watched: true}, start.Add(time.Minute)
 		}, false},
@@ -61,6 +64,9 @@ func TestEndpointOfADeadSidecarIsMarkedReplacedWhenAnotherServiceTakesItsAddress
 			var kept targetSet
 			kept.update(lost, []*fleet.Member{old}, nil, good)
 			moved := kept.update(lost.Add(time.Second), []*fleet.Member{old, other}, nil, good)
+			reweighted := *other
+			reweighted.Endpoint.Weight++
+			kept.update(lost.Add(2*time.Second), []*fleet.Member{old, &reweighted}, nil, good)
 			for range 2 { // The result must last after the other member has left.
 				if got := kept.finalEvidence[probe.KeyOf(old)].Verdict == probe.Replaced; got != tt.isReplaced || (got && !moved) {
 					t.Errorf("the lost registrar is replaced: %t, want %t", got, tt.isReplaced)
