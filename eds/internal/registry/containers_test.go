@@ -2,6 +2,7 @@ package registry
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -76,5 +77,48 @@ func TestOverridesByNameAndAddressOutlastAContainersProcess(t *testing.T) {
 	}
 	if want := []string{"pay-1@m1", m.Endpoint.Addr.String()}; !slices.Equal(got, want) {
 		t.Errorf("the lasting overrides are %q, want %q", got, want)
+	}
+}
+
+func TestNameInAnOverrideIsUnmatchedUnlessSomethingRunsUnderIt(t *testing.T) {
+	running, lost := upstream(1, byAgent), upstream(1, byAgent, unconfirmed)
+	fixedPort := func(m *fleet.Member) { m.PortChoice = fleet.PortFixed }
+	list := func(mode override.Mode, names ...string) override.Override {
+		o := manual(mode, []uint16{8081, 8082}[:len(names)]...)
+		for i, name := range names {
+			o.Endpoints[i].Tags = map[string]string{"container": name, "machine": "m1"}
+		}
+		return o
+	}
+	drainOf := func(machine string) override.Override {
+		return override.Override{Key: override.Selection{override.WithTag + "machine": machine}.Key(), State: override.Drain}
+	}
+	for name, tt := range map[string]struct {
+		member   *fleet.Member
+		override override.Override
+		want     string
+	}{
+		"the container runs":                {running, overrideFor("pay-1@m1", override.Drain), ""},
+		"only another container runs":       {running, overrideFor("pay-2@m1", override.Drain), "pay-2@m1"},
+		"the container has lost its port":   {lost, overrideFor("pay-1@m1", override.Drain), "pay-1@m1"},
+		"the machine runs":                  {running, drainOf("m1"), ""},
+		"only another machine runs":         {running, drainOf("m2"), "m2"},
+		"the machine's containers are gone": {lost, drainOf("m1"), "m1"},
+		"a merged list has stale tags":      {running, list(override.Merge, "old"), ""},
+		"a pinned port is taken by chance":  {running, list(override.Pin, "old"), "old@m1"},
+		"one pinned container has an heir":  {upstream(1, byAgent, fixedPort), list(override.Pin, "old", "older"), "older@m1"},
+		"the heir has lost its port":        {upstream(1, byAgent, fixedPort, unconfirmed), list(override.Pin, "old"), "old@m1"},
+	} {
+		in := Input{Settled: true, Members: []*fleet.Member{tt.member}, Overrides: []override.Override{tt.override}}
+		if got := strings.Join(decide(in).UnmatchedNames(tt.override), " "); got != tt.want {
+			t.Errorf("%s: the unmatched names are %q, want %q", name, got, tt.want)
+		}
+		in.Settled = false
+		if got := decide(in).UnmatchedNames(tt.override); len(got) > 0 {
+			t.Errorf("%s: a server that is starting reports %q", name, got)
+		}
+	}
+	if ep := decideOnce(Input{Members: []*fleet.Member{upstream(1)}}).FindContainer(""); ep != nil {
+		t.Errorf("an endpoint that is not a container was found: %+v", ep)
 	}
 }

@@ -44,14 +44,14 @@ func TestHealthTimestampOfARecoveredOutlierIsTheTimeOfItsFirstSuccess(t *testing
 	}
 }
 
-func TestSuccessfulRequestsDoNotChangeSinceWhenAPinnedEndpointIsUnhealthy(t *testing.T) {
+func TestTimeOfARecoveryIsShownOnlyWhileTheEndpointIsHealthy(t *testing.T) {
 	s := play(t, `
 		ab join and ab good and pin ab
-		1s a failing
 		2s a fail
-		4m a work`)
-	if a := s.snap.Services[0].Endpoints[0]; a.State != StateUnhealthy || !a.Since.Equal(epoch.Add(time.Second)) {
-		t.Errorf("the endpoint is %s since %s, want unhealthy since 1s", a.State, a.Since.Sub(epoch))
+		4m a work
+		5m a forgotten`)
+	if a := s.snap.Services[0].Endpoints[0]; a.State != StateUnprobed || !a.Since.Equal(epoch) {
+		t.Errorf("the endpoint is %s since %s, want unprobed since it was pinned", a.State, a.Since.Sub(epoch))
 	}
 }
 

@@ -29,3 +29,19 @@ func TestServiceSaysWhichRequestsDependOnTheLastEndpointOfAGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestDescriptionOfFailingRequestsListsOnlyTheEmptyGroupsThatHaveAShare(t *testing.T) {
+	for events, want := range map[string]string{
+		"split 5\na dead":  "(the rest)",
+		"split 0\na dead":  "(the rest)",
+		"split 95\nb dead": "(version=2)",
+	} {
+		svc, _ := play(t, "ab join\nb newer\n"+events).snap.Find("s")
+		if got := svc.DescribeDropped(); !strings.HasSuffix(got, want) {
+			t.Errorf("after %q the description is %q, want %s", events, got, want)
+		}
+	}
+	if svc, _ := play(t, "a join\na dead").snap.Find("s"); svc.DescribeDropped() != "" {
+		t.Errorf("without a split, the description is %q", svc.DescribeDropped())
+	}
+}
