@@ -243,6 +243,12 @@ func TestPortChoiceIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
 	}
 }
 
+func TestFixedPortSurvivesARoundTrip(t *testing.T) {
+	m := fullMember()
+	m.PortChoice = fleet.PortFixed
+	roundTrip(t, m)
+}
+
 func BenchmarkDecode(b *testing.B) {
 	meta, err := fleet.Encode(fullMember())
 	if err != nil {

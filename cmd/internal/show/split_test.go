@@ -10,6 +10,7 @@ import (
 
 func TestRampSaysThatItHasFinishedOrWhyItWaits(t *testing.T) {
 	for want, r := range map[string]client.Ramp{
+		"paused at step 1 of 2":                  {State: "paused", Step: 1, Of: 2},
 		"finished, so it has no effect any more": {State: "done", Step: 2, Of: 2, Finished: true},
 		"step 1 of 2; waiting for a healthy endpoint to roll back to, because the guard keeps endpoints in service": {
 			State: "running", Step: 1, Of: 2, Waiting: "the guard keeps endpoints in service",
@@ -30,5 +31,14 @@ func TestFinishedRampIsListedAsFinishedAndMissesNoShare(t *testing.T) {
 	s := client.Shared{Groups: []client.Group{{Name: "version=2", Share: 100}}, Ramp: &client.Ramp{Finished: true}}
 	if got := describeSplitDeviation(s); got != "" {
 		t.Errorf("the deviation is %q", got)
+	}
+}
+
+func TestSplitThatStillAppliesReportsAGroupWithoutEndpoints(t *testing.T) {
+	for _, ramp := range []*client.Ramp{nil, {State: "running"}} {
+		s := client.Shared{Groups: []client.Group{{Name: "version=2", Share: 100}}, Ramp: ramp}
+		if got := describeSplitDeviation(s); got != "version=2 has no endpoint in service" {
+			t.Errorf("with the ramp %+v, the deviation is %q", ramp, got)
+		}
 	}
 }

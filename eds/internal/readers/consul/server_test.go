@@ -108,6 +108,19 @@ func TestLookupWithAWrongMethodGets405(t *testing.T) {
 	})
 }
 
+func TestLookupTreatsHEADLikeGET(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
+		statusOf := func(method string) int {
+			w := httptest.NewRecorder()
+			r.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, "http://localhost/v1/catalog/services", nil))
+			return w.Code
+		}
+		if head, get := statusOf(http.MethodHead), statusOf(http.MethodGet); head != get {
+			t.Errorf("HEAD gets the status %d, and GET %d", head, get)
+		}
+	})
+}
+
 func TestWritingWhatIsNotKeptIsRefused(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		for path, want := range map[string]string{

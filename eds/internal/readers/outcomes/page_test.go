@@ -94,6 +94,28 @@ func TestErrorsAfterAPinAreANewProblemThatNoDismissalCovers(t *testing.T) {
 	}
 }
 
+// A start time that kept moving would end every dismissal, and repeat the notification.
+func TestProblemKeepsItsStartWhileItsServiceStaysPinned(t *testing.T) {
+	f := newFixture(0.1)
+	f.pin(0).Endpoints[0].Probe = true
+	f.play(times(10, got(0, 99, 0)))
+	since := f.Verdict().Outages[0].Failing.Since
+	f.play(times(2, got(0, 99, 0)))
+	if got := f.Verdict().Outages[0].Failing.Since; !got.Equal(since) {
+		t.Errorf("the start has moved from %s to %s", since, got)
+	}
+}
+
+func TestEndOfAPinStartsNoProblemInAHealthyService(t *testing.T) {
+	f := newFixture(0.1)
+	f.pin(0).Endpoints[0].Probe = true
+	f.play(times(3, got(99, 0, 0)))
+	f.setServices("shop")
+	if verdicts := f.play(times(3, got(99, 0, 0))); verdicts != "..." {
+		t.Errorf("the verdicts are %s", verdicts)
+	}
+}
+
 func TestVerdictRemembersAPageForOneInterval(t *testing.T) {
 	f := newFixture(0.1)
 	f.pin(time.Hour)

@@ -102,6 +102,22 @@ func TestReportListsAContainerWhileItsApplicationHasRegisteredItself(t *testing.
 	}
 }
 
+func TestContainerThatItsAgentHasRegisteredIsNotReportedAsSelfRegistered(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, disconnect := r.agent()
+		defer disconnect()
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		// Another container with invalid labels has the same address, and still needs its note.
+		r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: &agentproto.MachineReport{
+			Unserved: []agentproto.UnservedContainer{{Container: "shop-2", Service: "shop", Addr: address, Refused: true}},
+		}})
+		synctest.Wait()
+		if got := r.Reports()[0]; len(got.SelfRegistered) > 0 || len(got.Unserved) != 1 {
+			t.Errorf("the report is %+v", got)
+		}
+	})
+}
+
 func TestReportOmitsASelfRegisteredContainerThatIsBeingStopped(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		running := r.entry(agentproto.Running, "a")

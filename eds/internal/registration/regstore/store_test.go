@@ -316,6 +316,29 @@ func leasedRequest(by string) Request {
 	return c
 }
 
+// Release 0.7.0 stored the interval of a Consul check there, which would delay the detection of a crash.
+func TestStoredIntervalIsIgnoredOnlyForThePortCheckOfALease(t *testing.T) {
+	const stored = 30 * time.Second
+	leasedWithHTTPCheck := leasedRequest("alice")
+	leasedWithHTTPCheck.Member.Probe = fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/health"}
+	for name, tt := range map[string]struct {
+		request Request
+		want    time.Duration
+	}{
+		"a lease with a port check":  {leasedRequest("alice"), 0},
+		"a lease with an HTTP check": {leasedWithHTTPCheck, stored},
+		"no lease":                   {newRequest("shop", "alice", ""), stored},
+	} {
+		withStore(t, func(t *testing.T, s *Store) {
+			tt.request.Member.Probe.Interval = stored
+			put(t, s, tt.request)
+			if got := onlyMember(t, s).Probe.Interval; got != tt.want {
+				t.Errorf("%s: the interval is %s, want %s", name, got, tt.want)
+			}
+		})
+	}
+}
+
 func TestAProgramFindsItsRegistrationByName(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		id := put(t, s, leasedRequest("alice"))
