@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -156,6 +157,31 @@ func TestPinningAContainerAgainStoresTheNewNameOfItsMachine(t *testing.T) {
 	r.mustRun("pin", "web", "app", "--yes")
 	if got := agentproto.ContainerKey(r.overrides()[0].Hosts[0].Tags.Further); got != "app@m2" {
 		t.Errorf("the pin follows %q, want app@m2", got)
+	}
+}
+
+func TestListedEntryIsOutdatedOnlyIfItsContainerRunsAtItsAddressOnARenamedMachine(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(entry, running *client.Host)
+		want   bool
+	}{
+		"the machine was renamed":        {func(_, _ *client.Host) {}, true},
+		"the machine has the same name":  {func(entry, running *client.Host) { running.Tags = entry.Tags }, false},
+		"the container has another port": {func(_, running *client.Host) { running.Port++ }, false},
+		"another container has the port": {func(_, running *client.Host) { running.Tags.Further["container"] = "blog" }, false},
+		"both are only listed":           {func(_, running *client.Host) { running.ID = "" }, false},
+		"both are registered":            {func(entry, _ *client.Host) { entry.ID = "2" }, false},
+	} {
+		var entry client.Host
+		entry.IPAddress, entry.Port = netip.MustParseAddr("10.0.0.7"), 80
+		running := entry
+		running.ID = "1"
+		entry.Tags.Further = map[string]string{"container": "shop", "machine": "old"}
+		running.Tags.Further = map[string]string{"container": "shop", "machine": "new"}
+		tt.change(&entry, &running)
+		if got := hasFormerMachineName(entry, "shop", []client.Host{entry, running}); got != tt.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }
 
