@@ -178,6 +178,36 @@ func TestWaysAroundALoginAreProblems(t *testing.T) {
 	}
 }
 
+func TestRouteThatPassesToAServiceWithoutALoginIsAProblem(t *testing.T) {
+	p := protectedPool(t)
+	site := fleet.Route{Host: "web.example.org", Prefix: "/"}
+	declareRoute := func(service string) {
+		for i, m := range p.members {
+			if m.Service == service {
+				p.updateMember(i, func(m *fleet.Member) { m.Routes = []fleet.Route{site} })
+			}
+		}
+		p.advance(time.Second)
+	}
+	declareRoute("web")
+	declareRoute("canary")
+	p.expectOnly(finding.KindUnprotected, "")
+
+	p.shutDown(fleet.Left, webMembers...)
+	p.advance(time.Second)
+	p.expectOnly(finding.KindUnprotected, "leads to the service canary, which has no login")
+	protect("canary", "gate/check")(p)
+	p.expectOnly(finding.KindUnprotected, "")
+}
+
+func TestLoginServiceThatIsPinnedToAPageIsAProblem(t *testing.T) {
+	p := protectedPool(t)
+	pinTo("gate", p.members[0].Endpoint.Addr.String())(p)
+	p.expectOnly(finding.KindUnprotected, "")
+	pinTo("gate", "10.9.9.9:80")(p)
+	p.expectOnly(finding.KindUnprotected, "the login service of web is pinned")
+}
+
 func TestDismissalOfASharedAddressHidesNothingElse(t *testing.T) {
 	p := protectedPool(t)
 	pinTo("alias", "10.0.0.1:81")(p)

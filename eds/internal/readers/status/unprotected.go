@@ -2,12 +2,14 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -35,6 +37,61 @@ func (s *statusBuilder) checkUnprotected(in Input) {
 	}
 	s.checkUnprotectedListeners(in.Envoys, protected)
 	s.checkSharedAddresses(in.Snapshot, protected)
+	s.checkTakenRoutes(in.Snapshot, protected)
+	s.checkPinnedLoginServices(in.Snapshot)
+}
+
+// checkTakenRoutes reports the routes that a protected service's endpoints declare, but that a service without a login has
+// taken, as after a rename. No write has warned about that, unlike about an operator's route.
+func (s *statusBuilder) checkTakenRoutes(snap *registry.Snapshot, protected []string) {
+	if snap.Routes == nil {
+		return
+	}
+	reported := make(map[[2]string]bool)
+	for _, m := range snap.Members {
+		if _, isProtected := slices.BinarySearch(protected, m.Service); !isProtected {
+			continue
+		}
+		for _, claimed := range m.Routes {
+			i, found := slices.BinarySearchFunc(snap.Routes.Rules, claimed, route.Rule.Compare)
+			if !found {
+				continue
+			}
+			rule := &snap.Routes.Rules[i]
+			pair := [2]string{m.Service, rule.To[0].Service}
+			if rule.Source == route.Operator || rule.Settings.RequiresLogin() || reported[pair] {
+				continue
+			}
+			reported[pair] = true
+			s.addProblem(finding.KindUnprotected, dismissible(finding.KindUnprotected, client.Finding{
+				Service: m.Service,
+				Name:    pair[1],
+				Since:   rule.Since,
+				Text: fmt.Sprintf("%s: its route %s leads to the service %s, which has no login; set one there as well",
+					m.Service, claimed, pair[1]),
+				Command: "rollcall routes",
+			}))
+		}
+	}
+}
+
+// checkPinnedLoginServices reports the login services that a pin has replaced with a page, because any 200 approves.
+func (s *statusBuilder) checkPinnedLoginServices(snap *registry.Snapshot) {
+	if snap.Routes == nil {
+		return
+	}
+	byLogin := servicesByLogin(snap.Routes)
+	for _, name := range slices.Sorted(maps.Keys(byLogin)) {
+		if login, _ := snap.Find(name); showsPageInsteadOfApplication(&login) {
+			s.addProblem(finding.KindUnprotected, dismissible(finding.KindUnprotected, client.Finding{
+				Service: name,
+				Since:   login.List.Since,
+				Text: fmt.Sprintf("%s: the login service of %s is pinned to what looks like a maintenance page, "+
+					"which lets everyone in if it responds with 200", name, joinFirst(maxListedPerKind, byLogin[name])),
+				Command: "rollcall unpin " + shellQuote(name),
+			}))
+		}
+	}
 }
 
 // checkUnprotectedListeners reports the Envoys that reach a protected service without the EDS servers' routes.
