@@ -43,7 +43,7 @@ type loginSite struct {
 func newLoginSite(t *testing.T) *loginSite {
 	t.Helper()
 	s := &loginSite{site: newSiteCaller(harness.New(t))}
-	s.server = s.AddEDS()
+	s.server = s.AddEDS("--consul") // The agents of package mixed need it.
 	s.gate = s.serve(http.HandlerFunc(s.check))
 	s.register("gate", s.gate, "")
 	s.Rollcall("set", "wiki", "--forward-auth", "gate/check", "--ahead")
