@@ -15,7 +15,7 @@ import (
 )
 
 // This file reports the protected services whose requests get 503, because Envoy gets no verdict from the login service.
-// Site checks pass all the same, and the load reports of a protected service do not include those requests.
+// Site checks still pass, and the load reports of a protected service do not include those requests.
 
 // loginRestartPeriod is how long a login service may be gone after a normal shutdown, before that is a problem.
 const loginRestartPeriod = 30 * time.Second
