@@ -27,6 +27,9 @@ func TestOperatorsRoutesAndSettingsReachEnvoy(t *testing.T) {
 	h.AddDynamicEnvoy(envoy.DeltaADS)
 	h.RequestWithHeaders(200, "PATCH", "/edsservice/shop?ahead=true", `{"protocol":"h2","lb_policy":"ring_hash"}`)
 	h.RequestWithHeaders(200, "PUT", "/routes/Shop.example.org?prefix=/api/&ahead=true&wait=acked", `{"services":{"shop":95,"shop-next":5}}`)
+	// The service has only a placeholder cluster until its first endpoint appears.
+	h.RequestWithHeaders(201, "POST", "/edsservice/shop", localfleet.HostList(harness.FreePort(t)))
+	h.AwaitHealthyCount("shop", 1)
 
 	var dump struct {
 		Configs []struct {
