@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
+	"github.com/rollcall-fleet/rollcall/eds/internal/history/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/stream"
 )
 

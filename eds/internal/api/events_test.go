@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
+	"github.com/rollcall-fleet/rollcall/eds/internal/history/events"
 )
 
 // listen opens the stream of events. The channel closes when the stream ends.

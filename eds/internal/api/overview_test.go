@@ -16,8 +16,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/history/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"

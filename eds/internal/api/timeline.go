@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/history/activity"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/activity"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
