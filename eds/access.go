@@ -11,10 +11,10 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/api"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/httplog"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"

@@ -12,9 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/envoyreports"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 

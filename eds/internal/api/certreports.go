@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )

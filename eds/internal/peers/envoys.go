@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/envoyreports"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/envoyreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 

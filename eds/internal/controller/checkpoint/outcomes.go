@@ -3,7 +3,7 @@ package checkpoint
 import (
 	"log/slog"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 

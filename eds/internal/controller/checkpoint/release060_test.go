@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/database"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 )
 
 func symptomSince(since time.Time) outcomes.Symptom {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 )
 
 func TestWrongClockIsBlamedOnTheServerThatHasIt(t *testing.T) {

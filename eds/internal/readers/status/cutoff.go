@@ -7,7 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 )
 
 // checkCutOffClients reports the clients that timed out and have not reconnected to any EDS server.

@@ -3,7 +3,7 @@ package status
 import (
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/observed"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/outcomes"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 )
 
 func TestFailingEndpointPrecedesRouteWarningsOnlyIfCallersSuffer(t *testing.T) {

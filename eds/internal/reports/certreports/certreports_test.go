@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/certreports"
 )
 
 var (
