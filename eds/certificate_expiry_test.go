@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/status"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 

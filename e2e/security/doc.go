@@ -91,7 +91,7 @@
 //   - TestRevokedTokenReceivesNoMoreEvents
 //   - TestOperatorPermissionsIncludeViewerPermissions in internal/auth
 //   - TestDiffingADeclarativeConfigChangesNothing in eds/internal/api
-//   - TestTagQueriesOfOneAddressDoNotDelayOtherAddresses in eds/internal/readers/consul
+//   - TestTagQueriesOfOneAddressDoNotDelayOtherAddresses in eds/internal/consul
 //
 // A registrar, which is an API client that may only register endpoints, cannot read anything, and can change only the
 // endpoints of its own services at its own address:
@@ -114,7 +114,7 @@
 // Notifications are sent only over HTTPS or loopback, and only to the URL in the configuration file. A member's name
 // cannot trigger a Slack channel mention:
 //   - TestFilesThatCannotBeUsedAreRefused, TestRedirectsAreNotFollowed and
-//     TestBodiesStayJSONWhateverMembersCallThemselves in eds/internal/readers/notify
+//     TestBodiesStayJSONWhateverMembersCallThemselves in eds/internal/status/notify
 //
 // World-writable files and world-readable secrets are reported or rejected:
 //   - TestWhatEverybodyCanWriteIsToldOfAndRefusedIfStrict and TestASecretThatEverybodyCanReadIsToldOf in

@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/verdict"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/status/verdict"
 )
 
 // twoServers is a Cache with the inputs of its own EDS server and of one other.

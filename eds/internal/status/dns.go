@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 )
 
 // checkDNSCollisions reports services that are missing from DNS because another service's name differs only in case.
