@@ -4,19 +4,26 @@
 //
 // # The main job
 //
-// To follow an endpoint from its start to Envoy, read these files in order. Paths are relative to the repository's root.
+// To follow an endpoint from its start to its death, read these files in order. Paths are relative to the repository's
+// root.
 //
 //  1. A member joins. An application joins the gossip pool with its service and address as metadata
 //     (upstream/registration.go). Each EDS server adds it to its table of members (gossip/members.go).
 //  2. The server observes. It checks the endpoint's health (eds/internal/probe/prober.go). One goroutine collects the
 //     members and the results of those checks (eds/internal/decide/loop.go). The registry then decides which endpoints
 //     get traffic, and returns an immutable Snapshot of the fleet (eds/internal/registry/registry.go).
-//  3. Envoy is told. The services that have changed in the Snapshot are encoded as xDS resources
+//  3. Envoy is updated. The services that have changed in the Snapshot are encoded as xDS resources
 //     (eds/internal/xds/resources/publisher.go), and sent on each stream that subscribes to them
 //     (eds/internal/xds/sotw.go, or delta.go for delta xDS).
-//  4. An operator overrides. An HTTP request drains an endpoint or changes its weight, for example
+//  4. An upstream dies. Its health check connection closes, and a new one is refused. The prober confirms that over a
+//     second path (eds/internal/probe/detector.go). The rule that removes the endpoint is the table above
+//     proposalForMember (eds/internal/registry/proposal.go), and step 3 repeats. If many endpoints time out at once, the
+//     guard overrules that proposal (eds/internal/registry/guard.go).
+//  5. An operator overrides. An HTTP request drains an endpoint or changes its weight, for example
 //     (eds/internal/api/hosts.go). The server stores that as an override (eds/internal/override/write.go). The registry
 //     applies it on top of its observations (eds/internal/registry/overrides.go), and step 3 repeats.
+//  6. The status explains an outage. It finds symptoms in the Snapshot and in the Envoys' reports
+//     (eds/internal/status/find.go), and adds the cause of each (eds/internal/status/explain.go).
 //
 // The rest of the server is described in docs/internals/architecture.md.
 //
