@@ -34,6 +34,14 @@ func TestFinishedRampIsListedAsFinishedAndMissesNoShare(t *testing.T) {
 	}
 }
 
+func TestRemarksOfAServiceSayOnceThatItsRampHasFinished(t *testing.T) {
+	o := client.Override{Split: &client.Split{Tag: "version", Shares: map[string]float64{"2": 100}}, Finished: true}
+	s := client.Service{Split: &client.Shared{Override: &o, Ramp: &client.Ramp{State: "done", Step: 2, Of: 2, Finished: true}}}
+	if got := serviceRemarks(time.Now(), s); strings.Count(got, "finished") != 1 || strings.Contains(got, "step") {
+		t.Errorf("the remarks are %q", got)
+	}
+}
+
 func TestSplitThatStillAppliesReportsAGroupWithoutEndpoints(t *testing.T) {
 	for _, ramp := range []*client.Ramp{nil, {State: "running"}} {
 		s := client.Shared{Groups: []client.Group{{Name: "version=2", Share: 100}}, Ramp: ramp}
