@@ -261,7 +261,7 @@ func (s Service) IsOutOnPurpose(ep *Endpoint) bool {
 		return false
 	case ep.State == StateDraining, ep.State == StateLeft:
 		return true
-	case o != nil && (o.State == override.Drain || o.State == override.Exclude), ep.IsInMaintenance():
+	case o != nil && o.State.TakesOut(), ep.IsInMaintenance():
 		return true
 	default:
 		isOutsidePin := s.Mode == override.Pin && ep.Source == Gossip

@@ -48,8 +48,7 @@ func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false
 	}
-	o := e.Override
-	isTakenOut := o != nil && (o.State == override.Drain || o.State == override.Exclude)
+	isTakenOut := e.Override != nil && e.Override.State.TakesOut()
 	isNotPinned := s.Mode == override.Pin && e.Source == registry.Gossip
 	return isTakenOut || isNotPinned || e.IsInMaintenance()
 }

@@ -60,7 +60,7 @@ func (t *RenameTracker) observeContainers(snap *registry.Snapshot, active []over
 	t.containers = make(map[containerRef]*registry.Endpoint, len(before))
 	for _, o := range active {
 		isPin := o.Mode == override.Pin
-		if !isPin && o.State != override.Drain && o.State != override.Exclude {
+		if !isPin && !o.State.TakesOut() {
 			continue
 		}
 		svc, _ := snap.Find(o.Service)
@@ -86,8 +86,7 @@ func hasEscaped(svc *registry.Service, container *registry.Endpoint, isPin bool)
 	if !isPin {
 		return isServed
 	}
-	o := container.Override
-	isTakenOut := o != nil && (o.State == override.Drain || o.State == override.Exclude)
+	isTakenOut := container.Override != nil && container.Override.State.TakesOut()
 	return !isServed && container.IsHealthy() && !isTakenOut
 }
 
