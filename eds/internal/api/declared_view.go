@@ -5,8 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -117,13 +115,12 @@ func viewState(list []override.Override) stateView {
 			Tags:         v.Tags,
 			declaredMeta: meta,
 		}
-		_, notUUID := uuid.Parse(o.Endpoint)
 		switch {
 		case o.Kind() == override.KindRoute:
 			s.Routes[o.Route] = viewTargets(v.Services, meta)
 		case o.Kind() == override.KindSelection:
 			s.Hosts = append(s.Hosts, host)
-		case notUUID != nil:
+		case !o.TargetsProcess():
 			if s.Services[o.Service] == nil {
 				s.Services[o.Service] = &declaredService{}
 			}

@@ -202,7 +202,7 @@ func describeLastEndpoint(now time.Time, svc *registry.Service) string {
 		return fmt.Sprintf("%s, shut down %s ago", subject, age)
 	case state == registry.StateDraining:
 		return fmt.Sprintf("%s, began to shut down %s ago", subject, age)
-	case state == registry.StateHealthy, state == registry.StateUnprobed, svc.Last.IsInMaintenance():
+	case svc.Last.IsHealthy(), svc.Last.IsInMaintenance():
 		// If the endpoint works, an operator must have taken it out.
 		return fmt.Sprintf("%s, has been out of service for %s: %s", subject, age, svc.Cause(svc.Last))
 	}

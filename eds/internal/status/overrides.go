@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -31,7 +29,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			permanentNotes++
 			end := "has no expiry"
 			// The override applies to a member ID rather than an address, and that ID is new on each start.
-			if uuid.Validate(o.Endpoint) == nil {
+			if o.TargetsProcess() {
 				end = "lasts until its process exits"
 			}
 			s.addNote(permanentNotes, finding.KindOverridePermanent, client.Finding{

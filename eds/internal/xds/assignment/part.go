@@ -181,7 +181,7 @@ func (a *Aperture) groupEndpoints(endpoints []Endpoint) []aperture.Endpoint {
 	for i, ep := range endpoints {
 		k := groupKey{Locality: ep.Locality, canary: ep.Canary}
 		if a.Split != nil {
-			k.share = a.Split.GroupOf(a.Split.TagValue(&ep.Endpoint.Endpoint))
+			k.share = a.Split.GroupOfEndpoint(&ep.Endpoint.Endpoint)
 		}
 		for _, tag := range a.Tags {
 			k.tags += ep.Tags[tag] + "\x00"
