@@ -56,7 +56,7 @@ func (c *claim) isIncumbent() bool { return c.recordedHolder || c.previousHolder
 // For example, if shop holds example.org/ and cart claims example.org/cart, cart yields unless the operator has granted
 // it the host. Even then it yields if shop is signed, or if the host is a service's name.
 func (c *claim) blocker(accepted map[fleet.Route]*claim) *claim {
-	holder, taken := longestPrefixMatch(accepted, c.Route)
+	holder, taken := LongestPrefixMatch(accepted, c.Route)
 	switch {
 	case !taken || holder.Name == c.Name:
 		return nil
@@ -142,8 +142,8 @@ func nameRoute(service string) (fleet.Route, int) {
 	}
 }
 
-// longestPrefixMatch returns the value in m for r, or else for the closest parent of r.
-func longestPrefixMatch[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
+// LongestPrefixMatch returns the value in m for r, or else for the closest parent of r.
+func LongestPrefixMatch[T any](m map[fleet.Route]T, r fleet.Route) (found T, ok bool) {
 	for {
 		if found, ok = m[r]; ok || r.Prefix == "/" {
 			return found, ok
