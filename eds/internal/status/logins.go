@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// This file reports the protected services whose requests get 503, because Envoy gets no verdict from the login service.
+// This file checks the login services. When Envoy gets no verdict from one, the requests to its protected services get 503.
 // Site checks still pass, and the load reports of a protected service do not include those requests.
 
 // loginRestartPeriod is how long a login service may be gone after a normal shutdown, before that is a problem.
@@ -31,6 +31,7 @@ func (s *statusBuilder) checkLogins(in Input) {
 		return
 	}
 	for _, login := range slices.Sorted(maps.Keys(byLogin)) {
+		s.checkPinnedLoginService(in.Snapshot, login, byLogin[login])
 		s.checkLoginService(in, login, byLogin[login])
 	}
 	for _, e := range in.Envoys {
@@ -58,6 +59,19 @@ func servicesByLogin(table *route.Table) map[string][]string {
 		byLogin[login] = slices.Compact(services)
 	}
 	return byLogin
+}
+
+// checkPinnedLoginService reports a login service that a pin has replaced with a page, because any 200 approves.
+func (s *statusBuilder) checkPinnedLoginService(snap *registry.Snapshot, name string, dependents []string) {
+	if login, _ := snap.Find(name); showsPageInsteadOfApplication(&login) {
+		s.addProblem(finding.KindUnprotected, dismissible(finding.KindUnprotected, client.Finding{
+			Service: name,
+			Since:   login.List.Since,
+			Text: fmt.Sprintf("%s: the login service of %s is pinned to what looks like a maintenance page, "+
+				"which lets everyone in if it responds with 200", name, joinFirst(maxListedPerKind, dependents)),
+			Command: "rollcall unpin " + shellQuote(name),
+		}))
+	}
 }
 
 // checkLoginService reports a login service that cannot check requests. The first case that fits applies:

@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -14,13 +13,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// checkUnprotected reports the ways in which a request can reach a protected service without its login.
+// checkUnprotected reports the ways in which a request can reach a protected service without its login. checkLogins
+// reports those that depend on the login service.
 func (s *statusBuilder) checkUnprotected(in Input) {
 	var protected []string
-	for i := range in.Snapshot.Services {
-		if svc := &in.Snapshot.Services[i]; svc.RequiresLogin() {
-			protected = append(protected, svc.Name)
-		}
+	for _, svc := range in.Snapshot.ProtectedServices() {
+		protected = append(protected, svc.Name)
 	}
 	if len(protected) == 0 {
 		return
@@ -38,7 +36,6 @@ func (s *statusBuilder) checkUnprotected(in Input) {
 	s.checkUnprotectedListeners(in.Envoys, protected)
 	s.checkSharedAddresses(in.Snapshot, protected)
 	s.checkTakenRoutes(in.Snapshot, protected)
-	s.checkPinnedLoginServices(in.Snapshot)
 }
 
 // checkTakenRoutes reports the routes that a protected service's endpoints declare, but that a service without a login has
@@ -70,25 +67,6 @@ func (s *statusBuilder) checkTakenRoutes(snap *registry.Snapshot, protected []st
 				Text: fmt.Sprintf("%s: its route %s leads to the service %s, which has no login; set one there as well",
 					m.Service, claimed, pair[1]),
 				Command: "rollcall routes",
-			}))
-		}
-	}
-}
-
-// checkPinnedLoginServices reports the login services that a pin has replaced with a page, because any 200 approves.
-func (s *statusBuilder) checkPinnedLoginServices(snap *registry.Snapshot) {
-	if snap.Routes == nil {
-		return
-	}
-	byLogin := servicesByLogin(snap.Routes)
-	for _, name := range slices.Sorted(maps.Keys(byLogin)) {
-		if login, _ := snap.Find(name); showsPageInsteadOfApplication(&login) {
-			s.addProblem(finding.KindUnprotected, dismissible(finding.KindUnprotected, client.Finding{
-				Service: name,
-				Since:   login.List.Since,
-				Text: fmt.Sprintf("%s: the login service of %s is pinned to what looks like a maintenance page, "+
-					"which lets everyone in if it responds with 200", name, joinFirst(maxListedPerKind, byLogin[name])),
-				Command: "rollcall unpin " + shellQuote(name),
 			}))
 		}
 	}
