@@ -13,14 +13,14 @@ import (
 
 // splitNotices keeps the latest notice from each EDS server.
 type splitNotices struct {
-	changed latest.Signal
+	changed latest.Signal // Set for each notice. It may be nil.
 
 	mu       sync.Mutex
 	byServer map[uuid.UUID]splitnotice.Notice
 }
 
-func newSplitNotices() *splitNotices {
-	return &splitNotices{changed: latest.NewSignal(), byServer: make(map[uuid.UUID]splitnotice.Notice)}
+func newSplitNotices(changed latest.Signal) *splitNotices {
+	return &splitNotices{changed: changed, byServer: make(map[uuid.UUID]splitnotice.Notice)}
 }
 
 // record stores a server's notice. At the limit, it first drops those of servers that are not among the members, which
@@ -56,7 +56,3 @@ func (n *splitNotices) current(members []*fleet.Member) splitnotice.Notice {
 	}
 	return splitnotice.Notice{}
 }
-
-// SplitChanged returns a channel that receives a value when NoShare or Needed of [Registration.Status] may have changed.
-// All calls return the same channel, so only one goroutine should receive from it.
-func (r *Registration) SplitChanged() <-chan struct{} { return r.splitNotices.changed }

@@ -7,13 +7,14 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/splitnotice"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 func TestSplitNoticeAppliesWhileItsEDSServerIsActive(t *testing.T) {
 	a := &fleet.Member{ID: uuid.UUID{1}, Role: fleet.RoleEDS, Liveness: fleet.Alive}
 	b := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Alive}
 	members, notice := []*fleet.Member{a, b}, splitnotice.Notice{NoShare: "version=2 gets 0 %"}
-	n := newSplitNotices()
+	n := newSplitNotices(splitnotice.SignalFrom(splitnotice.WithSignal(t.Context(), latest.NewSignal())))
 	n.record(b.ID, notice, members)
 	for range 2 * maxReceipts {
 		n.record(uuid.New(), splitnotice.Notice{Needed: "from an unknown server"}, members)

@@ -28,9 +28,12 @@ type Status struct {
 	// connects within moments of admitting the endpoint, so an entry that persists suggests a firewall.
 	Unlinked []netip.AddrPort
 
-	// NoShare says why the service's traffic split gives the endpoint no requests. Needed says which requests would fail
-	// without the endpoint, if it is the last of its group in the split. EDS servers before 0.8.0 report neither.
-	NoShare, Needed string
+	// NoShare says why the service's traffic split gives the endpoint no requests. It is empty if the split does not keep
+	// the endpoint out, or if the EDS servers are older than 0.8.0.
+	NoShare string
+	// Needed says which requests would fail without the endpoint, because it is the last of its group in the split. It is
+	// empty if the split does not depend on the endpoint, or if the EDS servers are older than 0.8.0.
+	Needed string
 }
 
 // Status returns the registration's current status.

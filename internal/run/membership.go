@@ -26,6 +26,15 @@ type registration interface {
 	Close() error
 }
 
+// poolRegistration implements registration with package upstream.
+type poolRegistration struct {
+	*upstream.Registration
+	splitChanged <-chan struct{}
+}
+
+// SplitChanged returns a channel that receives a value when NoShare or Needed in the status may have changed.
+func (r poolRegistration) SplitChanged() <-chan struct{} { return r.splitChanged }
+
 // membership registers the endpoint once it is healthy, and then publishes its health. Only the owning goroutine may
 // call its methods, except for checkingServers and drain.
 type membership struct {

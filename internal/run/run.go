@@ -22,7 +22,9 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/splitnotice"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -224,9 +226,10 @@ func (e *Endpoint) register(ctx context.Context, health fleet.Health) (registrat
 	if health != fleet.Healthy {
 		opts = append(opts, upstream.WithUnhealthy())
 	}
-	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
+	splitChanged := latest.NewSignal()
+	reg, err := upstream.RegisterEndpoint(splitnotice.WithSignal(ctx, splitChanged), e.Address, e.Service, opts...)
 	if err != nil {
-		return nil, err // Returning reg would produce a non-nil interface that holds a nil pointer.
+		return nil, err
 	}
-	return reg, nil
+	return poolRegistration{reg, splitChanged}, nil
 }

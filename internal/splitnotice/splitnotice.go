@@ -5,9 +5,11 @@
 package splitnotice
 
 import (
+	"context"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // Notice replaces the sender's previous notice. At most one field is set, and the zero value only withdraws.
@@ -42,4 +44,18 @@ func FromReceipt(r fleet.Receipt) (Notice, bool) {
 		return Notice{Needed: text}, true
 	}
 	return Notice{}, false
+}
+
+type signalKey struct{}
+
+// WithSignal returns a context with which package upstream sets changed whenever the new registration receives a notice.
+// Only rollcall's own commands need that, so it is not an option in the public API.
+func WithSignal(ctx context.Context, changed latest.Signal) context.Context {
+	return context.WithValue(ctx, signalKey{}, changed)
+}
+
+// SignalFrom returns the signal from [WithSignal]. Without one it returns nil, whose Set does nothing.
+func SignalFrom(ctx context.Context) latest.Signal {
+	changed, _ := ctx.Value(signalKey{}).(latest.Signal)
+	return changed
 }
