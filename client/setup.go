@@ -10,7 +10,7 @@ type Setup struct {
 	ACMEDirectory string `json:"acme_directory,omitempty"`
 	// ACMERoots holds the PEM certificates that verify the CA's server. It is empty for the system's roots.
 	ACMERoots string `json:"acme_ca,omitempty"`
-	// Notifications is true if any EDS server has --notify. The files are secret, so they must be copied by hand.
+	// Notifications is true if any EDS server has --notify. That file holds secrets, so Setup does not include it.
 	Notifications bool `json:"notifications,omitempty"`
 }
 

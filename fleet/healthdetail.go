@@ -16,7 +16,7 @@ func appendHealthDetail(object []byte, detail string) ([]byte, error) {
 	if detail == "" {
 		return object, nil
 	}
-	// Invalid UTF-8 would be encoded differently by whoever verifies the signature.
+	// Invalid UTF-8 would be encoded differently by the server that verifies the signature.
 	value, err := marshalUnescaped(strings.ToValidUTF8(detail, "?"))
 	if err != nil {
 		return nil, err

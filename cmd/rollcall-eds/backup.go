@@ -27,7 +27,7 @@ func newBackup() *cobra.Command {
 keys. The server can keep running. Run the command on the server's machine, as a user who
 can read its --data-dir.
 
-Whoever has the archive controls the fleet, so the file gets mode 0600. An earlier backup
+Anyone with the archive controls the fleet, so the file gets mode 0600. An earlier backup
 with the same name is replaced.`,
 		Example: "  rollcall backup fleet.tar.gz\n  rollcall backup --data-dir /var/lib/rollcall fleet.tar.gz",
 		Args:    cli.NArgs(1, 1),

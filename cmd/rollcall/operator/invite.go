@@ -81,7 +81,7 @@ machine with the role eds or with --https.`,
 					invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"),
 					invitation.Role, invitation.Uses))
 				if invite.HTTPS {
-					flags.warn("whoever uses this invitation can fetch the sites' private keys")
+					flags.warn("anyone who uses this invitation can fetch the sites' private keys")
 				}
 				_, err := fmt.Fprintf(w, "rollcall join %s %s\n",
 					strings.TrimSuffix(invitation.Server, ":8080"), invitation.Token)

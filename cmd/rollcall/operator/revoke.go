@@ -101,7 +101,7 @@ func (r *revokeCommand) warnAboutAftermath(revocation client.Revocation) {
 			"a new invitation")
 	}
 	if m.Role == string(joinclient.EDS) {
-		r.warn(m.Name + " had the key of the fleet's CA, so whoever controls it can admit other machines: " +
+		r.warn(m.Name + " had the key of the fleet's CA, so anyone who controls it can admit other machines: " +
 			"if it was stolen, see docs/guides/secure-a-fleet.md#replacing-the-ca")
 	}
 	if m.HTTPS {

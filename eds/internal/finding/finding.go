@@ -1,7 +1,7 @@
 // Package finding is the catalogue of everything that `rollcall status` can report. The order of problems, the way in
 // which the findings of several EDS servers are merged, the alerts and the API's enum all derive from its one table.
 //
-// The package imports no other part of the server, so every part can use it. The checks are in the package status.
+// The package imports no other part of the server, so every part can use it. The checks are in package status.
 package finding
 
 import (

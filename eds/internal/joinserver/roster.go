@@ -244,8 +244,8 @@ func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
 		return isFromRevokedNamesake(reg, namesakes)
 	}
 	// The registration was made with a token, which may have been removed since. A token does not identify a machine,
-	// so the endpoint's address is used instead. A registration from after the revocation belongs to whoever uses that
-	// address now, and so does one from after the machine's last contact, which is only known to within seenResolution.
+	// so the endpoint's address is used instead. A registration from after the revocation belongs to the current user of
+	// that address, and so does one from after the machine's last contact, which is only known to within seenResolution.
 	revoked, valid := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
 	return len(valid) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
 		return reg.Started.Before(m.RevokedAt) && reg.Started.Before(m.lastSeen().Add(seenResolution))

@@ -256,7 +256,7 @@ func (s *hostState) observe(in hostInput) {
 	}
 }
 
-// startCheck checks a host that is due, unless it was checked recently. Every server does so, whoever's turn it is, so
+// startCheck checks a host that is due, unless it was checked recently. Every server does so, even out of turn, so
 // that each can say what is wrong. The caller must hold mu.
 func (m *Manager) startCheck(ctx context.Context, in hostInput, state *hostState) {
 	interval := checkInterval

@@ -37,7 +37,7 @@ type LastEndpoint struct {
 //	endpoints in service      See explainFailedRequests. A site that is down gets none, because the fault is then in front
 //	                          of the service: in DNS, an Envoy, a certificate or a route.
 //
-// Each explanation also names a healthy endpoint that an override keeps out, and so does the problem of a split.
+// Each explanation also reports a healthy endpoint that an override keeps out, and so does the problem of a split.
 func explain(f *client.Finding, seenBy []string, local Report, reports []Report) {
 	kind := finding.Kind(f.Kind)
 	isExplained := finding.Lookup(f.Kind).IsSymptom || kind == finding.KindSplit
@@ -95,7 +95,7 @@ func explainSplit(f *client.Finding, svc *registry.Service) {
 	}
 }
 
-// describeSpare names a healthy endpoint that an override keeps out of service, and returns the command that ends the
+// describeSpare describes a healthy endpoint that an override keeps out of service, and returns the command that ends the
 // override. Both are empty if there is no such endpoint.
 func describeSpare(svc *registry.Service) (text, remedy string) {
 	spare := svc.FindSpare(override.Key{})

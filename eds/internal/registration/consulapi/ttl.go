@@ -21,7 +21,7 @@ const ttlScanInterval = 100 * time.Millisecond
 // ttlTable tracks the TTL checks whose updates arrive at this server. A local Consul agent knows that a missing update
 // is the application's fault, but here the network may be the cause. A TTL therefore expires only at a moment when this
 // server receives a request or a heartbeat from the same machine. The table is not saved, so the countdowns of a server
-// that has stopped begin anew (see adoptTTLs). It is safe for concurrent use.
+// that has stopped start again (see adoptTTLs). It is safe for concurrent use.
 type ttlTable struct {
 	mu       sync.Mutex
 	machines map[netip.Addr]*machineTTLs

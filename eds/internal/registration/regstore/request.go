@@ -14,7 +14,7 @@ import (
 )
 
 // Request is a request to register or renew an endpoint. Each address has one registration, so a request may conflict
-// with the current one. While that is renewed in time, it belongs to its registrar (whoever registered it), and
+// with the current one. While that is renewed in time, it belongs to its registrar (the caller that made it), and
 // requests from others are rejected.
 type Request struct {
 	Member fleet.Member // The endpoint's metadata. The Store sets its ID, start time and revision.
