@@ -12,7 +12,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
-	"github.com/rollcall-fleet/rollcall/internal/run"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
@@ -91,7 +90,7 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 
 // checkOnLoopback runs a check whose host is a loopback address or "localhost".
 func checkOnLoopback(ctx context.Context, spec healthcheck.Spec) healthcheck.Result {
-	return healthcheck.Runner{Dial: hostos.From(ctx).Dial, CheckGRPC: run.CheckGRPCSpec}.Run(ctx, spec, spec.Host)
+	return healthcheck.Runner{Dial: hostos.From(ctx).Dial}.Run(ctx, spec, spec.Host)
 }
 
 func sendHeartbeats(ctx context.Context, replies *agentproto.Writer) {

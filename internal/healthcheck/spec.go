@@ -93,9 +93,6 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // Runner runs Specs.
 type Runner struct {
 	Dial DialFunc
-	// CheckGRPC makes a gRPC health check over conn. It is a parameter so that the small binary does not link gRPC. If
-	// it is nil, gRPC checks are skipped.
-	CheckGRPC func(ctx context.Context, conn net.Conn, spec Spec) Result
 }
 
 // Run checks the application on machine, which is an IP address or "localhost". It connects to no other host, even
@@ -132,8 +129,8 @@ func (r Runner) run(ctx context.Context, spec Spec, machine, address string) Res
 		return Result{Passed, "Success"}
 	case spec.Protocol == HTTP:
 		return r.checkHTTP(ctx, conn, spec, machine)
-	case spec.Protocol == GRPC && r.CheckGRPC != nil:
-		return r.CheckGRPC(ctx, conn, spec)
+	case spec.Protocol == GRPC:
+		return checkGRPC(ctx, conn, spec)
 	default:
 		return Result{Skipped, "this kind of check is not supported here"}
 	}

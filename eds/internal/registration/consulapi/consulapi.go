@@ -97,7 +97,7 @@ func New(opts Options) *Agent {
 	a := &Agent{
 		opts:            opts,
 		throttledLogger: logthrottle.Logger(opts.Logger),
-		runner:          healthcheck.Runner{Dial: opts.Dial, CheckGRPC: checkGRPC},
+		runner:          healthcheck.Runner{Dial: opts.Dial},
 		snapshots:       latest.New[*registry.Snapshot](),
 		ttls:            ttlTable{machines: make(map[netip.Addr]*machineTTLs)},
 		streams:         checkStreams{byMachine: make(map[netip.Addr][]*checkStream)},

@@ -316,8 +316,8 @@ func TestGRPCCheckAsksTheHealthService(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- server.Serve(lis) }()
 	defer func() { server.Stop(); <-served }()
-	runner := healthcheck.Runner{Dial: new(net.Dialer).DialContext, CheckGRPC: checkGRPC}
-	for service, want := range map[string]string{"": "success", "/down": "NOT_SERVING", "/unknown": "status NotFound"} {
+	runner := healthcheck.Runner{Dial: new(net.Dialer).DialContext}
+	for service, want := range map[string]string{"": "success", "/down": "NOT_SERVING", "/unknown": "gRPC status code 5"} {
 		spec, err := (&checkDefinition{GRPC: lis.Addr().String() + service, Timeout: duration(time.Minute)}).toSpec()
 		if err != nil {
 			t.Fatal(err)
