@@ -21,3 +21,13 @@ func TestOnePartyLeavesPlacesForOthers(t *testing.T) {
 		t.Error("a place that was given back cannot be taken")
 	}
 }
+
+func TestPartyWithoutSlotsIsForgotten(t *testing.T) {
+	l, party := New(1, 1), netip.MustParseAddr("10.0.0.1")
+	l.TryAcquire(party)
+	l.TryAcquire(netip.MustParseAddr("10.0.0.2")) // This one is refused.
+	l.Release(party)
+	if n := len(l.byParty); n != 0 {
+		t.Errorf("%d addresses are kept", n)
+	}
+}

@@ -1,11 +1,13 @@
 package middleware
 
 import (
+	"math"
 	"net"
 	"net/netip"
 	"sync"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
 // DefaultMaxConnections is the default limit on the connections from one client address to one listener.
@@ -15,20 +17,16 @@ const DefaultMaxConnections = 1000
 // connections immediately, and calls onReject for each.
 func LimitConnections(lis net.Listener, maxPerAddr int, onReject func()) net.Listener {
 	return &limitListener{
-		Listener:   lis,
-		maxPerAddr: maxPerAddr,
-		onReject:   onReject,
-		open:       make(map[netip.Addr]int),
+		Listener: lis,
+		slots:    connlimit.New(math.MaxInt, maxPerAddr),
+		onReject: onReject,
 	}
 }
 
 type limitListener struct {
 	net.Listener
-	maxPerAddr int
-	onReject   func()
-
-	mu   sync.Mutex
-	open map[netip.Addr]int // Open connections by client address.
+	slots    *connlimit.Limiter
+	onReject func()
 }
 
 // Accept implements net.Listener.
@@ -39,8 +37,8 @@ func (l *limitListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		addr := clientAddr(conn)
-		if l.acquire(addr) {
-			return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { l.release(addr) })}, nil
+		if l.slots.TryAcquire(addr) {
+			return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { l.slots.Release(addr) })}, nil
 		}
 		_ = conn.Close() // Nothing has been sent on it, so an error does not matter.
 		l.onReject()
@@ -55,24 +53,6 @@ func clientAddr(conn net.Conn) netip.Addr {
 		return netip.Addr{}
 	}
 	return fleet.Party(tcp.AddrPort().Addr())
-}
-
-func (l *limitListener) acquire(addr netip.Addr) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.open[addr] >= l.maxPerAddr {
-		return false
-	}
-	l.open[addr]++
-	return true
-}
-
-func (l *limitListener) release(addr netip.Addr) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.open[addr]--; l.open[addr] == 0 {
-		delete(l.open, addr)
-	}
 }
 
 // limitedConn is a connection that frees its slot in the limitListener when it is closed.

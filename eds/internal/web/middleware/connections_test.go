@@ -74,7 +74,7 @@ func TestConnectionLimitPerAddress(t *testing.T) {
 	}
 }
 
-func TestRefusedConnectionIsClosedAndAddressesAreForgotten(t *testing.T) {
+func TestRefusedConnectionIsClosedAndSlotsAreReturned(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -116,8 +116,8 @@ func TestRefusedConnectionIsClosedAndAddressesAreForgotten(t *testing.T) {
 	dial()
 	third := <-accepted
 	_ = third.Close()
-	if n := len(l.open); n != 0 {
-		t.Errorf("%d addresses are kept", n)
+	if n := l.slots.InUse(); n != 0 {
+		t.Errorf("%d slots are still in use", n)
 	}
 	_ = l.Close()
 	<-accepted
