@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // errNotInServiceYet is wrapped by the error about a new container that may still come into service.
@@ -34,7 +35,7 @@ func (t *endpointTable) checkReplacementReady(id string, newSince time.Time) (pe
 			continue
 		}
 		_, started := containers.SplitInstance(ep.Instance)
-		newest := newestRun(t.runsOf(ep.Member.Service, newSince), laterOf(started, newSince))
+		newest := newestRun(t.runsOf(ep.Member.Service, newSince), cmpx.Later(started, newSince))
 		if newestID, _ := containers.SplitInstance(newest.instance); newest.problem == nil || newestID == id {
 			continue
 		}
@@ -45,13 +46,6 @@ func (t *endpointTable) checkReplacementReady(id string, newSince time.Time) (pe
 		pending = err
 	}
 	return pending
-}
-
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // newestRun returns the run that started last, or the zero value if none started after the given time. If a run is

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -118,7 +119,7 @@ func (in hostInput) successor(chainPEM, keyPEM []byte, now time.Time) (*Certific
 		return nil, fmt.Errorf("it has %d bytes", len(chainPEM))
 	}
 	// The new certificate must supersede the old one even if a clock is wrong.
-	issuedAt := latest(now.UTC(), in.Certificate.issuedAt().Add(time.Millisecond))
+	issuedAt := cmpx.Later(now.UTC(), in.Certificate.issuedAt().Add(time.Millisecond))
 	c := &Certificate{
 		Certificate:     sitekeys.Certificate{Host: in.Host, Chain: string(chainPEM), Key: string(keyPEM), IssuedAt: issuedAt},
 		Directory:       in.directory,
@@ -155,7 +156,7 @@ func (in hostInput) failure(claim *Attempt, err error, now time.Time) *Attempt {
 	if !ok {
 		return a
 	}
-	a.RetryAfter = earliest(fromCA.RetryAfter, now.Add(maxRetryAfter)).UTC()
+	a.RetryAfter = cmpx.Earlier(fromCA.RetryAfter, now.Add(maxRetryAfter)).UTC()
 	if fromCA.IsUnavailable {
 		// Take back what the claim has charged to the backoff and to the hourly limit.
 		before := in.nextAttempt(phaseUnavailable, claim.Server, now)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -48,7 +49,7 @@ func (m *Manager) describe(in hostInput) client.SiteCertificate {
 	}
 	if state := m.wanted[in.Host]; state != nil {
 		v.IsOrdering = in.isOrdering() || in.isRequested()
-		v.NextOrder = latest(in.dueAt(), in.allowedAt()).UTC().Truncate(time.Second)
+		v.NextOrder = cmpx.Later(in.dueAt(), in.allowedAt()).UTC().Truncate(time.Second)
 		v.LastError = in.cause(state.dueSince)
 	}
 	return v

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // This file decides when a host gets an order, and from which server. It has no clock and does no I/O.
@@ -94,7 +96,7 @@ func (in hostInput) dueAt() time.Time {
 	case c.Directory != in.directory && !slices.Contains(in.peerDirectories, c.Directory):
 		return in.now
 	case in.isExposed():
-		return earliest(renewalTime(c, in.window), replacementTime(c, in.lastRevocation))
+		return cmpx.Earlier(renewalTime(c, in.window), replacementTime(c, in.lastRevocation))
 	default:
 		return renewalTime(c, in.window)
 	}
@@ -114,15 +116,15 @@ func renewalTime(c *Certificate, w Window) time.Time {
 		at = expiry.Add(-lifetime / 2)
 	}
 	// These limits guard against a window that is too late, and against one that is always in the past.
-	at = earliest(at, expiry.Add(-lifetime/4))
-	return latest(at, c.IssuedAt.Add(min(lifetime/10, 10*time.Minute)))
+	at = cmpx.Earlier(at, expiry.Add(-lifetime/4))
+	return cmpx.Later(at, c.IssuedAt.Add(min(lifetime/10, 10*time.Minute)))
 }
 
 // replacementTime returns when c is replaced because of a revocation.
 func replacementTime(c *Certificate, revokedAt time.Time) time.Time {
 	at := revokedAt.Add(revocationDelay)
 	if n := len(c.Replacements); n >= maxReplacementsPerWeek {
-		at = latest(at, c.Replacements[n-maxReplacementsPerWeek].Add(week))
+		at = cmpx.Later(at, c.Replacements[n-maxReplacementsPerWeek].Add(week))
 	}
 	return at
 }
@@ -178,7 +180,7 @@ func (in hostInput) allowedAt() time.Time {
 	case a.Phase == phaseRequested:
 		return in.retryAfter()
 	case a.Phase == phaseUnavailable:
-		return latest(in.retryAfter(), in.after(min(time.Duration(a.Failures)*time.Minute, maxUnavailableWait)))
+		return cmpx.Later(in.retryAfter(), in.after(min(time.Duration(a.Failures)*time.Minute, maxUnavailableWait)))
 	}
 	limit, step := maxFailuresPerHour, max(a.Step, 1)
 	// An order is likely to fail while the check does. Such orders are rarer, and leave room for one after the correction.
@@ -191,13 +193,13 @@ func (in hostInput) allowedAt() time.Time {
 	}
 	at := in.retryAfter()
 	if n := len(a.Recent); n >= limit {
-		at = latest(at, in.past(a.Recent[n-limit]).Add(time.Hour))
+		at = cmpx.Later(at, in.past(a.Recent[n-limit]).Add(time.Hour))
 	}
 	if in.isNewSituation() {
 		return at
 	}
 	backoff := []time.Duration{time.Minute, 10 * time.Minute, 100 * time.Minute, day}
-	return latest(at, in.after(backoff[min(step, len(backoff))-1]))
+	return cmpx.Later(at, in.after(backoff[min(step, len(backoff))-1]))
 }
 
 // retryAfter returns the time before which this server's CA must not get an order for the host.
@@ -278,18 +280,4 @@ func (in hostInput) claim(self string) *Attempt {
 // appendLimited returns a new slice with the last elements of list, followed by v.
 func appendLimited[T any](list []T, v T, limit int) []T {
 	return append(slices.Clone(list[max(0, len(list)-limit+1):]), v)
-}
-
-func earliest(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // checkUnprotected reports the ways in which a request can reach a protected service without its login. checkLogins
@@ -144,7 +144,7 @@ func describeSharedAddress(protected, open *registry.Service, e *registry.Endpoi
 	return dismissible(finding.KindUnprotected, client.Finding{
 		Service: protected.Name,
 		Name:    open.Name,
-		Since:   slices.MaxFunc([]time.Time{protected.Settings.Since, e.Since}, time.Time.Compare),
+		Since:   cmpx.Later(protected.Settings.Since, e.Since),
 		Text: fmt.Sprintf("%s: the service %s leads to its endpoint %s too, but has no login; set one there as well",
 			protected.Name, open.Name, e.Addr),
 		Command: "rollcall hosts " + shellQuote(open.Name),

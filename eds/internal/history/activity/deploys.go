@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // maxPause is the longest time between an old process going and its successor coming, in either order, and between two
@@ -26,8 +27,8 @@ func (s step) left() time.Time {
 	return s.old.went
 }
 
-func (s step) begin() time.Time { return earlier(s.left(), s.successor.arrived()) }
-func (s step) end() time.Time   { return later(s.left(), s.successor.arrived()) }
+func (s step) begin() time.Time { return cmpx.Earlier(s.left(), s.successor.arrived()) }
+func (s step) end() time.Time   { return cmpx.Later(s.left(), s.successor.arrived()) }
 
 func (s step) isAfterFailure() bool {
 	return s.old != nil && !s.old.stopped && s.old.version == s.successor.version
@@ -182,8 +183,8 @@ func (d *deploy) continuesWith(s step) bool {
 }
 
 func (d *deploy) add(s step) {
-	d.Begin = earlier(d.Begin, s.begin())
-	d.End = later(d.End, s.end())
+	d.Begin = cmpx.Earlier(d.Begin, s.begin())
+	d.End = cmpx.Later(d.End, s.end())
 	if s.old != nil {
 		d.Replaced++
 	}
@@ -194,6 +195,3 @@ func (d *deploy) add(s step) {
 		}
 	}
 }
-
-func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
-func later(a, b time.Time) time.Time   { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

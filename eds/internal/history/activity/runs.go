@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // run is a period in which one process was present as an endpoint. Overrides and failing health checks do not end it. A
@@ -39,7 +40,7 @@ func (r *run) hasEnded() bool { return !r.went.IsZero() }
 func (r *run) isUnmatchedNewcomer() bool { return !r.came.IsZero() && !r.isReturn && !r.isSuccessor }
 
 // arrived returns when the process could first serve, or when it came if it never could.
-func (r *run) arrived() time.Time { return later(r.came, r.passed) }
+func (r *run) arrived() time.Time { return cmpx.Later(r.came, r.passed) }
 
 type processKey struct {
 	service, id string

@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
@@ -135,9 +136,7 @@ func (t *Tracer) causeTime(change ledger.Removal) (earliest time.Time) {
 				latestUpdate = at
 			}
 		}
-		if !latestUpdate.IsZero() && (earliest.IsZero() || latestUpdate.Before(earliest)) {
-			earliest = latestUpdate
-		}
+		earliest = cmpx.EarlierNonZero(earliest, latestUpdate)
 	}
 	return earliest
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -235,7 +236,7 @@ func (t *AgentTracker) dropReplaced(left map[string]bool) {
 					delete(t.records, id)
 					t.replaced[id] = true
 				case next.Lost && key.ip.IsValid(): // Machines that merely share a name are each reported.
-					next.MissingSince = slices.MinFunc([]time.Time{old.MissingSince, next.MissingSince}, time.Time.Compare)
+					next.MissingSince = cmpx.Earlier(old.MissingSince, next.MissingSince)
 					t.records[nextID] = next
 					delete(t.records, id)
 					t.replaced[id] = true

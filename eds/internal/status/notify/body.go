@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -149,7 +150,7 @@ func (s sender) alerts(notifications []Notification, now time.Time) []alertJSON 
 		a := alertJSON{
 			Status:      "firing",
 			Fingerprint: n.fingerprint(),
-			StartsAt:    earlier(n.Began, now),
+			StartsAt:    cmpx.Earlier(n.Began, now),
 			EndsAt:      now.Add(alertTTL),
 			Labels:      map[string]string{"alertname": n.Alert, "severity": n.Severity, "fleet": s.fleet},
 			Annotations: map[string]string{
@@ -174,13 +175,6 @@ func (s sender) alerts(notifications []Notification, now time.Time) []alertJSON 
 		alerts = append(alerts, a)
 	}
 	return alerts
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }
 
 // escapeJSON escapes s for use inside a JSON string.
