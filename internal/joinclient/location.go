@@ -6,16 +6,14 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/machinedir"
 )
 
 // Location says where a machine is. It is the default of --region and --zone for the machine's commands.
 //
 // It has a file of its own, because earlier releases reject a settings file with a key that they do not know, and
 // processes of such a release may still be running on the machine.
-type Location struct {
-	Region string `json:"region,omitempty"`
-	Zone   string `json:"zone,omitempty"`
-}
+type Location machinedir.Location
 
 // Validate returns an error if an endpoint could not have this location.
 func (l Location) Validate() error {
@@ -24,15 +22,12 @@ func (l Location) Validate() error {
 
 // Location returns the machine's location, or the zero value if none was saved.
 func (d Dir) Location() (Location, error) {
-	text, err := d.readOptional(locationFile)
-	if err != nil || len(text) == 0 {
+	saved, err := machinedir.Dir(d).Location()
+	if err != nil {
 		return Location{}, err
 	}
-	var l Location
-	if err = json.Unmarshal(text, &l); err == nil {
-		err = l.Validate()
-	}
-	if err != nil {
+	l := Location(saved)
+	if err := l.Validate(); err != nil {
 		return Location{}, fmt.Errorf("%s: %w", d.path(locationFile), err)
 	}
 	return l, nil

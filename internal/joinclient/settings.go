@@ -67,6 +67,8 @@ func (d Dir) Settings() (Settings, error) {
 	return s, nil
 }
 
+// parseSettings accepts any YAML, because users may edit the file. The libraries cannot share this parser without
+// gaining a module, so package machinedir has one for only the form that marshal writes.
 func parseSettings(text []byte) (Settings, error) {
 	root, err := yamlfile.Parse(text)
 	if err != nil {

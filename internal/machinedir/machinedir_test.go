@@ -30,8 +30,8 @@ func TestReaderAgreesWithWhatJoinWrites(t *testing.T) {
 	if got, err := dir.Settings(); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
-	if region, zone, err := dir.Location(); err != nil || region != "eu" || zone != "eu-1" {
-		t.Errorf("the location is %q, %q, %v", region, zone, err)
+	if got, err := dir.Location(); err != nil || got != (machinedir.Location{Region: "eu", Zone: "eu-1"}) {
+		t.Errorf("the location is %+v, %v", got, err)
 	}
 	if got, err := dir.PublicIP(); err != nil || got != public {
 		t.Errorf("the public address is %v, %v", got, err)
@@ -53,6 +53,19 @@ func TestReaderAgreesWithWhatJoinWrites(t *testing.T) {
 	}
 	if got, err := dir.Settings(); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("after a renewal, got %+v, %v, want %+v", got, err, want)
+	}
+}
+
+func TestCommandsAndLibrariesReadAnEditedLocationAlike(t *testing.T) {
+	dir, want := machinedir.Dir(t.TempDir()), machinedir.Location{Zone: "eu-1"}
+	if err := os.WriteFile(dir.Path(machinedir.LocationFile), []byte("\ufeff{\"zone\": \"eu-1\"}\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := dir.Location(); err != nil || got != want {
+		t.Errorf("a library reads %+v, %v", got, err)
+	}
+	if got, err := joinclient.Dir(dir).Location(); err != nil || got != joinclient.Location(want) {
+		t.Errorf("a command reads %+v, %v", got, err)
 	}
 }
 

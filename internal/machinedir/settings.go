@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"strings"
 
@@ -109,43 +108,4 @@ func exampleOf(target any) string {
 	default:
 		return `"VALUE"`
 	}
-}
-
-// Location returns the machine's region and zone, which are empty if none were saved.
-func (d Dir) Location() (region, zone string, err error) {
-	var saved struct {
-		Region string `json:"region"`
-		Zone   string `json:"zone"`
-	}
-	if err := d.decodeOptional(LocationFile, &saved); err != nil {
-		return "", "", err
-	}
-	return saved.Region, saved.Zone, nil
-}
-
-// PublicIP returns the address at which other machines reach this one through 1:1 NAT, or the zero value if none was
-// saved.
-func (d Dir) PublicIP() (netip.Addr, error) {
-	var saved struct {
-		PublicIP netip.Addr `json:"public_ip"`
-	}
-	if err := d.decodeOptional(AddressesFile, &saved); err != nil {
-		return netip.Addr{}, err
-	}
-	return saved.PublicIP, nil
-}
-
-// decodeOptional stores a JSON file in target, unless the file is missing or empty.
-func (d Dir) decodeOptional(name string, target any) error {
-	file, err := d.Read(name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case err != nil || len(file) == 0:
-		return err
-	}
-	if err := json.Unmarshal(textfile.Normalize(file), target); err != nil {
-		return fmt.Errorf("%s: %w", d.Path(name), err)
-	}
-	return nil
 }
