@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
 )
 
@@ -38,7 +39,7 @@ func serve(t *testing.T, h http.HandlerFunc) string {
 // closedAddr returns an address that refuses connections.
 func closedAddr(t *testing.T) string {
 	t.Helper()
-	port, err := localfleet.FreePort() // The kernel assigns this port to no other server.
+	port, err := freeport.Get() // The kernel assigns this port to no other server.
 	if err != nil {
 		t.Fatal(err)
 	}

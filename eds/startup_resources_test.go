@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/shutdown"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 func TestStartupErrorListsEveryPortAndDirectoryAlreadyInUse(t *testing.T) {
 	// The ports are closed and opened again, so no other test may be given them meanwhile.
-	free, err := localfleet.FreeAddresses()
+	free, err := freeport.Addresses()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 func TestMembersFindEachOtherThroughASeed(t *testing.T) {
@@ -150,7 +151,7 @@ func TestMemberThatClosesWithoutLeavingIsDeclaredDead(t *testing.T) {
 
 func TestUnreachableSeedIsJoinedWhenItStarts(t *testing.T) {
 	t.Parallel()
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -338,7 +338,7 @@ func (l *heldListener) isClosing() bool {
 // freeAddr returns an unused address that no other test will get.
 func freeAddr(t *testing.T) net.Addr {
 	t.Helper()
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -117,7 +118,7 @@ func TestTCPConnectionsLeaveAZoneWhoseEndpointsAreAllLost(t *testing.T) {
 	port := localfleet.LoopbackAddr(harness.FreePort(t))
 	h.AddDynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a", "--tcp", port+"=cache")
 	h.Eventually("a connection reaches the other region", func(ctx context.Context) error {
-		if a := localfleet.NewClient(port, false).Get(ctx); a.Status != http.StatusOK {
+		if a := testfleet.NewClient(port, false).Get(ctx); a.Status != http.StatusOK {
 			return fmt.Errorf("status %d, error %v", a.Status, a.Err)
 		}
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -26,7 +27,7 @@ import (
 type balancedService struct {
 	*harness.Fleet
 	name     string
-	caller   *localfleet.Client
+	caller   *testfleet.Client
 	held     chan struct{} // Receives a value for each request that an endpoint leaves unanswered.
 	inFlight sync.WaitGroup
 }
@@ -43,7 +44,7 @@ const maxHeldRequests = 1000
 
 func newBalancedService(h *harness.Fleet, name string) *balancedService {
 	s := &balancedService{Fleet: h, name: name, held: make(chan struct{}, maxHeldRequests)}
-	s.caller = localfleet.NewClient(h.Addresses.Listener, true).WithHost(name).WithPost()
+	s.caller = testfleet.NewClient(h.Addresses.Listener, true).WithHost(name).WithPost()
 	h.T.Cleanup(func() {
 		s.inFlight.Wait()
 		s.caller.Close()

@@ -17,8 +17,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The dimensions of a shareCase.
@@ -279,7 +279,7 @@ func openWebSockets(h *harness.Fleet, cases []shareCase, kind string) (sockets [
 
 // countAnswers sends one request after another, so that no endpoint is busy, and counts the answers of each endpoint.
 func countAnswers(h *harness.Fleet, service string) (counts [numShareEndpoints]int, err error) {
-	caller := localfleet.NewClient(h.Addresses.Listener, true).WithHost(service).WithTimeout(harness.Timeout)
+	caller := testfleet.NewClient(h.Addresses.Listener, true).WithHost(service).WithTimeout(harness.Timeout)
 	defer caller.Close()
 	for range requestsPerCase {
 		a := caller.Get(h.T.Context())

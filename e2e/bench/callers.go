@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // callerRows returns the benchmarks (rows of the results table) for proxyless gRPC clients, which are called callers
@@ -68,7 +70,7 @@ func callerSetup(
 	language string,
 	stopUpstream func(context.Context, callers.Backend, *callers.Load) (time.Duration, error),
 ) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
 		}
@@ -109,8 +111,8 @@ func callerSetup(
 	}
 }
 
-func startBackend(f *localfleet.Fleet, programs *callers.Programs) (b callers.Backend, err error) {
-	port, err := localfleet.FreePort()
+func startBackend(f *testfleet.Fleet, programs *callers.Programs) (b callers.Backend, err error) {
+	port, err := freeport.Get()
 	if err != nil {
 		return b, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -49,7 +50,7 @@ func consulRows() []row {
 
 // startBlockingQueries starts count blocking queries for f's service, and waits until the server is holding them all.
 // The queries return at the next change.
-func startBlockingQueries(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Group, error) {
+func startBlockingQueries(ctx context.Context, f *testfleet.Fleet, count int) (*errgroup.Group, error) {
 	path := "/v1/health/service/" + f.Service
 	var list []struct{ Service struct{ ModifyIndex uint64 } }
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
@@ -88,7 +89,7 @@ func startBlockingQueries(ctx context.Context, f *localfleet.Fleet, count int) (
 }
 
 // startWithConsulAPI starts an EDS server with the Consul-compatible API, and one upstream.
-func startWithConsulAPI(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
+func startWithConsulAPI(ctx context.Context, f *testfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
 	eds, err := f.EDS(ctx, "--consul", "--max-connections", "2000")
 	if err != nil {
 		return nil, nil, err
@@ -98,7 +99,7 @@ func startWithConsulAPI(ctx context.Context, f *localfleet.Fleet) (*localfleet.P
 }
 
 // queryAfterKill measures the time from killing an upstream until a blocking query returns.
-func queryAfterKill(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func queryAfterKill(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	_, _, err := startWithConsulAPI(ctx, f)
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f)
@@ -128,7 +129,7 @@ func queryAfterKill(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // queryAfterOverride measures the time from the response to an override until a blocking query returns. The service has
 // one upstream and the given number of other endpoints.
 func queryAfterOverride(otherEndpoints int) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		_, u, err := startWithConsulAPI(ctx, f)
 		if err == nil && otherEndpoints > 0 {
 			err = mergeHosts(ctx, f, otherEndpoints)
@@ -150,7 +151,7 @@ func queryAfterOverride(otherEndpoints int) setup {
 }
 
 // mergeHosts adds count fake endpoints to the fleet's service.
-func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
+func mergeHosts(ctx context.Context, f *testfleet.Fleet, count int) error {
 	hosts := make([]string, count)
 	for n := range hosts {
 		hosts[n] = fmt.Sprintf(`{"ip_address":"10.0.%d.%d","port":80}`, n>>8, n&255)
@@ -162,7 +163,7 @@ func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 
 // queryMemory measures how much the EDS server's resident memory grows, in KB, while it holds manyQueries blocking
 // queries.
-func queryMemory(_ context.Context, f *localfleet.Fleet) (trial, error) {
+func queryMemory(_ context.Context, f *testfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		eds, u, err := startWithConsulAPI(ctx, f)
 		if err != nil {

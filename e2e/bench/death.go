@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -20,7 +21,7 @@ var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Con
 // deathRow returns a benchmark that stops one upstream under load, and measures how long Envoy keeps sending it
 // requests.
 func deathRow(name string, stopUpstream func(context.Context, *localfleet.Upstream) error) row {
-	return row{name: name, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return row{name: name, maxTrials: 30, setup: func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -36,7 +37,7 @@ func deathRow(name string, stopUpstream func(context.Context, *localfleet.Upstre
 // measureRemoval starts an upstream and passes it to measureRemovalOf.
 func measureRemoval(
 	ctx context.Context,
-	f *localfleet.Fleet,
+	f *testfleet.Fleet,
 	stopUpstream func(context.Context, *localfleet.Upstream) error,
 ) (time.Duration, error) {
 	u, err := startUpstream(ctx, f)
@@ -49,7 +50,7 @@ func measureRemoval(
 // measureRemovalOf calls stopUpstream, and returns the time from then until the last request was sent to u.
 func measureRemovalOf(
 	ctx context.Context,
-	f *localfleet.Fleet,
+	f *testfleet.Fleet,
 	u *localfleet.Upstream,
 	stopUpstream func(context.Context, *localfleet.Upstream) error,
 ) (time.Duration, error) {
@@ -60,7 +61,7 @@ func measureRemovalOf(
 // It stops the load.
 func measureRemovalUnderLoad(
 	ctx context.Context,
-	f *localfleet.Fleet,
+	f *testfleet.Fleet,
 	load *localfleet.Load,
 	cluster string,
 	u *localfleet.Upstream,

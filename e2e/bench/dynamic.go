@@ -6,7 +6,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // dynamicRow measures the time from starting a service's first upstream to its first response through an Envoy that had
@@ -24,7 +26,7 @@ var routeRow = row{
 }
 
 // startDynamic starts an EDS server and an Envoy that gets its whole configuration from that server.
-func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) error {
+func startDynamic(ctx context.Context, f *testfleet.Fleet, args ...string) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
@@ -35,17 +37,17 @@ func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) erro
 	return envoy.Await(ctx, f.Admin.Ready)
 }
 
-func startLoadForHost(ctx context.Context, f *localfleet.Fleet, host string) *localfleet.Load {
-	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).WithHost(host), loadRate)
+func startLoadForHost(ctx context.Context, f *testfleet.Fleet, host string) *localfleet.Load {
+	return localfleet.StartLoad(ctx, testfleet.NewClient(f.Addresses.Listener, true).WithHost(host), loadRate)
 }
 
 // newServiceSetup sets up dynamicRow. Each trial uses a new service name, so that Envoy has never seen it.
-func newServiceSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func newServiceSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	services := 0
 	return func(ctx context.Context) (time.Duration, error) {
 		services++
 		name := fmt.Sprintf("new-%d", services)
-		port, err := localfleet.FreePort()
+		port, err := freeport.Get()
 		if err != nil {
 			return 0, err
 		}
@@ -64,7 +66,7 @@ func newServiceSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 // rerouteSetup sets up routeRow. Each trial points the route for the host "shop" at the other of two services.
-func rerouteSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rerouteSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if err := startDynamic(ctx, f); err != nil {
 		return nil, err
 	}

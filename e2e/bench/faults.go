@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -210,7 +211,7 @@ var wantRemoval = target{median: 2500 * time.Millisecond, max: 4 * time.Second}
 // killSetup kills killCount of ten upstreams at once, and measures the time until the last failed request. Envoy uses
 // the xDS transport api.
 func killSetup(api string, killCount int) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, api, 10, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 10); err != nil {
@@ -227,7 +228,7 @@ func killSetup(api string, killCount int) setup {
 }
 
 // checkNoGuard returns an error if the EDS server's guard against mass removal is active for any service.
-func checkNoGuard(ctx context.Context, f *localfleet.Fleet) error {
+func checkNoGuard(ctx context.Context, f *testfleet.Fleet) error {
 	var guards struct{ Guards map[string]any }
 	err := f.API.Get(ctx, "/guards", &guards)
 	if err == nil && len(guards.Guards) > 0 {
@@ -237,10 +238,10 @@ func checkNoGuard(ctx context.Context, f *localfleet.Fleet) error {
 }
 
 // killWithRetries kills ten upstreams, one after another, and counts the requests that fail despite Envoy's retries.
-func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killWithRetries(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 10)
 	return func(ctx context.Context) (time.Duration, error) {
-		client := localfleet.NewClient(f.Addresses.Listener, true)
+		client := testfleet.NewClient(f.Addresses.Listener, true)
 		defer client.Close()
 		load := localfleet.StartLoad(ctx, client, 1000)
 		defer load.Stop()
@@ -260,7 +261,7 @@ func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // SIGUSR1, fails its health check on SIGUSR2, and recovers from both on SIGHUP. A trial returns the time until Envoy
 // removes the upstream or, if measureRecovery is set, until Envoy adds it again.
 func breakAndHealSetup(breakSignal, healSignal syscall.Signal, measureRecovery bool) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			p, err := fleet.StartFaulty(ctx)
@@ -282,7 +283,7 @@ func breakAndHealSetup(breakSignal, healSignal syscall.Signal, measureRecovery b
 
 // pauseUpstreamSetup suspends one of ten upstreams for d, to simulate a process that is starved of CPU time.
 func pauseUpstreamSetup(d time.Duration) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 		return func(ctx context.Context) (time.Duration, error) {
 			u := fleet.Upstreams[0]
@@ -299,7 +300,7 @@ func pauseUpstreamSetup(d time.Duration) setup {
 }
 
 // flapSetup keeps starting and killing an upstream, and counts how often Envoy adds or removes it.
-func flapSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func flapSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
 		n, err := fleet.Flap(ctx, time.Minute)
@@ -307,7 +308,7 @@ func flapSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func cpuStarvationSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		stop, err := fleet.StartBusyLoops(16)
@@ -323,7 +324,7 @@ func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error)
 // restartUpstreamSetup restarts a different upstream in each trial, because flap damping would delay an upstream that
 // restarts repeatedly on the same port.
 func restartUpstreamSetup(samePort bool, pause time.Duration) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "grpc", 5, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, err := fleet.Restart(ctx, samePort, pause, 10*time.Second)

@@ -13,9 +13,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // handshakeRow compares Envoy's CPU time for a TLS handshake in two configurations: the listener that rollcall
@@ -63,7 +65,7 @@ const (
 	handshakeConcurrency = 4
 )
 
-func handshakeSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func handshakeSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	ca, err := certs.NewCA("bench", 0)
 	if err != nil {
 		return nil, err
@@ -129,9 +131,9 @@ func edgeRows() []row {
 	}
 }
 
-func killBehindDynamicEnvoy(useHTTPS bool) func(context.Context, *localfleet.Fleet) (trial, error) {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		client, args := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service), []string(nil)
+func killBehindDynamicEnvoy(useHTTPS bool) func(context.Context, *testfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
+		client, args := testfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service), []string(nil)
 		if useHTTPS {
 			ca, err := certs.NewCA("bench", 0)
 			if err != nil {
@@ -142,7 +144,7 @@ func killBehindDynamicEnvoy(useHTTPS bool) func(context.Context, *localfleet.Fle
 				return nil, err
 			}
 			trusted.AddCert(ca.Certificate())
-			args, client = []string{"--tls-dir", dir}, localfleet.NewSecureClient(f.Service,
+			args, client = []string{"--tls-dir", dir}, testfleet.NewSecureClient(f.Service,
 				true, trusted, func(ctx context.Context, network, _ string) (net.Conn, error) {
 					return new(net.Dialer).DialContext(ctx, network, f.Addresses.Listener)
 				})
@@ -182,10 +184,10 @@ func writeCertificate(ca *certs.CA, certPrefix, host string) error {
 }
 
 // startReferenceEnvoy starts an Envoy with referenceBootstrap, and returns its process and listener address.
-func startReferenceEnvoy(f *localfleet.Fleet, certPrefix string) (p *localfleet.Process, addr string, err error) {
+func startReferenceEnvoy(f *testfleet.Fleet, certPrefix string) (p *localfleet.Process, addr string, err error) {
 	var ports [2]int
 	for i := range ports {
-		if ports[i], err = localfleet.FreePort(); err != nil {
+		if ports[i], err = freeport.Get(); err != nil {
 			return nil, "", err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -47,7 +48,7 @@ func idleRows() []row {
 // idleSetup starts ten upstreams. Each trial calls measureTotal, which returns a total over all of them, and reports
 // the mean.
 func idleSetup(measureTotal func([]*localfleet.Upstream) (time.Duration, error)) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10)
 		time.Sleep(2 * idleDuration) // Let the garbage from startup be collected.
 		return func(context.Context) (time.Duration, error) {

@@ -13,7 +13,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // The large service has ten real upstreams, which are weighted to receive about 90% of the requests. One HTTP server
@@ -34,8 +36,8 @@ var largeRow = row{
 
 // largeCPURows returns the rows for the CPU time that the same crash costs, while there are no requests.
 func largeCPURows() []row {
-	serverPID := func(f *localfleet.Fleet) (int, error) { return f.Processes()[0].PID(), nil }
-	envoyPID := func(f *localfleet.Fleet) (int, error) { return envoyPIDOf(f.Processes()[1]) }
+	serverPID := func(f *testfleet.Fleet) (int, error) { return f.Processes()[0].PID(), nil }
+	envoyPID := func(f *testfleet.Fleet) (int, error) { return envoyPIDOf(f.Processes()[1]) }
 	return []row{
 		{name: "crash among 10,000 endpoints → the EDS server's CPU time", maxTrials: 10, setup: crashCPUSetup(serverPID)},
 		{name: "crash among 10,000 endpoints → Envoy's CPU time", maxTrials: 10, setup: crashCPUSetup(envoyPID)},
@@ -43,8 +45,8 @@ func largeCPURows() []row {
 }
 
 // crashCPUSetup measures the process that pidOf selects.
-func crashCPUSetup(pidOf func(*localfleet.Fleet) (int, error)) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func crashCPUSetup(pidOf func(*testfleet.Fleet) (int, error)) setup {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		if _, err := startLargeService(ctx, f); err != nil {
 			return nil, err
 		}
@@ -67,7 +69,7 @@ func crashCPUSetup(pidOf func(*localfleet.Fleet) (int, error)) setup {
 }
 
 // cpuForKill kills u, and returns the CPU time that the process pid uses, beyond its idle rate, until Envoy has forgotten u.
-func cpuForKill(ctx context.Context, f *localfleet.Fleet, pid int, u *localfleet.Upstream) (time.Duration, error) {
+func cpuForKill(ctx context.Context, f *testfleet.Fleet, pid int, u *localfleet.Upstream) (time.Duration, error) {
 	idlePerSecond, err := cpuDuring(ctx, pid, func(context.Context) error { time.Sleep(time.Second); return nil })
 	if err != nil {
 		return 0, err
@@ -84,7 +86,7 @@ func cpuForKill(ctx context.Context, f *localfleet.Fleet, pid int, u *localfleet
 	return used - time.Duration(float64(idlePerSecond)*time.Since(killed).Seconds()), err
 }
 
-func checkHealthy(ctx context.Context, f *localfleet.Fleet, want int) error {
+func checkHealthy(ctx context.Context, f *testfleet.Fleet, want int) error {
 	n, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 	if err == nil && n != want {
 		err = fmt.Errorf("envoy has %d endpoints, want %d", n, want)
@@ -94,7 +96,7 @@ func checkHealthy(ctx context.Context, f *localfleet.Fleet, want int) error {
 
 // startLargeService starts an EDS server, an Envoy and all of the large service but one upstream. It returns the port of
 // the endpoints that are not upstreams.
-func startLargeService(ctx context.Context, f *localfleet.Fleet) (port int, err error) {
+func startLargeService(ctx context.Context, f *testfleet.Fleet) (port int, err error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return 0, err
 	}
@@ -103,7 +105,7 @@ func startLargeService(ctx context.Context, f *localfleet.Fleet) (port int, err 
 			return 0, err
 		}
 	}
-	if port, err = localfleet.FreePort(); err != nil {
+	if port, err = freeport.Get(); err != nil {
 		return 0, err
 	}
 	_, err = f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service,
@@ -111,7 +113,7 @@ func startLargeService(ctx context.Context, f *localfleet.Fleet) (port int, err 
 	return port, err
 }
 
-func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killOneOfMany(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	port, err := startLargeService(ctx, f)
 	if err != nil {
 		return nil, err
@@ -126,7 +128,7 @@ func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, nil
 }
 
-func measureKillInLargeService(ctx context.Context, f *localfleet.Fleet) (time.Duration, error) {
+func measureKillInLargeService(ctx context.Context, f *testfleet.Fleet) (time.Duration, error) {
 	u, err := startUpstream(ctx, f, "--weight", largeWeight)
 	if err != nil {
 		return 0, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -56,7 +57,7 @@ func memoryRows() []row {
 
 // aggregatedMemory is like streamMemory, but for ADS, where one stream carries all clusters.
 func aggregatedMemory(api string) setup {
-	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(_ context.Context, f *testfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			eds, err := f.EDS(ctx)
 			if err != nil {
@@ -99,7 +100,7 @@ func manyServices() (names []string) {
 // streamMemory measures how much the EDS server's resident memory grows per stream, in KB, when one Envoy opens a
 // stream for each of manyClusters clusters.
 func streamMemory(api string) setup {
-	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(_ context.Context, f *testfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			eds, err := f.EDS(ctx)
 			if err != nil {
@@ -127,7 +128,7 @@ func streamMemory(api string) setup {
 
 // checkConnected returns a check that passes once n Envoys are connected. It reads a metric, because listing all
 // clients would make the server allocate more memory than the clients themselves use.
-func checkConnected(f *localfleet.Fleet, api string, n int) func(context.Context) error {
+func checkConnected(f *testfleet.Fleet, api string, n int) func(context.Context) error {
 	want := fmt.Sprintf("rollcall_xds_clients{transport=%q} %d\n", api, n)
 	return func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
@@ -139,7 +140,7 @@ func checkConnected(f *localfleet.Fleet, api string, n int) func(context.Context
 }
 
 // checkStreamsAcked returns a check that passes once every cluster's stream has acknowledged a response.
-func checkStreamsAcked(f *localfleet.Fleet) func(context.Context) error {
+func checkStreamsAcked(f *testfleet.Fleet) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var answer struct{ Clients []client.Follower }
 		if err := f.API.Get(ctx, "/clients", &answer); err != nil {

@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // overrideRows returns the benchmarks for overrides, with which an operator changes the state or weight of single
@@ -44,12 +46,12 @@ func overrideRows() []row {
 }
 
 // patch overrides one endpoint of a service and returns the response body.
-func patch(ctx context.Context, f *localfleet.Fleet, service, host, body string) (string, error) {
+func patch(ctx context.Context, f *testfleet.Fleet, service, host, body string) (string, error) {
 	return f.API.Expect(ctx, http.StatusOK, http.MethodPatch, "/edsservice/"+service+"/hosts/"+host, body)
 }
 
 // patchToEnvoy measures the time from excluding an endpoint until Envoy sends it no more requests.
-func patchToEnvoy(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func patchToEnvoy(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -87,11 +89,11 @@ func patchToEnvoy(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 // patchReplicates measures the time from sending an override to one server until it is active on the other.
-func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func patchReplicates(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
-	second, err := localfleet.FreeAddresses()
+	second, err := freeport.Addresses()
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +145,7 @@ const overriddenServices = 100
 func serviceOf(n int) string { return fmt.Sprintf("service-%d", n%overriddenServices) }
 
 // seedOverrides stores manyOverrides overrides in the EDS server's data directory, and stops the server.
-func seedOverrides(ctx context.Context, f *localfleet.Fleet) error {
+func seedOverrides(ctx context.Context, f *testfleet.Fleet) error {
 	p, err := f.EDS(ctx, "--http-rate", "0")
 	if err != nil {
 		return err
@@ -164,7 +166,7 @@ func seedOverrides(ctx context.Context, f *localfleet.Fleet) error {
 }
 
 // startWithOverrides measures how long an EDS server takes to become ready when it has to load manyOverrides overrides.
-func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func startWithOverrides(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		p, err := f.EDS(ctx)
 		if err != nil {
@@ -177,7 +179,7 @@ func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error)
 
 // startWhileOverridden repeats startRow on a server with many active overrides. The difference shows how much they slow
 // down the handling of a membership change.
-func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func startWhileOverridden(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if err := seedOverrides(ctx, f); err != nil {
 		return nil, err
 	}
@@ -195,7 +197,7 @@ func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, erro
 }
 
 // manyWrites measures how long 16 concurrent clients take to create 2,500 overrides.
-func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func manyWrites(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx, "--http-rate", "0"); err != nil {
 		return nil, err
 	}

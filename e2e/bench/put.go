@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -20,7 +21,7 @@ func putRow(api string, want target) row {
 		name:      name,
 		want:      want,
 		maxTrials: 30,
-		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		setup: func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 			if err := startFleet(ctx, f, api); err != nil {
 				return nil, err
 			}
@@ -47,7 +48,7 @@ func putRow(api string, want target) row {
 }
 
 // startPair starts an upstream for each of two services, which may be the same service.
-func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, second *localfleet.Upstream, err error) {
+func startPair(ctx context.Context, f *testfleet.Fleet, a, b string) (first, second *localfleet.Upstream, err error) {
 	if first, err = startUpstream(ctx, f, "--service", a); err == nil {
 		second, err = startUpstream(ctx, f, "--service", b)
 	}
@@ -81,7 +82,7 @@ func measureSwitch(
 	return max(first.Received.Sub(start), timeOfLast(answers, start, answeredBy(current.ID))), err
 }
 
-func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, wantStatus int) error {
+func putHosts(ctx context.Context, f *testfleet.Fleet, method string, u *localfleet.Upstream, wantStatus int) error {
 	_, err := f.API.Expect(ctx, wantStatus, method, "/edsservice/"+f.Service, localfleet.HostList(u.Port))
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -49,7 +50,7 @@ func badVersion(
 	duration time.Duration,
 	computeResult func(answers localfleet.Answers, sent time.Time) time.Duration,
 ) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -91,7 +92,7 @@ func badVersion(
 
 // killLastOfRamp kills the only upstream of the version that a ramp shifts traffic to, and measures the time until the
 // last failed request.
-func killLastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killLastOfRamp(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // registeredRows returns the benchmarks for applications that register themselves over HTTP. Such an application either
@@ -78,12 +80,12 @@ func registeredRows() []row {
 	}
 }
 
-func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func registerSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 2, "--no-retries")
 	if err != nil {
 		return nil, err
 	}
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +97,7 @@ func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 
 // newSelfRegisteringFleet starts a fleet of n applications that register themselves. The mode is scenarios.Held or
 // scenarios.Renewed.
-func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, mode string, n int) (*scenarios.Fleet, error) {
+func newSelfRegisteringFleet(ctx context.Context, f *testfleet.Fleet, mode string, n int) (*scenarios.Fleet, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
 		return nil, err
@@ -105,7 +107,7 @@ func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, mode stri
 }
 
 func killRegistered(mode string) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := newSelfRegisteringFleet(ctx, f, mode, 5)
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 5); err != nil {
@@ -116,7 +118,7 @@ func killRegistered(mode string) setup {
 	}
 }
 
-func rollingRestartRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rollingRestartRegistered(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := newSelfRegisteringFleet(ctx, f, scenarios.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := scenarios.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -131,7 +133,7 @@ func rollingRestartRegistered(ctx context.Context, f *localfleet.Fleet) (trial, 
 // recoverySetup kills and restarts an EDS server that has 1,000 registrations, and counts the changes to Envoy's
 // endpoints.
 func recoverySetup(r scenarios.RegistrationRecovery) setup {
-	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(_ context.Context, f *testfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
 			changes, remaining, err := r.Run(ctx, f)
@@ -145,7 +147,7 @@ func recoverySetup(r scenarios.RegistrationRecovery) setup {
 
 // renewals measures the server's CPU use when n applications each renew once a minute, excluding health checks.
 func renewals(n int) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		eds, err := f.EDS(ctx)
 		return renewalTrial(n, f.API, eds), err
 	}
@@ -154,7 +156,7 @@ func renewals(n int) setup {
 // baselineRenewals measures the part of the renewal cost that is due to Go's HTTP server and the kernel. It sends the
 // same requests to an upstream, which only responds with its ID.
 func baselineRenewals(n int) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
 		}
@@ -183,8 +185,8 @@ func renewalTrial(n int, api *localfleet.API, server *localfleet.Process) trial 
 
 // unauthorizedSetup measures how much the EDS server's heap grows, in KB, when 200 unauthorized clients send 500
 // registration requests each.
-func unauthorizedSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	port, err := localfleet.FreePort()
+func unauthorizedSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
+	port, err := freeport.Get()
 	if err != nil {
 		return nil, err
 	}

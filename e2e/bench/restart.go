@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // restartRows returns the benchmarks for EDS servers that restart while their upstreams keep running. Each scenario has
@@ -47,7 +47,7 @@ func missingEndpoints(r scenarios.Restart, outcome scenarios.RestartResult) int 
 }
 
 func serverRestartSetup(r scenarios.Restart, computeResult func(scenarios.Restart, scenarios.RestartResult) int) setup {
-	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(_ context.Context, f *testfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			outcome, err := r.Run(ctx, f)
 			fmt.Fprintf(os.Stderr,

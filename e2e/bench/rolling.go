@@ -7,8 +7,10 @@ import (
 	"os"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // rollingRows returns the benchmarks for rolling restarts and graceful shutdown. Each is one row of the results table,
@@ -79,7 +81,7 @@ func rollingRows() []row {
 	}
 }
 
-func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rollingRestartSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 10, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := scenarios.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -96,7 +98,7 @@ func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error
 // timeRollingRestart measures how long a rolling restart takes. If useRun is set, the upstreams are applications under
 // `rollcall run`. A trial fails if any request fails.
 func timeRollingRestart(useRun bool) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		if err != nil {
 			return nil, err
@@ -124,12 +126,12 @@ func stopAndCountFailures(loads scenarios.Loads) (time.Duration, error) {
 
 // rollingRestartWithTwoServers counts the requests that fail during three rolling restarts, while one of two EDS
 // servers is restarted too.
-func rollingRestartWithTwoServers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	addrs, err := localfleet.FreeAddresses()
+func rollingRestartWithTwoServers(ctx context.Context, f *testfleet.Fleet) (trial, error) {
+	addrs, err := freeport.Addresses()
 	if err != nil {
 		return nil, err
 	}
-	second := localfleet.NewFleet(localfleet.Options{
+	second := testfleet.NewFleet(localfleet.Options{
 		Binary:    f.Binary,
 		Envoy:     f.Options.Envoy,
 		Dir:       f.Dir,
@@ -169,7 +171,7 @@ func rollingRestartWithTwoServers(ctx context.Context, f *localfleet.Fleet) (tri
 // drainSetup measures the time from SIGTERM until an idle upstream has closed its port or, if untilExit is set, has
 // exited.
 func drainSetup(untilExit bool) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 3); err != nil {
@@ -184,7 +186,7 @@ func drainSetup(untilExit bool) setup {
 	}
 }
 
-func inFlightSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func inFlightSetup(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
@@ -192,7 +194,7 @@ func inFlightSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // burstSetup starts 100 upstreams at once. It measures the time until all have answered through Envoy or, if
 // countUpdates is set, the number of updates that Envoy receives.
 func burstSetup(countUpdates bool) setup {
-	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		fleet, err := scenarios.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, n, err := fleet.StartBurst(ctx, 100)

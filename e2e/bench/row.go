@@ -7,7 +7,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // row is one benchmark, and one line of the results table. Its trials run either in a fleet on loopback, which the
@@ -26,7 +28,7 @@ type row struct {
 }
 
 // setup starts the processes that a row needs in a new fleet, and returns the function that runs one trial.
-type setup func(context.Context, *localfleet.Fleet) (trial, error)
+type setup func(context.Context, *testfleet.Fleet) (trial, error)
 
 // trial takes one measurement. It returns a duration, or a number encoded by encodeCount. It must leave the fleet ready
 // for the next trial.
@@ -87,7 +89,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if r.machines > 0 {
 		return b.setUpHosts(ctx, r)
 	}
-	addrs, err := localfleet.FreeAddresses()
+	addrs, err := freeport.Addresses()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -95,13 +97,13 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f := localfleet.NewFleet(localfleet.Options{
+	f := testfleet.NewFleet(localfleet.Options{
 		Binary:      b.binary,
 		Envoy:       b.envoy,
 		EnvoyRunner: b.runner,
 		Dir:         dir,
 		Addresses:   addrs,
-		Pool:        localfleet.UniquePoolName(),
+		Pool:        testfleet.UniquePoolName(),
 	})
 	runOnce, err := r.setup(ctx, f)
 	if err != nil {
@@ -123,7 +125,7 @@ func runTrial(ctx context.Context, runOnce trial) (time.Duration, error) {
 }
 
 // startFleet starts an EDS server, and an Envoy that uses api and does not retry requests.
-func startFleet(ctx context.Context, f *localfleet.Fleet, api string) error {
+func startFleet(ctx context.Context, f *testfleet.Fleet, api string) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
@@ -132,8 +134,8 @@ func startFleet(ctx context.Context, f *localfleet.Fleet, api string) error {
 }
 
 // startUpstream starts an upstream on a new port.
-func startUpstream(ctx context.Context, f *localfleet.Fleet, args ...string) (*localfleet.Upstream, error) {
-	port, err := localfleet.FreePort()
+func startUpstream(ctx context.Context, f *testfleet.Fleet, args ...string) (*localfleet.Upstream, error) {
+	port, err := freeport.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -141,8 +143,8 @@ func startUpstream(ctx context.Context, f *localfleet.Fleet, args ...string) (*l
 }
 
 // startLoad starts sending the requests for a measurement.
-func startLoad(ctx context.Context, f *localfleet.Fleet) *localfleet.Load {
-	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), loadRate)
+func startLoad(ctx context.Context, f *testfleet.Fleet) *localfleet.Load {
+	return localfleet.StartLoad(ctx, testfleet.NewClient(f.Addresses.Listener, true), loadRate)
 }
 
 // answeredBy returns a predicate that matches the answers from one upstream.
@@ -158,7 +160,7 @@ func finishLoad(ctx context.Context, l *localfleet.Load) (localfleet.Answers, er
 		return nil, err
 	}
 	answers := l.Stop()
-	if n := l.Skipped(); n > len(answers)/10 {
+	if n := int(l.Skipped.Load()); n > len(answers)/10 {
 		return nil, fmt.Errorf("%d of %d requests were not sent in time: this machine is too busy to measure on",
 			n, n+len(answers))
 	}

@@ -10,8 +10,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // serialAppRows returns the benchmarks for an application that serves one connection at a time under `rollcall run`,
@@ -52,7 +54,7 @@ func latencyRow(servers, p, maxPercent int) row {
 		unit:      percent,
 		want:      target{median: encodeCount(maxPercent)},
 		maxTrials: 5,
-		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		setup: func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 			direct, wrapped, err := startBoth(ctx, f, servers)
 			if err != nil {
 				return nil, err
@@ -66,12 +68,12 @@ func latencyRow(servers, p, maxPercent int) row {
 
 // startBoth starts the given number of EDS servers and two copies of the application, one directly and one under
 // `rollcall run`.
-func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, wrapped scenarios.SerialApp, err error) {
+func startBoth(ctx context.Context, f *testfleet.Fleet, servers int) (direct, wrapped scenarios.SerialApp, err error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return direct, wrapped, err
 	}
 	for range servers - 1 {
-		at, err := localfleet.FreeAddresses()
+		at, err := freeport.Addresses()
 		if err != nil {
 			return direct, wrapped, err
 		}
@@ -113,7 +115,7 @@ func compareLatency(ctx context.Context, direct, wrapped scenarios.SerialApp, p 
 	var took [2][]time.Duration
 	for range requests {
 		for i, s := range []scenarios.SerialApp{direct, wrapped} {
-			c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
+			c := testfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
 				return 0, a.Err
@@ -129,7 +131,7 @@ func compareLatency(ctx context.Context, direct, wrapped scenarios.SerialApp, p 
 
 func serialAppDeathRow(name string, kill func(wrapper *localfleet.Process, appPID int) error) row {
 	return row{name: name, want: wantMax(25 * time.Millisecond),
-		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		setup: func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 			if err := startFleet(ctx, f, "grpc"); err != nil {
 				return nil, err
 			}

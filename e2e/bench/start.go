@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // startRow measures the time from starting an upstream to its first response through Envoy.
@@ -13,18 +15,18 @@ var startRow = row{
 	name:      "upstream started → first 200 from it",
 	want:      wantMax(100 * time.Millisecond),
 	maxTrials: 30,
-	setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	setup: func(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 		return startUntilServed(f), startFleet(ctx, f, "grpc")
 	},
 }
 
 // startUntilServed returns a trial that starts the service's only upstream, times its first response, and stops it
 // again.
-func startUntilServed(f *localfleet.Fleet) trial {
+func startUntilServed(f *testfleet.Fleet) trial {
 	return func(ctx context.Context) (time.Duration, error) {
 		load := startLoad(ctx, f)
 		defer load.Stop()
-		port, err := localfleet.FreePort()
+		port, err := freeport.Get()
 		if err != nil {
 			return 0, err
 		}

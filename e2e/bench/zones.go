@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -31,7 +32,7 @@ func zoneRows() []row {
 
 // startZones starts an EDS server with zone-aware routing, an Envoy in zone a, and the given number of upstreams in
 // zone b. Envoy's zone is set with --zone, and an upstream's with --az.
-func startZones(ctx context.Context, f *localfleet.Fleet, upstreamsInZoneB int) error {
+func startZones(ctx context.Context, f *testfleet.Fleet, upstreamsInZoneB int) error {
 	if _, err := f.EDS(ctx, "--near", "zone"); err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func startZones(ctx context.Context, f *localfleet.Fleet, upstreamsInZoneB int) 
 
 // killLastOfZone starts the fleet and returns a trial. The trial kills the only endpoint in Envoy's zone, and measures
 // the time until the last failed request.
-func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killLastOfZone(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f, "--az", "a")
 		if err != nil {
@@ -63,7 +64,7 @@ func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // killMostOfZone starts the fleet and returns a trial. The trial kills all but one of the endpoints in Envoy's zone,
 // and measures whether the survivor is overloaded. Its result is a percentage, which encodeCount packs into the
 // time.Duration that all trials return. 100 means that the survivor gets as many requests as the average endpoint.
-func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killMostOfZone(ctx context.Context, f *testfleet.Fleet) (trial, error) {
 	const perZone = 10 // Endpoints per zone.
 	return func(ctx context.Context) (time.Duration, error) {
 		var zoneA []*localfleet.Upstream
@@ -105,7 +106,7 @@ func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 // awaitHostCount waits until Envoy has exactly n endpoints, which it calls hosts.
-func awaitHostCount(ctx context.Context, f *localfleet.Fleet, n int) error {
+func awaitHostCount(ctx context.Context, f *testfleet.Fleet, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ports, err := f.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {

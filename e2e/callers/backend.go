@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -17,7 +18,7 @@ type Backend struct {
 
 // StartBackend starts a gRPC server on a loopback port and registers it in the fleet f, whose name is f.Pool. The flags
 // are passed to `rollcall run`.
-func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
+func (p *Programs) StartBackend(f *testfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
 	addr := localfleet.LoopbackAddr(port)
 	name := fmt.Sprintf("backend-%d", port)
 	process, err := localfleet.Start(localfleet.Command{

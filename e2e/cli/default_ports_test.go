@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -22,7 +23,7 @@ func TestFleetWorksWithDefaultFlagsAndPorts(t *testing.T) {
 	eds := harness.Terminal(t, home, "rollcall eds")
 	first := harness.Terminal(t, home, "rollcall upstream -p 8081")
 	proxy := harness.Terminal(t, home, "rollcall envoy run")
-	client := localfleet.NewClient("localhost:10000", false)
+	client := testfleet.NewClient("localhost:10000", false)
 	ids := make(map[string]bool)
 	collect := func(want int) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -168,7 +169,7 @@ func TestSampleFilesWorkWithTheDefaultPorts(t *testing.T) {
 	a, home := harness.AcquireDefaultPorts(t), t.TempDir()
 	harness.Terminal(t, home, "rollcall eds")
 	harness.Terminal(t, home, "rollcall upstream -p 8081")
-	client := localfleet.NewClient(a.Listener, false).WithHost("myservice") // own-listener.yaml routes by the Host header.
+	client := testfleet.NewClient(a.Listener, false).WithHost("myservice") // own-listener.yaml routes by the Host header.
 	for _, sample := range samples {
 		t.Run(filepath.Base(sample), func(t *testing.T) {
 			path := must.Get(filepath.Abs(sample))(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -26,11 +27,11 @@ func TestKubernetesServiceVariablesDoNotPreventStartup(t *testing.T) {
 	cmd := exec.CommandContext(ctx, harness.Binary, "upstream", "--address", "127.0.0.9", "--insecure")
 	cmd.Env = append(os.Environ(), "ROLLCALL_PORT=tcp://10.96.0.7:8080", "ROLLCALL_SERVICE_HOST=10.96.0.7", "ROLLCALL_SERVICE_PORT=8080",
 		"ROLLCALL_SERVICE_PORT_HTTP=8080", "ROLLCALL_PORT_8080_TCP=tcp://10.96.0.7:8080", "ROLLCALL_PORT_8080_TCP_PORT=8080",
-		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+localfleet.UniquePoolName())
+		"ROLLCALL_WEIGHT=", "ROLLCALL_GOSSIP=", "ROLLCALL_CANARY=", "ROLLCALL_LOG_LEVEL=", "ROLLCALL_JOIN=", "ROLLCALL_FLEET="+testfleet.UniquePoolName())
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	must.NoError(t, cmd.Start())
-	direct := localfleet.NewClient("127.0.0.9:8081", false) // the default port, not that of the variable
+	direct := testfleet.NewClient("127.0.0.9:8081", false) // the default port, not that of the variable
 	defer direct.Close()
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error { return direct.Get(ctx).Failure() })
 	_ = cmd.Process.Signal(syscall.SIGTERM)

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -61,7 +62,7 @@ func TestSlowReleaseIsShownNextToItsDeploy(t *testing.T) {
 	h.AddEDS()
 	fast := startRelease(h, "1.0", 0)
 	h.AddDynamicEnvoy(envoy.DeltaADS, "--server", h.Addresses.HTTP)
-	caller := localfleet.NewClient(h.Addresses.Listener, true)
+	caller := testfleet.NewClient(h.Addresses.Listener, true)
 	t.Cleanup(caller.Close)
 	localfleet.StartLoad(harness.ContextFor(t, 5*time.Minute), caller.WithHost("shop.example.org"), 10)
 	c := webconsole.Open(h)

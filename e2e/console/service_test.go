@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -26,7 +27,7 @@ func TestShareOfAPenalizedEndpointIsLowWithAndWithoutLoad(t *testing.T) {
 	t.Cleanup(broken.Close)
 	h.Request(http.StatusOK, http.MethodPut, "/register/shop/"+broken.Listener.Addr().String(), "{}")
 	h.AddDynamicEnvoy(envoy.DeltaADS)
-	caller := localfleet.NewClient(h.Addresses.Listener, true)
+	caller := testfleet.NewClient(h.Addresses.Listener, true)
 	t.Cleanup(caller.Close)
 	load := localfleet.StartLoad(harness.ContextFor(t, 5*time.Minute), caller.WithHost("shop"), 40)
 	c := webconsole.Open(h)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -50,7 +51,7 @@ func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 	first, second := h.AddUpstream(), h.AddUpstream()
 	address := localfleet.LoopbackAddr(harness.FreePort(t))
 	h.StartConfigured(traefik, strings.ReplaceAll(exampleConfig(h, "traefik.yaml"), "127.0.0.1:8000", address), "--configFile=FILE")
-	client := localfleet.NewClient(address, true).WithHost(h.Service)
+	client := testfleet.NewClient(address, true).WithHost(h.Service)
 	t.Cleanup(client.Close)
 	answer := func(ids ...string) {
 		t.Helper()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -137,7 +138,7 @@ func (s *readerScenario) compare(step string, want ...string) {
 // reachedInstances returns the sorted names of the instances that answer through a proxy. Caddy chooses at random, so it
 // takes 30 requests to make it unlikely that one of two instances is missed.
 func (s *readerScenario) reachedInstances(ctx context.Context, proxyAddr string) ([]string, error) {
-	client := localfleet.NewClient(proxyAddr, true).WithHost(s.Service)
+	client := testfleet.NewClient(proxyAddr, true).WithHost(s.Service)
 	defer client.Close()
 	reached := make(map[string]bool)
 	for range 30 {

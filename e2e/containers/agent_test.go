@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -24,8 +25,8 @@ type shops struct {
 	servers  []*localfleet.Process
 	machines []*engines.Engine
 	agents   []*localfleet.Process
-	admin    *localfleet.Admin
-	client   *localfleet.Client
+	admin    *testfleet.Admin
+	client   *testfleet.Client
 }
 
 // newShops has no container yet. The flags are those of Envoy.
@@ -44,7 +45,7 @@ func newShops(t *testing.T, flags string) *shops {
 		s.agents = append(s.agents, m.Start(engines.AgentCommand))
 	}
 	dial := s.Dialer(proxy)
-	s.admin, s.client = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
+	s.admin, s.client = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 	t.Cleanup(s.client.Close)
 	must.NoError(t, s.StartOn(proxy, s.ManualCommand("rollcall envoy run --eds")+" --service shop "+flags).Await(harness.Context(t), s.admin.Ready))
 	return s

@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -47,9 +48,9 @@ func testRestoreWithContainers(t *testing.T, swapPorts bool) {
 	agentCommand := "rollcall agent --containers " + engine.Socket
 	agent := j.StartOn(web, agentCommand)
 
-	clientOf := func(service string) *localfleet.Client {
+	clientOf := func(service string) *testfleet.Client {
 		dial := j.Dialer(edge)
-		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, dial).WithHost(service)
+		client := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, dial).WithHost(service)
 		t.Cleanup(client.Close)
 		return client
 	}

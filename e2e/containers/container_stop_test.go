@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -64,14 +65,14 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	p := m.StartOn(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
 		loads  scenarios.Loads
-		slow   []*localfleet.Client
-		admins []*localfleet.Admin
+		slow   []*testfleet.Client
+		admins []*testfleet.Admin
 	)
 	for _, e := range []struct{ host, without, slow string }{{reports, "nothing", "/1500ms"}, {silent, "load_stats_config", "/3s"}} {
 		host := e.host
 		m.StartOn(host, `sh -c "rollcall envoy bootstrap --no-retries --service shop --eds 10.0.0.5:18000 | sed '/`+e.without+`/,/transport_api_version/d' > `+host+`.yaml; exec $ENVOY --log-level warn --concurrency 1 -c `+host+`.yaml"`)
 		dial := m.Dialer(host)
-		admin, c := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
+		admin, c := testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 		t.Cleanup(c.Close)
 		must.NoError(t, p.Await(harness.Context(t), func(ctx context.Context) error {
 			served, err := admin.HealthyAddrs(ctx, localfleet.Backend)

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -23,8 +24,8 @@ type containerFleet struct {
 	*engines.Engine
 	server *localfleet.Process
 	agent  *localfleet.Process
-	admin  *localfleet.Admin
-	client *localfleet.Client
+	admin  *testfleet.Admin
+	client *testfleet.Client
 }
 
 const (
@@ -53,8 +54,8 @@ done`)
 	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
 	f.startAgent()
 	dial := m.Dialer(fleetServer)
-	f.admin = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial)
-	f.client = localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
+	f.admin = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial)
+	f.client = testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 	t.Cleanup(f.client.Close)
 	envoy := m.StartOn(fleetServer, "rollcall envoy run --service shop --no-retries")
 	must.NoError(t, envoy.Await(harness.Context(t), f.admin.Ready))

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -92,7 +93,7 @@ tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"1\"]" - my/shop`)
 	roots.AddCert(ca.Certificate())
 	api := network.API(machine)
 	for _, host := range hosts {
-		caller := localfleet.NewSecureClient(host, false, roots, network.DialEnvoy(machine))
+		caller := testfleet.NewSecureClient(host, false, roots, network.DialEnvoy(machine))
 		network.Eventually(func(ctx context.Context) error { return caller.Get(ctx).Failure() })
 		caller.Close()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -34,7 +35,7 @@ func TestLongReplaceKeepsTheOldContainerWhileTheOnlyEnvoyIsCutOff(t *testing.T) 
 	// With another Envoy that gets the new container, the missing one is only worth a warning.
 	s.StartOn("10.0.0.8", s.ManualCommand("rollcall envoy run --eds")+" --service shop --node-id second")
 	must.NoError(t, localfleet.Eventually(harness.Context(t),
-		localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, s.Dialer("10.0.0.8")).Ready))
+		testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, s.Dialer("10.0.0.8")).Ready))
 	output = harness.AwaitExit(t, machine.Start(fmt.Sprintf(replace, "1m")), 0)
 	harness.AssertContains(t, output, "is in service on 1 client", "warning: requests may still arrive", "is cut off")
 }

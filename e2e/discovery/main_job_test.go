@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -191,7 +192,7 @@ func (f *jobFleet) awaitClustersUsing(u *localfleet.Upstream, want int) {
 }
 
 func (f *jobFleet) startServiceLoad() *localfleet.Load {
-	caller := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service)
+	caller := testfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service)
 	f.T.Cleanup(caller.Close)
 	return localfleet.StartLoad(harness.ContextFor(f.T, 5*harness.Timeout), caller, 100)
 }
@@ -234,7 +235,6 @@ func (f *jobFleet) assertNoRetries() {
 	f.T.Helper()
 	filter := url.QueryEscape(fmt.Sprintf(`^cluster\.(%s|%s)\.upstream_rq_retry$`, f.Service, localfleet.Backend))
 	admin := localfleet.NewAPI(f.Addresses.Admin)
-	defer admin.Close()
 	stat := must.Get(admin.Expect(harness.Context(f.T), http.StatusOK, http.MethodGet, "/stats?filter="+filter, ""))(f.T)
 	if _, count, _ := strings.Cut(strings.TrimSpace(stat), ": "); count != "0" {
 		f.T.Errorf("Envoy reports %q, want no retries", stat)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -86,7 +87,7 @@ func damagedCopy(t *testing.T, h *harness.Fleet, b []byte) (refused bool) {
 		t.Fatal(err)
 	}
 	api := localfleet.NewAPI(addrs.HTTP)
-	p := must.Get(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName()))(t)
+	p := must.Get(h.StartEDSAt(addrs, "--fleet", testfleet.UniquePoolName()))(t)
 	deadline := time.Now().Add(harness.Timeout)
 	for api.Ready(harness.ContextFor(t, time.Second)) != nil {
 		select {
@@ -103,7 +104,7 @@ func damagedCopy(t *testing.T, h *harness.Fleet, b []byte) (refused bool) {
 		}
 	}
 	if refused {
-		p = must.Get(h.StartEDSAt(addrs, "--fleet", localfleet.UniquePoolName(), "--recover"))(t)
+		p = must.Get(h.StartEDSAt(addrs, "--fleet", testfleet.UniquePoolName(), "--recover"))(t)
 		if err := p.Await(harness.Context(t), api.Ready); err != nil {
 			t.Fatal(err)
 		}

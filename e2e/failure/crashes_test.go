@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -17,7 +18,7 @@ func TestCrashesInARowDoNotEmptyAService(t *testing.T) {
 	harness.Parallel(t)
 	const most = 3 * time.Second // without an endpoint that answers; damping's fourth wait is 4 s
 	f := harness.NewFaultFleet(t, "grpc", 2)
-	client := localfleet.NewClient(f.Addresses.Listener, false)
+	client := testfleet.NewClient(f.Addresses.Listener, false)
 	var took []time.Duration
 	for range 7 {
 		for _, u := range f.Upstreams {

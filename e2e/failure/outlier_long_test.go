@@ -23,6 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/grpcapps"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -125,10 +126,10 @@ func TestLongEndpointIsDeprioritizedInTheZoneThatCannotReachIt(t *testing.T) {
 	h.AddEnvoy(envoy.GRPC, "--zone", "a", "--no-retries")
 	other := harness.FreeAddresses(t)
 	must.Get(h.StartEnvoy(string(envoy.GRPC), "--listen", other.Listener, "--admin", other.Admin, "--zone", "b", "--no-retries"))(t)
-	h.Eventually("the Envoy in zone b", localfleet.NewAdmin(other.Admin).Ready)
+	h.Eventually("the Envoy in zone b", testfleet.NewAdmin(other.Admin).Ready)
 	h.AwaitHealthyCount(localfleet.Backend, 2)
 	here := h.StartLoad()
-	there := localfleet.StartLoad(harness.ContextFor(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).WithPath("/b"), 200)
+	there := localfleet.StartLoad(harness.ContextFor(t, 3*time.Minute), testfleet.NewClient(other.Listener, true).WithPath("/b"), 200)
 	h.Eventually("zone b uses the endpoint last", func(ctx context.Context) error {
 		body, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/status", "")
 		if err == nil && !strings.Contains(body, fmt.Sprintf("all requests from zone b to %s fail, but requests from other zones succeed; clients in that zone now use it only as a last resort", bad)) {

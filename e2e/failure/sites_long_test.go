@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/grpcapps"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -63,7 +64,7 @@ func newTwoSites(t *testing.T) twoSites {
 		s.StartOn(host, line("rollcall upstream -p 8081 --service shop"))
 	}
 	for _, host := range slices.Concat(euWebs, usWebs) {
-		client := localfleet.NewClientVia(s.Addr(host)+":8081", false, s.Dialer(host))
+		client := testfleet.NewClientVia(s.Addr(host)+":8081", false, s.Dialer(host))
 		s.eventually(func(ctx context.Context) error {
 			answer := client.Get(ctx)
 			s.hostByID[answer.ID()] = host
@@ -155,7 +156,7 @@ func (s twoSites) startEnvoy(host, server string) *siteLoad {
 		command += " --eds " + server + ":18000"
 	}
 	envoy := s.StartOn(host, command)
-	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, s.Dialer(host)).
+	client := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, s.Dialer(host)).
 		WithHost("shop").WithPost()
 	must.NoError(s.T, envoy.Await(harness.Context(s.T), func(ctx context.Context) error {
 		return client.Get(ctx).Failure()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -19,21 +20,21 @@ type Fleet struct {
 	T *testing.T
 }
 
-// Local is the name under which a [Fleet] embeds its [localfleet.Fleet], whose methods return errors.
-type Local = localfleet.Fleet
+// Local is the name under which a [Fleet] embeds its [testfleet.Fleet], whose methods return errors.
+type Local = testfleet.Fleet
 
 // New returns a fleet with its own ports and gossip pool, and no processes yet.
 func New(t *testing.T) *Fleet {
 	t.Helper()
 	h := NewAt(t, FreeAddresses(t))
-	h.Pool = localfleet.UniquePoolName()
+	h.Pool = testfleet.UniquePoolName()
 	return h
 }
 
 // NewAt is like [New], but uses the given addresses and rollcall's default gossip pool.
 func NewAt(t *testing.T, addrs localfleet.Addresses) *Fleet {
 	t.Helper()
-	h := &Fleet{T: t, Local: localfleet.NewFleet(localfleet.Options{
+	h := &Fleet{T: t, Local: testfleet.NewFleet(localfleet.Options{
 		Binary: Binary, Envoy: EnvoyPath, Dir: t.TempDir(), Addresses: addrs,
 	})}
 	t.Cleanup(func() {

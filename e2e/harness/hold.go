@@ -24,7 +24,6 @@ func (h *Fleet) AwaitHeld(n int) {
 func (h *Fleet) awaitAdminText(path, want string) {
 	h.T.Helper()
 	admin := localfleet.NewAPI(h.Addresses.Admin)
-	defer admin.Close()
 	h.Eventually(fmt.Sprintf("Envoy shows %q", want), func(ctx context.Context) error {
 		text, err := admin.Expect(ctx, http.StatusOK, http.MethodGet, path, "")
 		if err == nil && !strings.Contains(text, want) {

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // HTTPS issues certificates for a fleet's sites as certbot does, and has callers that trust them.
@@ -66,8 +66,8 @@ func (c *HTTPS) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 // Caller returns a client for a host, which keeps its connections.
-func (c *HTTPS) Caller(host string) *localfleet.Client {
-	client := localfleet.NewSecureClient(host, true, c.Trusted, c.Dial)
+func (c *HTTPS) Caller(host string) *testfleet.Client {
+	client := testfleet.NewSecureClient(host, true, c.Trusted, c.Dial)
 	c.T.Cleanup(client.Close)
 	return client
 }

@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // StartLoad starts sending requests through Envoy. Stop it with [Fleet.AssertNoFailures].
 func (h *Fleet) StartLoad() *localfleet.Load {
 	h.T.Helper()
-	client := localfleet.NewClient(h.Addresses.Listener, true)
+	client := testfleet.NewClient(h.Addresses.Listener, true)
 	h.T.Cleanup(client.Close)
 	return localfleet.StartLoad(ContextFor(h.T, 3*time.Minute), client, 200)
 }
@@ -23,7 +24,7 @@ func (h *Fleet) StartLoad() *localfleet.Load {
 // StartLoadOn is like [Fleet.StartLoad] for one service behind a dynamic Envoy.
 func (h *Fleet) StartLoadOn(service string) *localfleet.Load {
 	h.T.Helper()
-	client := localfleet.NewClient(h.Addresses.Listener, true)
+	client := testfleet.NewClient(h.Addresses.Listener, true)
 	h.T.Cleanup(client.Close)
 	return localfleet.StartLoad(ContextFor(h.T, 3*time.Minute), client.WithHost(service), 100)
 }
@@ -86,7 +87,7 @@ func (h *Fleet) AssertAllOK(l *localfleet.Load) {
 func (h *Fleet) AssertShare(requests int64, percent, tolerance float64, to ...*localfleet.Upstream) (failed float64) {
 	h.T.Helper()
 	const atOnce = 16
-	client := localfleet.NewClient(h.Addresses.Listener, true)
+	client := testfleet.NewClient(h.Addresses.Listener, true)
 	defer client.Close()
 	var asked, reached, refused atomic.Int64
 	var asking sync.WaitGroup

@@ -6,19 +6,20 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // FreePort returns a port that no other test uses.
 func FreePort(t *testing.T) int {
 	t.Helper()
-	return must.Get(localfleet.FreePort())(t)
+	return must.Get(freeport.Get())(t)
 }
 
 // FreeAddresses returns loopback addresses that no other test uses, for one EDS server and one Envoy.
 func FreeAddresses(t *testing.T) localfleet.Addresses {
 	t.Helper()
-	return must.Get(localfleet.FreeAddresses())(t)
+	return must.Get(freeport.Addresses())(t)
 }
 
 // AcquireDefaultPorts waits until no other test uses rollcall's default ports, and requires that no other process does.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
@@ -37,7 +38,7 @@ func NewSecured(t *testing.T) *Secured {
 	s.Write(s.Path("tokens"), []byte(line))
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(ca.PEM)
-	s.API.UseTLS(&tls.Config{RootCAs: pool}, token)
+	testfleet.UseTLS(s.API, &tls.Config{RootCAs: pool}, token)
 	return s
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -28,7 +29,7 @@ func (h *Fleet) AwaitPathUpstreams(host, path string, us ...*localfleet.Upstream
 	h.awaitAnswersFrom(h.Client.WithHost(host).WithPath(path), host+path, us)
 }
 
-func (h *Fleet) awaitAnswersFrom(caller *localfleet.Client, target string, us []*localfleet.Upstream) {
+func (h *Fleet) awaitAnswersFrom(caller *testfleet.Client, target string, us []*localfleet.Upstream) {
 	h.T.Helper()
 	var ids []string
 	for _, u := range us {
@@ -57,7 +58,7 @@ func (h *Fleet) AwaitServiceResponse(service string, status int, body string) {
 	h.awaitResponseTo(h.Client.WithHost(service), service, status, body)
 }
 
-func (h *Fleet) awaitResponseTo(caller *localfleet.Client, target string, status int, body string) {
+func (h *Fleet) awaitResponseTo(caller *testfleet.Client, target string, status int, body string) {
 	h.T.Helper()
 	h.Eventually(fmt.Sprintf("%s responds with %d %q", target, status, body), func(ctx context.Context) error {
 		if a := caller.Get(ctx); a.Status != status || a.Body != body {

@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -42,7 +43,7 @@ func TestLongAutomaticHTTPSWorksWithTwoEnvoys(t *testing.T) {
 	t.Logf("the first route had HTTPS on both Envoys after %s", time.Since(started))
 
 	var connections atomic.Int32
-	caller := localfleet.NewSecureClient(pebble.ShopHost, true, f.Roots, func(ctx context.Context, network, addr string) (net.Conn, error) {
+	caller := testfleet.NewSecureClient(pebble.ShopHost, true, f.Roots, func(ctx context.Context, network, addr string) (net.Conn, error) {
 		connections.Add(1)
 		return f.DialEnvoy(pebble.FirstEdge)(ctx, network, addr)
 	})

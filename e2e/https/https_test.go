@@ -21,6 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -182,7 +183,7 @@ func TestHTTPRequestsAreRedirectedToHTTPS(t *testing.T) {
 			t.Errorf("%s: %d to %q, want %q", host, resp.StatusCode, got, want)
 		}
 	}
-	client := localfleet.NewClient(plain, false)
+	client := testfleet.NewClient(plain, false)
 	if a := client.WithPath("/.well-known/acme-challenge/x").Get(harness.Context(t)); a.Body != "answer to /.well-known/acme-challenge/x" {
 		t.Errorf("the challenge is answered with %d %q, error %v", a.Status, a.Body, a.Err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 const (
@@ -46,7 +46,7 @@ func TestReleaseEnvoysStartAndReloadWhileTheDiskIsFull(t *testing.T) {
 	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/tls/own/privkey.pem", 0o644, key))
 	ownRoots := f.Roots.Clone()
 	ownRoots.AddCert(ca.Certificate())
-	ownCaller := localfleet.NewSecureClient(ownHost, true, ownRoots, f.DialEnvoy(m.host))
+	ownCaller := testfleet.NewSecureClient(ownHost, true, ownRoots, f.DialEnvoy(m.host))
 	t.Cleanup(ownCaller.Close)
 
 	m.sh(`rollcall init --ip 10.0.0.5 --domain example.org --calls

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -104,7 +105,7 @@ func (m *rentedMachine) restartUnderLoad(command string) {
 func (m *rentedMachine) callDuring(action func()) (answers localfleet.Answers) {
 	t := m.fleet.T
 	get := m.caller().WithTimeout(harness.Timeout)
-	callers := []*localfleet.Client{get, get.WithPost()}
+	callers := []*testfleet.Client{get, get.WithPost()}
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	sending, stop := context.WithCancel(t.Context())

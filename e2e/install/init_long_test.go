@@ -21,6 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemdhost"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -159,8 +160,8 @@ func (m *rentedMachine) awaitSuccess(lines string) {
 }
 
 // caller returns an outside caller of the machine's Envoy, which verifies the certificate.
-func (m *rentedMachine) caller() *localfleet.Client {
-	c := localfleet.NewSecureClient(pebble.ShopHost, true, m.fleet.Roots, m.fleet.DialEnvoy(m.host))
+func (m *rentedMachine) caller() *testfleet.Client {
+	c := testfleet.NewSecureClient(pebble.ShopHost, true, m.fleet.Roots, m.fleet.DialEnvoy(m.host))
 	m.fleet.T.Cleanup(c.Close)
 	return c
 }
@@ -173,7 +174,7 @@ func (m *rentedMachine) awaitSite(containers int, since time.Time) time.Duration
 }
 
 // awaitInstances is like awaitSite for any caller.
-func (m *rentedMachine) awaitInstances(caller *localfleet.Client, instances int, since time.Time) (took time.Duration) {
+func (m *rentedMachine) awaitInstances(caller *testfleet.Client, instances int, since time.Time) (took time.Duration) {
 	m.fleet.T.Helper()
 	caller = caller.WithTimeout(2 * time.Second)
 	m.fleet.Eventually(func(ctx context.Context) error {
@@ -198,7 +199,7 @@ func (m *rentedMachine) awaitInstances(caller *localfleet.Client, instances int,
 func (m *rentedMachine) startLoad() (assertNoFailures func()) { return m.startLoadFrom(m.caller()) }
 
 // startLoadFrom is like startLoad for any caller.
-func (m *rentedMachine) startLoadFrom(caller *localfleet.Client) (assertNoFailures func()) {
+func (m *rentedMachine) startLoadFrom(caller *testfleet.Client) (assertNoFailures func()) {
 	t := m.fleet.T
 	load := localfleet.StartLoad(harness.ContextFor(t, 10*harness.Timeout), caller, 20)
 	t.Cleanup(func() { load.Stop() })

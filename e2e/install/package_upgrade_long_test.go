@@ -10,8 +10,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // fromEachRelease runs a test for each of [harness.UpgradedReleases].
@@ -173,9 +173,9 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 }
 
 // plainCaller returns an outside caller of the machine's plain Envoy.
-func (m *rentedMachine) plainCaller() *localfleet.Client {
+func (m *rentedMachine) plainCaller() *testfleet.Client {
 	f := m.fleet
-	c := localfleet.NewClientVia(f.Addr(m.host)+":10000", true, f.Dialer(pebble.CAHost)).WithHost(pebble.ShopHost)
+	c := testfleet.NewClientVia(f.Addr(m.host)+":10000", true, f.Dialer(pebble.CAHost)).WithHost(pebble.ShopHost)
 	f.T.Cleanup(c.Close)
 	return c
 }

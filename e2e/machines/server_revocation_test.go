@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -123,7 +124,7 @@ func TestRevokedServerThatKeepsRunningIsLeftBehind(t *testing.T) {
 
 	// Only the first server can tell the Envoy about a new endpoint.
 	j.StartOn(web, "rollcall upstream -p 8082")
-	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, j.Dialer(edge))
+	admin := testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, j.Dialer(edge))
 	j.Eventually(func(ctx context.Context) error {
 		served, err := admin.HealthyAddrs(ctx, "myservice")
 		if err == nil && len(served) != 2 {

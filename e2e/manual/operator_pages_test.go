@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -110,7 +111,7 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	}
 	proxy := harness.Terminal(t, home, "rollcall envoy run --dynamic")
 	// The status counts an Envoy as soon as it connects, but the pages also show it as a client of single services.
-	must.NoError(t, proxy.Await(harness.Context(t), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
+	must.NoError(t, proxy.Await(harness.Context(t), testfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
 	// Until the Envoy's first load report, a ramp gets the warning that errors cannot roll it back.
 	harness.Eventually(t, func(ctx context.Context) error {
 		var payments client.Service

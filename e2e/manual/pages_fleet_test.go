@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -77,7 +78,7 @@ func typeCommand(m *lan.Machines, host, line string, running map[string]*localfl
 		}
 		ready := m.API(host).Ready
 		if program == "rollcall envoy run" {
-			ready = localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer(host)).Ready
+			ready = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer(host)).Ready
 		}
 		running[program] = m.StartOn(host, line)
 		must.NoError(m.T, running[program].Await(harness.Context(m.T), ready))

@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -109,7 +110,7 @@ func TestStartPageAddsAService(t *testing.T) {
 	harness.Terminal(t, home, "rollcall upstream -p 8081")
 	proxy := harness.Terminal(t, home, docs.CommandsStarting(t, docs.StartPage, "rollcall envoy run --dynamic")[0])
 	harness.Terminal(t, home, docs.CommandsStarting(t, docs.StartPage, "rollcall upstream -p 8084 --service shop")[0])
-	client := localfleet.NewClient(a.Listener, false).WithHost("shop")
+	client := testfleet.NewClient(a.Listener, false).WithHost("shop")
 	if err := proxy.Await(harness.Context(t), func(ctx context.Context) error { return client.Get(ctx).Failure() }); err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +136,7 @@ func TestStartPageRestoresTheRouteOnASecuredServer(t *testing.T) {
 	j.StartOn(server, j.ManualCommand("rollcall upstream -p 8084 --service shop"))
 	proxy := j.StartOn(server, "ENVOY="+harness.EnvoyPath+" "+j.ManualCommand("rollcall envoy run --dynamic"))
 	get := func(ctx context.Context, host string) localfleet.Answer {
-		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(server))
+		client := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(server))
 		defer client.Close()
 		return client.WithHost(host).WithPath("/api/").Get(ctx)
 	}
@@ -201,7 +202,7 @@ func TestProgramsPageRegistersByRequests(t *testing.T) {
 	must.NoError(t, os.WriteFile(filepath.Join(home, "healthz"), nil, 0o600))
 	program := harness.Terminal(t, home, "python3 -m http.server --bind 127.0.0.1 9000")
 	must.NoError(t, program.Await(harness.Context(t), func(ctx context.Context) error {
-		return localfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
+		return testfleet.NewClient("127.0.0.1:9000", false).Get(ctx).Err
 	}))
 	eds := harness.Terminal(t, home, "rollcall eds")
 	must.NoError(t, eds.Await(harness.Context(t), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready))

@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -37,7 +38,7 @@ func TestReadmeGoProgramRegistersOnASecuredFleetAndIsDrainedFromGo(t *testing.T)
 		edited := textfiletest.Variants("# Checked by Ann.\n\n" + string(harness.ReadFile(t, file)))["Notepad"]
 		must.NoError(t, os.WriteFile(file, []byte(edited), 0o600))
 	}
-	caller := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(server)).WithHost("myservice")
+	caller := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(server)).WithHost("myservice")
 	defer caller.Close()
 	isServed := throughEnvoy(caller, http.StatusOK, "hello\n")
 	isDrained := throughEnvoy(caller, http.StatusServiceUnavailable, "no healthy upstream")

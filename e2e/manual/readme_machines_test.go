@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -30,7 +31,7 @@ func TestFleetWithUserManagedKeysWorksAsDocumented(t *testing.T) {
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
 		m.AwaitEndpoint(upstream, m.API(host), "myservice", m.Addr("10.0.0.7"))
 	}
-	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer("10.0.0.8"))
+	admin := testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer("10.0.0.8"))
 	envoy := m.StartOn("10.0.0.8", m.ManualCommand("rollcall envoy run --eds"))
 	has := func(want int) {
 		t.Helper()

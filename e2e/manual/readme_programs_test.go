@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -41,7 +42,7 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	runLine := docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service myservice")[0]
 	app := j.StartOn(laptop, runLine)
 	own := j.StartOn(laptop, "env -C hello "+withGoCaches(t, docs.CommandsStarting(t, docs.ProgramsPage, "go run")[0]))
-	caller := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(laptop))
+	caller := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(laptop))
 	defer caller.Close()
 	for _, want := range []string{"hello from python\n", "hello\n"} {
 		if err := proxy.Await(harness.ContextFor(t, 3*harness.Timeout), throughEnvoy(caller, http.StatusOK, want)); err != nil { // compiling takes a while
@@ -71,7 +72,7 @@ func withGoCaches(t *testing.T, line string) string {
 }
 
 // throughEnvoy returns a check that a request gets this response.
-func throughEnvoy(caller *localfleet.Client, status int, body string) func(context.Context) error {
+func throughEnvoy(caller *testfleet.Client, status int, body string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		got := caller.Get(ctx)
 		hasBody := got.Body == body || (status != http.StatusOK && strings.Contains(got.Body, body))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -55,7 +56,7 @@ func TestLongDNSClientsStopUsingAKilledEndpoint(t *testing.T) {
 		t.Helper()
 		for _, addr := range []string{r.haproxy, r.caddy} {
 			h.Eventually(fmt.Sprintf("%d upstreams answer through %s", len(up), addr), func(ctx context.Context) error {
-				client, ids := localfleet.NewClient(addr, false), []string(nil)
+				client, ids := testfleet.NewClient(addr, false), []string(nil)
 				defer client.Close()
 				for _, u := range up {
 					ids = append(ids, u.ID)
@@ -91,7 +92,7 @@ func TestLongDNSClientsStopUsingAKilledEndpoint(t *testing.T) {
 // load sends requests to a proxy that is no Envoy.
 func load(t *testing.T, addr string) *localfleet.Load {
 	t.Helper()
-	client := localfleet.NewClient(addr, false)
+	client := testfleet.NewClient(addr, false)
 	t.Cleanup(client.Close)
 	return localfleet.StartLoad(harness.Context(t), client, 100)
 }

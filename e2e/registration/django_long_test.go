@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -55,7 +56,7 @@ func writeDjangoProject(t *testing.T, dir string) (packages string) {
 }
 
 // awaitDjango waits until Django answers an HTTPS client, and knows the URL that the client used.
-func awaitDjango(t *testing.T, client *localfleet.Client) {
+func awaitDjango(t *testing.T, client *testfleet.Client) {
 	t.Helper()
 	t.Cleanup(client.Close)
 	harness.Eventually(t, func(ctx context.Context) error {
@@ -84,7 +85,7 @@ func TestLongDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 	awaitDjango(t, c.Caller(djangoHost))
 
 	// The production settings still apply to every other path.
-	direct := localfleet.NewClient(localfleet.LoopbackAddr(port), false)
+	direct := testfleet.NewClient(localfleet.LoopbackAddr(port), false)
 	defer direct.Close()
 	if got := direct.Get(t.Context()); got.Status != http.StatusBadRequest {
 		t.Errorf("a request for the IP address gets %+v, want status 400", got)
@@ -125,7 +126,7 @@ func TestLongDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	m.AwaitEndpoint(server, m.API(fleetServer), "site", m.Addr(fleetMachine))
 	harness.AwaitExit(t, m.StartOn(fleetServer, "rollcall route set "+djangoHost+" site"), 0)
 	dial := m.Dialer(fleetServer)
-	awaitDjango(t, localfleet.NewSecureClient(djangoHost, false, c.Trusted,
+	awaitDjango(t, testfleet.NewSecureClient(djangoHost, false, c.Trusted,
 		func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return dial(ctx, network, localfleet.DefaultAddresses().Listener)
 		}))

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -49,7 +50,7 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 		p.expects(addr)
 		p.awaitEndpoints()
 
-		requests := localfleet.NewClient(h.Addresses.Listener, true).WithPath("/healthz")
+		requests := testfleet.NewClient(h.Addresses.Listener, true).WithPath("/healthz")
 		load := localfleet.StartLoad(harness.Context(t), requests, 30)
 		fromApplication := func(a localfleet.Answer) bool { return strings.Contains(a.Body, "ok") }
 		must.Get(load.First(harness.Context(t), fromApplication))(t)

@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -174,7 +175,7 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 	p.awaitEndpoints()
 
 	// The rate is low because Python's server has a backlog of only five connections.
-	load := localfleet.StartLoad(harness.ContextFor(t, 3*time.Minute), localfleet.NewClient(p.Addresses.Listener, true), 30)
+	load := localfleet.StartLoad(harness.ContextFor(t, 3*time.Minute), testfleet.NewClient(p.Addresses.Listener, true), 30)
 	run("sh", "-c", restart+" 2>&1")
 	t.Cleanup(func() {
 		var pid int
@@ -267,7 +268,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(l.CA.PEM)
 		secondAPI := localfleet.NewAPI(second.HTTP)
-		secondAPI.UseTLS(&tls.Config{RootCAs: roots}, l.Token)
+		testfleet.UseTLS(secondAPI, &tls.Config{RootCAs: roots}, l.Token)
 		awaitSecondServer(l.Fleet, secondAPI, second.Gossip)
 		l.AddEnvoy("grpc", "--no-retries", "--eds", second.XDS)
 		newSampleFleet(l.Fleet, l.Dir,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -42,7 +43,7 @@ func latencies(t *testing.T, n int, ports ...int) []time.Duration {
 	took := make([][]time.Duration, len(ports))
 	for range n {
 		for i, port := range ports {
-			a := localfleet.NewClient(localfleet.LoopbackAddr(port), false).Get(t.Context())
+			a := testfleet.NewClient(localfleet.LoopbackAddr(port), false).Get(t.Context())
 			if a.Err != nil || a.Status != 200 {
 				t.Fatalf("status %d: %v", a.Status, a.Err)
 			}

@@ -24,7 +24,7 @@ func newHarnessInNetwork(t *testing.T, hosts int) (*harness.Fleet, *netns.Net) {
 	t.Cleanup(func() { must.NoError(t, network.Close()) })
 	h := harness.NewAt(t, localfleet.DefaultAddresses())
 	h.API = localfleet.NewAPIVia(h.Addresses.HTTP, network.Dialer(0))
-	h.Admin = localfleet.NewAdminVia(h.Addresses.Admin, network.Dialer(0))
+	h.Admin.API = localfleet.NewAPIVia(h.Addresses.Admin, network.Dialer(0))
 	h.Binary = filepath.Join(h.Dir, "rollcall-on-host-0")
 	script := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s '%s' \"$@\"\n", network.Namespace(0), harness.Binary)
 	must.NoError(t, harness.WriteScript(h.Binary, []byte(script)))

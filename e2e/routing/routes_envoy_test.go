@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
@@ -80,7 +81,7 @@ func TestOperatorsRouteDoesNotRetryPOST(t *testing.T) {
 		return nil
 	})
 	for _, tt := range []struct {
-		client *localfleet.Client
+		client *testfleet.Client
 		want   int32
 	}{{h.Client.WithHost("shop").WithPost(), 1}, {h.Client.WithHost("shop"), 4}} {
 		received.Store(0)

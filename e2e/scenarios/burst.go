@@ -7,7 +7,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // StartBurst starts n upstreams at once. It returns how long it took until each had answered a request through Envoy,
@@ -19,7 +21,7 @@ func (f *Fleet) StartBurst(ctx context.Context, n int) (took time.Duration, upda
 	}
 	ports := make([]int, n)
 	for i := range ports {
-		if ports[i], err = localfleet.FreePort(); err != nil {
+		if ports[i], err = freeport.Get(); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -57,7 +59,7 @@ func (f *Fleet) StartBurst(ctx context.Context, n int) (took time.Duration, upda
 // reachAll sends sequential requests through Envoy until n different upstreams have answered. It relies on Envoy's
 // round-robin load balancing.
 func (f *Fleet) reachAll(ctx context.Context, n int) error {
-	client := localfleet.NewClient(f.Addresses.Listener, true)
+	client := testfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
 	reached := make(map[string]bool)
 	for range 10 * n {
@@ -80,7 +82,7 @@ func (f *Fleet) DrainInFlight(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	defer p.Kill()
-	client := localfleet.NewClient(f.Addresses.Listener, true).WithPath(slowPath)
+	client := testfleet.NewClient(f.Addresses.Listener, true).WithPath(slowPath)
 	defer client.Close()
 	answered := make(chan localfleet.Answer, 1)
 	go func() { answered <- client.Get(ctx) }()

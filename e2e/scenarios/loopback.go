@@ -10,13 +10,15 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // Fleet is an EDS server, an Envoy and upstreams on loopback, with methods that inject faults and measure their effect
 // on Envoy. Envoy calls an endpoint a host. On loopback, the hosts differ only in their ports.
 type Fleet struct {
-	*localfleet.Fleet
+	*testfleet.Fleet
 	Upstreams           []*localfleet.Upstream
 	Join                string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
 	WrapWithRollcallRun bool   // If true, the upstreams are applications under `rollcall run`.
@@ -27,7 +29,7 @@ type Fleet struct {
 
 // NewFleet starts an EDS server, an Envoy that uses the xDS transport api, and n upstreams. It waits until Envoy has
 // all the upstreams. The args are passed to `rollcall envoy run`.
-func NewFleet(ctx context.Context, f *localfleet.Fleet, api string, n int, args ...string) (*Fleet, error) {
+func NewFleet(ctx context.Context, f *testfleet.Fleet, api string, n int, args ...string) (*Fleet, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
@@ -41,7 +43,7 @@ func NewFleet(ctx context.Context, f *localfleet.Fleet, api string, n int, args 
 // Fill starts upstreams on new ports until there are n, and waits until Envoy has n healthy hosts.
 func (f *Fleet) Fill(ctx context.Context, n int) error {
 	for len(f.Upstreams) < n {
-		port, err := localfleet.FreePort()
+		port, err := freeport.Get()
 		if err != nil {
 			return err
 		}
@@ -73,7 +75,7 @@ func (f *Fleet) awaitHostCount(ctx context.Context, n int) error {
 }
 
 // checkHostCount returns an error unless an Envoy has exactly n healthy hosts.
-func checkHostCount(ctx context.Context, admin *localfleet.Admin, n int) error {
+func checkHostCount(ctx context.Context, admin *testfleet.Admin, n int) error {
 	hosts, err := admin.HealthyAddrs(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", len(hosts), n)
@@ -85,7 +87,7 @@ func checkHostCount(ctx context.Context, admin *localfleet.Admin, n int) error {
 // failed.
 func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 	// Send 1,000 requests per second over keep-alive connections.
-	client := localfleet.NewClient(f.Addresses.Listener, true)
+	client := testfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
 	load := localfleet.StartLoad(ctx, client, 1000)
 	defer load.Stop()
@@ -123,7 +125,7 @@ func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +170,7 @@ func (f *Fleet) BreakAndHeal(
 // Flap alternately starts and kills an upstream on one port, once a second for d. It returns how many times Envoy added
 // or removed the upstream.
 func (f *Fleet) Flap(ctx context.Context, d time.Duration) (changes int, err error) {
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		return 0, err
 	}
@@ -256,7 +258,7 @@ func (f *Fleet) Restart(
 	port := old.Port
 	if !samePort {
 		var err error
-		if port, err = localfleet.FreePort(); err != nil {
+		if port, err = freeport.Get(); err != nil {
 			return 0, err
 		}
 	}

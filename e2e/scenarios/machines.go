@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -44,7 +45,7 @@ type Options struct {
 type Machines struct {
 	Net   *netns.Net
 	API   *localfleet.API
-	Admin *localfleet.Admin
+	Admin *testfleet.Admin
 	EDS   *localfleet.Process
 
 	opts      Options
@@ -71,7 +72,7 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 		opts:      opts,
 		upstreams: n,
 		API:       localfleet.NewAPIVia(defaults.HTTP, network.Dialer(0)),
-		Admin:     localfleet.NewAdminVia(defaults.Admin, network.Dialer(0)),
+		Admin:     testfleet.NewAdminVia(defaults.Admin, network.Dialer(0)),
 	}
 	if err := m.start(ctx); err != nil {
 		return nil, errors.Join(err, m.Close())

@@ -15,7 +15,9 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // AppGroup simulates many applications in this process, each an HTTP server on its own loopback address. They are not
@@ -28,7 +30,7 @@ type AppGroup struct {
 
 // NewAppGroup starts n applications, which all respond with the same ID.
 func NewAppGroup(n int) (*AppGroup, error) {
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +132,7 @@ type RegistrationRecovery struct {
 
 // Run runs the scenario in f. It returns how many times Envoy's endpoints changed after the server was killed, and how
 // many endpoints Envoy has at the end.
-func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (changes, remaining int, err error) {
+func (r RegistrationRecovery) Run(ctx context.Context, f *testfleet.Fleet) (changes, remaining int, err error) {
 	eds, err := f.EDS(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -138,7 +140,7 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 	var args []string
 	var peer *localfleet.API
 	if r.Pair {
-		second, err := localfleet.FreeAddresses()
+		second, err := freeport.Addresses()
 		if err != nil {
 			return 0, 0, err
 		}
@@ -191,7 +193,7 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 // pushes to arrive.
 func (r RegistrationRecovery) restartServer(
 	ctx context.Context,
-	f *localfleet.Fleet,
+	f *testfleet.Fleet,
 	programs *AppGroup,
 	args []string,
 ) error {
@@ -230,7 +232,7 @@ func (r RegistrationRecovery) awaitAllServed(ctx context.Context, api *localflee
 }
 
 // checkHealthyCount returns an error unless Envoy has exactly n healthy hosts.
-func checkHealthyCount(ctx context.Context, f *localfleet.Fleet, n int) error {
+func checkHealthyCount(ctx context.Context, f *testfleet.Fleet, n int) error {
 	count, err := f.Admin.HealthyCount(ctx, localfleet.Backend)
 	if err == nil && count != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", count, n)

@@ -8,7 +8,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // Restart describes a scenario in which all EDS servers of a fleet stop at once and are restarted, while the upstreams
@@ -66,10 +68,10 @@ type restartRun struct {
 }
 
 // Run starts a fleet in f, restarts its servers, and returns the effect.
-func (r Restart) Run(ctx context.Context, f *localfleet.Fleet) (RestartResult, error) {
+func (r Restart) Run(ctx context.Context, f *testfleet.Fleet) (RestartResult, error) {
 	fleet := &restartRun{Fleet: &Fleet{Fleet: f}, Restart: r, serverAddrs: []localfleet.Addresses{f.Addresses}}
 	if r.Pair {
-		second, err := localfleet.FreeAddresses()
+		second, err := freeport.Addresses()
 		if err != nil {
 			return RestartResult{}, err
 		}
@@ -103,7 +105,7 @@ func (f *restartRun) start(ctx context.Context) error {
 		return err
 	}
 	for range f.Restart.Upstreams {
-		port, err := localfleet.FreePort()
+		port, err := freeport.Get()
 		if err != nil {
 			return err
 		}

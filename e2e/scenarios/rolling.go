@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -13,19 +14,19 @@ import (
 // upstreams belong to the first fleet.
 type Pair struct {
 	*Fleet
-	Other *localfleet.Fleet
+	Other *testfleet.Fleet
 }
 
 // NewPair starts both fleets, with n upstreams that join through both servers, and waits until both
 // Envoys have all upstreams.
-func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair, error) {
+func NewPair(ctx context.Context, first, second *testfleet.Fleet, n int) (*Pair, error) {
 	second.Pool = first.Pool
-	for _, f := range []*localfleet.Fleet{first, second} {
+	for _, f := range []*testfleet.Fleet{first, second} {
 		if _, err := f.EDS(ctx, "--join", first.Addresses.Gossip+","+second.Addresses.Gossip); err != nil {
 			return nil, err
 		}
 	}
-	for _, f := range []*localfleet.Fleet{first, second} {
+	for _, f := range []*testfleet.Fleet{first, second} {
 		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id",
 			"envoy-at-"+f.Addresses.HTTP, "--eds", otherFleet(f, first, second).Addresses.XDS); err != nil {
 			return nil, err
@@ -38,7 +39,7 @@ func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair
 	return p, localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHostCount(ctx, second.Admin, n) })
 }
 
-func otherFleet(f, first, second *localfleet.Fleet) *localfleet.Fleet {
+func otherFleet(f, first, second *testfleet.Fleet) *testfleet.Fleet {
 	if f == first {
 		return second
 	}
@@ -47,7 +48,7 @@ func otherFleet(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 
 // RollingRestart restarts each upstream in turn on the same port: it sends SIGTERM, waits for the exit, starts a new
 // process, and waits until f's Envoy and all otherEnvoys have it. It returns how long each process took to exit.
-func (f *Fleet) RollingRestart(ctx context.Context, otherEnvoys ...*localfleet.Admin) ([]time.Duration, error) {
+func (f *Fleet) RollingRestart(ctx context.Context, otherEnvoys ...*testfleet.Admin) ([]time.Duration, error) {
 	var exitTimes []time.Duration
 	for i, u := range f.Upstreams {
 		since := time.Now()
@@ -78,7 +79,7 @@ type Loads []*localfleet.Load
 func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 	var all Loads
 	for _, l := range listeners {
-		c := localfleet.NewClient(l, true)
+		c := testfleet.NewClient(l, true)
 		all = append(all, localfleet.StartLoad(ctx, c, rate/2), localfleet.StartLoad(ctx, c.WithPost(), rate/2))
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -43,7 +44,7 @@ func (f *Fleet) startSelfRegistering(ctx context.Context, port int) (*localfleet
 func RegistrationPath(service, addr string) string { return "/register/" + service + "/" + addr }
 
 // StartProgram starts a plain application with the extra environment variables env, and waits until it answers.
-func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
+func StartProgram(ctx context.Context, f *testfleet.Fleet, port int, env ...string) (*localfleet.Upstream, error) {
 	line, err := appCommand(localfleet.LoopbackAddr(port))
 	if err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 	if err != nil {
 		return nil, err
 	}
-	u, direct := &localfleet.Upstream{Process: p, Port: port}, localfleet.NewClient(localfleet.LoopbackAddr(port), false)
+	u, direct := &localfleet.Upstream{Process: p, Port: port}, testfleet.NewClient(localfleet.LoopbackAddr(port), false)
 	return u, p.Await(ctx, func(ctx context.Context) error {
 		a := direct.Get(ctx)
 		u.ID = a.ID()
@@ -133,9 +134,9 @@ func send(ctx context.Context, method, url, body string, onLine func(line []byte
 
 // MeasureRegistration registers a running application that rollcall does not know yet, and returns the time until its
 // first response through Envoy. It then deregisters the application.
-func MeasureRegistration(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
+func MeasureRegistration(ctx context.Context, f *testfleet.Fleet, u *localfleet.Upstream) (time.Duration, error) {
 	target := RegistrationPath(f.Service, localfleet.LoopbackAddr(u.Port))
-	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
+	load := localfleet.StartLoad(ctx, testfleet.NewClient(f.Addresses.Listener, true), 1000)
 	defer load.Stop()
 	// Wait for the first successful response, which contains the ID of an upstream.
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {

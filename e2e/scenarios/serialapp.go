@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // serialAppSource is a Python server that serves one connection at a time, until the client closes it. Python's
@@ -42,7 +44,7 @@ type SerialApp struct {
 // NewSerialApp writes an application to dir that responds with the given body. Its /health endpoint responds after
 // healthDelay seconds.
 func NewSerialApp(dir, body string, healthDelay float64) (SerialApp, error) {
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		return SerialApp{}, err
 	}
@@ -62,7 +64,7 @@ func (s SerialApp) Start() (*localfleet.Process, error) {
 }
 
 // Run runs the application under `rollcall run` in f's gossip pool, with additional flags.
-func (s SerialApp) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
+func (s SerialApp) Run(f *testfleet.Fleet, flags ...string) (*localfleet.Process, error) {
 	args := append([]string{"run", "--service", f.Service, "--port", strconv.Itoa(s.Port), "--health", "/health",
 		"--join", f.Addresses.Gossip, "--fleet", f.Pool}, flags...)
 	return localfleet.Start(localfleet.Command{
@@ -94,7 +96,7 @@ func (s SerialApp) HealthCheckCount() (int, error) {
 
 // AwaitReady waits until the application responds with status 200.
 func (s SerialApp) AwaitReady(ctx context.Context) error {
-	c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
+	c := testfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		a := c.Get(ctx)
 		if a.Err == nil && a.Status != 200 {

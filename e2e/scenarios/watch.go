@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // watchLosses watches Envoy for d and returns how many of its n endpoints it lost. That is the largest number missing
 // in any poll, or 1 if no poll missed any but Envoy's membership counter changed.
-func watchLosses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Duration) (lost int, err error) {
+func watchLosses(ctx context.Context, envoy *testfleet.Admin, n int, d time.Duration) (lost int, err error) {
 	before, err := envoy.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
 		return 0, err

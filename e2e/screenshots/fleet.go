@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -44,8 +46,8 @@ var routes = map[string][]string{
 // shopFleet has two EDS servers and an Envoy in each zone. Its endpoints are HTTP servers in this process that register
 // over HTTP, which costs far less CPU time than a process for each.
 type shopFleet struct {
-	*localfleet.Fleet
-	envoys    []*localfleet.Fleet
+	*testfleet.Fleet
+	envoys    []*testfleet.Fleet
 	endpoints map[string][]*endpoint // By service, in the order of their start.
 }
 
@@ -54,7 +56,7 @@ func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := localfleet.FreeAddresses()
+	addresses, err := freeport.Addresses()
 	if err != nil {
 		return nil, err
 	}
@@ -62,9 +64,9 @@ func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
 		Binary:    binary,
 		Dir:       dir,
 		Addresses: addresses,
-		Pool:      localfleet.UniquePoolName(),
+		Pool:      testfleet.UniquePoolName(),
 	}
-	return &shopFleet{Fleet: localfleet.NewFleet(options), endpoints: make(map[string][]*endpoint)}, nil
+	return &shopFleet{Fleet: testfleet.NewFleet(options), endpoints: make(map[string][]*endpoint)}, nil
 }
 
 func (f *shopFleet) kill() {
@@ -79,7 +81,7 @@ func (f *shopFleet) start(ctx context.Context) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err
 	}
-	second, err := localfleet.FreeAddresses()
+	second, err := freeport.Addresses()
 	if err != nil {
 		return err
 	}
@@ -93,7 +95,7 @@ func (f *shopFleet) start(ctx context.Context) error {
 			}
 		}
 	}
-	var clients []*localfleet.Client
+	var clients []*testfleet.Client
 	for _, zone := range zones {
 		client, err := f.startEnvoy(ctx, zone, f.Addresses.HTTP+","+second.HTTP)
 		if err != nil {
@@ -108,25 +110,25 @@ func (f *shopFleet) start(ctx context.Context) error {
 }
 
 // startEnvoy starts an Envoy that reports what its callers get to the given EDS servers.
-func (f *shopFleet) startEnvoy(ctx context.Context, zone, servers string) (*localfleet.Client, error) {
-	envoyAddrs, err := localfleet.FreeAddresses()
+func (f *shopFleet) startEnvoy(ctx context.Context, zone, servers string) (*testfleet.Client, error) {
+	envoyAddrs, err := freeport.Addresses()
 	if err != nil {
 		return nil, err
 	}
 	options := f.Options
 	options.Addresses.Listener, options.Addresses.Admin = envoyAddrs.Listener, envoyAddrs.Admin
-	envoy := localfleet.NewFleet(options)
+	envoy := testfleet.NewFleet(options)
 	f.envoys = append(f.envoys, envoy)
 	process, err := envoy.StartDynamicEnvoy("delta-ads", "--node-id", "edge-"+zone, "--zone", zone, "--server", servers)
 	if err != nil {
 		return nil, err
 	}
-	return localfleet.NewClient(envoyAddrs.Listener, true), process.Await(ctx, envoy.Admin.Ready)
+	return testfleet.NewClient(envoyAddrs.Listener, true), process.Await(ctx, envoy.Admin.Ready)
 }
 
 // sendRequests sends requests until ctx is done, at a rate that drifts around the average. The clients' timeout limits how
 // many are in flight.
-func sendRequests(ctx context.Context, envoys []*localfleet.Client, service string, average float64) {
+func sendRequests(ctx context.Context, envoys []*testfleet.Client, service string, average float64) {
 	began, phase, period := time.Now(), 2*math.Pi*rand.Float64(), 300+300*rand.Float64()
 	for i := 0; ; i++ {
 		rate := average * (1 + 0.25*math.Sin(phase+2*math.Pi*time.Since(began).Seconds()/period))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -107,7 +108,7 @@ func TestSecuredServerRejectsUnknownClients(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(l.CA.PEM)
 	stranger := localfleet.NewAPI(l.Addresses.HTTP)
-	stranger.UseTLS(&tls.Config{RootCAs: pool}, "")
+	testfleet.UseTLS(stranger, &tls.Config{RootCAs: pool}, "")
 	for path, want := range map[string]int{"/healthz": 200, "/": 200, "/members": 401, "/v1/registration/myservice": 401} {
 		if _, err := stranger.Expect(harness.Context(t), want, http.MethodGet, path, ""); err != nil {
 			t.Error(err)

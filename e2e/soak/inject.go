@@ -129,7 +129,7 @@ func (f *fleet) revoke(ctx context.Context, m, server machine) error {
 	if err != nil {
 		return err
 	}
-	defer api.Close()
+	defer api.HTTP.CloseIdleConnections()
 	_, err = api.Expect(ctx, http.StatusOK, http.MethodDelete, "/machines/"+f.model.name(m), "")
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -18,7 +19,7 @@ const (
 // number in flight is limited by the rate and callerTimeout.
 type load struct {
 	cancel  context.CancelFunc
-	clients []*localfleet.Client
+	clients []*testfleet.Client
 	running sync.WaitGroup
 
 	mu      sync.Mutex
@@ -36,7 +37,7 @@ func startLoad(ctx context.Context, lab *lab) *load {
 	sending, cancel := context.WithCancel(ctx)
 	l := &load{cancel: cancel, outcome: outcome{answeredBy: make(map[string]int)}}
 	for _, edge := range edges {
-		envoy := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, lab.network.Dialer(int(edge)))
+		envoy := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, lab.network.Dialer(int(edge)))
 		for _, service := range services {
 			l.clients = append(l.clients, envoy.WithHost(service).WithPost().WithTimeout(callerTimeout))
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/soak/app"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -22,7 +23,7 @@ func (f *fleet) apiAs(from, server machine) (*localfleet.API, error) {
 	if err != nil {
 		return nil, err
 	}
-	return localfleet.NewSecureAPI(net.JoinHostPort(server.ip(), "8080"), config, f.network.Dialer(int(from))), nil
+	return testfleet.NewSecureAPI(net.JoinHostPort(server.ip(), "8080"), config, f.network.Dialer(int(from))), nil
 }
 
 // observeServer returns the endpoints that an EDS server serves, its overrides, and the machines that it has revoked.
@@ -31,7 +32,7 @@ func (f *fleet) observeServer(ctx context.Context, server machine) (facts, error
 	if err != nil {
 		return nil, err
 	}
-	defer api.Close()
+	defer api.HTTP.CloseIdleConnections()
 	got := make(facts)
 	for _, name := range services {
 		var service client.Service
@@ -65,7 +66,7 @@ func (f *fleet) observeServer(ctx context.Context, server machine) (facts, error
 
 // observeEnvoy returns the endpoints to which an Envoy sends requests.
 func (f *fleet) observeEnvoy(ctx context.Context, edge machine) (facts, error) {
-	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, f.network.Dialer(int(edge)))
+	admin := testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, f.network.Dialer(int(edge)))
 	defer admin.Close()
 	hosts, err := admin.HealthyHosts(ctx)
 	if err != nil {
@@ -86,7 +87,7 @@ func (f *fleet) checkRejected(ctx context.Context, revoked, server machine) erro
 	if err != nil {
 		return err
 	}
-	defer api.Close()
+	defer api.HTTP.CloseIdleConnections()
 	_, _, err = api.Do(ctx, http.MethodGet, "/overrides", "")
 	if err == nil {
 		return fmt.Errorf("%s accepts the certificate of the revoked machine %s", server, revoked)

@@ -54,7 +54,7 @@ func (u usage) String() string {
 // the profiler's own memory would distort the measurement.
 func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
 	debug := localfleet.NewAPIVia(debugAddr, f.network.Dialer(int(survivor)))
-	defer debug.Close()
+	defer debug.HTTP.CloseIdleConnections()
 	for _, profile := range []string{"goroutine", "heap"} {
 		body, err := debug.Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/"+profile+"?gc=1", "")
 		if err != nil {
@@ -95,7 +95,7 @@ func (f *fleet) survivorMetrics(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer api.Close()
+	defer api.HTTP.CloseIdleConnections()
 	return api.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -90,7 +91,7 @@ func (f *fleet) checkRoutes(ctx context.Context, edge machine) error {
 	for t := range served {
 		hasEndpoints[t.service] = true
 	}
-	envoy := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, f.network.Dialer(int(edge)))
+	envoy := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, f.network.Dialer(int(edge)))
 	defer envoy.Close()
 	var errs []error
 	for service := range hasEndpoints {

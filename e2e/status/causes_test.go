@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -36,8 +37,8 @@ func TestStatusNamesTheEnvoyThatCannotReachAMachine(t *testing.T) {
 	p := harness.Start(t, localfleet.Command{
 		Name: "edge-one", Path: program, Args: args, Env: []string{"TMPDIR=" + dir}, LogFile: filepath.Join(dir, "envoy.log"),
 	})
-	callerAt := func(host int) *localfleet.Client {
-		return localfleet.NewClientVia(defaults.Listener, true, m.Net.Dialer(host)).WithHost("myservice")
+	callerAt := func(host int) *testfleet.Client {
+		return testfleet.NewClientVia(defaults.Listener, true, m.Net.Dialer(host)).WithHost("myservice")
 	}
 	caller := callerAt(edge)
 	must.NoError(t, p.Await(ctx, func(ctx context.Context) error { return caller.Get(ctx).Failure() }))

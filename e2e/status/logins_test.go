@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -94,12 +95,12 @@ func TestSiteChecksAndChallengesNeedNoLogin(t *testing.T) {
 	h.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", site.LiveDir(), "--redirect", redirect, "--acme", startApp(h, harness.Echo))
 
 	for what, tt := range map[string]struct {
-		caller *localfleet.Client
+		caller *testfleet.Client
 		want   int
 	}{
 		"a page":       {site.Caller(host), http.StatusUnauthorized},
 		"a site check": {site.Caller(host).WithPath("/.well-known/rollcall-check/1"), http.StatusOK},
-		"a challenge":  {localfleet.NewClient(redirect, false).WithHost(host).WithPath(challenge), http.StatusOK},
+		"a challenge":  {testfleet.NewClient(redirect, false).WithHost(host).WithPath(challenge), http.StatusOK},
 	} {
 		h.Eventually(what, func(ctx context.Context) error {
 			if got := tt.caller.Get(ctx); got.Status != tt.want {

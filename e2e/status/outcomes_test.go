@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -36,7 +37,7 @@ func TestEachServerCountsWhatCallersGotOnce(t *testing.T) {
 	oldest := "--envoy=" + harness.FetchOldestEnvoy(t)
 	second := p.AddExtraEnvoy(p.At[1], envoy.GRPC, servers, oldest, "--service", "slow")
 
-	must.NoError(t, localfleet.NewClient(tcp, false).Get(harness.Context(t)).Err)
+	must.NoError(t, testfleet.NewClient(tcp, false).Get(harness.Context(t)).Err)
 	callAtOnce(p.Fleet, 4, "refusing", "/", http.StatusServiceUnavailable)
 	callAtOnce(second.Fleet, 3, "slow", "/slow", http.StatusOK)
 	for _, through := range []*harness.Fleet{p.Fleet, second.Fleet} {

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 )
 
 // Once the kernel has forgotten a dead machine's hardware address, connections to it alternate between timing out and
@@ -30,7 +30,7 @@ func TestLongRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 	}
 	m.StartOn(second, "rollcall upstream --service db --address "+second+" -p 9000"+pool)
 	db := m.StartOn(machine, "python3 -m http.server 5432")
-	direct := localfleet.NewClientVia(m.Addr(machine)+":5432", false, m.Dialer(first))
+	direct := testfleet.NewClientVia(m.Addr(machine)+":5432", false, m.Dialer(first))
 	// A check that failed during the start would appear in the history.
 	must.NoError(t, db.Await(harness.Context(t), func(ctx context.Context) error { return direct.Get(ctx).Err }))
 	m.StartOn(first, "rollcall register --service db --address "+machine+":5432 --health tcp"+pool)

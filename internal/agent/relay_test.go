@@ -19,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 const patience = 20 * time.Second // for what takes milliseconds
@@ -49,7 +50,7 @@ func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixtur
 		r.asked <- request{asked, string(body), asked.Context()}
 		h(w, asked)
 	}))
-	port, err := localfleet.FreePort() // which goes to no other test once it is closed
+	port, err := freeport.Get() // which goes to no other test once it is closed
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 func TestObstacleNamesTheFlag(t *testing.T) {
@@ -43,7 +44,7 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		s.Config.ErrorLog = nil
 		defer s.Close()
 	}
-	closed, err := localfleet.FreePort()
+	closed, err := freeport.Get()
 	if err != nil {
 		t.Fatal(err)
 	}

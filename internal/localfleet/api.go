@@ -14,8 +14,8 @@ import (
 
 // API is a client for an EDS server's HTTP API. It is safe for concurrent use.
 type API struct {
-	base string
-	http *http.Client
+	BaseURL string // The scheme, host and port.
+	HTTP    *http.Client
 }
 
 // NewAPI returns a client for the EDS server whose HTTP address is addr.
@@ -26,22 +26,22 @@ type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // NewAPIVia is like NewAPI, but opens its connections with dial. A nil dial selects the default dialer.
 func NewAPIVia(addr string, dial Dial) *API {
-	return &API{base: "http://" + addr, http: &http.Client{
+	return &API{BaseURL: "http://" + addr, HTTP: &http.Client{
 		Transport: &http.Transport{DisableKeepAlives: dial == nil, DialContext: dial},
-		Timeout:   requestTimeout,
+		Timeout:   RequestTimeout,
 	}}
 }
 
 // Do sends a request and returns the status and body of the response. A non-empty body is sent as JSON.
 func (a *API) Do(ctx context.Context, method, path, body string) (int, string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, a.base+path, bytes.NewBufferString(body))
+	req, err := http.NewRequestWithContext(ctx, method, a.BaseURL+path, bytes.NewBufferString(body))
 	if err != nil {
 		return 0, "", err
 	}
 	if body != "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	resp, err := a.http.Do(req)
+	resp, err := a.HTTP.Do(req)
 	if err != nil {
 		return 0, "", err
 	}

@@ -2,8 +2,6 @@ package localfleet
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"maps"
@@ -15,9 +13,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// requestTimeout limits one request. It is only meant to catch requests that will never be answered, so it is generous:
+// RequestTimeout limits one request. It is only meant to catch requests that will never be answered, so it is generous:
 // on a busy machine a response can take seconds.
-const requestTimeout = 15 * time.Second
+const RequestTimeout = 15 * time.Second
 
 // Answer is the outcome of one request through Envoy.
 type Answer struct {
@@ -51,11 +49,11 @@ func (a Answer) Failure() error {
 
 // Client sends requests through one Envoy, by default GET /. It is safe for concurrent use.
 type Client struct {
-	url    string
-	host   string // The Host header. If empty, the host in url is used.
-	http   *http.Client
-	method string // Empty means GET.
-	body   string
+	URL    string
+	Host   string // The Host header. If empty, the host in URL is used.
+	HTTP   *http.Client
+	Method string // Empty means GET.
+	Body   string
 }
 
 // NewClient returns a client for the Envoy that listens on addr. Without keepAlive, each request opens a new
@@ -65,64 +63,23 @@ func NewClient(addr string, keepAlive bool) *Client { return NewClientVia(addr, 
 // NewClientVia is like NewClient, but opens its connections with dial. A nil dial selects the default dialer.
 func NewClientVia(addr string, keepAlive bool, dial Dial) *Client {
 	transport := &http.Transport{DisableKeepAlives: !keepAlive, MaxIdleConnsPerHost: 64, DialContext: dial}
-	return &Client{url: "http://" + addr + "/", http: &http.Client{Transport: transport, Timeout: requestTimeout}}
-}
-
-// NewSecureClient returns a client that requests https://host/, over HTTP/2 if possible. The function dial must connect
-// to an Envoy.
-func NewSecureClient(host string, keepAlive bool, authorities *x509.CertPool, dial Dial) *Client {
-	transport := &http.Transport{
-		DisableKeepAlives:   !keepAlive,
-		MaxIdleConnsPerHost: 64,
-		DialContext:         dial,
-		ForceAttemptHTTP2:   true,
-		TLSClientConfig:     &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12},
-	}
-	return &Client{url: "https://" + host + "/", http: &http.Client{Transport: transport, Timeout: requestTimeout}}
-}
-
-// WithPost returns a copy of c that sends POST requests with a small body.
-func (c *Client) WithPost() *Client {
-	p := *c
-	p.method, p.body = http.MethodPost, strings.Repeat("x", 1000)
-	return &p
-}
-
-// WithHost returns a copy of c that sets the Host header to host.
-func (c *Client) WithHost(host string) *Client {
-	p := *c
-	p.host = host
-	return &p
-}
-
-// WithPath returns a copy of c that requests path instead of /.
-func (c *Client) WithPath(path string) *Client {
-	p := *c
-	p.url = strings.TrimSuffix(c.url, "/") + path
-	return &p
-}
-
-// WithTimeout returns a copy of c whose requests may take as long as timeout.
-func (c *Client) WithTimeout(timeout time.Duration) *Client {
-	p := *c
-	p.http = &http.Client{Transport: c.http.Transport, Timeout: timeout}
-	return &p
+	return &Client{URL: "http://" + addr + "/", HTTP: &http.Client{Transport: transport, Timeout: RequestTimeout}}
 }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() { c.HTTP.CloseIdleConnections() }
 
-// Get sends one request. By default, it takes at most requestTimeout.
+// Get sends one request. By default, it takes at most RequestTimeout.
 func (c *Client) Get(ctx context.Context) (a Answer) {
 	a.Sent = time.Now()
 	defer func() { a.Received = time.Now() }()
-	req, err := http.NewRequestWithContext(ctx, c.method, c.url, strings.NewReader(c.body))
+	req, err := http.NewRequestWithContext(ctx, c.Method, c.URL, strings.NewReader(c.Body))
 	if err != nil {
 		a.Err = err
 		return a
 	}
-	req.Host = c.host
-	resp, err := c.http.Do(req)
+	req.Host = c.Host
+	resp, err := c.HTTP.Do(req)
 	if err != nil {
 		a.Err = err
 		return a

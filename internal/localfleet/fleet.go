@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -28,13 +26,6 @@ type Options struct {
 	Service     string    // Name of the upstreams' service. Defaults to "myservice".
 	Pool        string    // Name of the gossip pool. If empty, rollcall's default is used.
 }
-
-var poolCount atomic.Int32 // Number of names that UniquePoolName has returned.
-
-// UniquePoolName returns a gossip pool name that no other fleet on this machine uses. Fleets that run concurrently need
-// distinct names, because one fleet can reuse the port of another fleet's dead member while that fleet is still trying
-// to contact the member.
-func UniquePoolName() string { return fmt.Sprintf("stage-%d-%d", os.Getpid(), poolCount.Add(1)) }
 
 // Fleet starts rollcall and Envoy processes and keeps track of them. It is safe for concurrent use. A caller that
 // starts any process must call Stop or Kill when it is done.
@@ -101,7 +92,13 @@ func (f *Fleet) StartUpstream(port int, args ...string) (*Process, error) {
 	if !slices.Contains(args, "--join") { // A second --join would add a seed, not replace the first.
 		flags = append(flags, "--join", f.Addresses.Gossip)
 	}
-	return f.start(&f.upstreams, "upstream-"+strconv.Itoa(port), slices.Concat(flags, f.poolFlags(), args))
+	return f.StartMember("upstream-"+strconv.Itoa(port), flags, args)
+}
+
+// StartMember starts a rollcall command that serves an endpoint, and does not wait for it. The flag that selects the
+// fleet's pool goes between command and args.
+func (f *Fleet) StartMember(name string, command, args []string) (*Process, error) {
+	return f.start(&f.upstreams, name, slices.Concat(command, f.poolFlags(), args))
 }
 
 func (f *Fleet) poolFlags() []string {
@@ -117,24 +114,11 @@ func (f *Fleet) Upstream(ctx context.Context, port int, args ...string) (*Upstre
 	if err != nil {
 		return nil, err
 	}
-	return awaitUpstream(ctx, p, port)
+	return AwaitUpstream(ctx, p, port)
 }
 
-// Run starts an application under `rollcall run` and waits until it answers on port.
-func (f *Fleet) Run(ctx context.Context, port int, program ...string) (*Upstream, error) {
-	flags := []string{
-		"run", "--service", f.Service, "--port", strconv.Itoa(port), "--health", "/", "--join", f.Addresses.Gossip,
-	}
-	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port),
-		slices.Concat(flags, f.poolFlags(), []string{"--"}, program))
-	if err != nil {
-		return nil, err
-	}
-	return awaitUpstream(ctx, p, port)
-}
-
-// awaitUpstream waits until p answers on port, and returns it as an Upstream.
-func awaitUpstream(ctx context.Context, p *Process, port int) (*Upstream, error) {
+// AwaitUpstream waits until p answers on port, and returns it as an Upstream.
+func AwaitUpstream(ctx context.Context, p *Process, port int) (*Upstream, error) {
 	u := &Upstream{Process: p, Port: port}
 	direct := NewClient(LoopbackAddr(port), false)
 	return u, p.Await(ctx, func(ctx context.Context) error {
@@ -154,25 +138,20 @@ func (f *Fleet) StartEnvoy(api string, args ...string) (*Process, error) {
 		"--api", api, "--eds", eds, "--service", f.Service, "--listen",
 		f.Addresses.Listener, "--admin", f.Addresses.Admin,
 	}
-	return f.runEnvoy("envoy-"+api, append(flags, args...))
+	return f.StartEnvoyWithFlags("envoy-"+api, append(flags, args...))
 }
 
 // StartDynamicEnvoy starts an Envoy that gets its clusters, routes and listener from the EDS server, and does not wait
 // for it.
 func (f *Fleet) StartDynamicEnvoy(api string, args ...string) (*Process, error) {
-	return f.runEnvoy("envoy-dynamic", append([]string{
+	return f.StartEnvoyWithFlags("envoy-dynamic", append([]string{
 		"--dynamic", "--api", api, "--eds", f.Addresses.XDS, "--listen",
 		f.Addresses.Listener, "--admin", f.Addresses.Admin,
 	}, args...))
 }
 
-// StartEnvoyWithBootstrap starts an Envoy with the given bootstrap file, and does not wait for it. The file must put
-// the listener and the admin interface at the fleet's addresses.
-func (f *Fleet) StartEnvoyWithBootstrap(bootstrap string) (*Process, error) {
-	return f.runEnvoy("envoy-own", []string{"--bootstrap", bootstrap})
-}
-
-func (f *Fleet) runEnvoy(name string, args []string) (*Process, error) {
+// StartEnvoyWithFlags starts `rollcall envoy run` with args, and does not wait for it.
+func (f *Fleet) StartEnvoyWithFlags(name string, args []string) (*Process, error) {
 	flags := []string{"envoy", "run", "--log-level", "warning"}
 	if f.Options.Envoy != "" {
 		flags = append(flags, "--envoy", f.Options.Envoy)

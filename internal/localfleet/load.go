@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,25 +15,33 @@ const maxInFlight = 64
 // Load is an open-loop load generator: it sends requests through one Envoy at a steady rate, without waiting for
 // responses, and records every outcome. Call Stop to end it.
 type Load struct {
+	// Skipped is the number of requests that were not sent because too many were already in flight. A measurement with
+	// many skipped requests is unreliable.
+	Skipped atomic.Int64
+
 	cancel context.CancelFunc
 	done   chan struct{}
 
 	mu      sync.Mutex
 	answers []Answer
-	skipped int
 	changed chan struct{} // Closed and replaced whenever an answer is recorded.
+}
+
+// Sender sends one request, like [Client].
+type Sender interface {
+	Get(ctx context.Context) Answer
 }
 
 // StartLoad sends rate requests per second through c until Stop is called or ctx is done. The caller should set a
 // deadline on ctx.
-func StartLoad(ctx context.Context, c *Client, rate int) *Load {
+func StartLoad(ctx context.Context, c Sender, rate int) *Load {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Load{cancel: cancel, done: make(chan struct{}), changed: make(chan struct{})}
 	go l.run(ctx, c, rate)
 	return l
 }
 
-func (l *Load) run(ctx context.Context, c *Client, rate int) {
+func (l *Load) run(ctx context.Context, c Sender, rate int) {
 	defer close(l.done)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -48,7 +57,7 @@ func (l *Load) run(ctx context.Context, c *Client, rate int) {
 		select {
 		case slots <- struct{}{}:
 		default:
-			l.recordSkipped()
+			l.Skipped.Add(1)
 			continue
 		}
 		wg.Go(func() {
@@ -67,12 +76,6 @@ func (l *Load) recordAnswer(a Answer) {
 	l.changed = make(chan struct{})
 }
 
-func (l *Load) recordSkipped() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.skipped++
-}
-
 // Stop ends the load, waits for the requests in flight, and returns every answer
 // in the order the requests were sent.
 func (l *Load) Stop() Answers {
@@ -88,14 +91,6 @@ func (l *Load) Answers() Answers {
 	answers := slices.Clone(l.answers)
 	slices.SortFunc(answers, func(a, b Answer) int { return a.Sent.Compare(b.Sent) })
 	return answers
-}
-
-// Skipped returns how many requests were not sent because too many were already in flight. A measurement with many
-// skipped requests is unreliable.
-func (l *Load) Skipped() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.skipped
 }
 
 // First returns the first answer for which match is true, waiting for one if necessary. It also considers the answers

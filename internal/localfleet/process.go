@@ -1,6 +1,8 @@
 // Package localfleet runs a fleet of real processes on this machine and observes it from the outside, as a user would.
 // It starts and stops rollcall commands, sends requests through Envoy, and reads the HTTP API and Envoy's admin
-// interface. The demo, the end-to-end tests and the benchmarks use it.
+// interface.
+//
+// It has only what the demo needs. Package e2e/harness/testfleet extends it for tests and benchmarks.
 package localfleet
 
 import (

@@ -130,20 +130,6 @@ func TestAwaitGivesUpWhenTheProcessEnds(t *testing.T) {
 	}
 }
 
-func TestFreePortsAreNotHandedOutTwice(t *testing.T) {
-	seen := make(map[int]bool)
-	for range 50 {
-		port, err := FreePort()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if seen[port] {
-			t.Fatalf("port %d came twice", port)
-		}
-		seen[port] = true
-	}
-}
-
 func TestCheckFreeNamesATakenAddress(t *testing.T) {
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -25,8 +25,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/run"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -283,7 +283,7 @@ func hasLeft(m fleet.Member) bool { return m.Liveness == fleet.Left }
 // unusedAddr returns an address without a listener, on which none will start by chance.
 func unusedAddr(t *testing.T) netip.AddrPort {
 	t.Helper()
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 func TestChangesAreToldInWords(t *testing.T) {
@@ -55,7 +56,7 @@ func TestChangesAreToldInWords(t *testing.T) {
 }
 
 func TestTakenPortsAreNamedBeforeAnythingStarts(t *testing.T) {
-	addrs, err := localfleet.FreeAddresses()
+	addrs, err := freeport.Addresses()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -51,9 +52,9 @@ type deployment struct {
 	network   *netns.Net
 	endpoints []*endpoint
 	processes []*localfleet.Process
-	client    *localfleet.Client // Sends requests through the proxy.
-	hosts     []string           // The hosts for which the proxy terminates TLS. Empty if it serves plain HTTP.
-	trusted   *x509.CertPool     // Verifies the certificates of the hosts.
+	client    *testfleet.Client // Sends requests through the proxy.
+	hosts     []string          // The hosts for which the proxy terminates TLS. Empty if it serves plain HTTP.
+	trusted   *x509.CertPool    // Verifies the certificates of the hosts.
 
 	isReloadable bool                // The proxy is started with whatever it needs to reload.
 	proxy        *localfleet.Process // The proxy, or the wrapper that runs it.
@@ -70,7 +71,7 @@ func newDeployment(ctx context.Context, tools tools, s stack) (*deployment, erro
 		return nil, err
 	}
 	d := &deployment{stack: s, tools: tools, dir: dir, network: network}
-	d.client = localfleet.NewClientVia(proxyAddr, true, network.Dialer(proxyMachine)).WithHost(service)
+	d.client = testfleet.NewClientVia(proxyAddr, true, network.Dialer(proxyMachine)).WithHost(service)
 	for i := range numEndpoints {
 		machine := 1 + i/2
 		d.endpoints = append(d.endpoints,

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -53,7 +54,7 @@ func (d *deployment) useHTTPS(numHosts int) error {
 	d.trusted = x509.NewCertPool()
 	d.trusted.AddCert(ca.Certificate())
 	d.client.Close()
-	d.client = localfleet.NewSecureClient(d.measuredHost(), true, d.trusted, d.dialProxy)
+	d.client = testfleet.NewSecureClient(d.measuredHost(), true, d.trusted, d.dialProxy)
 	return nil
 }
 
@@ -72,7 +73,7 @@ func (d *deployment) dialProxy(ctx context.Context, network, _ string) (net.Conn
 // awaitAllHosts waits until every host answers with its own certificate, so that no proxy is measured with fewer hosts.
 func (d *deployment) awaitAllHosts(ctx context.Context) error {
 	for _, host := range d.hosts {
-		client := localfleet.NewSecureClient(host, false, d.trusted, d.dialProxy)
+		client := testfleet.NewSecureClient(host, false, d.trusted, d.dialProxy)
 		err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 			if a := client.Get(ctx); !succeeded(a) {
 				return fmt.Errorf("%s answers with status %d and error %v", host, a.Status, a.Err)

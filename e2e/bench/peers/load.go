@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -29,7 +30,7 @@ type load struct {
 }
 
 // startLoad starts the load, which the given clients send in turn. The caller must call stop.
-func startLoad(ctx context.Context, clients []*localfleet.Client, timeout time.Duration) *load {
+func startLoad(ctx context.Context, clients []*testfleet.Client, timeout time.Duration) *load {
 	sending, cancel := context.WithCancel(ctx)
 	l := &load{timeout: timeout, cancel: cancel}
 	l.running.Go(func() {
@@ -44,7 +45,7 @@ func startLoad(ctx context.Context, clients []*localfleet.Client, timeout time.D
 	return l
 }
 
-func (l *load) send(ctx context.Context, client *localfleet.Client) {
+func (l *load) send(ctx context.Context, client *testfleet.Client) {
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	answer := client.Get(ctx)

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -57,8 +58,8 @@ func reloadRepeatedly(ctx context.Context, d *deployment, results samples) error
 	return err
 }
 
-func clientWithoutKeepAlive(d *deployment) *localfleet.Client {
-	return localfleet.NewClientVia(proxyAddr, false, d.network.Dialer(proxyMachine)).WithHost(service)
+func clientWithoutKeepAlive(d *deployment) *testfleet.Client {
+	return testfleet.NewClientVia(proxyAddr, false, d.network.Dialer(proxyMachine)).WithHost(service)
 }
 
 // rollcallConfig puts the revision into Envoy's bootstrap, because no flag adds a response header.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -67,7 +68,7 @@ func allRows() []row {
 // underLoad runs a scenario while the load is sent, and returns the answers. The scenario begins at a random moment, so
 // that a fault does not always hit the same phase of a stack's health checks.
 func underLoad(ctx context.Context, d *deployment, scenario func(*load) error) ([]localfleet.Answer, error) {
-	clients := []*localfleet.Client{d.client}
+	clients := []*testfleet.Client{d.client}
 	if d.isReloadable { // A reload can close an open connection or refuse a new one, so the load needs both.
 		clients = append(clients, clientWithoutKeepAlive(d))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/netns"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
@@ -117,7 +118,7 @@ func (m *Machines) AwaitEndpoint(p *localfleet.Process, api *localfleet.API, ser
 // AwaitEnvoyResponse waits until an Envoy on a host answers for myservice.
 func (m *Machines) AwaitEnvoyResponse(p *localfleet.Process, host string) {
 	m.T.Helper()
-	client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, m.Dialer(host)).WithHost("myservice")
+	client := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, m.Dialer(host)).WithHost("myservice")
 	m.T.Cleanup(client.Close)
 	must.NoError(m.T, p.Await(harness.Context(m.T), func(ctx context.Context) error { return client.Get(ctx).Failure() }))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
 )
 
 // soon limits the wait for a verdict that should not need the next scheduled probe.
@@ -74,7 +75,7 @@ func await(t testing.TB, p *Prober, key Key, want Verdict, limit time.Duration) 
 // listen opens a port that the kernel assigns to no other test, so it reliably refuses connections once it is closed.
 func listen(t testing.TB) (net.Listener, netip.AddrPort) {
 	t.Helper()
-	port, err := localfleet.FreePort()
+	port, err := freeport.Get()
 	if err != nil {
 		t.Fatal(err)
 	}

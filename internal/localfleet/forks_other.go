@@ -2,10 +2,6 @@
 
 package localfleet
 
-import "io"
-
-func reservePort(int) (io.Closer, error) { return io.NopCloser(nil), nil }
-
 // withoutForks just calls f. On systems other than Linux, opening a socket takes syscall.ForkLock, so it cannot be held
 // here.
 func withoutForks(f func() error) error { return f() }

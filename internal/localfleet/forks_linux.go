@@ -1,18 +1,9 @@
 package localfleet
 
 import (
-	"fmt"
-	"io"
-	"net"
 	"os"
 	"syscall"
 )
-
-// reservePort marks a port as reserved until this process exits. It uses an abstract Unix socket, because only one
-// process can bind a given name and no file is left behind.
-func reservePort(port int) (io.Closer, error) {
-	return net.Listen("unix", fmt.Sprintf("@rollcall-port-%d", port))
-}
 
 // withoutForks calls f while preventing this process from forking. Between fork and exec, a child holds copies of all
 // its parent's sockets, so a port that f has closed could otherwise stay in use.
