@@ -109,7 +109,7 @@ func (cluster *clusterParts) openSiteCerts(base *baseParts, stops *shutdown.Stop
 	}
 	cluster.siteCerts = manager
 	cluster.joinComponents = append(cluster.joinComponents,
-		component{name: "site certificates", run: run, metrics: siteCertMetrics(manager)})
+		component{name: "site certificate manager", run: run, metrics: siteCertMetrics(manager)})
 	return nil
 }
 

@@ -125,7 +125,7 @@ func openRoster(base *baseParts, pool *gossip.Pool) (*roster.Roster, component, 
 		opts.HasLeft = base.verifier.Store.HasServerLeft
 		opts.JoinedAs = base.verifier.Store.ServerMachineName
 	}
-	return roster.New(opts), component{name: "servers on disk", run: store.Run}, nil
+	return roster.New(opts), component{name: "server roster checkpoint", run: store.Run}, nil
 }
 
 // leaveTimeout limits how long the server may take to leave the gossip pool.

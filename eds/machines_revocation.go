@@ -50,7 +50,7 @@ func (r *revocationParts) components() []component {
 	}
 	return append(components,
 		component{name: "key rotation", run: r.rotator.Run},
-		component{name: "revoked endpoints", run: r.lockout.Run})
+		component{name: "revoked endpoint cleanup", run: r.lockout.Run})
 }
 
 func (r *revocationParts) endRegistrations(now time.Time, roster *joinserver.Roster) {

@@ -128,7 +128,7 @@ func newRegistration(
 // may happen at another EDS server.
 func incidentResolver(incidents *registration.Incidents) component {
 	snapshots := latest.New[*registry.Snapshot]()
-	return component{name: "registration incidents", onSnapshot: snapshots.Put, run: func(ctx context.Context) {
+	return component{name: "registration incident resolver", onSnapshot: snapshots.Put, run: func(ctx context.Context) {
 		for {
 			select {
 			case <-ctx.Done():

@@ -50,9 +50,9 @@ func openSiteChecks(host hostos.OS, base *baseParts, cluster *clusterParts, read
 
 func (s *siteChecks) components() []component {
 	return []component{
-		{name: "sites on disk", run: s.store.Run},
-		{name: "site mark", run: s.keepPublishing},
-		{name: "site checks", run: s.Run},
+		{name: "site check checkpoint", run: s.store.Run},
+		{name: "site mark publisher", run: s.keepPublishing},
+		{name: "site checker", run: s.Run},
 	}
 }
 

@@ -108,9 +108,9 @@ func openTimeSeries(
 		SaveOutages:  outages.Update,
 	})
 	return store, []component{
-		{name: "outages", run: outages.Run},
+		{name: "outage checkpoint", run: outages.Run},
 		{
-			name:        "figures",
+			name:        "time series recorder",
 			run:         store.Run,
 			onSnapshot:  store.Update,
 			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return store.Answer(query) },

@@ -52,7 +52,7 @@ func acquire(opts Options, stops *shutdown.Stopper, catcher panics.Catcher) (a e
 	}
 	if opts.ConsulHTTP.IsValid() {
 		if a.consul, errs[3] = listen(stops.Host, "ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
-			stops.Add("consul's port", closeFunc(a.consul))
+			stops.Add("consul port", closeFunc(a.consul))
 		}
 	}
 	errs[4] = checkPortFree(stops.Host, "Gossip", opts.Gossip)

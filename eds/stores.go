@@ -94,7 +94,7 @@ func newDismissalSharing(base *baseParts, cluster *clusterParts, audit *override
 		Decode: dismissal.Decode,
 		Logger: base.opts.Logger,
 	})
-	return component{name: "sharing dismissals", run: replicator.Run, onSnapshot: func(*registry.Snapshot) {
+	return component{name: "dismissal replication", run: replicator.Run, onSnapshot: func(*registry.Snapshot) {
 		replicator.SetPeers(cluster.roster.Servers().Running())
 	}}
 }

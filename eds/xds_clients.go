@@ -61,9 +61,9 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 	polls := peers.PollSync{Peers: cluster.otherServers, Ledger: clients}
 	finder := peers.EnvoyFinder{Peers: cluster.otherServers, Ledger: clients}
 	components := []component{
-		{name: "missing clients on disk", run: store.Run},
-		{name: "missing clients", run: tracker.Run, onPeerQuery: tracker.Answer},
-		{name: "shared polls", run: polls.Run, onPeerQuery: polls.Answer},
+		{name: "missing client checkpoint", run: store.Run},
+		{name: "missing client tracker", run: tracker.Run, onPeerQuery: tracker.Answer},
+		{name: "rest client sync", run: polls.Run, onPeerQuery: polls.Answer},
 		{onPeerQuery: finder.Answer},
 		savingCallers,
 	}
@@ -123,5 +123,9 @@ func openOutcomes(base *baseParts) (*outcomes.Tracker, component, error) {
 		MaxFailed: base.opts.MaxFailed,
 		Save:      store.Update,
 	})
-	return tracker, component{name: "outcomes on disk", run: store.Run, metrics: []prometheus.Collector{tracker.Metrics()}}, nil
+	return tracker, component{
+		name:    "request outcome checkpoint",
+		run:     store.Run,
+		metrics: []prometheus.Collector{tracker.Metrics()},
+	}, nil
 }
