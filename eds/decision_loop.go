@@ -19,11 +19,10 @@ func newDecisionLoop(
 		Pool:          cluster.pool,
 		Registrations: stores.registrations,
 		Overrides:     stores.overrides,
-		// Despite their names, these two options cover both replicated stores.
-		OverridesBehind: func() bool {
+		StoresBehind: func() bool {
 			return stores.overrideReplicator.IsBehind() || stores.registrationReplicator.IsBehind()
 		},
-		SyncOverrides: func() {
+		SyncStores: func() {
 			stores.overrideReplicator.Resync()
 			stores.registrationReplicator.Resync()
 		},

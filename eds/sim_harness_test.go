@@ -168,7 +168,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		w.t.Fatal(err)
 	}
 	s.Loop = decide.New(decide.Options{
-		Pool: s.pool, Registrations: s.programs, Overrides: overrides, OverridesBehind: sharer.IsBehind, SyncOverrides: sharer.Resync, Prober: prober, Outliers: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
+		Pool: s.pool, Registrations: s.programs, Overrides: overrides, StoresBehind: sharer.IsBehind, SyncStores: sharer.Resync, Prober: prober, Outliers: outlier.New(outlier.Options{}), Admission: admission, Logger: slog.New(slog.DiscardHandler),
 		Registry: registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, ProbeRound: registry.DefaultProbeRound, PriorStates: past},
 		HasSeeds: len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, ForgetAfter: gossip.DefaultForget,
 		Store: mem.Update,

@@ -26,8 +26,8 @@ func newStore(t testing.TB, db *bbolt.DB) *override.Store {
 // newLoop returns a Loop that admits every member of the pool. The members in known need no challenge.
 func newLoop(t testing.TB, opts Options, known []*fleet.Member) *Loop {
 	t.Helper()
-	opts.Logger, opts.Outliers, opts.OverridesBehind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }
-	opts.SyncOverrides = func() {}
+	opts.Logger, opts.Outliers, opts.StoresBehind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }
+	opts.SyncStores = func() {}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
 		Options: admit.Options{OnLoopback: true}, Challenge: func(context.Context, *fleet.Member) bool { return true }, Known: known, Logger: opts.Logger,
 	})

@@ -42,7 +42,7 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 
 // checkCatchUp reports whether the server is still catching up, and when to check again. Once the server has caught up,
 // it forgets the pause. refreshedAt is when the last full exchange with the gossip pool began. hasUnknowns reports
-// whether address challenges, first probes or overrides are still outstanding.
+// whether address challenges, first probes or the sync of the stores are still outstanding.
 func (r *resumeTracker) checkCatchUp(now, refreshedAt time.Time, hasUnknowns func() bool) (bool, time.Time) {
 	earliest := r.noticedAt.Add(minResumeWait)
 	latest := r.waitingSince.Add(maxResumeWait)
