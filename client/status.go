@@ -60,6 +60,9 @@ type Finding struct {
 	// IfIntended is a command that ends the finding without repairing anything, as for a service that is gone for good.
 	// Never run it automatically: a dismissal can hide later failures too, and revoking a machine removes its endpoints.
 	IfIntended string `json:"if_intended,omitempty"`
+	// Omitted is set only in a problem that summarizes the rest of a long list. It is the number of problems, of the same
+	// kind and cause, that are not listed.
+	Omitted int `json:"omitted,omitzero"`
 }
 
 // Peer is another EDS server.
@@ -167,6 +170,8 @@ type Rule struct {
 	// Rule is one of evidence, requests, address, list, split, override, guard, damping, warmup, near, balancing, hold or admission.
 	Rule   string `json:"rule"`
 	Result string `json:"result"`
+	// WeightPercent is the percentage of its weight that a penalized endpoint keeps. Only the rule balancing sets it.
+	WeightPercent int `json:"weight_percent,omitzero"`
 }
 
 // Status returns the health of the fleet as one server sees it. See Verdict for the combined view of all servers.

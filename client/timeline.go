@@ -63,6 +63,7 @@ type Outage struct {
 type Mark struct {
 	At      time.Time `json:"at"`
 	Service string    `json:"service,omitempty"` // Empty if the change affects several services.
+	Action  string    `json:"action,omitempty"`  // As in the audit log. Servers before 0.8.0 do not send it.
 	Text    string    `json:"text"`
 	Actor   string    `json:"actor,omitempty"`
 	Reason  string    `json:"reason,omitempty"`

@@ -83,6 +83,7 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 				marks = append(marks, client.Mark{
 					At:      e.At,
 					Service: e.Override.Service,
+					Action:  string(e.Action),
 					Text:    describeAuditEntry(snap, e),
 					Actor:   e.Override.Actor,
 					Reason:  e.Override.Reason,

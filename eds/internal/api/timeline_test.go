@@ -43,9 +43,13 @@ func TestTimelineListsOutagesAndOperatorChanges(t *testing.T) {
 	if len(got.Outages) != 1 || got.Outages[0].Service != "myservice" || !got.Outages[0].End.IsZero() || got.Outages[0].Cause != "10.0.0.1:80: its ports refuse connections" {
 		t.Errorf("the outages are %+v, want one ongoing outage of myservice with its cause", got.Outages)
 	}
-	var texts []string
+	var texts, actions []string
 	for _, m := range got.Marks {
 		texts = append(texts, m.Text)
+		actions = append(actions, m.Action)
+	}
+	if want := []string{"created", "created", "revoked", "created", "revoked", "created"}; !slices.Equal(actions, want) {
+		t.Errorf("the marks' actions are %q, want %q", actions, want)
 	}
 	if want := []string{"drain zone=z1", "route a.test", "split version revoked", "split version", "drain 127.0.0.1:8081 revoked", "drain 127.0.0.1:8081"}; !slices.Equal(texts, want) {
 		t.Errorf("the marks are %q, want %q", texts, want)

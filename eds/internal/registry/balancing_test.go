@@ -51,6 +51,19 @@ func TestAdaptiveLoadBalancingMakesEnvoyWeightsUnequalDuringAnEvenTrafficSplit(t
 	}
 }
 
+func TestBalancingRuleHasAWeightPercentOnlyForThePenalizedEndpoint(t *testing.T) {
+	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
+	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
+	s.decide()
+	for name, want := range map[string]int{"a": 0, "b": 10} {
+		ep, _ := s.endpoint(name)
+		rules := s.snap.Services[0].BalancingRules(&ep, override.PolicyAdaptive, "")
+		if len(rules) != 1 || rules[0].WeightPercent != want {
+			t.Errorf("the rules for %s are %+v, want one with a WeightPercent of %d", name, rules, want)
+		}
+	}
+}
+
 func TestOutlierPenaltyLowersEndpointWeightOnlyForEnvoyClients(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}

@@ -18,7 +18,9 @@ func AllProblems(in Input, others []Report, unreachable []client.Server) client.
 	local.Notes = nil // There can be thousands, and none raises an alert.
 	reports := []Report{local}
 	for _, r := range others {
-		r.Problems = slices.DeleteFunc(slices.Concat(r.Problems, r.Omitted), countsOmittedProblems)
+		r.Problems = slices.DeleteFunc(slices.Concat(r.Problems, r.Omitted), func(f client.Finding) bool {
+			return omittedCount(f) > 0
+		})
 		reports = append(reports, r)
 	}
 	return MergeReports(reports, unreachable)

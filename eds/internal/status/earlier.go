@@ -2,6 +2,7 @@ package status
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -32,9 +33,17 @@ func mentionsInEarlierRelease(f *client.Finding, name string) bool {
 }
 
 // overflowPrefix matches the start of the text of a summary made by truncateProblems.
-var overflowPrefix = regexp.MustCompile(`^\d+ more `)
+var overflowPrefix = regexp.MustCompile(`^(\d+) more `)
 
-// countsOmittedProblems tells such a summary from a problem without a service or name. No release marks it by a field.
-func countsOmittedProblems(f client.Finding) bool {
-	return isOverflowSummary(&f) && overflowPrefix.MatchString(f.Text)
+// omittedCount returns Finding.Omitted. Releases up to 0.7.0 do not send it, and have the number only in the text.
+func omittedCount(f client.Finding) int {
+	if f.Omitted > 0 || f.Service != "" || f.Name != "" {
+		return f.Omitted
+	}
+	match := overflowPrefix.FindStringSubmatch(f.Text)
+	if match == nil {
+		return 0
+	}
+	n, _ := strconv.Atoi(match[1]) // A number that is out of range gives the largest int.
+	return n
 }

@@ -358,6 +358,7 @@ type findingSet struct {
 // if server A has seen a service empty since 10:05 and server B since 10:00, the set has B's finding, seen by A and B.
 func (set *findingSet) add(r Report, found []client.Finding) {
 	for _, f := range found {
+		f.Omitted = omittedCount(f)
 		f = r.rewordForFleet(f)
 		group := [2]string{f.Kind, f.Service}
 		isAboutTwoServers := finding.Lookup(f.Kind).Scope == finding.TwoServers
@@ -426,8 +427,9 @@ func unreachableText(address string) string {
 
 // isSameFinding reports whether two findings are about the same thing.
 func isSameFinding(a, b *client.Finding) bool {
-	if isOverflowSummary(a) && isOverflowSummary(b) && a.Because != b.Because {
-		return false
+	if a.Omitted > 0 || b.Omitted > 0 { // There is one summary for each kind and cause.
+		areSummaries := a.Omitted > 0 && b.Omitted > 0
+		return areSummaries && a.Kind == b.Kind && a.Name == b.Name && a.Because == b.Because
 	}
 	hasSameName := a.Name == b.Name || mentionsInEarlierRelease(a, b.Name) || mentionsInEarlierRelease(b, a.Name)
 	return a.Kind == b.Kind && a.Service == b.Service && hasSameName

@@ -20,7 +20,8 @@ func (g problemGroup) limit() int {
 	return maxListedPerKind
 }
 
-// describeOmitted returns the text of the group's summary. It must begin with "N more", for countsOmittedProblems.
+// describeOmitted returns the text of the group's summary. Servers up to 0.7.0 ignore Finding.Omitted, and would
+// raise an alert for a summary that did not begin with "N more".
 func (g problemGroup) describeOmitted(n int) string {
 	if n == 1 { // The catalogue's texts are in the plural.
 		return fmt.Sprintf("1 more problem of the kind %s is not listed", g.kind)
@@ -52,16 +53,14 @@ func truncateProblems(list []client.Finding) (listed, rest []client.Finding) {
 		}
 	}
 	for _, g := range overflowing {
+		n := counted[g] - g.limit()
 		listed = append(listed, client.Finding{
 			Kind:    g.kind,
 			Because: g.because,
-			Text:    g.describeOmitted(counted[g] - g.limit()),
+			Text:    g.describeOmitted(n),
+			Omitted: n,
 			Command: finding.Lookup(g.kind).Overflow.Command,
 		})
 	}
 	return listed, rest
 }
-
-// isOverflowSummary reports whether f is an "N more" summary made by truncateProblems. It is also true for the few
-// kinds of findings that never have a service or a name, such as KindIsolated.
-func isOverflowSummary(f *client.Finding) bool { return f.Service == "" && f.Name == "" }

@@ -18,8 +18,48 @@ func TestSummaryOfOneOmittedProblemIsSingular(t *testing.T) {
 		if summary.Text != want {
 			t.Errorf("the summary is %q, want %q", summary.Text, want)
 		}
-		if !countsOmittedProblems(summary) {
-			t.Errorf("other servers would raise an alert for the summary %q", summary.Text)
+		if summary.Omitted != omitted {
+			t.Errorf("the summary %q has Omitted %d, want %d", summary.Text, summary.Omitted, omitted)
 		}
+		if !overflowPrefix.MatchString(summary.Text) {
+			t.Errorf("servers up to 0.7.0 would raise an alert for the summary %q", summary.Text)
+		}
+	}
+}
+
+var (
+	summaryWithField = client.Finding{Kind: "site_down", Text: "a later wording", Omitted: 12}
+	summaryOf070     = client.Finding{Kind: "site_down", Text: "12 more sites are down"}
+)
+
+func reportWithProblems(t *testing.T, serverID string, problems ...client.Finding) Report {
+	return sendReport(t, Report{Status: client.Status{Server: client.Server{ID: serverID}, Settled: true, Problems: problems}})
+}
+
+func TestAlertsLeaveOutAnotherServersSummary(t *testing.T) {
+	// This problem has no service or name either.
+	isolated := client.Finding{Kind: "isolated", Text: "it reaches no other member"}
+	for _, summary := range []client.Finding{summaryWithField, summaryOf070} {
+		peer := reportWithProblems(t, "1", isolated, summary)
+		got := AllProblems(Input{Now: now, Snapshot: settled()}, []Report{peer}, nil).Problems
+		if len(got) != 1 || got[0].Kind != isolated.Kind {
+			t.Errorf("with the summary %q, the problems are %+v, want only the isolation", summary.Text, got)
+		}
+	}
+}
+
+func TestSummariesOfDifferentReleasesAreMerged(t *testing.T) {
+	for _, pair := range [][2]client.Finding{{summaryWithField, summaryOf070}, {summaryOf070, summaryWithField}} {
+		got := MergeReports([]Report{reportWithProblems(t, "1", pair[0]), reportWithProblems(t, "2", pair[1])}, nil).Problems
+		if len(got) != 1 || got[0].Omitted != 12 || len(got[0].SeenBy) != 2 {
+			t.Errorf("the problems are %+v, want one summary of 12 that both servers see", got)
+		}
+	}
+}
+
+func TestSummaryIsNotMergedWithAProblemWhoseNameIsInItsText(t *testing.T) {
+	site := client.Finding{Kind: "site_down", Name: "site", Text: "site is down"}
+	if got := MergeReports([]Report{reportWithProblems(t, "1", site, summaryOf070)}, nil).Problems; len(got) != 2 {
+		t.Errorf("the problems are %+v, want the site and the summary", got)
 	}
 }

@@ -46,13 +46,19 @@ export function penaltyFactors(app, { name, hosts }) {
 }
 
 /**
- * penaltyFactor returns the part of its weight that an endpoint keeps. The API has no field for a penalty, so this reads
- * the sentence of registry.Service.BalancingRules.
+ * penaltyFactor returns the part of its weight that an endpoint keeps.
  * @type {(app: App, service: string, host: Host) => number}
  */
 function penaltyFactor(app, service, host) {
-  /** @type {import('./types.js').Answer<{ rules?: { rule: string, result: string }[] }>} */
+  /** @type {import('./types.js').Answer<{ rules?: { rule: string, result: string, weight_percent?: number }[] }>} */
   const { value } = app.ask(`why/${encodeURIComponent(service)}/${encodeURIComponent(addressOf(host))}`, 5000)
-  const penalty = value?.rules?.find(({ rule }) => rule === 'balancing')?.result.match(/(\d+)% of its weight/)
-  return penalty ? Number(penalty[1]) / 100 : 1
+  const balancing = value?.rules?.find(({ rule }) => rule === 'balancing')
+  if (!balancing) return 1
+  return (balancing.weight_percent ?? weightPercentInText(balancing.result)) / 100
 }
+
+/**
+ * weightPercentInText stands in for weight_percent, which servers before 0.8.0 do not send.
+ * @param {string} result
+ */
+const weightPercentInText = (result) => Number(/(\d+)% of its weight/.exec(result)?.[1] ?? 100)
