@@ -165,7 +165,10 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 			p.basis = basisUnconfirmed
 		}
 	case p.state == StateDead:
-		p.hidden = p.hidden || lost
+		// A container on a random port must stay visible until its registration has ended, even if a pin owns its address.
+		// Otherwise nothing would end the registration, and the pin would serve the next container that gets the port.
+		mayLosePort := m.Registered.Watched && m.PortChoice == fleet.PortRandom
+		p.hidden = p.hidden || (lost && !mayLosePort)
 	case reported == fleet.Unhealthy:
 		p.setState(StateUnhealthy, reasonProven, m.Since)
 		p.hidden = lost
