@@ -270,7 +270,9 @@ func isRouteTarget(overrides []override.Override, service string) bool {
 // checkSplits reports traffic splits in which a group does not get the share that an operator configured.
 func (s *statusBuilder) checkSplits(snap *registry.Snapshot) {
 	for _, svc := range snap.Services {
-		if text := svc.Split.Problem(); text != "" {
+		// A page leaves the other groups empty on purpose, and removing the split would revive them when the pin ends.
+		isOnlyCoveredByPage := svc.ShowsPage() && svc.Dropped() == 0
+		if text := svc.Split.Problem(); text != "" && !isOnlyCoveredByPage {
 			s.addProblem(finding.KindSplit,
 				client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"})
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -85,4 +86,15 @@ func TestLoadReportsFromJustBeforeAnUnpinAreNoProblem(t *testing.T) {
 	p.expectProblem(time.Minute, "")
 	p.in.Outcomes.HadPage = nil
 	p.expectProblem(time.Minute, "failing")
+}
+
+func TestGroupThatAPageLeavesEmptyIsNoProblemUnlessRequestsFail(t *testing.T) {
+	for share, want := range map[split.Share]string{10_000: "", 90_000: "split"} {
+		p := poolWithPage(t)
+		p.overrides = append(p.overrides, override.Override{
+			Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Stamp: replica.Stamp{Wall: 2}, Since: now,
+			Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}}},
+		})
+		p.expectProblem(time.Hour, want)
+	}
 }
