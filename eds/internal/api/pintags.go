@@ -103,8 +103,8 @@ func (t pinTagger) hasChangedPort(named, running string) bool {
 		return true
 	case t.source == pinFromFile: // The file may have kept the tags of an earlier container through several edits.
 		return t.active.IsDeclared() && running != ""
-	default:
-		return t.service.FindContainer(named) != nil
+	default: // A script may be restoring a pin that it saved before the container's last restart.
+		return t.service.FindContainer(named) != nil && running != ""
 	}
 }
 

@@ -53,6 +53,7 @@ func TestPinFollowsTheContainerThatTheOperatorMeans(t *testing.T) {
 		"a request that repeats the pin":      {"put 1; run green blue; put 1:blue", "blue@m1", ""},
 		"a plain request after a swap":        {"put 1; run green blue; put 1", "green@m1", ""},
 		"a request with the current port":     {"put 1; run green blue; put 2:blue", "blue@m1", ""},
+		"a request that restores a saved pin": {"put 1; put 8; run - green red blue; put 1:blue", "blue@m1", follows},
 		"a request for a later container":     {"put 8:later", "later@m1", ""},
 		"a request for an unknown container":  {"put 1:later", "later@m1", follows},
 		"an export with a changed port":       {"put 1; apply 2:blue", "green@m1", ignored},
