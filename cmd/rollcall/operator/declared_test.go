@@ -236,3 +236,19 @@ func TestFileHasAnOwnerWithoutUSER(t *testing.T) {
 		t.Errorf("the overrides are by %q, want %q", by, me.Username)
 	}
 }
+
+func TestExportWarnsThatARampWouldStartAgain(t *testing.T) {
+	r := newTestAPI(t)
+	r.mustRun("split", "other", "version=2:0%", "rest:", "--yes")
+	r.mustRun("split", "web", "version=2", "--ramp", "5%/1h,100%", "--yes", "--ahead")
+	r.mustRun("ramp", "back", "web")
+	var said bytes.Buffer
+	root := newRoot()
+	root.SetOut(new(bytes.Buffer))
+	root.SetErr(&said)
+	root.SetArgs([]string{"export"})
+	err := root.ExecuteContext(t.Context())
+	if err != nil || !strings.Contains(said.String(), "web: delete its ramp from the file") || strings.Contains(said.String(), "other") {
+		t.Errorf("%v: it says %s", err, &said)
+	}
+}
