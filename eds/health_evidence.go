@@ -90,7 +90,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Penalty: outlier.PenaltyOptions{
 			Counts:           loadReports,
 			DefaultPolicy:    base.opts.LBPolicy,
-			HasDynamicEnvoys: clients.HasDynamicEnvoys,
+			HasDynamicEnvoys: func() bool { return clients.CountDynamicEnvoys() > 0 },
 			EjectOutliers:    base.opts.BelieveEnvoys,
 		},
 	})

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
@@ -63,15 +64,31 @@ func (s *Server) measureClients(w metric.Writer, snap *registry.Snapshot) {
 	responses, bytes := s.ResponseStats()
 	w.Counter(descPushes, float64(responses))
 	w.Counter(descPushBytes, float64(bytes))
-	behind, asking := s.ledger.BehindCounts(), s.ledger.SubscriberCounts()
+	behind, asking := s.ledger.BehindCounts(), s.countAsking(snap)
 	for _, service := range snap.Services { // Names that only clients use get no time series.
 		w.Gauge(descBehind, float64(behind[service.Name]), service.Name)
 		w.Gauge(descAsking, float64(asking[service.Name]), service.Name)
 	}
 	refusals := snap.Refusals()
-	w.Gauge(descAskedOnly, float64(len(s.ledger.SubscribedNames(func(name string) bool {
+	askedOnly := 0
+	for name := range asking {
 		_, known := snap.Find(name)
 		_, refused := refusals[name]
-		return !known && !refused && name != "*"
-	}))))
+		if !known && !refused && name != "*" {
+			askedOnly++
+		}
+	}
+	w.Gauge(descAskedOnly, float64(askedOnly))
+}
+
+// countAsking returns how many clients ask for each name. That includes the dynamic Envoys that have only a placeholder for
+// a service, and therefore do not subscribe to it yet.
+func (s *Server) countAsking(snap *registry.Snapshot) map[string]int {
+	asking := s.ledger.SubscriberCounts()
+	if dynamic := s.ledger.CountDynamicEnvoys(); dynamic > 0 {
+		for _, name := range routing.PlaceholderNames(snap) {
+			asking[name] += dynamic
+		}
+	}
+	return asking
 }

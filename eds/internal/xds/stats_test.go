@@ -41,3 +41,22 @@ func TestMetricsReportTheNumberOfSubscribersPushesAndUnknownServices(t *testing.
 		}
 	}
 }
+
+func TestMetricsCountADynamicEnvoyAsAskingForItsPlaceholders(t *testing.T) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
+		snap := withAdminRoute(registry.Service{Name: "later", HasNoRecords: true}, service("web", hostA))
+		s.Update(snap)
+		metrics := s.Metrics(func() *registry.Snapshot { return snap })
+		for dynamic := range 3 {
+			for name, want := range map[string]map[string]float64{
+				"rollcall_xds_clients_asking":  {"later": float64(dynamic), "web": 0},
+				"rollcall_services_asked_only": {"": float64(min(dynamic, 1))},
+			} {
+				if got := metrictest.Values(t, metrics, name); !maps.Equal(got, want) {
+					t.Errorf("with %d dynamic Envoys, %s is %v, want %v", dynamic, name, got, want)
+				}
+			}
+			open().client.AllClusters.Store(true)
+		}
+	})
+}

@@ -95,14 +95,13 @@ func TestRESTClientExpiresAfterThreeMissedPollsPlusAGracePeriod(t *testing.T) {
 	}
 }
 
-func TestSubscribedNamesAreDeduplicatedAcrossClients(t *testing.T) {
+func TestSubscribersAreCountedByName(t *testing.T) {
 	l := New(10, testMaxNames)
 	for range 2 {
 		c, _ := l.Open(TransportADS, "10.0.0.1:2", time.Now())
 		c.Acks.Subscribe([]string{"web", "wbe", "apj"})
 	}
-	got := l.SubscribedNames(func(name string) bool { return name != "web" })
-	if fmt.Sprint(got) != "[apj wbe]" {
-		t.Errorf("the subscribed names are %v, want apj and wbe", got)
+	if got := l.SubscriberCounts(); fmt.Sprint(got) != "map[apj:2 wbe:2 web:2]" {
+		t.Errorf("the counts are %v, want 2 for each name", got)
 	}
 }

@@ -2,14 +2,14 @@ package ledger
 
 import "time"
 
-// HasDynamicEnvoys reports whether any client subscribes to the clusters of all services, as Envoys with --dynamic do.
-func (l *Ledger) HasDynamicEnvoys() bool {
+// CountDynamicEnvoys returns how many clients subscribe to the clusters of all services, as Envoys with --dynamic do.
+func (l *Ledger) CountDynamicEnvoys() (count int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.activeClients(time.Now()) {
 		if c.AllClusters.Load() {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
