@@ -4,12 +4,14 @@
 .PHONY: demo check test test-all test-release compat lint build envoy deb release fuzz audit bench soak sim screenshots
 
 demo: build envoy
-	bin/rollcall demo $(ARGS)
+	@echo "Starting the demo."
+	@bin/rollcall demo $(ARGS)
 
 # The unit tests with -short, and the end-to-end smoke tests against the real Envoy. Envoy is downloaded during the build.
 test:
-	@$(MAKE) --no-print-directory -j 2 build envoy
-	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test/short.sh
+	@echo "Running the tests. The first run compiles for a few minutes."
+	@$(MAKE) --no-print-directory -j 2 build envoy || { echo "FAIL: no test ran, because of the error above"; exit 1; }
+	@ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test/short.sh
 
 # Everything that CI runs after make test: the other unit and end-to-end tests, the race detector, make compat and make
 # lint. Needs root.
@@ -43,7 +45,8 @@ BIN = bin
 # sixth to rollcall-eds. Cgo is off because it would add libc to the memory of every process. GOGC applies only to the
 # compiler and the linker, which it makes faster.
 build:
-	GOGC=400 GOMEMLIMIT=1GiB CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
+	@echo "Building $(BIN)/rollcall and $(BIN)/rollcall-eds. The first build takes a few minutes."
+	@GOGC=400 GOMEMLIMIT=1GiB CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
 
 # Only the Debian packages rollcall and rollcall-envoy for this machine's architecture, in dist/.
 deb:
@@ -55,7 +58,7 @@ release:
 	scripts/package/release.sh
 
 envoy:
-	scripts/fetch/envoy.sh
+	@scripts/fetch/envoy.sh
 
 # Runs each fuzz target for FUZZTIME. Failing inputs are saved in the package's testdata/fuzz and become test cases.
 FUZZTIME ?= 5m
@@ -90,7 +93,8 @@ DURATION ?= 5m
 sim:
 	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./e2e/sim -duration $(DURATION) $(ARGS)
 
-# Regenerates the console's screenshots from a real fleet, which runs for ten minutes to fill the charts.
+# Regenerates the console's screenshots from a real fleet, which runs for ten minutes to fill the charts. Needs root or
+# unprivileged user namespaces.
 screenshots: envoy
 	scripts/fetch/system-packages.sh
 	scripts/as-built.sh go run ./e2e/screenshots $(ARGS)

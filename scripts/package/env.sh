@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # The script that sources this file sets $out.
 # The variables and steps that scripts/package/release.sh and scripts/package/deb.sh share. They source this file in the root of the
 # checkout, after they have set out to the directory for the results. That directory is emptied.
 
@@ -15,7 +16,7 @@ host_binary=$build/linux-$host_arch/rollcall-eds
 
 build_binaries() { # os architecture
 	echo "building for $1, $2" >&2
-	GOOS=$1 GOARCH=$2 make -s build BIN="$build/$1-$2"
+	GOOS=$1 GOARCH=$2 make -s build BIN="$build/$1-$2" >/dev/null
 }
 
 build_tool() { # name package

@@ -1,4 +1,5 @@
-// Command slowtests reads the events of go test -json, and prints the slowest tests and the number of tests.
+// Command slowtests reads the events of go test -json, and prints the slowest tests and the number of tests. With
+// -output, it prints the tests' output instead, for make test.
 //
 // The time that Go reports for an end-to-end test is mostly the wait for its turn. The harness records each wait in the
 // attribute "waited", and this command subtracts it.
@@ -7,6 +8,7 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -21,12 +23,15 @@ const (
 	modulePrefix = "github.com/rollcall-fleet/rollcall/"
 )
 
-// event has the fields of test2json's output that the report needs.
+// event has the fields of test2json's output that this command needs.
 type event struct {
 	Action, Package, Test string
+	Output                string
 	Key, Value            string  // The attribute of the action "attr".
 	Elapsed               float64 // In seconds.
 }
+
+func (e event) isResult() bool { return e.Action == "pass" || e.Action == "fail" || e.Action == "skip" }
 
 type testID struct{ pkg, name string }
 
@@ -43,25 +48,46 @@ type report struct {
 	waited     map[testID]time.Duration
 	timings    []timing
 	results    map[string]int // The number of top-level tests by their last action.
+
+	running        map[testID]bool // The top-level tests that have no result yet.
+	hasFailedTest  map[string]bool // By package.
+	brokenPackages int             // The number of packages that failed without a failed test, as after a build error.
 }
 
 func main() {
-	if err := run(os.Stdin, os.Stdout); err != nil {
+	wantsOutput := flag.Bool("output", false, "print the output of the tests instead of the report")
+	isVerbose := flag.Bool("v", false, "with -output, include the tests that pass")
+	flag.Parse()
+	var err error
+	if *wantsOutput {
+		err = printOutput(os.Stdin, os.Stdout, *isVerbose)
+	} else {
+		err = printReport(os.Stdin, os.Stdout)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "slowtests:", err)
 		os.Exit(1)
 	}
 }
 
-func run(in io.Reader, out io.Writer) error {
-	r := report{isParallel: map[testID]bool{}, waited: map[testID]time.Duration{}, results: map[string]int{}}
+func readEvents(in io.Reader, add func(event)) error {
 	for decoder := json.NewDecoder(in); decoder.More(); {
 		var e event
 		if err := decoder.Decode(&e); err != nil {
 			return fmt.Errorf("read the output of go test -json: %w", err)
 		}
-		if e.Test != "" {
-			r.add(e)
-		}
+		add(e)
+	}
+	return nil
+}
+
+func printReport(in io.Reader, out io.Writer) error {
+	r := report{
+		isParallel: map[testID]bool{}, waited: map[testID]time.Duration{}, results: map[string]int{},
+		running: map[testID]bool{}, hasFailedTest: map[string]bool{},
+	}
+	if err := readEvents(in, r.add); err != nil {
+		return err
 	}
 	r.print(out)
 	return nil
@@ -69,7 +95,17 @@ func run(in io.Reader, out io.Writer) error {
 
 func (r *report) add(e event) {
 	id := testID{strings.TrimPrefix(e.Package, modulePrefix), e.Test}
+	if e.Test == "" {
+		if e.Action == "fail" {
+			r.addFailedPackage(id.pkg)
+		}
+		return
+	}
 	switch e.Action {
+	case "run":
+		if id.isTopLevel() {
+			r.running[id] = true
+		}
 	case "pause":
 		r.isParallel[id] = true
 	case "attr":
@@ -78,12 +114,33 @@ func (r *report) add(e event) {
 		}
 	case "pass", "fail", "skip":
 		if id.isTopLevel() {
-			r.results[e.Action]++
+			r.count(id, e.Action)
 		}
 		if r.timedAs(id) == id {
 			r.timings = append(r.timings, timing{id, e.Elapsed - r.waited[id].Seconds()})
 			delete(r.waited, id)
 		}
+	}
+}
+
+func (r *report) count(id testID, result string) {
+	r.results[result]++
+	delete(r.running, id)
+	if result == "fail" {
+		r.hasFailedTest[id.pkg] = true
+	}
+}
+
+// addFailedPackage counts the package's unfinished tests as failed, because Go reports no result for the tests that a
+// timeout or a crash has interrupted.
+func (r *report) addFailedPackage(pkg string) {
+	for id := range r.running {
+		if id.pkg == pkg {
+			r.count(id, "fail")
+		}
+	}
+	if !r.hasFailedTest[pkg] {
+		r.brokenPackages++
 	}
 }
 
@@ -96,7 +153,7 @@ func (r *report) timedAs(id testID) testID {
 }
 
 func (r *report) print(out io.Writer) {
-	if len(r.timings) == 0 {
+	if len(r.results) == 0 && r.brokenPackages == 0 {
 		return
 	}
 	slices.SortStableFunc(r.timings, func(a, b timing) int { return cmp.Compare(b.seconds, a.seconds) })
@@ -104,5 +161,9 @@ func (r *report) print(out io.Writer) {
 	for _, t := range r.timings[:min(listedTests, len(r.timings))] {
 		fmt.Fprintf(out, "%7.1f s  %s %s\n", t.seconds, t.pkg, t.name)
 	}
-	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", r.results["pass"], r.results["fail"], r.results["skip"])
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped", r.results["pass"], r.results["fail"], r.results["skip"])
+	if r.brokenPackages > 0 {
+		fmt.Fprintf(out, "; packages that failed outside a test: %d", r.brokenPackages)
+	}
+	fmt.Fprintln(out)
 }

@@ -24,10 +24,36 @@ func TestTestsAreRankedWithoutTheWaitForTheirTurn(t *testing.T) {
 1 passed, 1 failed, 0 skipped
 `
 	var got strings.Builder
-	if err := run(strings.NewReader(events), &got); err != nil {
+	if err := printReport(strings.NewReader(events), &got); err != nil {
 		t.Fatal(err)
 	}
 	if got.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &got, want)
+	}
+}
+
+func TestLastLineAccountsForEveryFailedPackage(t *testing.T) {
+	for name, c := range map[string]struct{ events, want string }{
+		"a timeout": {`
+{"Action":"run","Package":"p","Test":"TestQuick"}
+{"Action":"pass","Package":"p","Test":"TestQuick"}
+{"Action":"run","Package":"p","Test":"TestStuck"}
+{"Action":"run","Package":"p","Test":"TestStuck/subtest"}
+{"Action":"run","Package":"other","Test":"TestSkipped"}
+{"Action":"fail","Package":"p"}
+{"Action":"skip","Package":"other","Test":"TestSkipped"}
+{"Action":"pass","Package":"other"}`, "1 passed, 1 failed, 1 skipped\n"},
+		"a build error": {`{"Action":"fail","Package":"p"}`,
+			"0 passed, 0 failed, 0 skipped; packages that failed outside a test: 1\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var got strings.Builder
+			if err := printReport(strings.NewReader(c.events), &got); err != nil {
+				t.Fatal(err)
+			}
+			if !strings.HasSuffix(got.String(), c.want) {
+				t.Errorf("got\n%s\nwant the last line\n%s", &got, c.want)
+			}
+		})
 	}
 }
