@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/freeport"
@@ -43,19 +42,15 @@ var routes = map[string][]string{
 	"images":   {"images.example.org"},
 }
 
-// shopFleet has two EDS servers and an Envoy in each zone. Its endpoints are HTTP servers in this process that register
-// over HTTP, which costs far less CPU time than a process for each.
+// shopFleet has two EDS servers, an Envoy in each zone, and an HTTPS Envoy for the sites. Its endpoints are HTTP servers in
+// this process that register over HTTP, which costs far less CPU time than a process for each.
 type shopFleet struct {
 	*testfleet.Fleet
 	envoys    []*testfleet.Fleet
 	endpoints map[string][]*endpoint // By service, in the order of their start.
 }
 
-func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
-	binary, err := binaries.Build(ctx, dir)
-	if err != nil {
-		return nil, err
-	}
+func newShopFleet(binary, dir string) (*shopFleet, error) {
 	addresses, err := freeport.Addresses()
 	if err != nil {
 		return nil, err
@@ -78,14 +73,15 @@ func (f *shopFleet) kill() {
 
 // start starts all processes, and a load that lasts until ctx is done.
 func (f *shopFleet) start(ctx context.Context) error {
-	if _, err := f.EDS(ctx); err != nil {
+	const checkSites = "--no-site-checks=false" // Package localfleet turns the checks off by default.
+	if _, err := f.EDS(ctx, checkSites); err != nil {
 		return err
 	}
 	second, err := freeport.Addresses()
 	if err != nil {
 		return err
 	}
-	if _, err := f.StartEDSAt(second, "--join", f.Addresses.Gossip); err != nil {
+	if _, err := f.StartEDSAt(second, checkSites, "--join", f.Addresses.Gossip); err != nil {
 		return err
 	}
 	for _, service := range services {
@@ -95,13 +91,25 @@ func (f *shopFleet) start(ctx context.Context) error {
 			}
 		}
 	}
+	servers := f.Addresses.HTTP + "," + second.HTTP
+	tlsDir, err := issueSiteCertificate(f.Dir)
+	if err != nil {
+		return err
+	}
+	err = f.startEnvoy(ctx, siteAddress+":443", "--node-id", "edge", "--zone", zones[0], "--server", servers, "--tls-dir", tlsDir)
+	if err != nil {
+		return err
+	}
 	var clients []*testfleet.Client
 	for _, zone := range zones {
-		client, err := f.startEnvoy(ctx, zone, f.Addresses.HTTP+","+second.HTTP)
+		free, err := freeport.Addresses()
 		if err != nil {
 			return err
 		}
-		clients = append(clients, client)
+		if err := f.startEnvoy(ctx, free.Listener, "--node-id", machineIn(zone), "--zone", zone, "--server", servers); err != nil {
+			return err
+		}
+		clients = append(clients, testfleet.NewClient(free.Listener, true))
 	}
 	for _, service := range services {
 		go sendRequests(ctx, clients, service.name, service.rate)
@@ -109,21 +117,21 @@ func (f *shopFleet) start(ctx context.Context) error {
 	return nil
 }
 
-// startEnvoy starts an Envoy that reports what its callers get to the given EDS servers.
-func (f *shopFleet) startEnvoy(ctx context.Context, zone, servers string) (*testfleet.Client, error) {
-	envoyAddrs, err := freeport.Addresses()
+// startEnvoy starts a dynamic Envoy and waits until it is ready.
+func (f *shopFleet) startEnvoy(ctx context.Context, listener string, flags ...string) error {
+	free, err := freeport.Addresses()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	options := f.Options
-	options.Addresses.Listener, options.Addresses.Admin = envoyAddrs.Listener, envoyAddrs.Admin
+	options.Addresses.Listener, options.Addresses.Admin = listener, free.Admin
 	envoy := testfleet.NewFleet(options)
 	f.envoys = append(f.envoys, envoy)
-	process, err := envoy.StartDynamicEnvoy("delta-ads", "--node-id", "edge-"+zone, "--zone", zone, "--server", servers)
+	process, err := envoy.StartDynamicEnvoy("delta-ads", flags...)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return testfleet.NewClient(envoyAddrs.Listener, true), process.Await(ctx, envoy.Admin.Ready)
+	return process.Await(ctx, envoy.Admin.Ready)
 }
 
 // sendRequests sends requests until ctx is done, at a rate that drifts around the average. The clients' timeout limits how

@@ -1,5 +1,6 @@
-// Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet on loopback, sends
-// it a small load while deploys and failures happen, and then photographs the console in a real browser.
+// Command screenshots takes the pictures of the console that the manual shows. It runs a real fleet in a private
+// network namespace, sends it a small load while deploys and failures happen, and then photographs the console in a real
+// browser. It needs root or unprivileged user namespaces.
 //
 // Run it with `make screenshots`, which takes ten minutes. To try out a change, add `ARGS="-out DIRECTORY"`.
 // The manual's pictures use the font Inter, which is in Debian's package fonts-inter.
@@ -18,6 +19,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/binaries"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -27,6 +29,9 @@ const (
 
 	// maxSize limits a picture's size in bytes, because every reader of the manual downloads it.
 	maxSize = 256 << 10
+
+	// binaryVariable has the path of rollcall. It is set only for the copy of this program that runs in the namespace.
+	binaryVariable = "ROLLCALL_SCREENSHOTS_BINARY"
 )
 
 // pictures lists the console's screens, each with a text that appears once the screen is complete.
@@ -60,7 +65,33 @@ func run(history time.Duration, out string) error {
 	}
 	defer os.RemoveAll(dir)
 
-	fleet, err := newShopFleet(ctx, dir)
+	if binary := os.Getenv(binaryVariable); binary != "" {
+		return runFleet(ctx, binary, dir, history, out)
+	}
+	// The build comes first, because it may have to download modules.
+	binary, err := binaries.Build(ctx, dir)
+	if err != nil {
+		return err
+	}
+	isolated, err := isolatedCommand(ctx, dir, os.Args[1:]...)
+	if err != nil {
+		return err
+	}
+	isolated.Env = append(os.Environ(), binaryVariable+"="+binary)
+	if err := isolated.Run(); err != nil {
+		return fmt.Errorf("run the fleet in a network namespace: %w", err)
+	}
+	return nil
+}
+
+func runFleet(ctx context.Context, binary, dir string, history time.Duration, out string) error {
+	// The browser starts first, so that a failure to start it does not waste the fleet's run.
+	page, stop, err := browser.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	fleet, err := newShopFleet(binary, dir)
 	if err != nil {
 		return err
 	}
@@ -69,19 +100,14 @@ func run(history time.Duration, out string) error {
 		return fmt.Errorf("start the fleet: %w", err)
 	}
 	console := "http://" + fleet.Addresses.HTTP
-	fmt.Printf("the fleet runs for %s; its console is at %s/\n", history, console)
+	fmt.Printf("the fleet runs for %s; its console is at %s/ in the network of process %d\n", history, console, os.Getpid())
 	if err := fleet.playEvents(ctx, history); err != nil {
 		return fmt.Errorf("play the fleet's history: %w", err)
 	}
-	return photograph(ctx, console, out)
+	return photograph(ctx, page, console, out)
 }
 
-func photograph(ctx context.Context, console, out string) error {
-	page, stop, err := browser.Open(ctx)
-	if err != nil {
-		return err
-	}
-	defer stop()
+func photograph(ctx context.Context, page *browser.Page, console, out string) error {
 	if err := os.MkdirAll(out, 0o750); err != nil {
 		return err
 	}
