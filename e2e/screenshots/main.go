@@ -30,6 +30,9 @@ const (
 	// maxSize limits a picture's size in bytes, because every reader of the manual downloads it.
 	maxSize = 256 << 10
 
+	// attempts is how often a picture is tried, because a busy machine can make the browser lose a request.
+	attempts = 3
+
 	// binaryVariable has the path of rollcall. It is set only for the copy of this program that runs in the namespace.
 	binaryVariable = "ROLLCALL_SCREENSHOTS_BINARY"
 )
@@ -115,15 +118,27 @@ func photograph(ctx context.Context, page *browser.Page, console, out string) er
 		if err := page.Do(chromedp.EmulateViewport(p.width, p.height)); err != nil {
 			return err
 		}
-		if err := takeScreenshot(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
+		var err error
+		for range attempts {
+			if err = takeScreenshot(ctx, page, console, p.address, p.shows, filepath.Join(out, p.name+".png")); err == nil {
+				break
+			}
+			fmt.Printf("%s: an attempt failed: %v\n", p.name, err)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 	}
 	return nil
 }
 
-func takeScreenshot(ctx context.Context, p *browser.Page, url, readyText, file string) error {
-	if err := p.Do(chromedp.Navigate(url)); err != nil {
+func takeScreenshot(ctx context.Context, p *browser.Page, console, address, readyText, file string) error {
+	// The blank page makes the browser load the console again, although only the fragment may have changed.
+	if err := p.Do(chromedp.Navigate("about:blank")); err != nil {
+		return err
+	}
+	p.TakeProblems(console)
+	if err := p.Do(chromedp.Navigate(console + address)); err != nil {
 		return err
 	}
 	if err := p.AwaitText(ctx, readyText); err != nil {
@@ -132,6 +147,9 @@ func takeScreenshot(ctx context.Context, p *browser.Page, url, readyText, file s
 	// The charts are loaded by a separate request, after the text.
 	if err := backoff.Sleep(ctx, 3*time.Second); err != nil {
 		return err
+	}
+	if problems := p.TakeProblems(console); len(problems) > 0 {
+		return fmt.Errorf("the page did not load completely: %q", problems)
 	}
 	png, err := chromedp.Run(p.Context(), chromedp.CaptureScreenshot())
 	if err != nil {
