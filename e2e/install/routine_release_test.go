@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	previousRelease = "0.6.0"
+	previousRelease = "0.7.0"
 
 	// The previous release stores this response header, and every later stage must keep sending it.
 	storedHeader, storedValue = "X-Frame-Options", "DENY"
@@ -108,7 +108,7 @@ func newLoadedFleet(t *testing.T) *loadedFleet {
 func previousEnvoyDeb(t *testing.T, sources string) string {
 	dir := t.TempDir()
 	nfpm := must.Get(harness.Fixtures.Nfpm(t.Context()))(t)
-	runIn(t, sources, "python3", "scripts/package-envoy.py", "--nfpm", nfpm,
+	runIn(t, sources, "python3", "scripts/package/envoy.py", "--nfpm", nfpm, "--arch", runtime.GOARCH,
 		"--out", dir, "--version", previousRelease, "--compression", "zstd")
 	return filepath.Join(dir, "rollcall-envoy_"+previousRelease+"_"+runtime.GOARCH+".deb")
 }
@@ -238,7 +238,7 @@ func (f *loadedFleet) restartAndReload(m *rentedMachine) {
 }
 
 func (f *loadedFleet) renewCertificate() {
-	serialAt := func(m *rentedMachine) string { return f.visit(m).TLS.PeerCertificates[0].SerialNumber.String() }
+	serialAt := func(m *rentedMachine) string { return f.visit(m, "/").TLS.PeerCertificates[0].SerialNumber.String() }
 	f.assertOrders(1)
 	old := serialAt(f.web1)
 	f.web2.sh("rollcall certs renew " + hostOfSite("shop"))
@@ -268,7 +268,7 @@ func (f *loadedFleet) reboot(m *rentedMachine) {
 	f.awaitBothEndpoints("shop", "cart", "pay")
 }
 
-// changeSettings uses settings that the previous release knows too, so they stay in place for the downgrade.
+// changeSettings uses settings and a drain by name. The previous release knows them too, so they stay for the downgrade.
 func (f *loadedFleet) changeSettings() {
 	f.web1.sh("rollcall set shop --hold 20s --wait")
 	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`)
@@ -279,24 +279,40 @@ func (f *loadedFleet) changeSettings() {
 		echo 'access-log-format: json' >>envoy.yaml
 		echo 'no-failure-log: true' >>calls/envoy.yaml
 		systemctl reload rollcall-envoy rollcall-calls`)
+
+	f.web2.sh("docker run -d --name spare -p 10.0.0.6::8080 -l rollcall.service=shop -l rollcall.health=http " +
+		"-l rollcall.health-timeout=2s " + holdLabel + " my/shop:2")
+	f.awaitEndpoints(3, "shop")
+	f.web2.sh("rollcall drain shop spare --wait")
+	f.web1.mentions("rollcall export --server "+f.web1.host, "spare@web-2")
+	f.awaitBothEndpoints("shop")
 }
 
-// useNewFeatures gives a container a health timeout, and drains it by its name. The changelog says to undo both before
-// going back.
+// useNewFeatures requires a login for shop, which is under load, and for a new service below shop's site. The login
+// service is the first release of shop, which refuses /missing with 404 and approves /check.
 func (f *loadedFleet) useNewFeatures() {
-	f.web1.sh(runShop("my/shop:2", "--name spare -l rollcall.health=http -l rollcall.health-timeout=2s "+holdLabel))
-	f.awaitEndpoints(3, "shop")
-	f.web1.sh("rollcall drain shop spare --wait")
-	f.web2.mentions("rollcall export --server "+f.web2.host, "spare@web-1")
-	f.awaitBothEndpoints("shop")
+	f.web1.runSite("gate", healthLabel)
+	f.awaitEndpoints(1, "gate")
+	f.web1.sh("rollcall set shop --forward-auth gate/check --wait")
+	f.web1.sh("rollcall set admin --forward-auth gate/missing --ahead")
+	f.web2.runSite("admin", healthLabel)
+	f.awaitEndpoints(1, "admin")
+	f.web1.sh("rollcall route set " + hostOfSite("shop") + adminPath + " admin --wait")
+	f.assertAdminStatus(http.StatusNotFound)
+	f.web2.sh("rollcall set admin --forward-auth gate/check --wait")
+	f.assertAdminStatus(http.StatusOK)
 }
 
-// prepareToGoBack follows the changelog. The revoked drain leaves a tombstone, which the previous release must tolerate.
+const adminPath = "/admin"
+
+// prepareToGoBack follows the changelog: shop becomes public, and admin stops, because the Envoys for calls have plain
+// listeners. The login of admin stays stored, so the previous release must keep a setting that it does not know.
 func (f *loadedFleet) prepareToGoBack() {
-	f.web1.sh("rollcall undrain shop spare --wait")
-	f.awaitEndpoints(3, "shop")
-	f.web1.removeContainer("spare")
-	f.awaitBothEndpoints("shop")
+	f.web1.sh("rollcall set shop --forward-auth auto --wait")
+	f.web1.sh("rollcall route rm " + hostOfSite("shop") + adminPath + " --wait")
+	f.web2.removeContainer("admin")
+	f.web2.sh("rollcall retire admin")
+	f.web2.mentions("rollcall export --server "+f.web2.host, "gate/check")
 }
 
 // downgradeAndReturn takes web-2's EDS server back, together with the agent and the Envoys that share its package. It
@@ -305,13 +321,14 @@ func (f *loadedFleet) downgradeAndReturn() {
 	f.web2.sh("dpkg -i old/*.deb")
 	f.restartAndReload(f.web2)
 	f.web2.mentions("rollcall status --server "+f.web2.host, "("+previousRelease+")")
-	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`)
+	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`, "spare@web-2")
 	f.restart(f.web1, "rollcall-eds")
 	time.Sleep(slowestProblem)
 	for _, m := range f.machines() {
 		m.mentions("rollcall status --server "+m.host, "all is well")
 	}
 	f.assertHeader(storedHeader, storedValue)
+	f.awaitBothEndpoints("shop") // The drain still keeps the third container out.
 
 	f.web2.sh(f.pageCommand("apt install"))
 	f.restartAndReload(f.web2)
@@ -330,11 +347,11 @@ func (f *loadedFleet) awaitEndpoints(want int, services ...string) {
 	}
 }
 
-// visit requests the site from the machine's Envoy, and returns the response without its body.
-func (f *loadedFleet) visit(m *rentedMachine) *http.Response {
+// visit requests a path of the site from the machine's Envoy, and returns the response without its body.
+func (f *loadedFleet) visit(m *rentedMachine, path string) *http.Response {
 	f.T.Helper()
 	client := http.Client{Transport: f.transportTo(f.shopAt(m), harness.Timeout), Timeout: harness.Timeout}
-	response := must.Get(client.Get("https://" + hostOfSite("shop")))(f.T)
+	response := must.Get(client.Get("https://" + hostOfSite("shop") + path))(f.T)
 	must.NoError(f.T, response.Body.Close())
 	return response
 }
@@ -342,8 +359,17 @@ func (f *loadedFleet) visit(m *rentedMachine) *http.Response {
 func (f *loadedFleet) assertHeader(name, want string) {
 	f.T.Helper()
 	for _, m := range f.machines() {
-		if got := f.visit(m).Header.Get(name); got != want {
+		if got := f.visit(m, "/").Header.Get(name); got != want {
 			f.T.Errorf("%s sends %s: %q, want %q", m.host, name, got, want)
+		}
+	}
+}
+
+func (f *loadedFleet) assertAdminStatus(want int) {
+	f.T.Helper()
+	for _, m := range f.machines() {
+		if got := f.visit(m, adminPath).StatusCode; got != want {
+			f.T.Errorf("%s responds to %s with %d, want %d", m.host, adminPath, got, want)
 		}
 	}
 }
