@@ -24,7 +24,7 @@ import (
 const (
 	providerAddress = fleetServer + ":3000"
 
-	// providerConfig makes Gitea an OpenID Connect provider. It signs with ES256, because an RSA key takes long to generate.
+	// providerConfig makes Gitea an OpenID Connect provider.
 	providerConfig = `[server]
 ROOT_URL = http://` + providerAddress + `/
 DISABLE_SSH = true
@@ -32,8 +32,6 @@ DISABLE_SSH = true
 DB_TYPE = sqlite3
 [security]
 INSTALL_LOCK = true
-[oauth2]
-JWT_SIGNING_ALGORITHM = ES256
 [cron.update_checker]
 ENABLED = false
 `
@@ -56,6 +54,7 @@ func TestReleaseSingleSignOnRecipeSignsInWithABrowser(t *testing.T) {
 
 	s.WriteFile("sso.env", s.startProvider(gitea).Replace(s.block("ini", "OAUTH2_PROXY")))
 	s.follow("--name sso")
+	s.Start("docker logs --follow sso") // Only this log says why a sign-in has failed.
 	s.awaitInService("sso")
 	s.follow("my/wiki")
 	s.awaitRefusal("wiki")
@@ -79,6 +78,9 @@ func (s *loginSite) startProvider(binary string) *strings.Replacer {
 	t := s.T
 	t.Helper()
 	s.WriteFile("gitea/app.ini", s.Renames.Replace(providerConfig))
+	// Gitea's own RSA key takes long to generate. ES256 is no way out, because Gitea publishes a coordinate without its
+	// leading zeros, which makes about one key in 128 invalid.
+	s.run("mkdir -p gitea/data/jwt; openssl genpkey -algorithm RSA -out gitea/data/jwt/private.pem")
 	// Gitea refuses to run as root.
 	gitea := fmt.Sprintf("unshare --map-user=65534 --map-group=65534 env USER=nobody %s --work-path %[2]s --config %[2]s/app.ini ",
 		binary, s.Home+"/gitea")
