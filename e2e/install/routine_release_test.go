@@ -305,14 +305,14 @@ func (f *loadedFleet) useNewFeatures() {
 
 const adminPath = "/admin"
 
-// prepareToGoBack follows the changelog: shop becomes public, and admin stops, because the Envoys for calls have plain
-// listeners. The login of admin stays stored, so the previous release must keep a setting that it does not know.
+// prepareToGoBack follows the changelog: shop becomes public, and admin stops. The status reports an older server while
+// any login is stored, so admin loses its login too. That leaves a tombstone, which the previous release must tolerate.
 func (f *loadedFleet) prepareToGoBack() {
 	f.web1.sh("rollcall set shop --forward-auth auto --wait")
 	f.web1.sh("rollcall route rm " + hostOfSite("shop") + adminPath + " --wait")
 	f.web2.removeContainer("admin")
 	f.web2.sh("rollcall retire admin")
-	f.web2.mentions("rollcall export --server "+f.web2.host, "gate/check")
+	f.web2.sh("rollcall set admin --forward-auth auto --wait")
 }
 
 // downgradeAndReturn takes web-2's EDS server back, together with the agent and the Envoys that share its package. It
