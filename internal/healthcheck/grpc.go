@@ -54,6 +54,9 @@ func checkGRPC(ctx context.Context, conn net.Conn, spec Spec) Result {
 	if err != nil {
 		return Result{Outcome: Failed, Output: "the address is not valid"}
 	}
+	if spec.GRPCUseTLS && spec.TLSServerName != "" { // gRPC's clients do this too, and a proxy may route by that name.
+		req.Host = spec.TLSServerName
+	}
 	req.Header.Set("User-Agent", "rollcall-probe")
 	var body []byte
 	resp, err := transport.RoundTrip(req)
@@ -143,14 +146,15 @@ func healthStatus(resp *http.Response, body []byte) (string, error) {
 	return parseServingStatus(body)
 }
 
-// parseServingStatus decodes a HealthCheckResponse, whose only field is the status. The body is gRPC's 5-byte prefix (a
-// compression flag and the length), the protobuf tag of field 1 as a varint (1<<3), and one byte for the status.
+// parseServingStatus decodes a HealthCheckResponse, whose first field is the status. The body is gRPC's 5-byte prefix (a
+// compression flag and the length), the protobuf tag of field 1 as a varint (1<<3), and one byte for the status. Like any
+// protobuf decoder, it ignores further fields.
 func parseServingStatus(body []byte) (string, error) {
 	if len(body) == 5 { // proto3 omits zero values.
 		return servingStatusNames[0], nil
 	}
-	hasOnlyStatus := len(body) == 7 && body[0] == 0 && body[5] == 1<<3
-	if !hasOnlyStatus || int(body[6]) >= len(servingStatusNames) {
+	hasStatus := len(body) >= 7 && body[0] == 0 && body[5] == 1<<3
+	if !hasStatus || int(body[6]) >= len(servingStatusNames) {
 		return "", errors.New("the response is not a grpc.health.v1 HealthCheckResponse")
 	}
 	return servingStatusNames[body[6]], nil

@@ -43,3 +43,24 @@ func TestGRPCCheckDistinguishesATimeoutFromAFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestGRPCCheckOverTLSSendsTheServerNameAndIgnoresUnknownFields(t *testing.T) {
+	app := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.Host != "shop.example.org" {
+			w.WriteHeader(http.StatusMisdirectedRequest)
+			return
+		}
+		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
+		_, _ = w.Write([]byte{0, 0, 0, 0, 4, 1 << 3, 1, 2 << 3, 9}) // SERVING, and a field 2.
+	}))
+	app.EnableHTTP2 = true
+	app.StartTLS()
+	defer app.Close()
+	spec := Spec{
+		Protocol: GRPC, Port: netip.MustParseAddrPort(app.Listener.Addr().String()).Port(), Timeout: time.Minute,
+		GRPCUseTLS: true, TLSServerName: "shop.example.org", TLSSkipVerify: true,
+	}
+	if got := (Runner{Dial: new(net.Dialer).DialContext}).Run(t.Context(), spec, "127.0.0.1"); got.Outcome != Passed {
+		t.Errorf("got %+v, want it to pass", got)
+	}
+}
