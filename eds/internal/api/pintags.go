@@ -16,7 +16,7 @@ import (
 type pinSource int
 
 const (
-	pinFromRequest pinSource = iota // A PUT, whose ports are taken to be current.
+	pinFromRequest pinSource = iota // A PUT, whose ports are taken to be current if a container has them.
 	pinFromFile                     // A declared state, whose ports may be older than the containers' last restart.
 )
 
