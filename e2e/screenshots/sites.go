@@ -22,14 +22,14 @@ func isolatedCommand(ctx context.Context, dir string, args ...string) (*exec.Cmd
 	if err != nil {
 		return nil, err
 	}
-	hosts := siteAddress + " localhost\n"
+	hosts := fmt.Appendln(nil, siteAddress, "localhost")
 	for _, serviceRoutes := range routes {
 		for _, route := range serviceRoutes {
 			host, _, _ := strings.Cut(route, "/")
-			hosts += fmt.Sprintln(siteAddress, host)
+			hosts = fmt.Appendln(hosts, siteAddress, host)
 		}
 	}
-	if err := writeFiles(dir, map[string][]byte{"hosts": []byte(hosts), "nsswitch.conf": []byte("hosts: files\n")}); err != nil {
+	if err := writeFiles(dir, map[string][]byte{"hosts": hosts, "nsswitch.conf": []byte("hosts: files\n")}); err != nil {
 		return nil, err
 	}
 	const script = `ip link set lo up && mount --bind "$0/hosts" /etc/hosts &&
