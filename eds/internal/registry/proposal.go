@@ -165,8 +165,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 			p.basis = basisUnconfirmed
 		}
 	case p.state == StateDead:
-		// A container on a random port must stay visible until its registration has ended, even if a pin owns its address.
-		// Otherwise nothing would end the registration, and the pin would serve the next container that gets the port.
+		// Package lifecycle marks a registration as gone when a Snapshot lists its endpoint as dead. A hidden endpoint at a
+		// pinned address is not listed, so the pin would go on to serve the next container that gets this random port.
 		mayLosePort := m.Registered.Watched && m.PortChoice == fleet.PortRandom
 		p.hidden = p.hidden || (lost && !mayLosePort)
 	case reported == fleet.Unhealthy:
