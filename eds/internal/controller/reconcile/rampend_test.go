@@ -38,16 +38,28 @@ func crash(ep *registry.Endpoint) {
 	ep.State, ep.Since, ep.Served = registry.StateDead, time.Now(), false
 }
 
+// pinPlain pins s to its first n endpoints, as addresses that are neither registered nor probed.
+func pinPlain(s *registry.Service, n int) {
+	s.Mode, s.List = override.Pin, &override.Override{Mode: override.Pin}
+	for i, ep := range s.Endpoints {
+		if ep.Served = i < n; ep.Served {
+			ep.Source, ep.State = registry.Manual, registry.StateUnprobed
+		}
+	}
+}
+
 func TestCrashRollsARampBackOnlyToAHealthyEndpoint(t *testing.T) {
 	for name, tt := range map[string]struct {
 		changeOld func(*registry.Service)
 		want      int
 	}{
-		"still runs":    {func(*registry.Service) {}, split.RolledBack},
-		"was stopped":   {func(s *registry.Service) { s.Endpoints = s.Endpoints[1:] }, lastStep},
-		"has crashed":   {func(s *registry.Service) { crash(s.Endpoints[0]) }, lastStep},
-		"is drained":    {func(s *registry.Service) { s.Endpoints[0].Override = &override.Override{State: override.Drain} }, lastStep},
-		"is not pinned": {func(s *registry.Service) { s.Mode = override.Pin }, lastStep},
+		"still runs":                   {func(*registry.Service) {}, split.RolledBack},
+		"was stopped":                  {func(s *registry.Service) { s.Endpoints = s.Endpoints[1:] }, lastStep},
+		"has crashed":                  {func(s *registry.Service) { crash(s.Endpoints[0]) }, lastStep},
+		"is drained":                   {func(s *registry.Service) { s.Endpoints[0].Override = &override.Override{State: override.Drain} }, lastStep},
+		"is not pinned":                {func(s *registry.Service) { s.Mode = override.Pin }, lastStep},
+		"is only a page":               {func(s *registry.Service) { pinPlain(s, 1) }, lastStep},
+		"is pinned beside the new one": {func(s *registry.Service) { pinPlain(s, 2) }, split.RolledBack},
 		"is only guarded": {func(s *registry.Service) {
 			s.Endpoints[0].State, s.Endpoints[0].Served = registry.StateSilent, true
 		}, lastStep},
