@@ -140,6 +140,8 @@ func describeRestore(r eds.Restored, dataDir string) string {
 		b.WriteString("This server had its own --gossip-key-file. Put a new key in that file, because machines will " +
 			"adopt whatever it contains.\n")
 	}
+	// The archive cannot show which logins came later, and a route from a label would publish such a service.
+	b.WriteString("Any login that was set after the backup is lost. Stop such a service until you have set its login again.\n")
 	if r.HasCA {
 		b.WriteString("Next: start the EDS server, and repeat any revocations that were made after the backup.\n")
 	} else {
