@@ -2,7 +2,9 @@ package reconcile
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,28 +40,16 @@ func crash(ep *registry.Endpoint) {
 	ep.State, ep.Since, ep.Served = registry.StateDead, time.Now(), false
 }
 
-// pinPlain pins s to its first n endpoints, as addresses that are neither registered nor probed.
-func pinPlain(s *registry.Service, n int) {
-	s.Mode, s.List = override.Pin, &override.Override{Mode: override.Pin}
-	for i, ep := range s.Endpoints {
-		if ep.Served = i < n; ep.Served {
-			ep.Source, ep.State = registry.Manual, registry.StateUnprobed
-		}
-	}
-}
-
 func TestCrashRollsARampBackOnlyToAHealthyEndpoint(t *testing.T) {
 	for name, tt := range map[string]struct {
 		changeOld func(*registry.Service)
 		want      int
 	}{
-		"still runs":                   {func(*registry.Service) {}, split.RolledBack},
-		"was stopped":                  {func(s *registry.Service) { s.Endpoints = s.Endpoints[1:] }, lastStep},
-		"has crashed":                  {func(s *registry.Service) { crash(s.Endpoints[0]) }, lastStep},
-		"is drained":                   {func(s *registry.Service) { s.Endpoints[0].Override = &override.Override{State: override.Drain} }, lastStep},
-		"is not pinned":                {func(s *registry.Service) { s.Mode = override.Pin }, lastStep},
-		"is only a page":               {func(s *registry.Service) { pinPlain(s, 1) }, lastStep},
-		"is pinned beside the new one": {func(s *registry.Service) { pinPlain(s, 2) }, split.RolledBack},
+		"still runs":    {func(*registry.Service) {}, split.RolledBack},
+		"was stopped":   {func(s *registry.Service) { s.Endpoints = s.Endpoints[1:] }, lastStep},
+		"has crashed":   {func(s *registry.Service) { crash(s.Endpoints[0]) }, lastStep},
+		"is drained":    {func(s *registry.Service) { s.Endpoints[0].Override = &override.Override{State: override.Drain} }, lastStep},
+		"is not pinned": {func(s *registry.Service) { s.Mode = override.Pin }, lastStep},
 		"is only guarded": {func(s *registry.Service) {
 			s.Endpoints[0].State, s.Endpoints[0].Served = registry.StateSilent, true
 		}, lastStep},
@@ -77,6 +67,54 @@ func TestCrashRollsARampBackOnlyToAHealthyEndpoint(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestRampRollsBackOnlyToAListedAddressThatItCanRelyOn(t *testing.T) {
+	for name, tt := range map[string]struct {
+		step           int
+		expires, probe bool
+		registered     string // The version of the endpoint that has registered the address too.
+		rollsBack      bool
+	}{
+		"an old server that has a share":     {step: 1, rollsBack: true},
+		"an old server that has no share":    {step: lastStep},
+		"an old server that is probed":       {step: lastStep, probe: true, rollsBack: true},
+		"a maintenance page":                 {step: 1, expires: true},
+		"a temporary standby that is probed": {step: lastStep, expires: true, probe: true},
+		"a copy of the old version":          {step: lastStep, expires: true, registered: "1", rollsBack: true},
+		"a copy of the new version":          {step: 1, registered: "2"},
+	} {
+		for _, mode := range []override.Mode{override.Pin, override.Merge} {
+			t.Run(fmt.Sprint(mode, " of ", name), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r := startRamp(t)
+					r.after(time.Duration(tt.step)*time.Minute+time.Second, tt.step)
+					web := r.decide("", "2")
+					web.Mode, web.List = mode, &override.Override{Mode: mode}
+					if tt.expires {
+						web.List.Until = time.Now().Add(time.Hour)
+					}
+					crash(web.Endpoints[1])
+					listed := web.Endpoints[0]
+					listed.Source, listed.Probe, listed.Served = registry.Manual, tt.probe, true
+					if tt.registered != "" {
+						member := registrytest.Endpoint(listed.Addr.String())
+						member.Tags, member.Served = map[string]string{"version": tt.registered}, false
+						web.Endpoints = slices.Insert(web.Endpoints, 1, member)
+					} else if !tt.probe {
+						listed.State = registry.StateUnprobed
+					}
+					want := tt.step
+					if tt.rollsBack {
+						want = split.RolledBack
+					}
+					if pos := r.after(time.Second, want).Position; (pos.Waiting.Reason == "") != tt.rollsBack {
+						t.Errorf("the position is %+v", pos)
+					}
+				})
+			})
+		}
 	}
 }
 
