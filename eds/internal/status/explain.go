@@ -26,6 +26,8 @@ type Clause struct {
 type LastEndpoint struct {
 	Clause
 	Since time.Time `json:"since,omitzero"`
+	// When the reporting server stops holding the service's requests. It is zero if that server holds none.
+	HoldUntil time.Time `json:"hold_until,omitzero"`
 }
 
 // explain completes a finding that states only a symptom, from the reports of all servers. seenBy has the IDs of the
@@ -52,7 +54,7 @@ func explain(f *client.Finding, seenBy []string, local Report, reports []Report)
 	case isEmpty:
 		spare, remedy := describeSpare(&svc)
 		obstacle := mergeObstacles(f.Service, reports)
-		hold := describeHold(local.now, &svc, reports)
+		hold := describeHold(local.now, &svc, last, reports)
 		hint := last.Hint
 		if obstacle.Text != "" {
 			hint = obstacle.Hint
@@ -162,6 +164,9 @@ func findLastEndpoints(in Input, findings []client.Finding) map[string]LastEndpo
 			continue
 		}
 		var last LastEndpoint
+		if svc.RequestHold.IsActive() {
+			last.HoldUntil = svc.RequestHold.Until
+		}
 		last.Command = "rollcall hosts " + shellQuote(f.Service)
 		if !known || svc.HasShutDown() {
 			last.Command = "rollcall history " + shellQuote(f.Service)
@@ -209,13 +214,18 @@ func describeLastEndpoint(now time.Time, svc *registry.Service) string {
 	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, svc.Cause(svc.Last))
 }
 
-// describeHold returns "" unless the requests for a service are waiting for an endpoint.
-func describeHold(now time.Time, svc *registry.Service, reports []Report) string {
+// describeHold returns "" unless the requests for a service are waiting for an endpoint, either at this server or
+// at the server that provided last.
+func describeHold(now time.Time, svc *registry.Service, last LastEndpoint, reports []Report) string {
+	until := last.HoldUntil
+	if svc.RequestHold.IsActive() {
+		until = svc.RequestHold.Until
+	}
 	canHold := func(r Report) bool { return r.CanHold && slices.Contains(r.SubscribedServices, svc.Name) }
-	if !svc.RequestHold.IsActive() || !slices.ContainsFunc(reports, canHold) {
+	if until.IsZero() || !slices.ContainsFunc(reports, canHold) {
 		return ""
 	}
-	return fmt.Sprintf("requests will wait for up to %s", roundDuration(max(0, svc.RequestHold.Until.Sub(now))))
+	return fmt.Sprintf("requests will wait for up to %s", roundDuration(max(0, until.Sub(now))))
 }
 
 func nameEndpoint(e *registry.Endpoint) string {

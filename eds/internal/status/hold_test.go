@@ -41,6 +41,20 @@ func TestHoldChangesOnlyTheTextOfAnOutage(t *testing.T) {
 	}
 }
 
+// Servers do not see an endpoint stop or return at the same moment.
+func TestOutageMentionsTheHoldOfAnotherServerWhileThisOneHasAnEndpoint(t *testing.T) {
+	held := registry.Service{
+		Name: "web", Last: &registry.Endpoint{State: registry.StateLeft}, OutSince: time.Unix(0, 0),
+		RequestHold: registry.RequestHold{Until: time.Unix(30, 0), Length: 30 * time.Second},
+	}
+	local, peer := reportWithHold(registrytest.Service("web", "10.0.0.1:80"), true), reportWithHold(held, true)
+	peer.Server.ID = "peer"
+	got := MergeReports([]Report{local, sendReport(t, peer)}, nil).Problems
+	if len(got) != 1 || !strings.HasSuffix(got[0].Text, "; requests will wait for up to 25s") {
+		t.Errorf("the problems are %+v", got)
+	}
+}
+
 func TestHoldGetsANoteOnlyIfNoServerHasAnEnvoyThatCanHold(t *testing.T) {
 	svc := registrytest.Service("web", "10.0.0.1:80")
 	for _, canHold := range []bool{false, true} {
