@@ -33,7 +33,7 @@ agents)
 idle)
 	# It needs root and micromamba.
 	scripts/fetch/system-packages.sh
-	ARGS='' test_topics -tags grpcnotrace,long,release -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
+	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
 	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, fanout, gossip, agents or idle" >&2

@@ -12,7 +12,7 @@ import (
 )
 
 // Release 0.6.0 neither sends nor reads stalls, but the rest of its exchange with the other server must keep working.
-func TestStalledEndpointIsShownAsFailingByAServerWithoutEnvoys(t *testing.T) {
+func TestReleaseStalledEndpointIsShownAsFailingByAServerWithoutEnvoys(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.6.0")
 	for name, tt := range map[string]struct{ withEnvoy, without, want string }{

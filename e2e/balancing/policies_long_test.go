@@ -1,5 +1,3 @@
-//go:build long
-
 package balancing
 
 import (
@@ -11,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestLongEndpointThatFailsAtOnceGetsNoMoreThanItsShare(t *testing.T) {
+func TestReleaseEndpointThatFailsAtOnceGetsNoMoreThanItsShare(t *testing.T) {
 	harness.Parallel(t)
 	const rate, period = 50, 30
 	for _, n := range []int{3, 10} {
@@ -38,7 +36,7 @@ func TestLongEndpointThatFailsAtOnceGetsNoMoreThanItsShare(t *testing.T) {
 	}
 }
 
-func TestLongEachEnvoyKeepsTheSharesOfASplitUnderLeastRequest(t *testing.T) {
+func TestReleaseEachEnvoyKeepsTheSharesOfASplitUnderLeastRequest(t *testing.T) {
 	harness.Parallel(t)
 	harness.ForEachEnvoy(t, assertSlowVersionKeepsItsHalf)
 }

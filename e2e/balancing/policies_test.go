@@ -363,7 +363,7 @@ func TestStatusReportsAHungEndpointButNotLongLivedStreams(t *testing.T) {
 }
 
 // A release that does not know a policy cannot apply it, but must keep serving and keep accepting other overrides.
-func TestPreviousReleaseKeepsServingAServiceWithANewPolicy(t *testing.T) {
+func TestReleasePreviousReleaseKeepsServingAServiceWithANewPolicy(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Binary)
 	a, b := f.JoinByGossip(harness.Binary), f.JoinByGossip(harness.Binary)

@@ -1,5 +1,3 @@
-//go:build long
-
 package balancing
 
 import (
@@ -17,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongBrokenEndpointOfAQuietServiceGetsFewRequests(t *testing.T) {
+func TestReleaseBrokenEndpointOfAQuietServiceGetsFewRequests(t *testing.T) {
 	harness.Parallel(t)
 	t.Run("one EDS server", func(t *testing.T) {
 		harness.Parallel(t)

@@ -1,5 +1,3 @@
-//go:build long
-
 package balancing
 
 import (
@@ -9,17 +7,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestLongOldestEnvoyGivesEndpointsTheDocumentedShares(t *testing.T) {
+func TestReleaseOldestEnvoyGivesEndpointsTheDocumentedShares(t *testing.T) {
 	harness.Parallel(t)
 	assertDocumentedShares(t, harness.FetchOldestEnvoy(t), envoy.ADS)
 }
 
-func TestLongOldestEnvoyRetriesOutsideALostZone(t *testing.T) {
+func TestReleaseOldestEnvoyRetriesOutsideALostZone(t *testing.T) {
 	harness.Parallel(t)
 	assertRetryLeavesALostZone(t, harness.FetchOldestEnvoy(t), envoy.ADS)
 }
 
-func TestLongOldestEnvoyGetsOnlyTheRuntimeFlagsThatItHas(t *testing.T) {
+func TestReleaseOldestEnvoyGetsOnlyTheRuntimeFlagsThatItHas(t *testing.T) {
 	harness.Parallel(t)
 	assertNoUnknownRuntimeFlag(t, harness.FetchOldestEnvoy(t), envoy.ADS)
 }

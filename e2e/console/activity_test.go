@@ -56,7 +56,7 @@ func awaitReadings(c webconsole.Tab, pattern string) {
 	})
 }
 
-func TestSlowReleaseIsShownNextToItsDeploy(t *testing.T) {
+func TestReleaseSlowReleaseIsShownNextToItsDeploy(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()

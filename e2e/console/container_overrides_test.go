@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestConsoleOverridesAContainerByItsName(t *testing.T) {
+func TestReleaseConsoleOverridesAContainerByItsName(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.6.0")
 	f := mixed.New(t, harness.Binary)

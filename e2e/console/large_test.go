@@ -1,5 +1,3 @@
-//go:build long
-
 package console
 
 import (
@@ -85,7 +83,7 @@ const watchBlocks = `(() => {
 	return true
 })()`
 
-func TestLongConsoleStaysResponsiveWithALargeFleet(t *testing.T) {
+func TestReleaseConsoleStaysResponsiveWithALargeFleet(t *testing.T) {
 	harness.Parallel(t)
 	l := &large{Fleet: harness.New(t), weight: 1}
 	l.AddEDS("--http-rate", "0")

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestShareOfAPenalizedEndpointIsLowWithAndWithoutLoad(t *testing.T) {
+func TestReleaseShareOfAPenalizedEndpointIsLowWithAndWithoutLoad(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()

@@ -1,5 +1,3 @@
-//go:build long
-
 package consul
 
 import (
@@ -26,7 +24,7 @@ func exampleConfig(h *harness.Fleet, name string) string {
 }
 
 // Debian's Prometheus is built without Consul.
-func TestLongPrometheusReadsTheCatalog(t *testing.T) {
+func TestReleasePrometheusReadsTheCatalog(t *testing.T) {
 	harness.Parallel(t)
 	prometheus := harness.FetchCondaBinary(t, "prometheus")
 	h := harness.New(t)
@@ -41,7 +39,7 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 	t.Logf("Prometheus knows of a death after %v", time.Since(killed).Round(time.Millisecond))
 }
 
-func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
+func TestReleaseTraefikRoutesByTheCatalog(t *testing.T) {
 	harness.Parallel(t)
 	traefik := harness.FetchCondaBinary(t, "traefik")
 	h := harness.New(t)
@@ -65,7 +63,7 @@ func TestLongTraefikRoutesByTheCatalog(t *testing.T) {
 }
 
 // A thousand queries wait for a change, and cost an EDS server little.
-func TestLongServerHoldsAThousandBlockingQueries(t *testing.T) {
+func TestReleaseServerHoldsAThousandBlockingQueries(t *testing.T) {
 	harness.Parallel(t)
 	const queries = 1000
 	h := harness.New(t)

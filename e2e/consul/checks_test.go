@@ -85,7 +85,7 @@ func TestRejectedRegistrationAppearsInTheLogAndInStatus(t *testing.T) {
 }
 
 // The service has more tags than the previous release can store, and checks that it would reject.
-func TestPreviousReleaseFollowsAndRenewsANewConsulRegistration(t *testing.T) {
+func TestReleasePreviousReleaseFollowsAndRenewsANewConsulRegistration(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Release(t, "0.2.0"))
 	f.StartServer(1, harness.Binary)

@@ -1,5 +1,3 @@
-//go:build clients
-
 package consul
 
 import (
@@ -12,20 +10,20 @@ import (
 )
 
 // register_test.go has the same for Go and Python.
-func TestClientsOfConsulInNodeRegister(t *testing.T) {
+func TestReleaseClientsOfConsulInNodeRegister(t *testing.T) {
 	harness.Parallel(t)
 	modules := must.Get(harness.Fixtures.NodeModules(t.Context(), "e2e/testdata/consul"))(t)
 	registersAtConsul(t, noRetries, "env", "NODE_PATH="+modules, "node", must.Get(filepath.Abs("e2e/testdata/consul/register.js"))(t))
 }
 
 // This is Spring Cloud Consul 4.3, with a TTL check.
-func TestClientsOfConsulInSpringRegister(t *testing.T) {
+func TestReleaseClientsOfConsulInSpringRegister(t *testing.T) {
 	harness.Parallel(t)
 	springRegistersAtConsul(t, "e2e/testdata/consul/spring")
 }
 
 // This is Spring Cloud Consul 5.0, with its default HTTP check.
-func TestClientsOfConsulInSpring5Register(t *testing.T) {
+func TestReleaseClientsOfConsulInSpring5Register(t *testing.T) {
 	harness.Parallel(t)
 	springRegistersAtConsul(t, "e2e/testdata/consul/spring5")
 }

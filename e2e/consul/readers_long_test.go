@@ -1,5 +1,3 @@
-//go:build long
-
 package consul
 
 import (
@@ -51,7 +49,7 @@ type scenarioInstance struct {
 	server     *http.Server
 }
 
-func TestLongTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
+func TestReleaseTraefikAndCaddyReachTheSameInstancesAsWithConsul(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "caddy", "caddy")
 	s := &readerScenario{Fleet: harness.New(t)}

@@ -57,7 +57,7 @@ func TestApplicationRegistersASecondAddressOfItsMachineThroughTheAgent(t *testin
 	awaitAnswer(t, agent, http.MethodPut, "/register/shop/10.77.0.78:9000", "", http.StatusForbidden, "--allow-address")
 }
 
-func TestPreviousReleaseRejectsTheProofOfASecondAddress(t *testing.T) {
+func TestReleasePreviousReleaseRejectsTheProofOfASecondAddress(t *testing.T) {
 	harness.Parallel(t)
 	_, agent := startAgentWithSecondAddress(t, harness.Release(t, "0.2.0"))
 	awaitAnswer(t, agent, http.MethodPut, "/register/shop/"+secondAddress+":9000", "", http.StatusForbidden, "--allow-address")

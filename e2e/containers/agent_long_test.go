@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -16,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
+func TestReleaseStoppedContainersLoseFewRequests(t *testing.T) {
 	harness.Alone(t)
 	assertStopsLoseFewRequests(t, 1)
 }
@@ -86,7 +84,7 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (listening, received 
 	return time.Unix(0, last), received
 }
 
-func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
+func TestReleaseContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	harness.Parallel(t)
 	s := newShops(t, "")
 	m := s.machines[0]
@@ -128,7 +126,7 @@ func assertCutOffMachineIsRemoved(t *testing.T, rounds int) {
 }
 
 // The machines share this machine's CPUs, so a busy one slows down the others too.
-func TestLongMachineInTroubleStaysInService(t *testing.T) {
+func TestReleaseMachineInTroubleStaysInService(t *testing.T) {
 	harness.Alone(t)
 	s := newShops(t, "")
 	m := s.machines[0]

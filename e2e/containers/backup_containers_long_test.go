@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -29,7 +27,7 @@ func startPortServer(m *lan.Machines, host string, port int) *localfleet.Upstrea
 	return &localfleet.Upstream{Process: m.StartOn(host, fmt.Sprintf("python3 -m http.server -d %s %d", dir, port)), Port: port}
 }
 
-func TestLongRestoreKeepsEachServiceOnItsOwnContainers(t *testing.T) {
+func TestReleaseRestoreKeepsEachServiceOnItsOwnContainers(t *testing.T) {
 	harness.Parallel(t)
 	t.Run("the ports are unchanged", func(t *testing.T) { testRestoreWithContainers(t, false) })
 	t.Run("the ports were swapped", func(t *testing.T) { testRestoreWithContainers(t, true) })

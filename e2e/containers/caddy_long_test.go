@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -53,9 +51,9 @@ type caddySite struct {
 	caller *http.Client
 }
 
-// TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword follows the recipe in examples/caddy with a Caddy from before
+// TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword follows the recipe in examples/caddy with a Caddy from before
 // basicauth was renamed, and with one from after.
-func TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
+func TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "caddy", "caddy")
 	binaries := []string{must.Get(exec.LookPath("caddy"))(t), harness.FetchCondaBinary(t, "caddy")}

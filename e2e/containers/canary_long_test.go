@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -16,7 +14,7 @@ func runVersion(version int, flags string) string {
 	return fmt.Sprintf("%s--label rollcall.tag.version=%d %s my/shop:%[2]d", runShop, version, flags)
 }
 
-func TestLongReplaceKeepsTheLastContainerOfASplitsGroupAndStopWarns(t *testing.T) {
+func TestReleaseReplaceKeepsTheLastContainerOfASplitsGroupAndStopWarns(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runVersion(1, "--name old"))

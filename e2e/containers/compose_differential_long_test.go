@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -189,7 +187,7 @@ docker network ls -q; docker volume ls -q`
 }
 
 // These are the cases in which replace is meant to differ from Compose.
-func TestLongReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
+func TestReleaseReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	p := f.startProject("shop", composeUpdate{
@@ -214,7 +212,7 @@ func TestLongReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
 	harness.AssertContains(t, p.exits(2, replaceStore), "_default has changed")
 }
 
-func TestLongFailedReplaceRestartsTheContainersThatComposeStopped(t *testing.T) {
+func TestReleaseFailedReplaceRestartsTheContainersThatComposeStopped(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	p := f.startProject("shop", composeUpdate{before: replicasTwo + secondService, after: replicasTwo + secondService + otherMTU})

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -33,7 +31,7 @@ docker() { if [ "$1" = compose ]; then shift; docker-compose "$@"; else command 
 `
 
 // The program ends at once at SIGTERM, and Envoy repeats no request.
-func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
+func TestReleaseReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	harness.Parallel(t)
 	compose := harness.FetchCondaBinary(t, "docker-compose")
 	s := newShops(t, "--no-retries")

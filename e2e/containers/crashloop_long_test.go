@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -9,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
-func TestLongStatusReportsAContainersCrashLoopButNoRoutineRestarts(t *testing.T) {
+func TestReleaseStatusReportsAContainersCrashLoopButNoRoutineRestarts(t *testing.T) {
 	harness.Parallel(t)
 	for _, engine := range []string{"docker", "podman"} {
 		t.Run(engine, func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestOlderServerIgnoresAContainersCrashLoopAndANewOneReportsIt(t *testing.T) {
+func TestReleaseOlderServerIgnoresAContainersCrashLoopAndANewOneReportsIt(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Release(t, "0.5.0"))
 	agent := f.StartAgent(harness.Binary)

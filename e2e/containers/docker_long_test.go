@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -58,7 +56,7 @@ func TestLongStopKeepsTheOldContainerIfTheNewOneIsBroken(t *testing.T) {
 }
 
 // Podman 4.3 does not reliably announce a stop, so this applies to Docker only.
-func TestLongPlainStopIsNotRecordedAsACrash(t *testing.T) {
+func TestReleasePlainStopIsNotRecordedAsACrash(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh("for i in 1 2 3 4 5; do " + runShop + "--name shop-$i my/shop:1; done")
@@ -97,7 +95,7 @@ func TestLongPlainStopIsNotRecordedAsACrash(t *testing.T) {
 }
 
 // The image's first HEALTHCHECK runs after 15 seconds, which is longer than a drain may take.
-func TestLongDockerHealthCheckIsWaitedForAndSurvivesLiveRestore(t *testing.T) {
+func TestReleaseDockerHealthCheckIsWaitedForAndSurvivesLiveRestore(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(`printf "FROM my/shop:2\nHEALTHCHECK --interval=15s CMD [\"/release\", \"check\"]\n" | DOCKER_BUILDKIT=0 docker build --tag my/shop:checked -`)
@@ -142,7 +140,7 @@ func (f *containerFleet) startDockerd() {
 	f.AwaitReady()
 }
 
-func TestLongAgentInADockerContainerReportsALostEngineAndRecovers(t *testing.T) {
+func TestReleaseAgentInADockerContainerReportsALostEngineAndRecovers(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.agent.Kill()
@@ -168,7 +166,7 @@ tar -C image -c rollcall | docker import -c "ENTRYPOINT [\"/rollcall\"]" - rollc
 	f.Sh("DOCKER_HOST=unix:///run/docker.sock rollcall replace shop --settle 0s -- " + runShop + "my/shop:2")
 }
 
-func TestLongCommandsRefuseAnEngineThatTheAgentDoesNotWatch(t *testing.T) {
+func TestReleaseCommandsRefuseAnEngineThatTheAgentDoesNotWatch(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "--name shop-1 my/shop:1")
@@ -217,7 +215,7 @@ docker run -d --name udp -p 8080/udp --label rollcall.service=dns my/shop:2`)
 }
 
 // The test stands in for a reboot by cutting the machine off while another container takes over the port.
-func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
+func TestReleaseRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh("docker run -d --name shop -p 9001:8080 --label rollcall.service=shop my/shop:1")
@@ -245,7 +243,7 @@ func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 }
 
 // The machine's agent is dead, and one of two EDS servers is cut off from everything for a while.
-func TestLongMachineThatOnlyOneServerLostReturnsToService(t *testing.T) {
+func TestReleaseMachineThatOnlyOneServerLostReturnsToService(t *testing.T) {
 	harness.Parallel(t)
 	s := newShops(t, "")
 	c := s.machines[0].Run(engines.RunCommand)

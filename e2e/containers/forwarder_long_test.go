@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -10,7 +8,7 @@ import (
 
 // A bridge without an address on the machine is what a rootless engine looks like to the agent: the container can only
 // be reached through a forwarder, which accepts connections whether or not the application listens.
-func TestLongTCPCheckSeesThroughAPortForwarder(t *testing.T) {
+func TestReleaseTCPCheckSeesThroughAPortForwarder(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	// The route keeps the containers reachable for the forwarder, and without its NAT rules Docker uses only that.

@@ -1,4 +1,4 @@
-//go:build long && release
+//go:build standalone
 
 package containers
 
@@ -31,8 +31,8 @@ const (
 	idleSampleTime = 75 * time.Second
 )
 
-// This is the benchmark of `make bench BENCH=idle`. It is written as a test because Docker's fixtures need one. Its name keeps
-// it out of `make test-release`.
+// This is the benchmark of `make bench BENCH=idle`. It is written as a test because Docker's fixtures need one. Its build
+// tag keeps it out of the test targets.
 func TestBenchIdleMachine(t *testing.T) {
 	harness.Alone(t)
 	commands := startIdleMachine(t)

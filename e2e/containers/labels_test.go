@@ -20,18 +20,18 @@ var containersCommands = map[string]string{
 
 	"rollcall agent --check": "TestContainersRegisterByTheirLabels",
 
-	"rollcall route set shop.example.org shop": "TestLongReplacePrintsTheCommandThatRestoresAMistypedRoute",
+	"rollcall route set shop.example.org shop": "TestReleaseReplacePrintsTheCommandThatRestoresAMistypedRoute",
 
 	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
-	"rollcall replace shop --compose": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
+	"rollcall replace shop --compose": "TestReleaseReplicasOfComposeAreReplacedWithoutAFailedRequest",
 
-	"for address in 10.0.0.7 10.0.0.8; do": "TestLongManualUpdatesMachinesInTurn",
-	"code=0":                               "TestLongManualUpdatesMachinesInTurn",
-	`ssh -tt "$address" rollcall replace shop -- docker run -d --restart unless-stopped -p "${address}::8080" ` + shopLabels + " my/shop:2 || code=$?": "TestLongManualUpdatesMachinesInTurn",
+	"for address in 10.0.0.7 10.0.0.8; do": "TestReleaseManualUpdatesMachinesInTurn",
+	"code=0":                               "TestReleaseManualUpdatesMachinesInTurn",
+	`ssh -tt "$address" rollcall replace shop -- docker run -d --restart unless-stopped -p "${address}::8080" ` + shopLabels + " my/shop:2 || code=$?": "TestReleaseManualUpdatesMachinesInTurn",
 	`[ "$code" = 0 ] || [ "$code" = 5 ] || exit "$code"`: "TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated",
-	"done": "TestLongManualUpdatesMachinesInTurn",
+	"done": "TestReleaseManualUpdatesMachinesInTurn",
 
-	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
+	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestReleaseAgentRunsInAContainer",
 }
 
 func TestContainersCommandsAreCovered(t *testing.T) {

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -17,7 +15,7 @@ import (
 )
 
 // Inside its container the library finds no fleet, but it answers the health check with an ID of its own.
-func TestLongReadmeGoProgramInAContainerIsReplacedWithoutAFailedRequest(t *testing.T) {
+func TestReleaseReadmeGoProgramInAContainerIsReplacedWithoutAFailedRequest(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	program := docs.BuildGoProgram(t, "README.md", "WithMachine")

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -9,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
-func TestLongMistypedHoldIsServedAndReportedButNotRolledOut(t *testing.T) {
+func TestReleaseMistypedHoldIsServedAndReportedButNotRolledOut(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	const mistake = `label rollcall.hold: "30" is not valid`
@@ -30,7 +28,7 @@ func TestLongMistypedHoldIsServedAndReportedButNotRolledOut(t *testing.T) {
 	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/first", false)
 }
 
-func TestLongImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
+func TestReleaseImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "my/shop:1")
@@ -46,7 +44,7 @@ func TestLongImageCheckThatMayOutlastTheHoldIsReported(t *testing.T) {
 	harness.AwaitFinding(t, f.API(fleetServer), "label", "web-1/waits", false)
 }
 
-func TestLongWhyExplainsAContainerThatIsNotRegistered(t *testing.T) {
+func TestReleaseWhyExplainsAContainerThatIsNotRegistered(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "podman")
 	f.Sh(runShop + "--name old my/shop:1")
@@ -58,7 +56,7 @@ func TestLongWhyExplainsAContainerThatIsNotRegistered(t *testing.T) {
 	f.awaitOutput("why shop old", "in container old", reason)
 }
 
-func TestLongSlowHealthPathIsServedWithALongerTimeout(t *testing.T) {
+func TestReleaseSlowHealthPathIsServedWithALongerTimeout(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "podman")
 	const runSlow = runShop + "--label rollcall.health=/700ms "

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -60,7 +58,7 @@ docker compose up -d`)
 	f.awaitOnly("good")
 }
 
-func TestLongReplaceListsTheOverridesThatStayBehind(t *testing.T) {
+func TestReleaseReplaceListsTheOverridesThatStayBehind(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "--name old my/shop:1")

@@ -31,7 +31,7 @@ func TestRestartedServerServesContainersOnItsMachineOnlyIfTheirAgentConfirmsThem
 	f.AwaitCommandAt(0, 5, "status", "has not returned after an outage")
 }
 
-func TestRunningServerConfirmsTheContainersOnARestartedServersMachine(t *testing.T) {
+func TestReleaseRunningServerConfirmsTheContainersOnARestartedServersMachine(t *testing.T) {
 	harness.Parallel(t)
 	for name, other := range map[string]string{"this release": harness.Binary, "0.3.0": harness.Release(t, "0.3.0")} {
 		t.Run(name, func(t *testing.T) {

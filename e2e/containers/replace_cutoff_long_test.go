@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -13,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongReplaceKeepsTheOldContainerWhileTheOnlyEnvoyIsCutOff(t *testing.T) {
+func TestReleaseReplaceKeepsTheOldContainerWhileTheOnlyEnvoyIsCutOff(t *testing.T) {
 	harness.Parallel(t)
 	const (
 		proxy   = "10.0.0.9"

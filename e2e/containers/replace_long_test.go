@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -140,7 +138,7 @@ func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
 
 // The test's ssh function runs the command locally, so both addresses stand for the same machine. The second run has
 // a settling time of its own.
-func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
+func TestReleaseManualUpdatesMachinesInTurn(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "my/shop:1")
@@ -167,7 +165,7 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 }
 
 // The last drain is completed in spite of the interruption, but a loop over machines must not take that for success.
-func TestLongReplaceFailsIfItIsInterruptedDuringTheLastDrain(t *testing.T) {
+func TestReleaseReplaceFailsIfItIsInterruptedDuringTheLastDrain(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "my/shop:1")

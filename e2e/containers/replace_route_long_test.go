@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -9,7 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 )
 
-func TestLongReplacePrintsTheCommandThatRestoresAMistypedRoute(t *testing.T) {
+func TestReleaseReplacePrintsTheCommandThatRestoresAMistypedRoute(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "--label rollcall.route=shop.example.org my/shop:1")

@@ -21,7 +21,7 @@ export PATH=/run:$PATH
 exec "$@"
 `
 
-func TestShutdownTakesContainersOutOfServiceAtServersOfTwoVersions(t *testing.T) {
+func TestReleaseShutdownTakesContainersOutOfServiceAtServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Root(t, "imitate systemd in a mount namespace")
 	f := mixed.New(t, harness.Release(t, "0.5.0"))

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -11,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestLongStopWarnsOfAnEnvoyThatIsCutOffFromTheNetwork(t *testing.T) {
+func TestReleaseStopWarnsOfAnEnvoyThatIsCutOffFromTheNetwork(t *testing.T) {
 	harness.Parallel(t)
 	s := newShops(t, "")
 	stopped, stays := s.machines[0].Run(engines.RunCommand), s.machines[1].Run(engines.RunCommand)

@@ -1,5 +1,3 @@
-//go:build long
-
 package containers
 
 import (
@@ -12,7 +10,7 @@ import (
 )
 
 // Nothing drains the containers here, and they have no version tag. Docker gives each a new port whenever it starts.
-func TestLongTimelineTellsARecreatedContainerFromAReboot(t *testing.T) {
+func TestReleaseTimelineTellsARecreatedContainerFromAReboot(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
 	f.Sh(runShop + "--name shop my/shop:1; docker run -d -p 8080 --name cart --label rollcall.service=cart my/shop:1")

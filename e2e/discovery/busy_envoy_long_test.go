@@ -1,5 +1,3 @@
-//go:build long
-
 package discovery
 
 import (
@@ -18,7 +16,7 @@ import (
 )
 
 // Envoy is stopped while it has both a large response to read and a ping to send, and again while it reads.
-func TestLongEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
+func TestReleaseEnvoyThatIsBusyWithALargeServiceKeepsItsStream(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()

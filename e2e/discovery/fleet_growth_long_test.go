@@ -1,5 +1,3 @@
-//go:build long
-
 package discovery
 
 import (
@@ -10,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestLongDynamicEnvoyFailsNoRequestWhileAFleetGrows(t *testing.T) {
+func TestReleaseDynamicEnvoyFailsNoRequestWhileAFleetGrows(t *testing.T) {
 	harness.Parallel(t)
 	harness.ForEachEnvoy(t, func(t *testing.T, path string, api envoy.API) {
 		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {

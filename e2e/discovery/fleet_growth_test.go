@@ -25,7 +25,7 @@ type growth struct {
 	signal   syscall.Signal // that ends an EDS server
 }
 
-// One case; TestLongDynamicEnvoyFailsNoRequestWhileAFleetGrows has all.
+// One case; TestReleaseDynamicEnvoyFailsNoRequestWhileAFleetGrows has all.
 func TestDynamicEnvoyFailsNoRequestWhileAFleetGrows(t *testing.T) {
 	harness.Parallel(t)
 	growth{harness.EnvoyPath, envoy.DeltaADS, 4, syscall.SIGKILL}.run(t)

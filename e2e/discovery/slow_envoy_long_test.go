@@ -1,5 +1,3 @@
-//go:build long
-
 package discovery
 
 import (
@@ -14,7 +12,7 @@ import (
 )
 
 // rollcall envoy run learns the admin interface's address from Ready, and can report no requests without it.
-func TestLongReadyIsCalledForAnEnvoyThatNeedsOverAMinute(t *testing.T) {
+func TestReleaseReadyIsCalledForAnEnvoyThatNeedsOverAMinute(t *testing.T) {
 	harness.Parallel(t)
 	const startup = 65 * time.Second
 	anyPort := netip.MustParseAddrPort("127.0.0.1:0")

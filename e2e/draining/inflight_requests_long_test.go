@@ -1,5 +1,3 @@
-//go:build long
-
 package draining
 
 import (
@@ -22,7 +20,7 @@ import (
 
 // The EDS server to which the Envoy reports is killed during the drain. Without its reports, the other
 // one would take the program for idle.
-func TestLongProgramEndsOnlyAfterRequestsThatALostServerKnewOf(t *testing.T) {
+func TestReleaseProgramEndsOnlyAfterRequestsThatALostServerKnewOf(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t)
 	dir, port := p.WritePythonApp()

@@ -1,5 +1,3 @@
-//go:build long
-
 package draining
 
 import (
@@ -16,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongHungEnvoyIsAProblemUntilItIsDismissedOrReturns(t *testing.T) {
+func TestReleaseHungEnvoyIsAProblemUntilItIsDismissedOrReturns(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.2.0")
 	p := harness.NewPair(t)

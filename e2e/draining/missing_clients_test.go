@@ -103,7 +103,7 @@ func TestPollsToOneServerAcknowledgeForBoth(t *testing.T) {
 }
 
 // A server of the previous release knows neither dismissals nor the exchange about clients, and reports no flags.
-func TestPreviousReleaseToleratesDismissalsAndIsAccountedFor(t *testing.T) {
+func TestReleasePreviousReleaseToleratesDismissalsAndIsAccountedFor(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.2.0")
 	p := harness.NewPair(t)

@@ -149,7 +149,7 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 }
 
 // While the EDS servers are upgraded, one of an earlier version cannot say what its Envoys have.
-func TestWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
+func TestReleaseWaitNamesAServerOfAnEarlierVersion(t *testing.T) {
 	harness.Parallel(t)
 	old := harness.Release(t, harness.StrictMetadata)
 	h := harness.New(t)

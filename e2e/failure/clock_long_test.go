@@ -1,5 +1,3 @@
-//go:build long
-
 package failure
 
 import (
@@ -19,7 +17,7 @@ import (
 // The wall clock of one of two EDS servers is set an hour ahead and back. Durations end on time at
 // both, an end at a time is noticed, and overrides made meanwhile can be replaced at
 // both, also if the clock was wrong by a day or ten years.
-func TestLongFleetToleratesAClockJumpOnOneServer(t *testing.T) {
+func TestReleaseFleetToleratesAClockJumpOnOneServer(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	ordinary := h.Binary

@@ -1,5 +1,3 @@
-//go:build long
-
 package failure
 
 import (
@@ -21,7 +19,7 @@ import (
 
 // Each copy of a real database is damaged in another way. The server starts, or refuses with a
 // one-line error; with --recover it always starts.
-func TestLongDamagedDatabasesNeverCrashTheServer(t *testing.T) {
+func TestReleaseDamagedDatabasesNeverCrashTheServer(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	p := h.AddEDS()

@@ -1,5 +1,3 @@
-//go:build long
-
 package failure
 
 import (
@@ -82,7 +80,7 @@ func awaitEndpointState(h *harness.Fleet, at netip.AddrPort, state string, serve
 	}
 }
 
-func TestLongOutlierIsReportedAndStaysInService(t *testing.T) {
+func TestReleaseOutlierIsReportedAndStaysInService(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()
@@ -116,7 +114,7 @@ func TestLongOutlierIsEjectedUntilItsRequestsSucceed(t *testing.T) {
 	}
 }
 
-func TestLongEndpointIsDeprioritizedInTheZoneThatCannotReachIt(t *testing.T) {
+func TestReleaseEndpointIsDeprioritizedInTheZoneThatCannotReachIt(t *testing.T) {
 	harness.Parallel(t)
 	goCaller := grpcapps.Build(t, callers.Go).Callers[callers.Go] // Building it can take longer than the loads last.
 	h := harness.New(t)

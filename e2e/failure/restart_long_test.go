@@ -1,5 +1,3 @@
-//go:build long
-
 package failure
 
 import (
@@ -29,7 +27,7 @@ func TestLongEDSServersThatRestartLoseNoEndpoint(t *testing.T) {
 
 // An endpoint dies while its EDS server is down. A server that never knew the endpoint keeps it for as long as
 // programs have to register again; a server that remembers it keeps it until gossip has settled.
-func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testing.T) {
+func TestReleaseEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testing.T) {
 	harness.Parallel(t)
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("data lost %v", lost), func(t *testing.T) {

@@ -1,5 +1,3 @@
-//go:build long
-
 package failure
 
 import (
@@ -252,7 +250,7 @@ func (s twoSites) startGRPCCaller(host string) (awaitOnly func(hosts []string)) 
 
 // The time until both guards have released the endpoints, which this test logs, is the figure in
 // docs/guides/run-in-several-regions.md.
-func TestLongSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
+func TestReleaseSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
 	harness.Parallel(t)
 	s := newTwoSites(t)
 	load, awaitGRPC := s.startEnvoy(euEdge, ""), s.startGRPCCaller(euEdge)
@@ -289,7 +287,7 @@ func TestLongSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
 	}
 }
 
-func TestLongEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testing.T) {
+func TestReleaseEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testing.T) {
 	harness.Parallel(t)
 	s := newTwoSites(t)
 	cutOff, eu, us := s.startEnvoy(euServer, euServer), s.startEnvoy(euEdge, euServer), s.startEnvoy(usServer, euServer)

@@ -1,11 +1,15 @@
 package harness
 
-import "iter"
+import (
+	"iter"
 
-// Combinations returns pairs in which each element of both lists occurs, and as few pairs as that takes. With the build
-// tag release, it returns every pair. Neither list may be empty.
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// Combinations returns pairs in which each element of both lists occurs, and as few pairs as that takes. In a release
+// run, it returns every pair. Neither list may be empty.
 func Combinations[A, B any](as []A, bs []B) iter.Seq2[A, B] {
-	if testsEverything {
+	if prereq.IsReleaseRun() {
 		return everyPair(as, bs)
 	}
 	return coveringPairs(as, bs)

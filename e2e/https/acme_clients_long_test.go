@@ -1,5 +1,3 @@
-//go:build long
-
 package https
 
 import (
@@ -82,7 +80,7 @@ func getsCertificates(h *systemd.Host, first, wildcard, renew string) {
 	}
 }
 
-func TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
+func TestReleaseCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	harness.Parallel(t)
 	h := newEdge(t)
 	h.WriteFile("/etc/letsencrypt/cli.ini", 0o644, []byte("server = "+directory+"\nemail = you@example.org\nagree-tos = true\nnon-interactive = true\n"))
@@ -98,7 +96,7 @@ func TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	h.Sh("systemd-run --quiet " + line + "; until curl -sf https://shop.example.org; do sleep 0.1; done")
 }
 
-func TestLongLegoGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
+func TestReleaseLegoGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	harness.Parallel(t)
 	h := newEdge(t)
 	h.Sh("sed -i 's|^tls-dir:.*|tls-dir: /var/lib/rollcall-envoy/certificates|' /etc/rollcall/envoy.yaml")
@@ -111,7 +109,7 @@ func TestLongLegoGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 }
 
 // Root joins, and the user of the unit runs the server; then that one begins a fleet of its own.
-func TestLongUnitsAndRootShareTheMachineDirectory(t *testing.T) {
+func TestReleaseUnitsAndRootShareTheMachineDirectory(t *testing.T) {
 	harness.Parallel(t)
 	h := systemd.NewHost(t, true)
 	for _, name := range []string{"rollcall-renew.service", "rollcall-renew.timer"} {

@@ -1,5 +1,3 @@
-//go:build long
-
 package https
 
 import (
@@ -172,7 +170,7 @@ func TestLongOnlyPermittedMachinesGetTheSitesKeys(t *testing.T) {
 	expectIssued(f, 2)
 }
 
-func TestLongCertificatesSurviveOutagesAndARestore(t *testing.T) {
+func TestReleaseCertificatesSurviveOutagesAndARestore(t *testing.T) {
 	harness.Parallel(t)
 	f := pebble.New(t, pebble.FirstEdge)
 	server := startServers(f, false)[0]
@@ -210,7 +208,7 @@ func TestLongCertificatesSurviveOutagesAndARestore(t *testing.T) {
 	f.RequireResult(pebble.FirstServer, httpsPageCommand(f, "rollcall certs renew"), "connection refused", "exit code 1")
 }
 
-func TestLongAutomaticHTTPSWorksAlongsideCertbotAndAnEarlierRelease(t *testing.T) {
+func TestReleaseAutomaticHTTPSWorksAlongsideCertbotAndAnEarlierRelease(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "certbot", "certbot")
 	earlier := harness.Release(t, "0.3.0")

@@ -1,5 +1,3 @@
-//go:build long
-
 package https
 
 import (
@@ -50,7 +48,7 @@ func startCDN(f *pebble.Fleet, redirects *atomic.Bool) {
 	}
 }
 
-func TestLongCertificateIsRenewedBehindACDNThatRedirectsToHTTPS(t *testing.T) {
+func TestReleaseCertificateIsRenewedBehindACDNThatRedirectsToHTTPS(t *testing.T) {
 	harness.Parallel(t)
 	f := pebble.New(t, pebble.SpareHost)
 	var redirects atomic.Bool

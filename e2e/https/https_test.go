@@ -30,7 +30,7 @@ import (
 func TestCommandsForHTTPSAreCovered(t *testing.T) {
 	harness.Parallel(t)
 	const automatic = "TestLongAutomaticHTTPSWorksWithTwoEnvoys"
-	const certbot = "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy"
+	const certbot = "TestReleaseCertbotGetsAndRenewsCertificatesThroughEnvoy"
 	docs.AssertCoveredByPrefix(t, docs.HTTPSPage, map[string]string{
 		"rollcall route": automatic, "rollcall eds": automatic, "rollcall invite": automatic, "rollcall certs": automatic,
 		"rollcall envoy run --dynamic --https": automatic,
@@ -39,7 +39,7 @@ func TestCommandsForHTTPSAreCovered(t *testing.T) {
 		"rollcall envoy run --dynamic --listen": certbot,
 		"systemctl":                             certbot,
 		"certbot":                               certbot,
-		"runuser":                               "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
+		"runuser":                               "TestReleaseLegoGetsAndRenewsCertificatesThroughEnvoy",
 		"openssl":                               "TestFirewallTableListsEveryPortThatAFleetUses",
 	})
 }

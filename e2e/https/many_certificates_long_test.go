@@ -1,5 +1,3 @@
-//go:build long
-
 package https
 
 import (
@@ -26,7 +24,7 @@ mkdir -p "$TMPDIR"
 exec unshare --user --map-root-user sh -ec 'echo 128 >/proc/sys/user/max_inotify_instances; exec "$@"' sh %s "$@"
 `
 
-func TestLongEnvoyServesAThousandCertificates(t *testing.T) {
+func TestReleaseEnvoyServesAThousandCertificates(t *testing.T) {
 	harness.Alone(t)
 	prereq.Program(t, "unshare", "util-linux")
 	for version, path := range harness.SupportedEnvoys(t) {

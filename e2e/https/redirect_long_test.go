@@ -1,5 +1,3 @@
-//go:build long
-
 package https
 
 import (
@@ -10,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
 )
 
-func TestLongHostThatOnlyRedirectsHasACertificateAndIsUp(t *testing.T) {
+func TestReleaseHostThatOnlyRedirectsHasACertificateAndIsUp(t *testing.T) {
 	harness.Parallel(t)
 	for version, path := range harness.SupportedEnvoys(t) {
 		t.Run(version, func(t *testing.T) {

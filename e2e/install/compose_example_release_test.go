@@ -1,4 +1,4 @@
-//go:build long && release
+//go:build standalone
 
 package install
 
@@ -22,7 +22,7 @@ podman tag python:3.13-slim docker.io/library/node:24-slim docker.io/envoyproxy/
 printf 'FROM scratch\nCOPY server /server\nUSER 65532\n' | podman build -t docker.io/library/rollcall-go -f - /root/go`
 
 // TestComposeExampleRunsWithTheReleaseImage has Podman and Compose run the example. Nothing runs it but a person, after
-// VERSION=v1.2.3 make release, since it takes minutes: go test -tags long,release -run '^TestComposeExampleRunsWithTheReleaseImage$' ./e2e/install
+// VERSION=v1.2.3 make release, since it takes minutes: go test -tags standalone -run '^TestComposeExampleRunsWithTheReleaseImage$' ./e2e/install
 func TestComposeExampleRunsWithTheReleaseImage(t *testing.T) {
 	harness.Alone(t)
 	m, _ := bootEmptyMachine(t)

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -40,7 +38,7 @@ func startNomad(h *systemd.Host) {
 	h.Sh("until nomad node status | grep ready; do sleep 0.2; done")
 }
 
-func TestLongExampleForNomadWorks(t *testing.T) {
+func TestReleaseExampleForNomadWorks(t *testing.T) {
 	harness.Parallel(t)
 	h := newNomadHost(t)
 	startNomad(h)
@@ -55,7 +53,7 @@ func TestLongExampleForNomadWorks(t *testing.T) {
 	h.Sh(`until [ "$(nomad alloc exec -job rollcall-eds rollcall hosts | grep -c '10.0.0.5:.* up .* yes ')" = 3 ]; do sleep 0.1; done`)
 }
 
-func TestLongExamplesOfProxiesLoseNoRequest(t *testing.T) {
+func TestReleaseExamplesOfProxiesLoseNoRequest(t *testing.T) {
 	harness.Parallel(t)
 	nginx := harness.FetchCondaBinary(t, "nginx")
 	h := systemd.NewHost(t, true)
@@ -75,9 +73,9 @@ func TestLongExamplesOfProxiesLoseNoRequest(t *testing.T) {
 	}
 }
 
-// TestLongAgentRunsInAContainer has the agent of the page, and that of the example. Podman shares the processes of the machine with
+// TestReleaseAgentRunsInAContainer has the agent of the page, and that of the example. Podman shares the processes of the machine with
 // containers that have groups of their own alone.
-func TestLongAgentRunsInAContainer(t *testing.T) {
+func TestReleaseAgentRunsInAContainer(t *testing.T) {
 	harness.Parallel(t)
 	compose := harness.ReadFile(t, harness.FetchCondaBinary(t, "docker-compose"))
 	h := systemd.NewPodmanHost(t)

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -56,7 +54,7 @@ func (e exampleMachines) awaitApplication() {
 }
 
 // The application's machine has its units running before it joins, as with an image and cloud-init.
-func TestLongExampleOfSeveralHostsWorksInAnyOrder(t *testing.T) {
+func TestReleaseExampleOfSeveralHostsWorksInAnyOrder(t *testing.T) {
 	harness.Parallel(t)
 	e := bootExampleMachines(t)
 	for host, m := range e.machines {
@@ -107,7 +105,7 @@ pid=$(cat "$(dirname "$0")/${@: -2:1}.pid") || exit 255
 exec nsenter --target "$pid" --all --root --wd env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 sh -c "${@: -1}"
 `
 
-func TestLongExampleForAnsibleFoundsOnlyOneFleet(t *testing.T) {
+func TestReleaseExampleForAnsibleFoundsOnlyOneFleet(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "ansible-playbook", "ansible-core")
 	e, dir := bootExampleMachines(t), t.TempDir()

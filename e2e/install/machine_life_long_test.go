@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -27,7 +25,7 @@ func rentSiteOnVPN(t *testing.T) *rentedMachine {
 	return m
 }
 
-func TestLongSiteReturnsIfThePrivateAddressComesLate(t *testing.T) {
+func TestReleaseSiteReturnsIfThePrivateAddressComesLate(t *testing.T) {
 	harness.Parallel(t)
 	m := rentSiteOnVPN(t)
 
@@ -55,7 +53,7 @@ func (m *rentedMachine) assertMemberStartsAfterOptOut() {
 	m.sh("systemctl stop opted-out")
 }
 
-func TestLongRetiredMachineKeepsNoUnitOrKey(t *testing.T) {
+func TestReleaseRetiredMachineKeepsNoUnitOrKey(t *testing.T) {
 	harness.Parallel(t)
 	m := rentSiteOnVPN(t)
 	const findKeys = "grep -rlsE 'PRIVATE KEY' /etc/rollcall /var/lib/rollcall* || true"

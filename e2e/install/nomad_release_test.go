@@ -1,5 +1,3 @@
-//go:build long && release
-
 package install
 
 import (

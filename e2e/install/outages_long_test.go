@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -14,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// TestLongStatusAgreesWithAnOutsideCaller breaks the fleet of "Go to production" in many ways. Whenever a caller mostly
+// TestReleaseStatusAgreesWithAnOutsideCaller breaks the fleet of "Go to production" in many ways. Whenever a caller mostly
 // fails, rollcall status and Prometheus must say so within 90 s. Unusual traffic and routine work must page nobody. The
 // test knows no kind of finding and no alert by name, and shortens no timer.
 //
@@ -25,7 +23,7 @@ import (
 //
 // Each fault takes over a minute of waiting, so two fleets share the faults. They run in one slot and without
 // systemd.Reserve, because other tests would otherwise have to wait for them.
-func TestLongStatusAgreesWithAnOutsideCaller(t *testing.T) {
+func TestReleaseStatusAgreesWithAnOutsideCaller(t *testing.T) {
 	harness.ParallelFirst(t)
 	prereq.Browser(t)
 	defer chromium.Stop()

@@ -1,5 +1,3 @@
-//go:build long && release
-
 package install
 
 import (
@@ -24,7 +22,7 @@ type partialFailure struct {
 	evidence      string        // What the problem must say besides the site's name.
 }
 
-// TestReleaseStatusAgreesWithAnOutsideCallerOnPartialFailures continues TestLongStatusAgreesWithAnOutsideCaller with the
+// TestReleaseStatusAgreesWithAnOutsideCallerOnPartialFailures continues TestReleaseStatusAgreesWithAnOutsideCaller with the
 // faults that take minutes to judge. Each must be a problem without a gap until it is repaired, although many calls succeed.
 func TestReleaseStatusAgreesWithAnOutsideCallerOnPartialFailures(t *testing.T) {
 	harness.Parallel(t)

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -23,7 +21,7 @@ var (
 	sourceCode = regexp.MustCompile(`^(e2e|internal|compat|scripts|tools)(/|$)|\.(go|js)$`)
 )
 
-func TestLongPackageContainsTheManual(t *testing.T) {
+func TestReleasePackageContainsTheManual(t *testing.T) {
 	harness.Parallel(t)
 	root := t.TempDir()
 	runIn(t, ".", "dpkg-deb", "-x", rollcallDeb(t), root)

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -14,9 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// fromEachRelease runs a test for each of [harness.UpgradedReleases].
+// fromEachRelease runs a test for each of [harness.MixedReleases].
 func fromEachRelease(t *testing.T, test func(t *testing.T, version string)) {
-	for _, version := range harness.UpgradedReleases() {
+	for _, version := range harness.MixedReleases() {
 		t.Run("from "+version, func(t *testing.T) {
 			harness.Parallel(t)
 			test(t, version)
@@ -72,9 +70,9 @@ func upgradeEditedInstallation(t *testing.T, version string) {
 	})
 }
 
-// TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
+// TestReleaseLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
 // an earlier release. Each has an EDS server, an Envoy, a container and an application under rollcall run.
-func TestLongLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
+func TestReleaseLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
 	harness.Parallel(t)
 	fromEachRelease(t, upgradeAndDowngradeLoadedFleet)
 }

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -12,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
 )
 
-func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
+func TestReleaseWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
 	harness.Parallel(t)
 	const (
 		watchdog = 12 * time.Second
@@ -49,7 +47,7 @@ func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
 	h.Sh("until rollcall hosts | grep 127.0.0.1:9000; do sleep 0.1; done")
 }
 
-func TestLongTenRestartsLoseNoRequest(t *testing.T) {
+func TestReleaseTenRestartsLoseNoRequest(t *testing.T) {
 	harness.Parallel(t)
 	h := systemd.NewHost(t, false)
 	startFleetUnits(h, 10)

@@ -1,5 +1,3 @@
-//go:build long
-
 package install
 
 import (
@@ -29,8 +27,8 @@ func bootEmptyMachine(t *testing.T) (m *systemdhost.Machine, sh func(line string
 	return m, sh
 }
 
-// TestLongInstallationWithoutPackagesWorksAsDocumented has the addresses and the files of the page on one machine.
-func TestLongInstallationWithoutPackagesWorksAsDocumented(t *testing.T) {
+// TestReleaseInstallationWithoutPackagesWorksAsDocumented has the addresses and the files of the page on one machine.
+func TestReleaseInstallationWithoutPackagesWorksAsDocumented(t *testing.T) {
 	harness.Parallel(t)
 	m, sh := bootEmptyMachine(t)
 	for _, name := range []string{"rollcall", "rollcall-eds"} {

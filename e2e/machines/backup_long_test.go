@@ -1,5 +1,3 @@
-//go:build long
-
 package machines
 
 import (
@@ -33,7 +31,7 @@ func awaitServedAt(m *lan.Machines, server string, hosts ...string) {
 }
 
 // web-1 runs the previous release, and nobody logs in to it after it has joined.
-func TestLongRestoredServerBringsTheFleetBack(t *testing.T) {
+func TestReleaseRestoredServerBringsTheFleetBack(t *testing.T) {
 	harness.Parallel(t)
 	const first, web1, web2 = "10.0.0.5", "10.0.0.7", "10.0.0.8"
 	release := harness.Release(t, "0.2.0")

@@ -28,7 +28,7 @@ func awaitRestoreConfirmed(m *lan.Machines, host string) {
 
 func TestBackupPageCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	const same, other = "TestLongRestoredServerBringsTheFleetBack", "TestLongRestoreOntoANewMachineKeepsTraffic"
+	const same, other = "TestReleaseRestoredServerBringsTheFleetBack", "TestLongRestoreOntoANewMachineKeepsTraffic"
 	docs.AssertCovered(t, docs.BackupPage, docs.Commands(t, docs.BackupPage), map[string]string{
 		"rollcall backup --data-dir /var/lib/rollcall fleet.tar.gz":  same,
 		"rollcall restore --data-dir /var/lib/rollcall fleet.tar.gz": same,

@@ -49,24 +49,28 @@ func TestOnlyAnEDSServersOwnUserObtainsTheCAKey(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
 	const first, second, desk = "10.0.0.5", "10.0.0.6", "10.0.0.9"
-	release := harness.Release(t, "0.2.0")
+	joiner, renewals := "rollcall", []string{"rollcall join", "rollcall join"}
+	if prereq.IsReleaseRun() {
+		joiner = harness.Release(t, "0.2.0")
+		renewals = []string{joiner + " join", "rollcall join", "rollcall join", "! " + joiner + " join"}
+	}
 	j := lan.New(t, first, second, desk)
 	j.StartFirstServer(first, "rollcall eds --ip "+first)
 	requireNoRouteToTheCAKey(t, func(command string) string { return j.Script(first, command) })
 
 	j.Script(desk, j.Script(first, "rollcall invite --role operator"))
-	for _, binary := range []string{"rollcall", release} {
+	for _, binary := range []string{"rollcall", joiner} {
 		out := j.Script(desk, "! "+binary+" invite --role eds --yes --from "+desk+" 2>&1")
 		if !strings.Contains(out, "as root or as the server's user") {
 			t.Errorf("on an operator's machine, %s printed %q", binary, out)
 		}
 	}
 
-	// A machine that runs the previous release keeps the key when it renews, and so does the upgraded machine.
-	j.Script(second, strings.Replace(j.Script(first, "rollcall invite --role eds --yes --from "+second), "rollcall", release, 1))
+	// A machine keeps the key when it renews, even if it has been upgraded since it joined.
+	j.Script(second, strings.Replace(j.Script(first, "rollcall invite --role eds --yes --from "+second), "rollcall", joiner, 1))
 	file := filepath.Join(j.JoinedDir(second), "authority")
 	want := harness.ReadFile(t, file)
-	for _, command := range []string{release + " join", "rollcall join", "rollcall join", "! " + release + " join"} {
+	for _, command := range renewals {
 		j.Script(second, command)
 		if got, err := os.ReadFile(file); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("after %s, the machine has lost the CA's key: %v", command, err)
@@ -158,30 +162,32 @@ func TestInvitationWorksRightAfterTheCAsSuccessorStartsSigning(t *testing.T) {
 	}
 }
 
-// The previous release sets up the machine, and is then upgraded. Commands run in the units' sandboxes, as their users.
+// In a release run, 0.2.0 sets up the machine, and is then upgraded. Commands run in the units' sandboxes, as their users.
 func TestPackagedUsersCannotObtainTheCAKey(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
-	release := filepath.Dir(harness.Release(t, "0.2.0"))
 	h := systemd.NewHost(t, true)
-	for from, to := range map[string]string{
-		harness.EnvoyPath:                      "/usr/local/bin/envoy",
-		filepath.Join(release, "rollcall-eds"): "/opt/previous/rollcall-eds",
-		"packaging/scripts/postinstall.sh":     "/root/postinstall.sh",
-	} {
-		h.WriteFile(to, 0o755, harness.ReadFile(t, from))
-	}
+	h.WriteFile("/usr/local/bin/envoy", 0o755, harness.ReadFile(t, harness.EnvoyPath))
+	h.WriteFile("/root/postinstall.sh", 0o755, harness.ReadFile(t, "packaging/scripts/postinstall.sh"))
 	h.WriteFile("/etc/systemd/system/rollcall-envoy.service", 0o644, harness.ReadFile(t, "packaging/systemd/rollcall-envoy.service"))
 	h.WriteFile("/etc/rollcall/eds.yaml", 0o644, []byte("ip: 10.0.0.5\ndata-dir: /var/lib/rollcall\n"))
 	h.WriteFile("/etc/rollcall/envoy.yaml", 0o644, []byte("dynamic: true\n"))
 	h.WriteFile("/etc/rollcall/web.yaml", 0o644, []byte("service: web\nport: 9000\nprogram: [python3, -m, http.server, 9000]\n"))
-	const previous = "/etc/systemd/system/rollcall-eds.service.d/previous.conf"
-	h.WriteFile(previous, 0o644, []byte("[Service]\nExecStart=\nExecStart=/opt/previous/rollcall-eds eds --config /etc/rollcall/eds.yaml\n"))
 	const startServer = "systemctl start rollcall-eds; until rollcall machines; do sleep 0.1; done"
 	const awaitTraffic = "until curl -sf -H host:web localhost:10000; do sleep 0.1; done"
-	h.Sh("ip link set lo up; ip address add 10.0.0.5/32 dev lo; /root/postinstall.sh; rmdir /etc/rollcall/machine/private")
-	h.Sh(startServer + "; test $(stat -c %a /etc/rollcall/machine/authority) = 640")
-	h.Sh("/root/postinstall.sh; systemctl start rollcall-envoy rollcall@web; " + awaitTraffic)
+	const startUnits = "systemctl start rollcall-envoy rollcall@web; " + awaitTraffic
+	h.Sh("ip link set lo up; ip address add 10.0.0.5/32 dev lo; /root/postinstall.sh")
+	if prereq.IsReleaseRun() {
+		const previous = "/etc/systemd/system/rollcall-eds.service.d/previous.conf"
+		h.WriteFile("/opt/previous/rollcall-eds", 0o755, harness.ReadFile(t, harness.Release(t, "0.2.0")+"-eds"))
+		h.WriteFile(previous, 0o644, []byte("[Service]\nExecStart=\nExecStart=/opt/previous/rollcall-eds eds --config /etc/rollcall/eds.yaml\n"))
+		h.Sh("systemctl daemon-reload; rmdir /etc/rollcall/machine/private")
+		h.Sh(startServer + "; test $(stat -c %a /etc/rollcall/machine/authority) = 640")
+		h.Sh("/root/postinstall.sh; " + startUnits)
+		h.Sh("rm " + previous + "; systemctl daemon-reload; systemctl stop rollcall-eds; " + startServer)
+	} else {
+		h.Sh(startServer + "; " + startUnits)
+	}
 
 	as := func(unit, command string) string {
 		pid := h.Property(unit, "MainPID")
@@ -200,10 +206,9 @@ func TestPackagedUsersCannotObtainTheCAKey(t *testing.T) {
 		requireNoRouteToTheCAKey(t, func(command string) string { return h.Sh(as("rollcall-envoy", command)) })
 		h.Sh("rollcall invite --role eds --from 10.0.0.6 --yes; runuser -u rollcall -- rollcall invite --role eds --from 10.0.0.6 --yes")
 	}
-	h.Sh("rm " + previous + "; systemctl daemon-reload; systemctl stop rollcall-eds; " + startServer)
 	h.Sh("rollcall join; until [ $(stat -c %a /etc/rollcall/machine/authority) = 600 ]; do sleep 0.1; done")
 	requireKeysHidden()
-	// The Envoy that was started before the upgrade still receives changes.
+	// The Envoy that was started before the renewal still receives changes.
 	h.Sh("rollcall route set shop.example.org web; until curl -sf -H host:shop.example.org localhost:10000; do sleep 0.1; done")
 
 	// Root restores a backup for the server's user. Joining again replaces every key file under the running units.

@@ -1,5 +1,3 @@
-//go:build long
-
 package machines
 
 import (
@@ -14,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongRebuiltServerReportsTheOriginalFleet(t *testing.T) {
+func TestReleaseRebuiltServerReportsTheOriginalFleet(t *testing.T) {
 	harness.Parallel(t)
 	const first, web = "10.0.0.5", "10.0.0.7"
 	j := lan.New(t, first, web)

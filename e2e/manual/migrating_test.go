@@ -18,8 +18,8 @@ func TestMigratingCommandsAreCovered(t *testing.T) {
 		"docker run -d": "TestLabelsTranslatedFromTraefikCreateTheRoute",
 	})
 	docs.AssertCoveredByPrefix(t, docs.CaddyExample, map[string]string{
-		"docker run --rm": "TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword",
-		"docker compose":  "TestLongCaddyBehindEnvoyServesFilesAndRequiresPassword",
+		"docker run --rm": "TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword",
+		"docker compose":  "TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword",
 	})
 }
 

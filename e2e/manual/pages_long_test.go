@@ -1,5 +1,3 @@
-//go:build long
-
 package manual
 
 import (
@@ -12,7 +10,7 @@ import (
 )
 
 // All commands of the page run, on a machine with the packaged units and the addresses of the page.
-func TestLongAlertsPageHasCommandsThatRun(t *testing.T) {
+func TestReleaseAlertsPageHasCommandsThatRun(t *testing.T) {
 	harness.Parallel(t)
 	h := systemd.NewHost(t, true)
 	for _, name := range []string{"examples/prometheus/prometheus.yaml", "packaging/prometheus/rules.yaml"} {

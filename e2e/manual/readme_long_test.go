@@ -1,5 +1,3 @@
-//go:build long
-
 package manual
 
 import (
@@ -12,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestLongReadmePageInstallsWithGo(t *testing.T) {
+func TestReleaseReadmePageInstallsWithGo(t *testing.T) {
 	harness.Parallel(t)
 	bin := t.TempDir()
 	install := exec.CommandContext(t.Context(), "sh", "-c", readmeStarting(t, "go install")[0])

@@ -11,7 +11,7 @@ import (
 )
 
 // In 0.6.0, the commands work out most warnings, and in later releases the EDS server does.
-func TestCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnings(t *testing.T) {
+func TestReleaseCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnings(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.Release(t, "0.6.0")
 	for _, mix := range []struct{ name, cli, server string }{

@@ -1,5 +1,3 @@
-//go:build long
-
 package overrides
 
 import (
@@ -15,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestLongSplitIsAccurateOverManyRequests(t *testing.T) {
+func TestReleaseSplitIsAccurateOverManyRequests(t *testing.T) {
 	harness.Parallel(t)
 	splitsOff(t, 5, 40_000, 0.5)
 }
@@ -39,7 +37,7 @@ func TestLongRampWaitsForAServerThatDoesNotAnswer(t *testing.T) {
 	}
 }
 
-func TestLongSplitMatchesTheReportedSharesWithZoneRouting(t *testing.T) {
+func TestReleaseSplitMatchesTheReportedSharesWithZoneRouting(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS("--near", "zone")

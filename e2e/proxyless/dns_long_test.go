@@ -1,5 +1,3 @@
-//go:build long
-
 package proxyless
 
 import (
@@ -46,7 +44,7 @@ func startReaders(t *testing.T, h *harness.Fleet, port int) (r readers) {
 	return r
 }
 
-func TestLongDNSClientsStopUsingAKilledEndpoint(t *testing.T) {
+func TestReleaseDNSClientsStopUsingAKilledEndpoint(t *testing.T) {
 	harness.Parallel(t)
 	h, port := harness.New(t), harness.FreePort(t)
 	h.AddEDS("--dns", localfleet.LoopbackAddr(port))

@@ -1,5 +1,3 @@
-//go:build clients
-
 package proxyless
 
 import (
@@ -15,12 +13,12 @@ import (
 )
 
 // make test has the same for Go and Python.
-func TestClientsInNodeAndJavaNeedNoProxy(t *testing.T) {
+func TestReleaseClientsInNodeAndJavaNeedNoProxy(t *testing.T) {
 	harness.Parallel(t)
 	needNoProxy(t, callers.Node, callers.Java)
 }
 
-func TestClientsInNodeAndJavaFollowADeploymentAfterTheDeathOfAnEDSServer(t *testing.T) {
+func TestReleaseClientsInNodeAndJavaFollowADeploymentAfterTheDeathOfAnEDSServer(t *testing.T) {
 	harness.Parallel(t)
 	followAfterADeath(t, callers.Node, callers.Java)
 }
@@ -33,7 +31,7 @@ type payments struct {
 	callers  map[string]grpcapps.Caller
 }
 
-func TestClientsOfFourLanguagesLoseNoCall(t *testing.T) {
+func TestReleaseClientsOfFourLanguagesLoseNoCall(t *testing.T) {
 	harness.Parallel(t)
 	languages := []string{callers.Go, callers.Python, callers.Node, callers.Java}
 	p := &payments{Fleet: harness.New(t), programs: grpcapps.Build(t, languages...), callers: make(map[string]grpcapps.Caller)}

@@ -1,5 +1,3 @@
-//go:build long
-
 package registration
 
 import (
@@ -67,7 +65,7 @@ func awaitDjango(t *testing.T, client *testfleet.Client) {
 	})
 }
 
-func TestLongDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
+func TestReleaseDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 	harness.Parallel(t)
 	dir := t.TempDir()
 	packages := writeDjangoProject(t, dir)
@@ -107,7 +105,7 @@ cp --parents -r $library image; mkdir image/tmp
 tar -C image -c . | docker import --quiet -c "WORKDIR /app" \
 	-c "ENTRYPOINT [\"/usr/bin/python3\", \"-m\", \"gunicorn\", \"--bind\", \"0.0.0.0:8000\", \"mysite.wsgi\"]" - my/site`
 
-func TestLongDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
+func TestReleaseDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	harness.Parallel(t)
 	const fleetServer, fleetMachine = "10.0.0.5", "10.0.0.7"
 	m := lan.New(t, fleetServer, fleetMachine)

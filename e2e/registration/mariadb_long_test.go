@@ -1,5 +1,3 @@
-//go:build long
-
 package registration
 
 import (
@@ -79,7 +77,7 @@ func (db mariaDB) checkLikeTCP() {
 	}
 }
 
-func TestLongMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
+func TestReleaseMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
@@ -116,7 +114,7 @@ func TestLongMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 	}))
 }
 
-func TestLongMariaDBBlocksTCPChecksUnlessItHasNoHostCache(t *testing.T) {
+func TestReleaseMariaDBBlocksTCPChecksUnlessItHasNoHostCache(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)

@@ -55,7 +55,7 @@ const (
 const itself = "its application has registered itself"
 
 // All rows share one fleet, because starting a server, an agent and an Envoy for each would take most of the time.
-func TestPairsOfWaysToRegisterOneAddress(t *testing.T) {
+func TestReleasePairsOfWaysToRegisterOneAddress(t *testing.T) {
 	harness.Parallel(t)
 	pairs := []*pairOfWays{
 		{first: byLoneLibrary, second: byLabel},

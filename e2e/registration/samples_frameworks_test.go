@@ -1,5 +1,3 @@
-//go:build clients
-
 package registration
 
 import (
@@ -17,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
+func TestReleaseClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "shop"

@@ -1,5 +1,3 @@
-//go:build clients
-
 package registration
 
 import (
@@ -19,7 +17,7 @@ import (
 )
 
 // The proxy replaces the Host header, as nginx does by default, so the responses list only the EDS server's own address.
-func TestClientsOfTheDocumentationDeregisterTheirInstanceThroughTheirProxy(t *testing.T) {
+func TestReleaseClientsOfTheDocumentationDeregisterTheirInstanceThroughTheirProxy(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "shop"

@@ -1,5 +1,3 @@
-//go:build clients
-
 package registration
 
 import (
@@ -236,7 +234,7 @@ func awaitSecondServer(h *harness.Fleet, api *localfleet.API, gossipAddr string)
 	h.AwaitPeer(api, h.Addresses.Gossip)
 }
 
-func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
+func TestReleaseClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 	harness.Parallel(t)
 	t.Run("on one machine", func(t *testing.T) {
 		harness.Parallel(t)
@@ -280,7 +278,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 }
 
 // A stopped process stands in for a machine that has lost power, because neither closes its connections.
-func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
+func TestReleaseClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "shop"
@@ -306,7 +304,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	}
 }
 
-func TestClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
+func TestReleaseClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "shop"
@@ -322,7 +320,7 @@ func TestClientsOfTheDocumentationServeOnIPv6AndDrainOnCtrlC(t *testing.T) {
 	}
 }
 
-func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
+func TestReleaseClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 	harness.Parallel(t)
 	type registration struct{ Health, Instance string }
 	var received sync.Map // The latest registration of each address.
@@ -346,7 +344,7 @@ func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 }
 
 // The kernel may deliver a signal to any thread of a process, but Python runs its handlers only in the main thread.
-func TestClientsInPythonDrainWhicheverThreadReceivesTheSignal(t *testing.T) {
+func TestReleaseClientsInPythonDrainWhicheverThreadReceivesTheSignal(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "shop"

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestFailedReloadIsNoCrashForServersOfEitherRelease(t *testing.T) {
+func TestReleaseFailedReloadIsNoCrashForServersOfEitherRelease(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t)
 	p.Binary = harness.Release(t, "0.5.0")

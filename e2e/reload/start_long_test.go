@@ -1,5 +1,3 @@
-//go:build long
-
 package reload
 
 import (
@@ -15,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestLongHTTPSEnvoyRefusesConnectionsUntilItIsConfigured(t *testing.T) {
+func TestReleaseHTTPSEnvoyRefusesConnectionsUntilItIsConfigured(t *testing.T) {
 	harness.Parallel(t)
 	const host = "shop.example.org"
 	h := harness.New(t).NewHTTPS()

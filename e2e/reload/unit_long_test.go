@@ -1,5 +1,3 @@
-//go:build long
-
 package reload
 
 import (
@@ -28,7 +26,7 @@ const (
 )
 
 // One machine goes through all stages, because only one test at a time can have a systemd.
-func TestLongUnitReloadsWithoutLosingRequests(t *testing.T) {
+func TestReleaseUnitReloadsWithoutLosingRequests(t *testing.T) {
 	harness.Parallel(t)
 	previous := filepath.Dir(harness.Release(t, "0.4.0"))
 	oldestEnvoy := harness.FetchOldestEnvoy(t)

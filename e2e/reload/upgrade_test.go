@@ -15,7 +15,7 @@ import (
 )
 
 // An upgrade replaces the binary but not the supervisor. 0.5.0 is the first release that has one.
-func TestSupervisorOfAnEarlierReleaseReloadsIntoThisBuildAndBack(t *testing.T) {
+func TestReleaseSupervisorOfAnEarlierReleaseReloadsIntoThisBuildAndBack(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.Release(t, "0.5.0")
 	r := newReloadable(t)
@@ -39,7 +39,7 @@ func TestSupervisorOfAnEarlierReleaseReloadsIntoThisBuildAndBack(t *testing.T) {
 }
 
 // An earlier release passes Envoy's standard error on as it is, so its Envoy must never write records of failed requests.
-func TestOnlyTheUpgradedGenerationLogsFailedRequests(t *testing.T) {
+func TestReleaseOnlyTheUpgradedGenerationLogsFailedRequests(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.Release(t, "0.5.0")
 	r := newReloadable(t)
@@ -63,7 +63,7 @@ func TestOnlyTheUpgradedGenerationLogsFailedRequests(t *testing.T) {
 }
 
 // Only the old generation's note can tell the successor which site had a certificate.
-func TestUpgradeIsRefusedIfASiteOfTheEarlierReleaseWouldLoseItsCertificate(t *testing.T) {
+func TestReleaseUpgradeIsRefusedIfASiteOfTheEarlierReleaseWouldLoseItsCertificate(t *testing.T) {
 	harness.Parallel(t)
 	const host = "shop.example.org"
 	earlier := harness.Release(t, "0.5.0")

@@ -1,5 +1,3 @@
-//go:build long
-
 package routing
 
 import (
@@ -25,7 +23,7 @@ import (
 
 // The default pause outlasts Envoy's response timeout and the first keepalive probes in both directions. To outlast its
 // idle timeout for streams too, set ROLLCALL_E2E_PAUSE=330s.
-func TestLongPausedRequestsAndStreamsSurviveOnEveryListener(t *testing.T) {
+func TestReleasePausedRequestsAndStreamsSurviveOnEveryListener(t *testing.T) {
 	harness.Parallel(t)
 	pause := must.Get(time.ParseDuration(cmp.Or(os.Getenv("ROLLCALL_E2E_PAUSE"), "35s")))(t)
 	forEachListener(t, func(t *testing.T, kind listenerKind) {
@@ -76,7 +74,7 @@ http.server.ThreadingHTTPServer(("", 9000), App).serve_forever()
 
 // Host 1 has both an endpoint with a request in flight and a caller with an idle connection when it vanishes. Without
 // keepalive, Envoy keeps both connections for an hour.
-func TestLongEnvoyClosesItsConnectionsToAVanishedMachine(t *testing.T) {
+func TestReleaseEnvoyClosesItsConnectionsToAVanishedMachine(t *testing.T) {
 	harness.Parallel(t)
 	h, network := newHarnessInNetwork(t, 2)
 	h.Addresses.Listener = net.JoinHostPort(network.Addr(0), "10000")

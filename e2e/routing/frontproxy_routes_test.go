@@ -164,7 +164,7 @@ func issueRSA(c *harness.HTTPS, host string, validity time.Duration) {
 }
 
 // Each Envoy starts at an EDS server of the previous release, which is then upgraded while the Envoy keeps running.
-func TestEnvoysServeBeforeAndAfterTheirServerIsUpgraded(t *testing.T) {
+func TestReleaseEnvoysServeBeforeAndAfterTheirServerIsUpgraded(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.2.0")
 	for name, tt := range map[string]struct {

@@ -1,5 +1,3 @@
-//go:build long
-
 package routing
 
 import (
@@ -19,7 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestLongDataSentToALostMachineEndsTheRequestInSeconds(t *testing.T) {
+func TestReleaseDataSentToALostMachineEndsTheRequestInSeconds(t *testing.T) {
 	harness.Parallel(t)
 	requireRetransmitCap(t)
 	for version, path := range harness.SupportedEnvoys(t) {

@@ -1,5 +1,3 @@
-//go:build clients
-
 package routing
 
 import (
@@ -20,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestClientsOfFlaskAndSocketIOWorkWithTheirSettings(t *testing.T) {
+func TestReleaseClientsOfFlaskAndSocketIOWorkWithTheirSettings(t *testing.T) {
 	harness.Parallel(t)
 	h, dir := harness.New(t), t.TempDir()
 	must.NoError(t, os.CopyFS(dir, os.DirFS("e2e/testdata/socketio")))

@@ -92,7 +92,7 @@ func awaitExposure(h *harness.Fleet, api *localfleet.API, text string) {
 
 func TestRoutingPageCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	const set, apps = "TestSettingsAreDeclaredAndOverridden", "TestClientsOfFlaskAndSocketIOWorkWithTheirSettings"
+	const set, apps = "TestSettingsAreDeclaredAndOverridden", "TestReleaseClientsOfFlaskAndSocketIOWorkWithTheirSettings"
 	docs.AssertCovered(t, docs.RoutingPage, docs.Commands(t, docs.RoutingPage), map[string]string{
 		"rollcall set reports --request-timeout 2m --retry-on 502,503": set,
 		"rollcall set reports": set,
@@ -411,7 +411,7 @@ func TestInternalServiceIsNotServedOverHTTPS(t *testing.T) {
 
 // The previous release must accept members that declare settings, be reported for ignoring them, and receive an
 // operator's settings in full once it has been upgraded.
-func TestSettingsSurviveAServerOfThePreviousRelease(t *testing.T) {
+func TestReleaseSettingsSurviveAServerOfThePreviousRelease(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Binary)
 	f.StartServer(1, harness.Release(t, "0.2.0"))

@@ -87,7 +87,7 @@ func TestWildcardsOverHTTPSNeedACertificateAndAPublicService(t *testing.T) {
 	f.awaitHostStatus("admin", http.StatusMisdirectedRequest)
 }
 
-func TestServerOfThePreviousReleaseIgnoresOnlyTheWildcards(t *testing.T) {
+func TestReleaseServerOfThePreviousReleaseIgnoresOnlyTheWildcards(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Binary)
 	u := f.AddUpstream("--route", "*.example.org,exact.test")

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 var (
@@ -24,24 +26,34 @@ var (
 )
 
 const (
-	fixedSeeds             = 24
-	fixedShortSeeds        = 3
-	fixedReleaseSeeds      = 8
-	fixedShortReleaseSeeds = 1
-	roundsPerSeed          = 6
+	roundsPerSeed = 6
 	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
 	// holder waits for time to pass.
 	realTimeLimit = 10 * time.Minute
 )
 
-func TestFleetKeepsItsPromises(t *testing.T) { runSeeds(t, faultRounds, fixedSeeds, fixedShortSeeds) }
-
-func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
-	runSeeds(t, releases, fixedReleaseSeeds, fixedShortReleaseSeeds)
+// fixedSeeds are the seeds that a test plays unless the flags ask for others. CI plays few, because faults are found by
+// new seeds rather than by repeating old ones.
+type fixedSeeds struct {
+	short, full      []uint64
+	lastInReleaseRun uint64 // A release run plays every seed from 1 to this one.
 }
 
-// runSeeds plays a story with the seeds that the flags ask for, or else with the given number of fixed seeds.
-func runSeeds(t *testing.T, s story, fixed, fixedIfShort uint64) {
+func TestFleetKeepsItsPromises(t *testing.T) {
+	const seedThatBrokeAnInvariant = 18
+	runSeeds(t, faultRounds, fixedSeeds{
+		short:            []uint64{1, 2, 3},
+		full:             []uint64{4, 5, 6, seedThatBrokeAnInvariant},
+		lastInReleaseRun: 24,
+	})
+}
+
+func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
+	runSeeds(t, releases, fixedSeeds{short: []uint64{1}, full: []uint64{2, 3}, lastInReleaseRun: 8})
+}
+
+// runSeeds plays a story with the seeds that the flags ask for, or else with the fixed seeds.
+func runSeeds(t *testing.T, s story, fixed fixedSeeds) {
 	requireKnownFaults(t)
 	// Few goroutines are runnable at any moment of virtual time, so a second processor would only spin.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
@@ -60,15 +72,19 @@ func runSeeds(t *testing.T, s story, fixed, fixedIfShort uint64) {
 			return time.Since(began) >= *durationFlag/2
 		}
 		for played := 0; !isDone(played) && !(failsFast && t.Failed()); played++ {
-			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total, s)
+			runSeed(t, fixed.lastInReleaseRun+1+rand.Uint64N(1e9), total, s)
 		}
 	case testing.Short():
-		for seed := range fixedIfShort {
+		for _, seed := range fixed.short {
+			runSeed(t, seed, total, s)
+		}
+	case prereq.IsReleaseRun():
+		for seed := range fixed.lastInReleaseRun {
 			runSeed(t, seed+1, total, s)
 		}
 	default:
-		for seed := range fixed {
-			runSeed(t, seed+1, total, s)
+		for _, seed := range fixed.full {
+			runSeed(t, seed, total, s)
 		}
 	}
 	fmt.Print(total.summary(time.Since(began)))

@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -107,7 +105,7 @@ func (a alarm) scraped(servers int) {
 	})
 }
 
-func TestLongAlertsFireForFaultsOfEnvoys(t *testing.T) {
+func TestReleaseAlertsFireForFaultsOfEnvoys(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	server := h.AddEDS()
@@ -140,7 +138,7 @@ func TestLongAlertsFireForFaultsOfEnvoys(t *testing.T) {
 }
 
 // Processes that hang answer neither probes nor gossip, as those that are cut off.
-func TestLongAlertsFireForUnresponsiveProcesses(t *testing.T) {
+func TestReleaseAlertsFireForUnresponsiveProcesses(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	server := h.AddEDS()
@@ -169,7 +167,7 @@ func TestLongAlertsFireForUnresponsiveProcesses(t *testing.T) {
 	a.fires()
 }
 
-func TestLongAlertsFireWhenServersDisagree(t *testing.T) {
+func TestReleaseAlertsFireWhenServersDisagree(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	withClock, set := harness.BinaryWithClock(t)
@@ -218,7 +216,7 @@ func TestLongAlertsFireWhenServersDisagree(t *testing.T) {
 	a.fires("OverrideOvertaken")
 }
 
-func TestLongAlertsFireForFileDescriptorsAndPanics(t *testing.T) {
+func TestReleaseAlertsFireForFileDescriptorsAndPanics(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Binary = harness.WrapBinary(t, h.Binary, "ulimit -n 100")

@@ -159,7 +159,7 @@ func TestClientsShowsAnEnvoyThatGetsRequestsForAnotherHost(t *testing.T) {
 	h.AwaitOutput(0, []string{"all is well"}, "status")
 }
 
-func TestAReportAboutAnUnknownEnvoyIsRefusedOrIgnored(t *testing.T) {
+func TestReleaseAReportAboutAnUnknownEnvoyIsRefusedOrIgnored(t *testing.T) {
 	harness.Parallel(t)
 	for name, tt := range map[string]struct {
 		server  string

@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -62,7 +60,7 @@ func TestLongOneOfTwoServersNotifies(t *testing.T) {
 }
 
 // A real Alertmanager has one alert of both servers, keeps it while one of them is left, and ends it.
-func TestLongAlertmanagerFollowsTwoServers(t *testing.T) {
+func TestReleaseAlertmanagerFollowsTwoServers(t *testing.T) {
 	harness.Parallel(t)
 	h, hook := harness.New(t), harness.NewWebhook(t)
 	dir, port := t.TempDir(), harness.FreePort(t)

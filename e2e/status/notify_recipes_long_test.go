@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -30,7 +28,7 @@ type chat struct {
 	read func(context.Context) (string, error) // Returns the texts of all accepted messages.
 }
 
-func TestLongRecipesDeliverALargeOutage(t *testing.T) {
+func TestReleaseRecipesDeliverALargeOutage(t *testing.T) {
 	harness.Parallel(t)
 	for name, start := range map[string]func(*harness.Fleet) chat{
 		"discord":  mockChat(parseDiscord),

@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -102,7 +100,7 @@ func (f *siteFleet) sites(ctx context.Context, server string) (string, error) {
 	return strings.Join(sites, ", "), nil
 }
 
-func TestLongSiteOutagesLastUntilTheirCommandEndsThem(t *testing.T) {
+func TestReleaseSiteOutagesLastUntilTheirCommandEndsThem(t *testing.T) {
 	harness.Parallel(t)
 	f := newSiteFleet(t)
 	f.listInDNS("blog", "shop", "wiki")
@@ -142,7 +140,7 @@ func TestLongSiteOutagesLastUntilTheirCommandEndsThem(t *testing.T) {
 	f.AwaitOutput(checkingServer, "rollcall status", "all is well")
 }
 
-func TestLongSiteChecksWaitForTheLastOlderServer(t *testing.T) {
+func TestReleaseSiteChecksWaitForTheLastOlderServer(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.4.0")
 	f := newSiteFleet(t)

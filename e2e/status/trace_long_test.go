@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -35,7 +33,7 @@ type traced struct {
 }
 
 // The receiver of the real OpenTelemetry collector takes a trace of each change.
-func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
+func TestReleaseCollectorReceivesTracesOfChanges(t *testing.T) {
 	harness.Parallel(t)
 	dir, addr := t.TempDir(), localfleet.LoopbackAddr(harness.FreePort(t))
 	harness.GoBuild(t, "e2e/testdata/collector", dir)

@@ -1,5 +1,3 @@
-//go:build long
-
 package status
 
 import (
@@ -20,7 +18,7 @@ import (
 
 // Once the kernel has forgotten a dead machine's hardware address, connections to it alternate between timing out and
 // failing with "no route to host".
-func TestLongRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
+func TestReleaseRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 	harness.Parallel(t)
 	const first, second, machine = "10.0.0.5", "10.0.0.6", "10.0.0.7"
 	m, servers := lan.New(t, first, second, machine), []string{first, second}

@@ -16,7 +16,7 @@ import (
 )
 
 // A server of 0.6.0 rejects an override for NAME@MACHINE, and would keep serving a container that was drained in that way.
-func TestContainerIsDrainedByAddressUntilEveryServerKnowsItsName(t *testing.T) {
+func TestReleaseContainerIsDrainedByAddressUntilEveryServerKnowsItsName(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.6.0")
 	f := mixed.New(t, harness.Binary)
@@ -61,7 +61,7 @@ func TestContainerIsDrainedByAddressUntilEveryServerKnowsItsName(t *testing.T) {
 }
 
 // A server says in its signed metadata that it accepts such overrides, which must not make 0.6.0 reject the signature.
-func TestOlderServerTrustsASignedServerThatKnowsContainers(t *testing.T) {
+func TestReleaseOlderServerTrustsASignedServerThatKnowsContainers(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.6.0")
 	key := filepath.Join(t.TempDir(), "eds.key")

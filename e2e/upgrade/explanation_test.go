@@ -9,7 +9,7 @@ import (
 )
 
 // Release 0.6.0 explains an outage in its own findings, and ignores the clauses that a newer server sends alongside them.
-func TestOutageIsReportedWhicheverReleaseHasTheEnvoy(t *testing.T) {
+func TestReleaseOutageIsReportedWhicheverReleaseHasTheEnvoy(t *testing.T) {
 	harness.Parallel(t)
 	for withEnvoy, name := range []string{"the current build", "0.6.0"} {
 		t.Run(name, func(t *testing.T) {

@@ -59,7 +59,7 @@ func TestLastResultOfAContainerPassesThroughOlderServers(t *testing.T) {
 	})
 }
 
-func TestLastResultOfASignedMemberIsShownAndDisturbsNoOlderServer(t *testing.T) {
+func TestReleaseLastResultOfASignedMemberIsShownAndDisturbsNoOlderServer(t *testing.T) {
 	harness.Parallel(t)
 	for version, want := range map[string]string{
 		"current": "it reports that it is unhealthy (last check: status 429 Too Many Requests)",

@@ -13,7 +13,7 @@ import (
 )
 
 // Release 0.5.0 does not know "hold". Its Envoys fail requests at once, but it must serve the endpoints and keep the setting.
-func TestHoldSurvivesAnOlderServerAndADowngrade(t *testing.T) {
+func TestReleaseHoldSurvivesAnOlderServerAndADowngrade(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.5.0")
 	f := mixed.New(t, harness.Binary)
@@ -67,7 +67,7 @@ func TestHoldSurvivesAnOlderServerAndADowngrade(t *testing.T) {
 	awaitSettings(f, 1, want)
 }
 
-func TestOlderServerPassesOnTheHoldOfAContainer(t *testing.T) {
+func TestReleaseOlderServerPassesOnTheHoldOfAContainer(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Release(t, "0.5.0"))
 	f.StartAgent(harness.Binary).Engine.Add(f.Service, f.AddUnregisteredApp(), "rollcall.hold", "30s")

@@ -71,7 +71,7 @@ func (s *sharedAddress) assertNoEnvoyHasIt() {
 }
 
 // The current version lists the owner of a shared address among its workers, and 0.6.0 does not.
-func TestInstancesShareAnAddressAlongsideAServerThatDoesNotListTheOwner(t *testing.T) {
+func TestReleaseInstancesShareAnAddressAlongsideAServerThatDoesNotListTheOwner(t *testing.T) {
 	harness.Parallel(t)
 	const current, earlier = 0, 1
 	f := mixed.New(t, harness.Binary)

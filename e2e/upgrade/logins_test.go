@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-func TestOlderServerPreventsANewLoginButNotItsRemoval(t *testing.T) {
+func TestReleaseOlderServerPreventsANewLoginButNotItsRemoval(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.7.0")
 	f := mixed.New(t, harness.Binary)
@@ -26,7 +26,7 @@ func TestOlderServerPreventsANewLoginButNotItsRemoval(t *testing.T) {
 	f.AwaitSameOverrides(0)
 }
 
-func TestGoingBackToAnOlderServerHidesAProtectedServiceFromHTTPS(t *testing.T) {
+func TestReleaseGoingBackToAnOlderServerHidesAProtectedServiceFromHTTPS(t *testing.T) {
 	harness.Parallel(t)
 	const protected, open = "wiki.example.test", "shop.example.test"
 	release := harness.Release(t, "0.7.0")

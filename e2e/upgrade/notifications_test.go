@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestServerWithoutNotificationsIsNotedAlongsideAnOlderServer(t *testing.T) {
+func TestReleaseServerWithoutNotificationsIsNotedAlongsideAnOlderServer(t *testing.T) {
 	harness.Parallel(t)
 	const note = ": this server sends no notifications"
 	path := filepath.Join(t.TempDir(), "notify.yaml")

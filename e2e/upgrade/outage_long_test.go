@@ -1,5 +1,3 @@
-//go:build long
-
 package upgrade
 
 import (
@@ -14,7 +12,7 @@ import (
 // When a machine answers again without its agent, the current server sends the query "healthy_for", which the previous
 // release does not know. Its empty reply must be treated as a denial. Otherwise the registration would never be
 // removed, and the previous release would go on serving whatever has the port now.
-func TestLongPreviousReleaseCannotVouchForAMachineThatWasUnreachable(t *testing.T) {
+func TestReleasePreviousReleaseCannotVouchForAMachineThatWasUnreachable(t *testing.T) {
 	harness.Parallel(t)
 	const previous, current, machine = "10.0.0.5", "10.0.0.6", "10.0.0.7"
 	release := harness.Release(t, "0.2.0")

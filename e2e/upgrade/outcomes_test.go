@@ -14,7 +14,7 @@ import (
 )
 
 // Release 0.4.0 reports on its Envoys, but not on what the callers of each service got.
-func TestEnvoysOfTwoVersionsReportToServersOfTwoVersions(t *testing.T) {
+func TestReleaseEnvoysOfTwoVersionsReportToServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.4.0")
 	f := mixed.New(t, release)

@@ -12,7 +12,7 @@ import (
 
 // An agent says who chose a container's port. It is connected to the first server, so the second learns that by replication.
 // A pin stays away from a copy that got its port by chance only if both the agent and the deciding server know of the field.
-func TestPortChoicePassesThroughOlderServers(t *testing.T) {
+func TestReleasePortChoicePassesThroughOlderServers(t *testing.T) {
 	harness.Parallel(t)
 	older, current := harness.Release(t, "0.7.0"), harness.Binary
 	for name, tt := range map[string]struct {

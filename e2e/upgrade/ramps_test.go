@@ -8,7 +8,7 @@ import (
 )
 
 // To release 0.7.0, the record that finishes a ramp says that the ramp continues at its last step.
-func TestServerOfAnEarlierReleaseKeepsAFinishedRampAtItsLastStep(t *testing.T) {
+func TestReleaseServerOfAnEarlierReleaseKeepsAFinishedRampAtItsLastStep(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Binary)
 	f.StartServer(1, harness.Release(t, "0.7.0"))

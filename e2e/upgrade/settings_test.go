@@ -42,7 +42,7 @@ func awaitSettings(f *mixed.Fleet, i int, want map[string]string) {
 }
 
 // Release 0.4.0 knows "internal" and "sticky", but not "headers" or "compress".
-func TestNewSettingsNeitherGetLostAtAnOlderServerNorHoldBackOldOnes(t *testing.T) {
+func TestReleaseNewSettingsNeitherGetLostAtAnOlderServerNorHoldBackOldOnes(t *testing.T) {
 	harness.Parallel(t)
 	release := harness.Release(t, "0.4.0")
 	f := mixed.New(t, harness.Binary)
@@ -86,7 +86,7 @@ func TestNewSettingsNeitherGetLostAtAnOlderServerNorHoldBackOldOnes(t *testing.T
 	f.AwaitVerdictAt("all is well", 0, 1)
 }
 
-func TestOlderServerPassesOnTheNewSettingsOfAContainer(t *testing.T) {
+func TestReleaseOlderServerPassesOnTheNewSettingsOfAContainer(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Release(t, "0.4.0"))
 	agent := f.StartAgent(harness.Binary)

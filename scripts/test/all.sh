@@ -56,11 +56,7 @@ start_stage "simulations" test_simulations -p 3 $(select_simulations $race)
 start_stage "other unit tests" test_plain -p 3 $plain
 await_started_stages
 
-start_stage "make compat" make --no-print-directory compat
-start_stage "portability" scripts/test/portability.sh
-await_started_stages
-run_stage "tests of the benchmarks" test_plain -tags grpcnotrace,long ./eds/internal/bench/fanout
-
-ROLLCALL_E2E_SKIP_SMOKE_TESTS=1 run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients $(list_topics)
+run_stage "make compat" make --no-print-directory compat
+ROLLCALL_E2E_SKIP_SMOKE_TESTS=1 run_stage "end-to-end tests" test_topics $(list_topics)
 wait $linting
 report_stages

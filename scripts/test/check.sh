@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Runs gofmt, go vet, staticcheck and the tests for the changed packages and for the packages that import them directly.
 # It checks the uncommitted changes, or the last commit if there are none. If the argument is a commit, it checks
-# everything since that commit. End-to-end tests run only if their own files have changed, so use make test-all to run
-# all of them.
+# everything since that commit. End-to-end tests run only if their own files have changed, and never if they are named
+# TestLong… or TestRelease…, so use make test-topic to run all of a topic.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
@@ -44,12 +44,13 @@ lint() {
 	with_oldest_go scripts/as-built.sh go vet "$@" &&
 		with_oldest_go scripts/as-built.sh "$(with_oldest_go go tool -n staticcheck)" "$@"
 }
-lint -tags grpcnotrace,long,clients,release $packages & # This runs alongside the tests, because neither uses all CPUs.
+lint -tags grpcnotrace,long,standalone $packages & # This runs alongside the tests, because neither uses all CPUs.
 linting=$! failed=0
 topics=$(list_topics)
 others=$(grep -vxF "${topics//.\//$module/}" <<<"$packages"$'\n'"$doc_tests" | sort -u || true)
 [ -z "$others" ] || scripts/test/packages.sh $others || failed=1
-tests=$(grep -x "$(sed 's|^\./||; s|$|/.*_test\\.go|' <<<"$topics")" <<<"$files" | xargs -r grep -L '^//go:build' | xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | paste -sd '|' || true)
+tests=$(grep -x "$(sed 's|^\./||; s|$|/.*_test\\.go|' <<<"$topics")" <<<"$files" | xargs -r grep -L '^//go:build' |
+	xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | grep -vE '^Test(Long|Release)[A-Z]' | paste -sd '|' || true)
 [ -z "$pages" ] || tests+="${tests:+|}Test.*CommandsAreCovered"
 [ -z "$tests" ] || ARGS="-run ^($tests)\$" scripts/test/packages.sh $(list_topics "^func ($tests)\(") || failed=1
 wait $linting || failed=1

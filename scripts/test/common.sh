@@ -66,6 +66,9 @@ test_simulations() { GOGC=400 test_plain "$@"; }
 
 # All topics start at once, and the harness limits how many tests run, so that no topic's last test leaves the machine
 # idle. Their results are never cached, because they depend on binaries and programs that Go knows nothing about.
+#
+# A topic's time includes its wait for all other topics, so the timeout is far above the length of any run. The harness
+# has its own limit for a test that hangs.
 test_topics() {
-	ARGS="-p $(list_topics | wc -l) -count=1 -timeout 90m ${ARGS:-}" test_plain "$@"
+	ARGS="-p $(list_topics | wc -l) -count=1 -timeout 4h ${ARGS:-}" test_plain "$@"
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs all tests of the given packages, with the race detector where make test-all uses it. Of a topic's TestLong… and
-# TestClients… tests, it runs only those that -run selects. ARGS holds extra arguments for go test.
+# Runs all tests of the given packages, with the race detector where make test-all uses it. Of a topic's TestRelease…
+# tests, it runs only those that -run selects. ARGS holds extra arguments for go test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
@@ -20,6 +20,5 @@ topics=$(go list "$@" | sed "s|^$(go list -m)|.|" | grep -xF "$(list_topics)" ||
 failed=0
 for job in $(jobs -p); do wait "$job" || failed=1; done
 
-[[ ${ARGS:-} != *run[\ =]* ]] || ARGS="-tags=grpcnotrace,long,clients $ARGS"
 [ -z "$topics" ] || test_topics $topics || failed=1
 exit $failed

@@ -1,31 +1,68 @@
 #!/usr/bin/env bash
-# Runs make test-release, which is the tests that are too slow for every change. ARGS holds extra arguments for go test.
+# Runs make test-release, which is the tests that are too slow for every change. The arguments select stages, by default
+# all. ARGS holds extra arguments for go test.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
-. scripts/test/stages.sh
 
-# With the build tag release, the tests that call these functions run with every release and in every combination.
-combinations=$(awk -F '[ (]' '
-	/^func / { name = $2 }
-	/(Combinations|ForEachEnvoy|InBothOrders|MixedReleases|fromEachRelease)\(/ && name ~ /^Test/ { print name }' e2e/*/*_test.go | paste -sd '|')
-tests="(TestRelease[A-Z].*|$combinations)"
+# The stage NAME is the function stage_NAME. The background stages are CPU-bound and have no deadlines, so they use the
+# time that the others leave while they wait.
+foreground_stages="e2e seeds benchmarks fuzz newest-go portability"
+background_stages="simulations security"
 
-# The end-to-end tests mostly wait, whereas the simulations are CPU-bound, so both run at once. The simulations run one
-# package at a time, which uses one CPU, and at low priority, because many end-to-end tests measure time.
-simulate_with_race() {
-	renice -n 19 -p $BASHPID >/dev/null
-	test_with_race -p 1 -parallel "$cpus" -tags long -timeout 60m $(select_simulations $(list_units))
+stage_e2e() {
+	local extended tests
+	# A test that calls one of these functions does more in a release run than in make test-all, so it runs again.
+	extended=$(awk -F '[ (]' '
+		/^func / { name = $2 }
+		/(IsReleaseRun|Combinations|ForEachEnvoy|InBothOrders|MixedReleases|fromEachRelease)\(/ && name ~ /^Test/ { print name }
+	' e2e/*/*_test.go | sort -u | paste -sd '|')
+	tests="(TestRelease[A-Z].*|$extended)"
+	ROLLCALL_TEST_RELEASE=1 test_topics -run "^$tests\$" $(list_topics "^func $tests\(")
 }
 
-prepare_fixtures
-run_stage "simulations with the race detector" simulate_with_race >"$work/simulations" &
-simulations=$!
-run_stage "end-to-end tests" test_topics -tags grpcnotrace,long,clients,release -run "^$tests\$" $(list_topics "^func $tests\(")
-wait $simulations
-cat "$work/simulations"
-run_stage "fuzzing" scripts/test/fuzz.sh 2s unguided
-# The fixtures include the binaries, which the last stage must build with its own Go.
-unset ROLLCALL_E2E_DIR
-run_stage "make test with the newest Go" scripts/with-go.sh newest make test BIN="$ROLLCALL_E2E_BIN/newest-go"
+stage_seeds() { ROLLCALL_TEST_RELEASE=1 test_plain ./e2e/sim; }
+
+stage_benchmarks() { test_plain -tags grpcnotrace,long ./eds/internal/bench/fanout; }
+
+stage_fuzz() { scripts/test/fuzz.sh 2s unguided; }
+
+stage_newest-go() {
+	retry scripts/with-go.sh newest go version || return
+	# The fixtures include the binaries, which this stage must build with its own Go.
+	env -u ROLLCALL_E2E_DIR scripts/with-go.sh newest make test BIN="$ROLLCALL_E2E_BIN/newest-go"
+}
+
+stage_portability() { scripts/test/portability.sh; }
+
+# In the background, a package can wait for CPU time for as long as the other stages run.
+stage_simulations() { test_with_race -p 1 -parallel "$cpus" -tags long -timeout 4h $(select_simulations $(list_units)); }
+
+stage_security() { scripts/with-go.sh oldest scripts/test/lint-security.sh; }
+
+is_in() { [[ " $2 " == *" $1 "* ]]; } # word list
+
+all_stages="$foreground_stages $background_stages"
+selected=${*:-$all_stages}
+for stage in $selected; do
+	is_in "$stage" "$all_stages" || { echo "make test-release: there is no stage \"$stage\": choose from $all_stages" >&2; exit 2; }
+done
+
+run_selected() { # stages
+	local stage
+	for stage; do
+		if is_in "$stage" "$selected"; then run_stage "$stage" "stage_$stage"; fi
+	done
+}
+
+. scripts/test/stages.sh
+if is_in e2e "$selected"; then ROLLCALL_TEST_RELEASE=1 prepare_fixtures; fi
+{
+	renice -n 19 -p $BASHPID >/dev/null
+	run_selected $background_stages
+} >"$work/background" &
+background=$!
+run_selected $foreground_stages
+wait $background
+cat "$work/background"
 report_stages

@@ -52,7 +52,6 @@ run_stage() { # name command...
 
 download_and_build_fixtures() {
 	retry scripts/fetch/system-packages.sh || return
-	retry scripts/with-go.sh newest go version || true # The checks that need this Go say so if it is missing.
 	retry go mod download && retry scripts/as-built.sh go run ./e2e/harness/fixtures/prepare
 }
 

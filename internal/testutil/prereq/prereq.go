@@ -17,6 +17,10 @@ const FullRunVariable = "ROLLCALL_TEST_ALL"
 // IsFullRun reports whether every test must run, including all end-to-end tests.
 func IsFullRun() bool { return os.Getenv(FullRunVariable) != "" }
 
+// IsReleaseRun reports whether the tests also do the work that is too slow for every change, such as running every earlier
+// release. make test-release and make test-topic ask for that.
+func IsReleaseRun() bool { return os.Getenv("ROLLCALL_TEST_RELEASE") != "" }
+
 // Missing skips the test, or fails it in a full run. The message should say how to get what is missing.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
