@@ -39,6 +39,10 @@ def build_programs(run: Run, checkout: Path) -> None:
     mod += f"\nrequire {rollcall} v0.0.0\nreplace {rollcall} => {checkout}\n"
     (api / "go.mod").write_text(mod)
     shutil.copy(checkout / "go.sum", api)
+    # A module's version is part of the build cache's key. In a workspace the checkout has no version, as in
+    # `make build`, so Go reuses its compiled packages.
+    r = go(run, api, "work", "init", ".", str(checkout))
+    run.holds(r.returncode == 0, f"go: the workspace was not created: {last(r.stderr)}")
 
     r = go_build(run, api, "-gcflags=-e", "./every/...")
     errors = re.findall(r"(?m)^(?:vet: )?(every/\S*\.go):(\d+):\d+: (.*)", r.stderr)
