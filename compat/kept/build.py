@@ -55,7 +55,8 @@ def build_programs(run: Run, checkout: Path) -> None:
     for _ in range(uses - len(errors)):
         run.holds(True, "")
 
-    r = go_build(run, api, "-gcflags=-e", "-o", f"{run.bin}/", ".", "./yamljson", "./xds", "./peer", "./redate")
+    programs = [".", "./yamljson", "./xds", "./logins", "./peer", "./redate"]
+    r = go_build(run, api, "-gcflags=-e", "-o", f"{run.bin}/", *programs)
     errors = re.findall(r"(?m)^\S*main\.go:\d+:\d+: (.*)", r.stderr)
     for error in errors or ([last(r.stderr)] if r.returncode else []):
         run.holds(False, f"go: a program of a user does not build: {error}")

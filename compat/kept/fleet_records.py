@@ -4,14 +4,14 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from . import holds
+from . import holds, login
 from .fleet import Fleet
 from .mixed_sites import DISMISSED
 
 Records = dict[str, dict[str, Any]]  # Entries by kind, and then by a key that identifies the entry.
 
 REGISTERED = ["shop", "cart", "mail", "search", "billing"]
-WITH_SETTINGS = {"mail", "billing", DISMISSED, *holds.SERVICES}
+WITH_SETTINGS = {"mail", "billing", DISMISSED, login.SERVICE, *holds.SERVICES}
 
 
 def records(fleet: Fleet) -> Records:
