@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	previousRelease = "0.7.0"
+	previousRelease = "0.8.0"
 
 	// The previous release stores this response header, and every later stage must keep sending it.
 	storedHeader, storedValue = "X-Frame-Options", "DENY"
@@ -47,9 +47,9 @@ func TestReleaseUpgradeAndRoutineWorkLoseNothing(t *testing.T) {
 		{name: "reboot web-1", do: func() { f.reboot(web1) }, turnsOff: web1, changesContainers: true},
 		{name: "reboot web-2 again", do: func() { f.reboot(web2) }, turnsOff: web2, changesContainers: true},
 		{name: "change the settings", do: f.changeSettings, changesOverrides: true, changesContainers: true, editsFiles: true},
-		{name: "use the new features", do: f.useNewFeatures, changesOverrides: true, changesContainers: true},
-		{name: "prepare to go back", do: f.prepareToGoBack, changesOverrides: true, changesContainers: true},
+		{name: "require logins", do: f.requireLogins, changesOverrides: true, changesContainers: true},
 		{name: "downgrade a server and upgrade it again", do: f.downgradeAndReturn},
+		{name: "remove the logins", do: f.removeLogins, changesOverrides: true, changesContainers: true},
 		{name: "leave the fleet alone", do: f.leaveAlone},
 	} {
 		f.run(s)
@@ -286,9 +286,10 @@ func (f *loadedFleet) changeSettings() {
 	f.awaitBothEndpoints("shop")
 }
 
-// useNewFeatures requires a login for shop, which is under load, and for a new service below shop's site. The login
-// service is the first release of shop, which refuses /missing with 404 and approves /check.
-func (f *loadedFleet) useNewFeatures() {
+// requireLogins requires a login for shop, which is under load, and for a new service below shop's site. The login
+// service is the first release of shop, which refuses /missing with 404 and approves /check. Both logins stay for the
+// downgrade, in which shop's must keep approving and admin's must keep refusing.
+func (f *loadedFleet) requireLogins() {
 	f.web1.runSite("gate", healthLabel)
 	f.awaitEndpoints(1, "gate")
 	f.web1.sh("rollcall set shop --forward-auth gate/check --wait")
@@ -297,15 +298,16 @@ func (f *loadedFleet) useNewFeatures() {
 	f.awaitEndpoints(1, "admin")
 	f.web1.sh("rollcall route set " + hostOfSite("shop") + adminPath + " admin --wait")
 	f.assertAdminStatus(http.StatusNotFound)
-	f.web2.sh("rollcall set admin --forward-auth gate/check --wait")
-	f.assertAdminStatus(http.StatusOK)
 }
 
 const adminPath = "/admin"
 
-// prepareToGoBack follows the changelog: shop becomes public, and admin stops. The status reports an older server while
-// any login is stored, so admin loses its login too. That leaves a tombstone, which the previous release must tolerate.
-func (f *loadedFleet) prepareToGoBack() {
+// removeLogins makes shop public and stops admin. It first lets admin's login approve, which shows that the 404 of the
+// earlier stages came from the login service.
+func (f *loadedFleet) removeLogins() {
+	f.web2.sh("rollcall set admin --forward-auth gate/check --wait")
+	f.assertAdminStatus(http.StatusOK)
+
 	f.web1.sh("rollcall set shop --forward-auth auto --wait")
 	f.web1.sh("rollcall route rm " + hostOfSite("shop") + adminPath + " --wait")
 	f.web2.removeContainer("admin")
@@ -319,7 +321,7 @@ func (f *loadedFleet) downgradeAndReturn() {
 	f.web2.sh("dpkg -i old/*.deb")
 	f.restartAndReload(f.web2)
 	f.web2.mentions("rollcall status --server "+f.web2.host, "("+previousRelease+")")
-	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`, "spare@web-2")
+	f.web2.mentions("rollcall export --server "+f.web2.host, `hold: "20s"`, "spare@web-2", "gate/check", "gate/missing")
 	f.restart(f.web1, "rollcall-eds")
 	time.Sleep(slowestProblem)
 	for _, m := range f.machines() {
@@ -327,10 +329,12 @@ func (f *loadedFleet) downgradeAndReturn() {
 	}
 	f.assertHeader(storedHeader, storedValue)
 	f.awaitBothEndpoints("shop") // The drain still keeps the third container out.
+	f.assertAdminStatus(http.StatusNotFound)
 
 	f.web2.sh(f.pageCommand("apt install"))
 	f.restartAndReload(f.web2)
 	f.web2.sh("systemctl is-enabled rollcall-calls")
+	f.assertAdminStatus(http.StatusNotFound)
 	f.assertOrders(2)
 }
 
