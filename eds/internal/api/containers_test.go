@@ -39,6 +39,7 @@ func TestOverrideForAnUnknownContainerGetsOneWarningAndIsListedAsUnmatched(t *te
 	}{
 		"it is running":             {"blue@m1", true, "stays out of service", nil},
 		"it is unknown":             {"gone@m1", true, "has no container gone@m1", []string{"gone@m1"}},
+		"it looks like an address":  {"[80::1%25et@0]:8", true, "has no container [80::1%et@0]:8", []string{"[80::1%et@0]:8"}},
 		"the server is not settled": {"gone@m1", false, "stays out of service", nil},
 	} {
 		t.Run(name, func(t *testing.T) {

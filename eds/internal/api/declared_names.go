@@ -3,7 +3,6 @@ package api
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -117,8 +116,8 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 		}
 	}
 	for _, o := range wanted {
-		addr, err := netip.ParseAddrPort(o.Endpoint)
-		if err != nil || listed[o.Key] {
+		addr, ok := o.Address()
+		if !ok || listed[o.Key] {
 			continue
 		}
 		if s, _ := snap.Find(o.Service); hasHadEndpoints(&s) && len(s.EndpointsAt(addr)) == 0 {

@@ -79,7 +79,7 @@ func FuzzHostPath(f *testing.F) {
 	for _, seed := range []string{
 		memberID.String(), "urn:uuid:" + memberID.String(), "{" + strings.ToUpper(memberID.String()) + "}", "127.0.0.1:8081", "127.0.0.1%3A8081",
 		"[::1]:80", "[::ffff:10.0.0.1]:80", "[fe80::1%25eth0]:80", "10.0.0.1:080", "10.0.0.1:0", "0.0.0.0:80", "", "%zz", "a:b",
-		"app@m1", "app@", "@m1",
+		"app@m1", "app@", "@m1", "[80::1%25et@0]:8",
 	} {
 		f.Add(seed)
 	}
@@ -92,7 +92,7 @@ func FuzzHostPath(f *testing.F) {
 			}
 			return
 		}
-		if addr, err := netip.ParseAddrPort(n.key.Endpoint); err == nil {
+		if addr, ok := n.key.Address(); ok {
 			if fleet.CheckAddr(addr) != nil || netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()).String() != n.key.Endpoint {
 				t.Errorf("%q was accepted as the invalid or non-canonical address %q", escaped, n.key.Endpoint)
 			}

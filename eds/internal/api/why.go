@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"net/netip"
 	"time"
 
 	"github.com/google/uuid"
@@ -133,7 +132,7 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 		return m
 	}
 	// The key is an address, a UUID or a container, so at most one of these parses.
-	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
+	addr, _ := ref.key.Address()
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
 		if m.Service != ref.key.Service {

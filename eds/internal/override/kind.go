@@ -3,6 +3,7 @@ package override
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
@@ -69,6 +70,16 @@ const ContainerKeysRevision = 1_000_000_000
 // IsContainer reports whether k identifies an endpoint by its container, as NAME@MACHINE.
 func (k Key) IsContainer() bool {
 	return k.Kind() == KindEndpoint && agentproto.IsContainerKey(k.Endpoint)
+}
+
+// Address returns the address by which k identifies an endpoint, if it does. A container's key is never an address, even
+// if it parses as an IPv6 address with an @ in its zone, because no endpoint has a zone.
+func (k Key) Address() (netip.AddrPort, bool) {
+	if k.IsContainer() {
+		return netip.AddrPort{}, false
+	}
+	addr, err := netip.ParseAddrPort(k.Endpoint)
+	return addr, err == nil
 }
 
 // fieldGroups says which groups of an Override's fields are set. Each kind uses one group.

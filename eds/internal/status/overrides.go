@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -113,7 +112,7 @@ func actorSuffix(o override.Override) string {
 // because a note about an override invites the operator to revoke it.
 func effectSuffix(snap *registry.Snapshot, o override.Override) string {
 	svc, _ := snap.Find(o.Service)
-	if addr, err := netip.ParseAddrPort(o.Endpoint); err == nil && len(svc.EndpointsAt(addr)) == 0 {
+	if addr, ok := o.Address(); ok && len(svc.EndpointsAt(addr)) == 0 {
 		return "; no endpoint has that address now"
 	}
 	if o.Finished {
