@@ -30,8 +30,8 @@ type Bounds struct {
 
 	// MaxConnections limits the open connections to the gossip port, not counting links. MaxBytes limits the total size
 	// of the messages being read from them at once, and should be at least 21 MiB so that the largest message fits.
-	// Connections over either limit wait, and one IP address may use at most a quarter of each. Zero selects the
-	// defaults, 512 and 64 MiB.
+	// Connections over either limit wait for up to 10 s and are then closed. One IP address may use at most a quarter of
+	// each, unless it is a loopback address. Zero selects the defaults, 512 and 64 MiB.
 	MaxConnections int
 	MaxBytes       int64
 }

@@ -11,6 +11,9 @@ import (
 // collecting garbage. So as soon as a response is overdue, the prober looks for any sign of life from the machine. If
 // there is none, the machine has vanished, and so has each of its endpoints whose response is overdue. This shortcut
 // only applies while the other machines respond. Otherwise, only timeouts decide.
+//
+// Detection takes the time until the next probe, plus the wait for a sign of life. That wait is what keeps live endpoints
+// in service, so do not shorten it to save time.
 const (
 	minRetransmitTimeout = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
 
