@@ -11,8 +11,8 @@
 //
 // With --reload-socket, the first process only calls [Supervise]. It starts its own command line again as a generation: a
 // process that calls Run, and so has its own Envoy. A reload starts a successor on the same ports, and retires the old
-// generation once the successor serves (generation.go). Package handover has the protocol, and
-// docs/internals/architecture.md follows a reload step by step.
+// generation once the successor serves (generation.go). Package handover has the protocol. The admin address belongs to a proxy,
+// because each of the two Envoys needs a private admin port.
 //
 // After an upgrade, the supervisor and the old generation still run the earlier release. The supervisor's messages and the
 // note that a generation leaves for its successor must therefore stay compatible.

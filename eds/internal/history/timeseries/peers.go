@@ -24,7 +24,7 @@ const (
 	maxMissed       = 30      // A peer is forgotten after this many points without a response.
 )
 
-// peerRequest is a request from one EDS server to another. docs/internals/wire-formats.md documents its JSON.
+// peerRequest is a request from one EDS server to another.
 //
 // There are two kinds. For each point (a ten-second sample), a server fetches the cumulative request counters of its
 // peers, and adds their increase to its own counts. After a restart it also backfills, which means that it copies the
@@ -47,9 +47,9 @@ type peerResponse struct {
 // encodedSeries is the last hour of one service, summed over all servers, oldest point first.
 type encodedSeries struct {
 	Name   string  `json:"name"`
-	Done   varints `json:"done,omitempty"`
+	Done   varints `json:"done,omitempty"` // The requests of each point. JSON carries the varints in Base64.
 	Failed varints `json:"failed,omitempty"`
-	States string  `json:"states"`
+	States string  `json:"states"` // The same letters as in the field "bar" of GET /overview.
 }
 
 // varints is a packed list of numbers. 5,000 services have 3.6 million numbers, which would take seconds to encode as

@@ -41,7 +41,7 @@ const slowPollerReason = "an Envoy that polls over REST needs up to two polls to
 	"shorten its refresh_delay, or wait longer"
 
 // Question asks an EDS server whether all its clients have acknowledged a given state of one service's endpoints, or
-// the current state of a route. docs/internals/wire-formats.md describes its JSON.
+// the current state of a route.
 type Question struct {
 	Service string `json:"service"`
 	// HOST[/PREFIX]. If it is set, Service, Served, NotServed and Process are empty.

@@ -22,20 +22,20 @@ const (
 	maxSince     = 100 // Limits message.Since, because each entry costs a pass over all clients.
 )
 
-// message is both the request and the response of an exchange. docs/internals/wire-formats.md describes its JSON.
+// message is both the request and the response of an exchange.
 type message struct {
 	Type   string            `json:"peer"`
 	From   uuid.UUID         `json:"from"`
 	Now    time.Time         `json:"now"` // When Census was taken.
 	Census ledger.Census     `json:"census"`
-	Flags  map[string]string `json:"flags,omitempty"`
-	CutOff []ledger.Vanished `json:"cut_off,omitempty"`
+	Flags  map[string]string `json:"flags,omitempty"`   // The sender's flags that affect what clients receive.
+	CutOff []ledger.Vanished `json:"cut_off,omitempty"` // The clients that have timed out at any server.
 
 	// In a request: the last contact with each server that does not answer.
 	Since []time.Time `json:"since,omitempty"`
 	// In a response: for each entry of the request's Since, the clients that have connected after it.
 	Arrived []ledger.Census `json:"arrived,omitempty"`
-	// In a response: the indexes of the request's CutOff entries that have returned.
+	// In a response: the indexes of the request's CutOff entries that have returned, or have reported their exit.
 	Returned []int `json:"returned,omitempty"`
 }
 

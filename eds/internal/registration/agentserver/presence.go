@@ -32,7 +32,9 @@ type presenceQuery struct {
 	Topic string `json:"peer"`
 }
 
-// presenceReply lists the member IDs of agents by what the replying server knows about them.
+// presenceReply lists the member IDs of agents by what the replying server knows about them: they are connected to it, it
+// has seen them leave, or it is missing them too. While a server does not reply, the status reports an agent only if gossip
+// has lost the agent.
 type presenceReply struct {
 	Supported bool     `json:"agents"` // Always true. An earlier release replies with something else.
 	Connected []string `json:"connected,omitempty"`

@@ -19,7 +19,8 @@ const (
 	maxConcurrentSyncs = 16
 )
 
-// syncMessage is both the request and the response of an exchange between two EDS servers.
+// syncMessage is both the request and the response of an exchange between two EDS servers. A server without --notify
+// concludes from the request that another server sends notifications.
 type syncMessage struct {
 	Peer          string         `json:"peer,omitempty"` // Set to "notes" in a request.
 	From          uuid.UUID      `json:"from"`
