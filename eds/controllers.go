@@ -31,7 +31,7 @@ func newControllers(
 		Rollout:        evidence.clients.Rollout,
 		Clients:        evidence.clients.ClientsIfChanged,
 		PeersReachable: cluster.otherServers.AllReached,
-		Completed:      evidence.loadReports.Completed,
+		Completed:      evidence.requestSums.Completed,
 		Logger:         base.opts.Logger,
 	})
 	return &controllerParts{

@@ -32,6 +32,7 @@ type evidenceParts struct {
 	clients      *ledger.Ledger
 	fleetClients *fleetClients
 	loadReports  *loadstats.Table
+	requestSums  *loadstats.Sums
 	outliers     *outlier.Detector
 }
 
@@ -77,8 +78,10 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 	if err != nil {
 		return nil, err
 	}
+	requestSums := loadstats.NewSums(loadReports, base.self.ID)
 	outliers := outlier.New(outlier.Options{
 		Reports:       loadReports.Evidence,
+		Counts:        requestSums,
 		FailureRuns:   loadReports.FailureRuns,
 		Snapshot:      base.feed.Snapshot,
 		Machines:      clients.Machines,
@@ -88,7 +91,6 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 			return ledger.Label(node, clients.HostName(node, machine))
 		},
 		Penalty: outlier.PenaltyOptions{
-			Counts:           loadReports,
 			DefaultPolicy:    base.opts.LBPolicy,
 			HasDynamicEnvoys: func() bool { return clients.CountDynamicEnvoys() > 0 },
 			EjectOutliers:    base.opts.BelieveEnvoys,
@@ -105,6 +107,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		clients:              clients,
 		fleetClients:         fleetClients,
 		loadReports:          loadReports,
+		requestSums:          requestSums,
 		outliers:             outliers,
 	}, nil
 }

@@ -3,7 +3,6 @@ package decide
 import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
 // noOutliers is an outlier detector that never reports anything.
@@ -11,7 +10,7 @@ type noOutliers struct{}
 
 func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }
 
-func (noOutliers) Penalties() map[string][]registry.Penalty { return nil }
+func (noOutliers) Penalties() map[string][]probe.Key { return nil }
 
 func (noOutliers) Streaks() map[string][]probe.Key { return nil }
 

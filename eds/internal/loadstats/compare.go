@@ -1,10 +1,6 @@
 package loadstats
 
-import (
-	"math"
-	"net/netip"
-	"time"
-)
+import "math"
 
 // minLogLikelihoodRatio is the threshold of FailsSignificantlyMore. Two samples with the same failure rate reach it
 // about once in ten million comparisons. It is this strict because every endpoint is compared every second.
@@ -26,26 +22,4 @@ func (r Requests) logLikelihood() (sum float64) {
 		}
 	}
 	return sum
-}
-
-// FailsForMostMachines reports whether more than half of the machines that recently sent requests to an endpoint saw
-// some of them fail. Unlike a sum of requests, this cannot be dominated by one client.
-func (t *Table) FailsForMostMachines(name string, addr netip.AddrPort, now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.services[name]
-	if s == nil || s.targets[Target{Addr: addr}] == nil {
-		return false
-	}
-	sending, failing := make(map[*machine]bool), make(map[*machine]bool)
-	for c, perClient := range s.targets[Target{Addr: addr}].byClient {
-		n := perClient.recent.asOf(t.epoch(now)).sum()
-		if n.done > 0 {
-			sending[c.machine] = true
-		}
-		if n.failed > 0 {
-			failing[c.machine] = true
-		}
-	}
-	return 2*len(failing) > len(sending)
 }

@@ -8,5 +8,6 @@ import (
 
 // EDS servers of different versions exchange load figures.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Evidence{}, Observer{}, ServerEvidence{}, Load{}, Requests{}, FailingClient{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Evidence{}, Observer{}, ServerEvidence{}, Load{}, Requests{}, FailingClient{},
+		ServerCounts{}, EndpointCounts{})
 }

@@ -12,7 +12,7 @@ const epochLength = 5 * time.Second
 // report and one until the evidence is read.
 const MaxEvidenceAge = 2*epochLength + 2*Interval
 
-// epoch returns the number of whole epochs since t was created.
+// epoch returns the number of the current epoch.
 func (t *Table) epoch(now time.Time) int32 { return int32(now.Sub(t.began) / epochLength) }
 
 // window is a sliding window of two buckets, for the current and the previous epoch.

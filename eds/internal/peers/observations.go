@@ -12,13 +12,13 @@ import (
 // clientQueryTimeout limits how long a query about other servers' clients may take.
 const clientQueryTimeout = 500 * time.Millisecond
 
-// QueryObservations asks all other servers what their clients report about the given endpoints, for outlier detection.
+// QueryObservations asks all other servers what their clients report about their requests.
 // The second result is true if every server responded. Older releases never respond.
 func (p *Peers) QueryObservations(
 	ctx context.Context,
-	endpoints loadstats.EndpointSet,
+	query loadstats.Query,
 ) (observations []loadstats.ServerEvidence, complete bool) {
-	servers, req := p.Roster().Expected(), request{Type: "requests", About: endpoints}
+	servers, req := p.Roster().Expected(), request{Type: "requests", About: query.Suspects, Watched: query.Watched}
 	answers := peerquery.Map(servers, func(m *fleet.Member) loadstats.ServerEvidence {
 		if m.Liveness == fleet.Dead {
 			return loadstats.ServerEvidence{}

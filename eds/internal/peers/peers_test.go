@@ -35,7 +35,7 @@ type pair struct {
 	silent      atomic.Bool
 	slow        atomic.Int64 // how long an answer is on its way, in ns
 	asked       atomic.Int32
-	heard       func(loadstats.EndpointSet) loadstats.ServerEvidence // of there, as api is
+	heard       func(loadstats.Query, time.Time) loadstats.ServerEvidence // of there, as api is
 	report      func(time.Time) status.Report
 	api         http.HandlerFunc
 	standings   func(service string) ledger.ServiceAcks

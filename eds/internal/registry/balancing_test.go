@@ -53,7 +53,7 @@ func TestAdaptiveLoadBalancingMakesEnvoyWeightsUnequalDuringAnEvenTrafficSplit(t
 
 func TestBalancingRuleHasAWeightPercentOnlyForThePenalizedEndpoint(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
-	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
 	for name, want := range map[string]int{"a": 0, "b": 10} {
 		ep, _ := s.endpoint(name)
@@ -66,7 +66,7 @@ func TestBalancingRuleHasAWeightPercentOnlyForThePenalizedEndpoint(t *testing.T)
 
 func TestOutlierPenaltyLowersEndpointWeightOnlyForEnvoyClients(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
-	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
 	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
 	assertBalancingRule(t, s, "a", "another endpoint")
@@ -88,11 +88,11 @@ func TestConsecutiveFailuresAloneLowerEndpointWeightByOnePercent(t *testing.T) {
 		t.Error("the endpoint is penalized")
 	}
 
-	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("c")}}}
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("c")}}
 	s.decide()
 	assertWeights(t, s, []uint32{100, 99, 10}, []uint32{1, 1, 1})
 
-	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
 	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
 
@@ -103,22 +103,20 @@ func TestConsecutiveFailuresAloneLowerEndpointWeightByOnePercent(t *testing.T) {
 	assertBalancingRule(t, s, "b", "")
 }
 
-func TestSnapshotShowsWhetherConsecutiveFailuresCausedAWeightPenalty(t *testing.T) {
+func TestPenaltyTakesThePlaceOfAStreakInTheSnapshot(t *testing.T) {
 	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
 	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
-	for _, restsOnStreak := range []bool{true, false} {
-		s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b"), RestsOnStreak: restsOnStreak}}}
-		s.decide()
-		assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
-		if ep, _ := s.endpoint("b"); !ep.Penalized || ep.OnStreak != restsOnStreak {
-			t.Errorf("with RestsOnStreak %t, the endpoint is %+v", restsOnStreak, ep)
-		}
+	s.in.Penalties = s.in.Streaks
+	s.decide()
+	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
+	if ep, _ := s.endpoint("b"); !ep.Penalized || ep.OnStreak {
+		t.Errorf("the endpoint is %+v", ep)
 	}
 }
 
 func TestOutlierPenaltyAppliesWhenATrafficSplitSendsEverythingToOneGroup(t *testing.T) {
 	s := play(t, "a-d join\nb c d newer\nsplit 100", withPolicy(override.PolicyAdaptive))
-	s.in.Penalties = map[string][]Penalty{"s": {{Key: s.key("b")}}}
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
 	s.decide()
 	if !s.snap.Services[0].MayPenalize(override.PolicyAdaptive) {
 		t.Error("the service cannot be penalized")

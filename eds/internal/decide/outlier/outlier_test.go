@@ -6,10 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
+
+func emptySums() *loadstats.Sums {
+	return loadstats.NewSums(loadstats.New(time.Unix(0, 0)), uuid.New())
+}
 
 func TestFailureReportsFromOneMachineAreTrustedOnlyIfNoOtherMachineHasClients(t *testing.T) {
 	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
@@ -44,12 +50,13 @@ func TestFailureReportsFromOneMachineAreTrustedOnlyIfNoOtherMachineHasClients(t 
 		{"not its zone's sole machine", failsOnlyFrom(b, one), []netip.Addr{one, two}, nil, true, 0, false},
 	} {
 		w := New(Options{
+			Counts: emptySums(),
 			Reports: func(loadstats.EndpointSet) map[string][]loadstats.Evidence {
 				return map[string][]loadstats.Evidence{"web": {tt.reported}}
 			},
 			Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
 			Machines: func() []netip.Addr { return tt.machines }, IsSoleMachine: alone,
-			QueryPeers: func(context.Context, loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
+			QueryPeers: func(context.Context, loadstats.Query) ([]loadstats.ServerEvidence, bool) {
 				return []loadstats.ServerEvidence{{Machines: tt.elsewhere}}, !tt.silent
 			},
 		})
@@ -68,10 +75,12 @@ func TestPeerServersAreQueriedAtEveryUpdateWhileAnOutlierIsSuspected(t *testing.
 	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
 	queries, reported, snap := 0, map[string][]loadstats.Evidence(nil), &registry.Snapshot{}
 	w := New(Options{
+		Counts:   emptySums(),
 		Reports:  func(loadstats.EndpointSet) map[string][]loadstats.Evidence { return reported },
 		Snapshot: func() *registry.Snapshot { return snap },
 		Machines: func() []netip.Addr { return nil },
-		QueryPeers: func(_ context.Context, about loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
+		QueryPeers: func(_ context.Context, query loadstats.Query) ([]loadstats.ServerEvidence, bool) {
+			about := query.Suspects
 			queries++
 			if queries > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
 				t.Errorf("the peers were queried about %v, want only the suspected endpoint", about)

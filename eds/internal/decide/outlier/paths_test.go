@@ -47,6 +47,7 @@ func TestFailuresReportedByAPeerServerAreCombinedWithLocalSuccesses(t *testing.T
 	addr := netip.MustParseAddrPort("10.0.0.1:80")
 	failing := []loadstats.FailingClient{{Service: "web", Endpoint: addr, Node: "edge-2"}}
 	d := New(Options{
+		Counts: emptySums(),
 		Reports: func(about loadstats.EndpointSet) map[string][]loadstats.Evidence {
 			if !slices.Contains(about["web"], addr) {
 				return nil
@@ -55,7 +56,7 @@ func TestFailuresReportedByAPeerServerAreCombinedWithLocalSuccesses(t *testing.T
 		},
 		Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
 		Machines: func() []netip.Addr { return nil },
-		QueryPeers: func(context.Context, loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
+		QueryPeers: func(context.Context, loadstats.Query) ([]loadstats.ServerEvidence, bool) {
 			return []loadstats.ServerEvidence{{FailingClients: failing}}, true
 		},
 	})

@@ -49,17 +49,20 @@ func newTrafficModel(endpoints, machines int) *trafficModel {
 	}
 	m.Detector = New(Options{
 		Snapshot: func() *registry.Snapshot { return snap },
+		Counts:   loadstats.NewSums(m.table, uuid.New()),
 		Penalty: PenaltyOptions{
-			Counts: m.table, DefaultPolicy: override.PolicyAdaptive, HasDynamicEnvoys: func() bool { return true },
+			DefaultPolicy: override.PolicyAdaptive, HasDynamicEnvoys: func() bool { return true },
 		},
 	})
 	return m
 }
 
 func (m *trafficModel) isPenalized(i int) bool {
-	return slices.ContainsFunc(m.Penalties()["web"], func(p registry.Penalty) bool {
-		return p.Key == m.service.Endpoints[i].Key()
-	})
+	return slices.Contains(m.Penalties()["web"], m.service.Endpoints[i].Key())
+}
+
+func (m *trafficModel) isProvenToFail(i int) bool {
+	return m.FailsMostRequests("web", m.service.Endpoints[i].Key())
 }
 
 func (m *trafficModel) pick() int {
@@ -192,6 +195,21 @@ func TestEndpointIsNotPenalizedIfItFailsForOneMachineButWorksForAnother(t *testi
 		}}}}, m.now)
 		if m.play(1) > 0 {
 			t.Fatalf("the penalties are %v", m.Penalties())
+		}
+	}
+}
+
+func TestFailuresAreProvenEvenWhereNoWeightChanges(t *testing.T) {
+	for name, change := range map[string]func(*trafficModel){
+		"no dynamic Envoy": func(m *trafficModel) { m.Penalty.HasDynamicEnvoys = func() bool { return false } },
+		"another policy":   func(m *trafficModel) { m.service.Policy = override.PolicyLeastRequest },
+		"a split":          func(m *trafficModel) { m.service.Split = &registry.Split{Served: []int{1, 2}} },
+	} {
+		m := newTrafficModel(3, 1)
+		change(m)
+		m.failures[0] = 0.8
+		if m.play(10) > 0 || !m.isProvenToFail(0) || m.isProvenToFail(1) {
+			t.Errorf("with %s, the penalties are %v, and %v are proven", name, m.Penalties(), *m.proven.Load())
 		}
 	}
 }

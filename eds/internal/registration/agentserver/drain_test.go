@@ -62,6 +62,8 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			HeldSlots: connlimit.New(2, 1),
 		})
 		r.Server = New(Options{
+			FailsMostRequests: func(string, probe.Key) bool { return false },
+
 			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},
 			RegistrationService: &registration.Service{Store: store, Probe: func(context.Context, fleet.Member) error { return nil }},
 			CheckOwnNetwork:     func(context.Context, netip.Addr) NetworkState { return NetworkWorks },

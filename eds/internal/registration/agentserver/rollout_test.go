@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -21,18 +22,20 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 	all, most := "all requests to "+address.String()+" fail", "most requests to "+address.String()+" fail"
 	for name, tt := range map[string]struct {
 		state             string
-		served, penalized bool
+		served, failsMost bool
 		want              string
 	}{
-		"healthy":   {registry.StateHealthy, true, false, ""},
-		"unhealthy": {registry.StateUnhealthy, false, false, ""},
-		"penalized": {registry.StateHealthy, true, true, most},
-		"lying":     {registry.StateLying, true, true, all},
-		"ejected":   {registry.StateLying, false, false, all},
+		"healthy":    {registry.StateHealthy, true, false, ""},
+		"unhealthy":  {registry.StateUnhealthy, false, false, ""},
+		"fails most": {registry.StateHealthy, true, true, most},
+		"lying":      {registry.StateLying, true, true, all},
+		"ejected":    {registry.StateLying, false, false, all},
 	} {
-		ep := &registry.Endpoint{State: tt.state, Served: tt.served, Penalized: tt.penalized}
+		ep := &registry.Endpoint{State: tt.state, Served: tt.served}
 		ep.Addr = address
-		s := New(Options{})
+		s := New(Options{FailsMostRequests: func(service string, key probe.Key) bool {
+			return tt.failsMost && service == "shop" && key == ep.Key()
+		}})
 		s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 		if got := s.decisionAbout("shop", address); got.Failing != tt.want || got.Served != tt.served {
 			t.Errorf("%s: got %+v, want the verdict %q", name, got, tt.want)
@@ -41,9 +44,9 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 }
 
 func TestPenaltyForAStreakDoesNotFailARollout(t *testing.T) {
-	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true, Penalized: true, OnStreak: true}
+	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true, Penalized: true}
 	ep.Addr = address
-	s := New(Options{})
+	s := New(Options{FailsMostRequests: func(string, probe.Key) bool { return false }})
 	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 	if got := s.decisionAbout("shop", address); got.Failing != "" || !got.Served {
 		t.Errorf("got %+v, want an endpoint in service without a verdict", got)

@@ -1,0 +1,240 @@
+package loadstats
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+const (
+	// watchTime is how long a service stays watched after its counts were last read.
+	watchTime = 10 * time.Second
+
+	// maxAnswerAge is how long another server's counts are used. It spans a few missed answers. What the server counts
+	// during a longer gap is left out, because it may belong to an earlier ramp or process.
+	maxAnswerAge = 5 * time.Second
+)
+
+// Sums adds up the request counts of all EDS servers, so that a decision does not depend on where Envoys send their
+// reports. It is safe for concurrent use.
+//
+// Reading a service's counts makes it watched, and the other servers are queried for the watched services. They add the
+// services in which they see failures. No counts are therefore exchanged while all is well.
+type Sums struct {
+	table *Table
+	self  uuid.UUID
+
+	mu        sync.Mutex // It must be locked before the table's mutex.
+	services  map[string]*serviceSum
+	queriedAt time.Time // When the last completed query of the other servers began.
+}
+
+// serviceSum holds all servers' counts for a service that is watched, or that another server has sent.
+type serviceSum struct {
+	watchedSince, lastRead time.Time
+	byServer               map[uuid.UUID]answer // It includes this server.
+	// The sum of all servers' increments. Unlike their own totals, it survives idle periods and restarts.
+	totals map[netip.AddrPort]Requests
+}
+
+// answer is the latest that one server has said about a service.
+type answer struct {
+	at               time.Time
+	counts           ServiceCounts
+	hasDynamicEnvoys bool
+}
+
+// NewSums returns the Sums of the server with the ID self, whose clients report to table.
+func NewSums(table *Table, self uuid.UUID) *Sums {
+	return &Sums{table: table, self: self, services: make(map[string]*serviceSum)}
+}
+
+// Watched returns the services for which the other servers must be queried. The result is never nil.
+func (s *Sums) Watched(now time.Time) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	names := []string{}
+	for name, sum := range s.services {
+		if sum.isWatched(now) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names[:min(len(names), maxSharedCounts)]
+}
+
+// Share returns this server's answer to a server that watches the given services.
+func (s *Sums) Share(watched []string, now time.Time) *ServerCounts {
+	names := append(s.table.servicesWithFailures(now), watched[:min(len(watched), maxSharedCounts)]...)
+	return &ServerCounts{Server: s.self, Services: s.table.sharedCounts(names, now)}
+}
+
+// Receive records the other servers' answers to a query that began at queriedAt.
+func (s *Sums) Receive(answers []ServerEvidence, queriedAt time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queriedAt = queriedAt
+	for _, evidence := range answers {
+		if from := evidence.Counts; from != nil && from.Server != s.self {
+			for name, counts := range from.Services {
+				s.sumOf(name).add(from.Server, answer{queriedAt, counts, from.HasDynamicEnvoys})
+			}
+		}
+	}
+}
+
+// Prune drops outdated answers, the services that are no longer needed, and the totals of endpoints that do not exist. It
+// must be called once per Interval, before Receive.
+func (s *Sums) Prune(exists func(service string, addr netip.AddrPort) bool, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name, sum := range s.services {
+		maps.DeleteFunc(sum.byServer, func(_ uuid.UUID, a answer) bool { return now.Sub(a.at) > maxAnswerAge })
+		maps.DeleteFunc(sum.totals, func(addr netip.AddrPort, _ Requests) bool { return !exists(name, addr) })
+		if len(sum.byServer) == 0 && !sum.isWatched(now) {
+			delete(s.services, name)
+		}
+	}
+}
+
+// ServicesWithFailures returns the set of services in which any server has seen a request fail recently.
+func (s *Sums) ServicesWithFailures(now time.Time) map[string]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	failing := make(map[string]bool)
+	for _, name := range s.table.servicesWithFailures(now) {
+		failing[name] = true
+	}
+	for name, sum := range s.services {
+		for _, a := range sum.byServer {
+			for _, n := range a.counts {
+				failing[name] = failing[name] || n.Recent.Failed > 0
+			}
+		}
+	}
+	return failing
+}
+
+// Completed counts an endpoint's requests at all servers.
+type Completed struct {
+	Done, Failed uint64 // In the last 5 to 10 seconds.
+	// These only grow while the service is watched and has the endpoint. Their starting value has no meaning.
+	AllDone, AllFailed uint64
+	Active             uint64 // Requests in flight.
+}
+
+// Completed returns the request counts of each of a service's endpoints, and watches the service.
+func (s *Sums) Completed(name string, now time.Time) map[netip.AddrPort]Completed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sum := s.watch(name, now)
+	sum.add(s.self, answer{at: now, counts: s.table.localCounts(name, now)})
+	all := make(map[netip.AddrPort]Completed, len(sum.totals))
+	for addr, total := range sum.totals {
+		all[addr] = Completed{AllDone: total.Done, AllFailed: total.Failed}
+	}
+	for _, a := range sum.byServer {
+		for addr, n := range a.counts {
+			c := all[addr]
+			c.Done += n.Recent.Done
+			c.Failed += n.Recent.Failed
+			c.Active += n.Active
+			all[addr] = c
+		}
+	}
+	return all
+}
+
+// FailsForMostMachines reports whether more than half of the machines that recently sent requests to an endpoint saw
+// some of them fail. Unlike a sum of requests, this cannot be dominated by one client.
+func (s *Sums) FailsForMostMachines(name string, addr netip.AddrPort, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	callers := s.table.allCallers(name, addr, now)
+	for _, a := range s.sumOf(name).byServer {
+		for machine, sawFailure := range a.counts[addr].Callers {
+			callers[machine] = callers[machine] || sawFailure
+		}
+	}
+	failing := 0
+	for _, sawFailure := range callers {
+		if sawFailure {
+			failing++
+		}
+	}
+	return 2*failing > len(callers)
+}
+
+// PeerHasDynamicEnvoys reports whether an Envoy gets its clusters from another server. That is known only while some
+// service is watched.
+func (s *Sums) PeerHasDynamicEnvoys() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, sum := range s.services {
+		for _, a := range sum.byServer {
+			if a.hasDynamicEnvoys {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// IdleAtPeers reports whether the other servers have been queried for reports made after e.QuietSince, and none knows of
+// a request in flight to e. It watches the service.
+func (s *Sums) IdleAtPeers(e DrainingEndpoint, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sum := s.watch(e.Service, now)
+	for server, a := range sum.byServer {
+		if server != s.self && a.counts[e.Addr].Active > 0 {
+			return false
+		}
+	}
+	return s.queriedAt.After(sum.watchedSince) && s.queriedAt.After(e.QuietSince.Add(Interval))
+}
+
+// sumOf returns the entry for a service, and creates it if necessary. The caller holds mu.
+func (s *Sums) sumOf(name string) *serviceSum {
+	if s.services[name] == nil {
+		s.services[name] = &serviceSum{byServer: make(map[uuid.UUID]answer), totals: make(map[netip.AddrPort]Requests)}
+	}
+	return s.services[name]
+}
+
+// watch records that a service's counts are being read. The caller holds mu.
+func (s *Sums) watch(name string, now time.Time) *serviceSum {
+	sum := s.sumOf(name)
+	if !sum.isWatched(now) {
+		sum.watchedSince = now
+	}
+	sum.lastRead = now
+	return sum
+}
+
+func (sum *serviceSum) isWatched(now time.Time) bool { return now.Sub(sum.lastRead) < watchTime }
+
+// add replaces a server's answer, and adds to the totals what the server has counted since its previous one:
+//
+//	The previous answer                        Added
+//	does not exist, or was outdated            nothing, because the requests may be of any age
+//	has the same generation of the endpoint    the difference
+//	has another generation, or lacks it        the whole total, which has started at zero since then
+func (sum *serviceSum) add(server uuid.UUID, next answer) {
+	previous, hasPrevious := sum.byServer[server]
+	sum.byServer[server] = next
+	if !hasPrevious {
+		return
+	}
+	for addr, n := range next.counts {
+		added := n.Total
+		if before := previous.counts[addr]; before.Generation == n.Generation {
+			added = added.Minus(before.Total)
+		}
+		sum.totals[addr] = sum.totals[addr].Plus(added)
+	}
+}
