@@ -26,6 +26,7 @@ func newXDSServer(
 		Ledger:          evidence.clients,
 		Loads:           evidence.loadReports,
 		HasReadyPeer:    cluster.otherServers.AnySettled,
+		IdleAtPeers:     evidence.requestSums.IdleAtPeers,
 		KnowledgeNow:    loop.KnowledgeNow,
 		MaxClients:      base.opts.Access.Clients,
 		MaxStreams:      base.opts.Access.Streams,

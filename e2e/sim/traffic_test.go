@@ -16,9 +16,9 @@ import (
 
 const (
 	maxRequestGap = 400 * time.Millisecond // The longest time between two requests of one Envoy.
-	// maxWorkTime is less than the fixed 5 s that the manual allows for a request that rollcall cannot observe.
-	maxWorkTime        = 3 * time.Second
-	callTimeout        = 5 * time.Second
+	// maxWorkTime exceeds the fixed 5 s for a request that rollcall cannot observe, so drains depend on load reports.
+	maxWorkTime        = 8 * time.Second
+	callTimeout        = maxWorkTime + 2*time.Second
 	loadReconnectDelay = 5 * time.Second // Envoy does not back off for load reports.
 )
 

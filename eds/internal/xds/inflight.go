@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
 // A drain uses this file to learn when the endpoint's process can stop (see membersync.Receipts):
 //
-//  1. It waits until Idle is true, which means that no client reports a request in flight to the endpoint.
+//  1. It waits until Idle is true, which means that no client reports a request in flight to the endpoint, and that
+//     no reports are still expected.
 //  2. It calls UnconfirmedMachines, because some clients have requests that they do not report. If there are no such
 //     clients, the drain is complete.
 //  3. Otherwise it calls StopLingering, and the member waits until those machines have closed their connections.
@@ -27,7 +29,8 @@ const clusterWarmupTime = 2 * time.Second
 // endpoint, because none of their streams has it in its subset of the service.
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	notSentTo := make(map[loadstats.Reporter]bool)
-	for _, sub := range s.ledger.ListSubscribers(e.Service) {
+	subscribers := s.ledger.ListSubscribers(e.Service)
+	for _, sub := range subscribers {
 		reporter := loadstats.Reporter{Node: sub.Node, From: sub.Machine}
 		// A reporter may have several streams, and all of them must exclude the endpoint.
 		allExclude, hasEarlierStream := notSentTo[reporter]
@@ -36,7 +39,37 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 		}
 	}
 	e.NotSentTo = notSentTo
-	return s.loads.Idle(e, now)
+	// This comes first, so that the table has the reports of every Envoy that is not waited for.
+	isWaiting := s.awaitsMissingReports(e, subscribers, now)
+	return s.loads.Idle(e, now) && !isWaiting
+}
+
+// awaitsMissingReports reports whether a drain must wait for an Envoy that subscribes here, but does not report here. The
+// endpoint lingers meanwhile, or that Envoy would stop reporting its requests to any server. The first row that matches
+// applies:
+//
+//	Situation                                    The drain
+//	the endpoint's connections are watched       relies on the connections
+//	the Envoy has only just connected            waits for its reports, which follow its subscription
+//	another server may have its reports          waits until no other server knows of a request in flight
+//	otherwise                                    goes on, and the Envoy's machine is unconfirmed
+//
+// A subscription does not say whether its client sends reports at all. NoPanic stands for that, because a bootstrap
+// declares it so that drains can rely on the reports.
+func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers []ledger.Subscriber, now time.Time) bool {
+	if e.AwaitReportsUntil.IsZero() {
+		return false
+	}
+	var anyMissing, anyOnTheirWay bool
+	for _, sub := range subscribers {
+		if sub.NoPanic && !sub.Excludes(e.Addr) && !s.reportStreams.has(sub.Process) {
+			anyMissing = true
+			anyOnTheirWay = anyOnTheirWay || now.Sub(sub.ConnectionChanged) < reportSearchTime
+		}
+	}
+	// The peers are queried during the first wait too, so that the two waits do not add up.
+	mayBeBusyElsewhere := anyMissing && s.hasReadyPeer() && !s.opts.IdleAtPeers(e, now)
+	return (anyOnTheirWay && now.Before(e.AwaitReportsUntil)) || mayBeBusyElsewhere
 }
 
 // UnconfirmedMachines returns the machines (see fleet.Party) whose clients may still have requests in flight to an

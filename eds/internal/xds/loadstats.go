@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -64,6 +65,12 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 			r.throttle(stream.Context())
 			if err := r.receive(b); err != nil {
 				return err
+			}
+			// A starting Envoy opens this stream at the same time as it subscribes, so it gets until its first report. One
+			// that reconnects already has counts in its first message.
+			hasStarted := r.hasReported || len(r.services) > 0
+			if hasStarted && r.shouldRedirect(time.Now()) {
+				return nil // Envoy would log an error status as a warning.
 			}
 		case interval := <-intervals:
 			if err := stream.Send(&loadstatsv3.LoadStatsResponse{
@@ -116,6 +123,10 @@ type loadReporter struct {
 	hasReported     bool
 	isBacklog       bool // That message closely followed a report.
 	loadReport
+
+	process ledger.ProcessKey
+	isEnvoy bool
+	isKept  bool // This server has given up redirecting the stream.
 }
 
 // throttle delays a client that reports much more often than requested, because processing reports takes time from all
@@ -148,7 +159,10 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 		} else {
 			r.client.Report(report, now)
 		}
-		r.hasReported = true
+		if !r.hasReported {
+			r.hasReported = true
+			r.server.reportStreams.add(r.process)
+		}
 		r.release()
 		return nil
 	}
@@ -163,10 +177,16 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 		Zone:   locality.GetZone(),
 	}, r.machine, r.requestInterval, r.lastMessage)
 	r.client.SetCountingMode(r.counting)
+	r.isEnvoy = r.counting != loadstats.ByLocality
+	processID := nodeSetting(r.node, envoyconfig.NodeProcess).GetStringValue()
+	r.process = ledger.NewProcessKey(r.node.GetId(), processID, r.machine)
 	return nil
 }
 
 func (r *loadReporter) leave() {
+	if r.hasReported {
+		r.server.reportStreams.remove(r.process)
+	}
 	if r.client != nil {
 		r.client.Leave()
 	}

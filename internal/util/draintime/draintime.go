@@ -34,6 +34,9 @@ const (
 	// FastFailover because an Envoy with a slow keepalive, or none, notices the loss later.
 	SlowFailover = FastFailover + 16*time.Second
 
+	// ReportReconnectDelay is the fixed time after which Envoy opens a new stream for its load reports.
+	ReportReconnectDelay = 5 * time.Second
+
 	// ProgressInterval is how often an EDS server tells a draining member what it is still waiting for.
 	ProgressInterval = time.Second
 

@@ -21,7 +21,7 @@ type exitKey struct {
 	processID string
 }
 
-// SetProcessID records the ID from a client's node metadata, which may be empty.
+// SetProcessID records the ID from a client's node metadata, which may be empty. It must precede RecordRequest.
 func (l *Ledger) SetProcessID(c *Account, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

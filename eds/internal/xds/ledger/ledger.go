@@ -145,11 +145,11 @@ type Identity struct{ Node, Transport, Peer string }
 // process identifies the process behind an xDS client, as well as the server can tell. One process can be several
 // clients, because an Envoy without ADS opens a stream for each cluster.
 type process struct {
-	node, transport string
-	from            netip.Addr
+	ProcessKey
+	transport string
 }
 
-func (c *Account) process() process { return process{c.node, c.Transport, c.machine} }
+func (c *Account) process() process { return process{c.processKey(), c.Transport} }
 
 // identity returns the Identity of c. The caller must hold Ledger.mu.
 func (c *Account) identity() Identity { return Identity{c.node, c.Transport, c.peer} }

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -10,6 +11,10 @@ type Subscriber struct {
 	Node    string
 	Machine netip.Addr // Machine is the client's machine, as identified by fleet.Party.
 	Since   time.Time  // Since is when the client connected or was last sent an updated cluster for the service.
+
+	Process ProcessKey
+	// ConnectionChanged is when the client connected, or when its stream broke if it has.
+	ConnectionChanged time.Time
 
 	NoPanic bool // NoPanic is true if the client's clusters have Envoy's panic threshold disabled.
 
@@ -30,8 +35,15 @@ func (l *Ledger) ListSubscribers(service string) (subscribers []Subscriber) {
 	now := time.Now()
 	add := func(c *Account) {
 		if _, parts, subscribed := c.Acks.progress(service); subscribed {
-			subscribers = append(subscribers,
-				Subscriber{c.node, c.machine, c.Acks.clusterUpdatedAt(service, c.connectedAt), c.NoPanic.Load(), parts})
+			subscribers = append(subscribers, Subscriber{
+				Node:              c.node,
+				Machine:           c.machine,
+				Since:             c.Acks.clusterUpdatedAt(service, c.connectedAt),
+				Process:           c.processKey(),
+				ConnectionChanged: cmp.Or(c.brokeAt, c.connectedAt),
+				NoPanic:           c.NoPanic.Load(),
+				parts:             parts,
+			})
 		}
 	}
 	for c := range l.activeClients(now) {

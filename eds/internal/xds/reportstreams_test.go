@@ -1,0 +1,161 @@
+package xds
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"testing"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	loadstatsv3 "github.com/envoyproxy/go-control-plane/envoy/service/load_stats/v3"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+)
+
+// envoyProcess returns the node of an Envoy that `rollcall envoy run` has started.
+func envoyProcess(t *testing.T, id string) *corev3.Node {
+	metadata, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": 0, "process": id}})
+	must(t, err)
+	return &corev3.Node{Id: "envoy-1", Metadata: metadata}
+}
+
+func startWithSubscriber(t *testing.T, opts Options, subscriber *corev3.Node) *runningServer {
+	s := start(t, opts)
+	s.Update(settled(service("web", hostA)))
+	c := openDeltaADS(t, s.conn)
+	c.send(&discoveryv3.DeltaDiscoveryRequest{Node: subscriber, ResourceNamesSubscribe: []string{"web"}})
+	c.ack(next(t, c, "1", "web: "+hostA))
+	s.eventually(t, "acknowledged", acked("web"))
+	return s
+}
+
+// keepsReports sends two reports on a new stream, and reports whether the server has read the second one.
+func (s *runningServer) keepsReports(t *testing.T, reporter *corev3.Node) bool {
+	t.Helper()
+	stream, _ := openLoadStream(t, s, reporter)
+	for range 2 {
+		_ = stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{ // Recv returns the error.
+			loadOf("web", "web", &endpointv3.UpstreamEndpointStats{Address: socketAddress(hostA), TotalSuccessfulRequests: 1}),
+		}})
+	}
+	must(t, stream.CloseSend())
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		t.Fatalf("the stream ended with %v, want no error", err)
+	}
+	return s.loads.DrainCounts()["web"].Done == 2
+}
+
+func TestReportsAreRedirectedOnlyIfTheirEnvoyMaySubscribeAtAPeer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reporter      *corev3.Node
+		hasPeer, kept bool
+	}{
+		"the subscriber":             {envoyProcess(t, "old"), true, true},
+		"another Envoy":              {&corev3.Node{Id: "envoy-2"}, true, false},
+		"its successor in a reload":  {envoyProcess(t, "new"), true, false},
+		"another Envoy, but no peer": {&corev3.Node{Id: "envoy-2"}, false, true},
+		"a gRPC application":         {&corev3.Node{Id: "app", UserAgentName: "gRPC Go"}, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startWithSubscriber(t, Options{HasReadyPeer: func() bool { return tt.hasPeer }}, envoyProcess(t, "old"))
+			if got := s.keepsReports(t, tt.reporter); got != tt.kept {
+				t.Errorf("kept is %v", got)
+			}
+		})
+	}
+}
+
+func TestEnvoyThatKeepsComingBackKeepsItsReports(t *testing.T) {
+	s := start(t, Options{HasReadyPeer: func() bool { return true }})
+	s.Update(settled(service("web", hostA)))
+	for earlier := range maxReportRedirects + 1 {
+		if got := s.keepsReports(t, node); got != (earlier == maxReportRedirects) {
+			t.Errorf("after %d redirects, kept is %v", earlier, got)
+		}
+	}
+}
+
+func TestRedirectsAreForgottenButAKeptStreamStays(t *testing.T) {
+	s := start(t, Options{HasReadyPeer: func() bool { return true }})
+	newReporter := func() *loadReporter { return &loadReporter{server: s.Server, isEnvoy: true} }
+	now, kept := time.Now(), newReporter()
+	for range maxReportRedirects {
+		newReporter().shouldRedirect(now)
+	}
+	if kept.shouldRedirect(now) || kept.shouldRedirect(now.Add(time.Hour)) {
+		t.Error("a stream is redirected after the server has given up")
+	}
+	if !newReporter().shouldRedirect(now.Add(time.Hour)) {
+		t.Error("a later stream is not redirected")
+	}
+}
+
+func TestDrainDoesNotTakeMissingReportsForAnIdleEndpoint(t *testing.T) {
+	for name, tt := range map[string]struct {
+		after, awaitsFor       time.Duration
+		busyAtPeer, bare, idle bool
+	}{
+		"the reports are on their way":     {awaitsFor: time.Hour},
+		"the drain has waited long enough": {after: 2 * time.Second, awaitsFor: time.Second, idle: true},
+		"a peer sees a request":            {after: reportSearchTime, awaitsFor: time.Second, busyAtPeer: true},
+		"no server sees a request":         {after: reportSearchTime, awaitsFor: time.Hour, idle: true},
+		"the connections are watched":      {busyAtPeer: true, idle: true},
+		"no reports are expected":          {awaitsFor: time.Hour, bare: true, idle: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			subscriber := envoyProcess(t, "1")
+			if tt.bare {
+				subscriber = node
+			}
+			s := startWithSubscriber(t, Options{
+				HasReadyPeer: func() bool { return true },
+				IdleAtPeers:  func(loadstats.DrainingEndpoint, time.Time) bool { return !tt.busyAtPeer },
+			}, subscriber)
+			now := time.Now()
+			e := loadstats.DrainingEndpoint{Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now}
+			if tt.awaitsFor > 0 {
+				e.AwaitReportsUntil = now.Add(tt.awaitsFor)
+			}
+			if got := s.Idle(e, now.Add(tt.after)); got != tt.idle {
+				t.Errorf("idle is %v", got)
+			}
+		})
+	}
+}
+
+func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
+	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
+	now := time.Now()
+	e := loadstats.DrainingEndpoint{
+		Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now, AwaitReportsUntil: now.Add(time.Hour),
+	}
+	stream, _ := openLoadStream(t, s, envoyProcess(t, "1"))
+	if s.Idle(e, now.Add(5*time.Second)) {
+		t.Error("the endpoint is idle before the stream's first report")
+	}
+	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("web", "web")}}))
+	s.awaitLoad(t, "web", func(loadstats.Loads) bool { return s.Idle(e, now) })
+}
+
+// The slowest case is a kept stream of an Envoy that does not subscribe here.
+func BenchmarkRedirectCheck(b *testing.B) {
+	for _, envoys := range []int{10, 10_000} {
+		b.Run(fmt.Sprint(envoys, " Envoys"), func(b *testing.B) {
+			s, now := start(b, Options{HasReadyPeer: func() bool { return true }}), time.Now()
+			for i := range envoys {
+				c, _ := s.ledger.Open(ledger.TransportDeltaADS, "10.0.0.1:1", now)
+				s.ledger.RecordRequest(c, fmt.Sprint("envoy-", i), false, now)
+			}
+			r := &loadReporter{server: s.Server, isEnvoy: true, isKept: true}
+			for b.Loop() {
+				r.shouldRedirect(now)
+			}
+		})
+	}
+}
