@@ -62,6 +62,10 @@ type OutageOptions struct {
 //
 // The stages of an outage need no revision, because the later ones apply only while the mark is set, and a renewal
 // clears it.
+//
+// A reboot goes unnoticed if no EDS server is watching. It can also be missed if it takes less than about 15 s while the
+// agent's own server is down, because the others check a container only every 10 s. A server that is briefly cut off
+// during the reboot can miss it too, and then tells the others that the machine kept running.
 type OutageWatcher struct {
 	OutageOptions
 	latest latest.Value[*registry.Snapshot]
