@@ -213,3 +213,13 @@ func TestFailuresAreProvenEvenWhereNoWeightChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestFailuresProveNothingUnderAHashingPolicy(t *testing.T) {
+	m := newTrafficModel(3, 1)
+	m.service.Policy = override.PolicyRingHash
+	m.failures[0] = 0.8
+	m.play(10)
+	if m.isProvenToFail(0) {
+		t.Error("the endpoint is proven to fail")
+	}
+}
