@@ -26,9 +26,9 @@ type DrainingEndpoint struct {
 	// When the drain was last requested. The request is repeated once the clients of a lost EDS server have
 	// reconnected.
 	RequestedAt time.Time
-	// Until when the drain waits for an Envoy whose reports are on their way to this server. It is zero if the drain can
-	// rely on the endpoint's open connections instead of on missing reports.
-	AwaitReportsUntil time.Time
+	// How long the drain waits for the reports of an Envoy that has just connected. It is zero if the drain can rely on
+	// the endpoint's open connections instead of on missing reports.
+	ReportWait time.Duration
 
 	NotSentTo map[Reporter]bool // Clients that have other endpoints of the service, but not this one.
 }

@@ -23,20 +23,19 @@ const (
 // reports. It is safe for concurrent use.
 //
 // Reading a service's counts makes it watched, and the other servers are queried for the watched services. They add the
-// services in which they see failures. No counts are therefore exchanged while all is well.
+// services in which they see failures. The counts of all other services are not exchanged.
 type Sums struct {
 	table *Table
 	self  uuid.UUID
 
-	mu        sync.Mutex // It must be locked before the table's mutex.
-	services  map[string]*serviceSum
-	queriedAt time.Time // When the last completed query of the other servers began.
+	mu       sync.Mutex // It must be locked before the table's mutex.
+	services map[string]*serviceSum
 }
 
 // serviceSum holds all servers' counts for a service that is watched, or that another server has sent.
 type serviceSum struct {
-	watchedSince, lastRead time.Time
-	byServer               map[uuid.UUID]answer // It includes this server.
+	lastRead time.Time
+	byServer map[uuid.UUID]answer // It includes this server.
 	// The sum of all servers' increments. Unlike their own totals, it survives idle periods and restarts.
 	totals map[netip.AddrPort]Requests
 }
@@ -77,7 +76,6 @@ func (s *Sums) Share(watched []string, now time.Time) *ServerCounts {
 func (s *Sums) Receive(answers []ServerEvidence, queriedAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queriedAt = queriedAt
 	for _, evidence := range answers {
 		if from := evidence.Counts; from != nil && from.Server != s.self {
 			for name, counts := range from.Services {
@@ -112,7 +110,9 @@ func (s *Sums) ServicesWithFailures(now time.Time) map[string]bool {
 	for name, sum := range s.services {
 		for _, a := range sum.byServer {
 			for _, n := range a.counts {
-				failing[name] = failing[name] || n.Recent.Failed > 0
+				if n.Recent.Failed > 0 {
+					failing[name] = true
+				}
 			}
 		}
 	}
@@ -184,18 +184,22 @@ func (s *Sums) PeerHasDynamicEnvoys() bool {
 	return false
 }
 
-// IdleAtPeers reports whether the other servers have been queried for reports made after e.QuietSince, and none knows of
-// a request in flight to e. It watches the service.
-func (s *Sums) IdleAtPeers(e DrainingEndpoint, now time.Time) bool {
+// IdleAtPeers reports whether the given number of other servers have answered with reports made after e.QuietSince, and
+// none knows of a request in flight to e. It watches the service.
+func (s *Sums) IdleAtPeers(e DrainingEndpoint, peers int, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sum := s.watch(e.Service, now)
-	for server, a := range sum.byServer {
-		if server != s.self && a.counts[e.Addr].Active > 0 {
+	confirmed := 0
+	for server, a := range s.watch(e.Service, now).byServer {
+		switch {
+		case server == s.self:
+		case a.counts[e.Addr].Active > 0:
 			return false
+		case a.at.After(e.QuietSince.Add(Interval)):
+			confirmed++
 		}
 	}
-	return s.queriedAt.After(sum.watchedSince) && s.queriedAt.After(e.QuietSince.Add(Interval))
+	return confirmed >= peers
 }
 
 // sumOf returns the entry for a service, and creates it if necessary. The caller holds mu.
@@ -209,9 +213,6 @@ func (s *Sums) sumOf(name string) *serviceSum {
 // watch records that a service's counts are being read. The caller holds mu.
 func (s *Sums) watch(name string, now time.Time) *serviceSum {
 	sum := s.sumOf(name)
-	if !sum.isWatched(now) {
-		sum.watchedSince = now
-	}
 	sum.lastRead = now
 	return sum
 }

@@ -178,8 +178,11 @@ func TestEndpointIsIdleAtPeersOnlyAfterAFreshAnswerWithoutRequests(t *testing.T)
 		now := start.Add(time.Duration(second) * time.Second)
 		there.client.Report(web(at(hostA, 0, 0, tt.active), at(hostB, 0, 0, 1)), now)
 		here.query(t, now, there)
-		if got := here.IdleAtPeers(e, now); got != tt.idle {
+		if got := here.IdleAtPeers(e, 1, now); got != tt.idle {
 			t.Errorf("in second %d, idle is %v", second, got)
+		}
+		if here.IdleAtPeers(e, 2, now) {
+			t.Errorf("in second %d, a peer that has not answered counts as idle", second)
 		}
 	}
 }

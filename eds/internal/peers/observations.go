@@ -32,3 +32,20 @@ func (p *Peers) QueryObservations(
 	}
 	return observations, len(observations) == len(servers)
 }
+
+// CountReportPeers returns how many other servers are ready to take load reports and to share their counts. It returns 0
+// while a reachable server is too old for that, because reports that moved there would be lost to this server.
+func (p *Peers) CountReportPeers() (ready int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, other := range p.known {
+		switch {
+		case !other.Reached:
+		case !other.sharesCounts:
+			return 0
+		case other.settled:
+			ready++
+		}
+	}
+	return ready
+}

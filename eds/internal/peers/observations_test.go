@@ -64,3 +64,22 @@ func TestWhatOtherServersSayIsBounded(t *testing.T) {
 		t.Errorf("%d endpoints, the first with %d witnesses", len(said), len(said[0].Succeeding))
 	}
 }
+
+func TestOnlyAReadyServerThatSharesCountsMayGetRedirectedReports(t *testing.T) {
+	for state, want := range map[string]int{
+		`"settled":true,"counts":true`:  1,
+		`"settled":false,"counts":true`: 0,
+		`"settled":true`:                0,
+	} {
+		p := newPair()
+		p.here.Ask = func(context.Context, *fleet.Member, []byte) ([]byte, error) {
+			return []byte(`{"digest":"d","now_ms":1,` + state + `}`), nil
+		}
+		for m, other := range p.here.duePeers(time.Now()) {
+			p.here.poll(t.Context(), m, other)
+		}
+		if got := p.here.CountReportPeers(); got != want {
+			t.Errorf("with %s, %d servers are ready, want %d", state, got, want)
+		}
+	}
+}

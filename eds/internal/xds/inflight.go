@@ -39,7 +39,7 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 		}
 	}
 	e.NotSentTo = notSentTo
-	// This comes first, so that the table has the reports of every Envoy that is not waited for.
+	// In the other order, an Envoy's first report could arrive between the two checks, and neither would wait for it.
 	isWaiting := s.awaitsMissingReports(e, subscribers, now)
 	return s.loads.Idle(e, now) && !isWaiting
 }
@@ -49,7 +49,7 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // applies:
 //
 //	Situation                                    The drain
-//	the endpoint's connections are watched       relies on the connections
+//	the connections are known to be visible      relies on the connections
 //	the Envoy has only just connected            waits for its reports, which follow its subscription
 //	another server may have its reports          waits until no other server knows of a request in flight
 //	otherwise                                    goes on, and the Envoy's machine is unconfirmed
@@ -57,19 +57,21 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // A subscription does not say whether its client sends reports at all. NoPanic stands for that, because a bootstrap
 // declares it so that drains can rely on the reports.
 func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers []ledger.Subscriber, now time.Time) bool {
-	if e.AwaitReportsUntil.IsZero() {
+	if e.ReportWait == 0 {
 		return false
 	}
 	var anyMissing, anyOnTheirWay bool
 	for _, sub := range subscribers {
 		if sub.NoPanic && !sub.Excludes(e.Addr) && !s.reportStreams.has(sub.Process) {
 			anyMissing = true
-			anyOnTheirWay = anyOnTheirWay || now.Sub(sub.ConnectionChanged) < reportSearchTime
+			anyOnTheirWay = anyOnTheirWay || now.Sub(sub.ConnectionChanged) < min(e.ReportWait, reportSearchTime)
 		}
 	}
 	// The peers are queried during the first wait too, so that the two waits do not add up.
-	mayBeBusyElsewhere := anyMissing && s.hasReadyPeer() && !s.opts.IdleAtPeers(e, now)
-	return (anyOnTheirWay && now.Before(e.AwaitReportsUntil)) || mayBeBusyElsewhere
+	peers := s.opts.CountReportPeers()
+	mayBeBusyElsewhere := anyMissing && peers > 0 && !s.opts.IdleAtPeers(e, peers, now)
+	hasTimeLeft := now.Sub(e.RequestedAt) < e.ReportWait // New Envoys could keep arriving forever.
+	return (anyOnTheirWay && hasTimeLeft) || mayBeBusyElsewhere
 }
 
 // UnconfirmedMachines returns the machines (see fleet.Party) whose clients may still have requests in flight to an

@@ -89,22 +89,20 @@ func (s *reportStreams) tryRedirect(envoy ledger.ProcessKey, now time.Time) bool
 //
 //	The client                                   Its stream
 //	is a gRPC application                        stays, because it would reconnect to the same server
-//	subscribes here                              stays
 //	has no other ready server to go to           stays
+//	subscribes here                              stays
 //	has come back after maxReportRedirects       stays, until the Envoy has subscribed here and left again
 //	otherwise                                    ends
 func (r *loadReporter) shouldRedirect(now time.Time) bool {
 	switch {
-	case !r.isEnvoy:
+	case !r.isEnvoy, r.server.opts.CountReportPeers() == 0:
 		return false
 	case r.server.ledger.HasProcess(r.process):
 		r.isKept = false
 		return false
-	case !r.server.hasReadyPeer(), r.isKept:
+	case r.isKept:
 		return false
 	}
 	r.isKept = !r.server.reportStreams.tryRedirect(r.process, now)
 	return !r.isKept
 }
-
-func (s *Server) hasReadyPeer() bool { return s.opts.HasReadyPeer != nil && s.opts.HasReadyPeer() }

@@ -53,17 +53,18 @@ func (s *runningServer) keepsReports(t *testing.T, reporter *corev3.Node) bool {
 
 func TestReportsAreRedirectedOnlyIfTheirEnvoyMaySubscribeAtAPeer(t *testing.T) {
 	for name, tt := range map[string]struct {
-		reporter      *corev3.Node
-		hasPeer, kept bool
+		reporter *corev3.Node
+		peers    int
+		kept     bool
 	}{
-		"the subscriber":             {envoyProcess(t, "old"), true, true},
-		"another Envoy":              {&corev3.Node{Id: "envoy-2"}, true, false},
-		"its successor in a reload":  {envoyProcess(t, "new"), true, false},
-		"another Envoy, but no peer": {&corev3.Node{Id: "envoy-2"}, false, true},
-		"a gRPC application":         {&corev3.Node{Id: "app", UserAgentName: "gRPC Go"}, true, true},
+		"the subscriber":             {envoyProcess(t, "old"), 1, true},
+		"another Envoy":              {&corev3.Node{Id: "envoy-2"}, 1, false},
+		"its successor in a reload":  {envoyProcess(t, "new"), 1, false},
+		"another Envoy, but no peer": {&corev3.Node{Id: "envoy-2"}, 0, true},
+		"a gRPC application":         {&corev3.Node{Id: "app", UserAgentName: "gRPC Go"}, 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startWithSubscriber(t, Options{HasReadyPeer: func() bool { return tt.hasPeer }}, envoyProcess(t, "old"))
+			s := startWithSubscriber(t, Options{CountReportPeers: func() int { return tt.peers }}, envoyProcess(t, "old"))
 			if got := s.keepsReports(t, tt.reporter); got != tt.kept {
 				t.Errorf("kept is %v", got)
 			}
@@ -72,7 +73,7 @@ func TestReportsAreRedirectedOnlyIfTheirEnvoyMaySubscribeAtAPeer(t *testing.T) {
 }
 
 func TestEnvoyThatKeepsComingBackKeepsItsReports(t *testing.T) {
-	s := start(t, Options{HasReadyPeer: func() bool { return true }})
+	s := start(t, Options{CountReportPeers: func() int { return 1 }})
 	s.Update(settled(service("web", hostA)))
 	for earlier := range maxReportRedirects + 1 {
 		if got := s.keepsReports(t, node); got != (earlier == maxReportRedirects) {
@@ -82,7 +83,7 @@ func TestEnvoyThatKeepsComingBackKeepsItsReports(t *testing.T) {
 }
 
 func TestRedirectsAreForgottenButAKeptStreamStays(t *testing.T) {
-	s := start(t, Options{HasReadyPeer: func() bool { return true }})
+	s := start(t, Options{CountReportPeers: func() int { return 1 }})
 	newReporter := func() *loadReporter { return &loadReporter{server: s.Server, isEnvoy: true} }
 	now, kept := time.Now(), newReporter()
 	for range maxReportRedirects {
@@ -98,11 +99,12 @@ func TestRedirectsAreForgottenButAKeptStreamStays(t *testing.T) {
 
 func TestDrainDoesNotTakeMissingReportsForAnIdleEndpoint(t *testing.T) {
 	for name, tt := range map[string]struct {
-		after, awaitsFor       time.Duration
-		busyAtPeer, bare, idle bool
+		after, drainAge, awaitsFor time.Duration
+		busyAtPeer, bare, idle     bool
 	}{
 		"the reports are on their way":     {awaitsFor: time.Hour},
-		"the drain has waited long enough": {after: 2 * time.Second, awaitsFor: time.Second, idle: true},
+		"the drain has waited long enough": {drainAge: time.Hour, awaitsFor: time.Hour, idle: true},
+		"the Envoy has had its time":       {after: 2 * time.Second, awaitsFor: time.Second, idle: true},
 		"a peer sees a request":            {after: reportSearchTime, awaitsFor: time.Second, busyAtPeer: true},
 		"no server sees a request":         {after: reportSearchTime, awaitsFor: time.Hour, idle: true},
 		"the connections are watched":      {busyAtPeer: true, idle: true},
@@ -114,14 +116,13 @@ func TestDrainDoesNotTakeMissingReportsForAnIdleEndpoint(t *testing.T) {
 				subscriber = node
 			}
 			s := startWithSubscriber(t, Options{
-				HasReadyPeer: func() bool { return true },
-				IdleAtPeers:  func(loadstats.DrainingEndpoint, time.Time) bool { return !tt.busyAtPeer },
+				CountReportPeers: func() int { return 1 },
+				IdleAtPeers:      func(loadstats.DrainingEndpoint, int, time.Time) bool { return !tt.busyAtPeer },
 			}, subscriber)
 			now := time.Now()
 			e := loadstats.DrainingEndpoint{Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now}
-			if tt.awaitsFor > 0 {
-				e.AwaitReportsUntil = now.Add(tt.awaitsFor)
-			}
+			e.RequestedAt = now.Add(tt.after - tt.drainAge)
+			e.ReportWait = tt.awaitsFor
 			if got := s.Idle(e, now.Add(tt.after)); got != tt.idle {
 				t.Errorf("idle is %v", got)
 			}
@@ -133,7 +134,7 @@ func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
 	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
 	now := time.Now()
 	e := loadstats.DrainingEndpoint{
-		Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now, AwaitReportsUntil: now.Add(time.Hour),
+		Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now, RequestedAt: now, ReportWait: time.Hour,
 	}
 	stream, _ := openLoadStream(t, s, envoyProcess(t, "1"))
 	if s.Idle(e, now.Add(5*time.Second)) {
@@ -147,7 +148,7 @@ func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
 func BenchmarkRedirectCheck(b *testing.B) {
 	for _, envoys := range []int{10, 10_000} {
 		b.Run(fmt.Sprint(envoys, " Envoys"), func(b *testing.B) {
-			s, now := start(b, Options{HasReadyPeer: func() bool { return true }}), time.Now()
+			s, now := start(b, Options{CountReportPeers: func() int { return 1 }}), time.Now()
 			for i := range envoys {
 				c, _ := s.ledger.Open(ledger.TransportDeltaADS, "10.0.0.1:1", now)
 				s.ledger.RecordRequest(c, fmt.Sprint("envoy-", i), false, now)
