@@ -17,7 +17,7 @@ func (s *Shared) Tab() (p *Page, closeTab func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.browser == nil {
-		if s.browser, err = Start(context.Background()); err != nil {
+		if s.browser, err = Start(context.Background(), PreferHeadlessShell); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -9,6 +9,8 @@ missing=()
 need gcc gcc
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 need chromium chromium
+# The console's tests are faster with the headless shell, which Ubuntu does not package.
+if grep -qsx ID=debian /etc/os-release; then need chromium-headless-shell chromium-headless-shell; fi
 need certutil libnss3-tools
 need ip iproute2
 need pgrep procps
