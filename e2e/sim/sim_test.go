@@ -49,7 +49,12 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 }
 
 func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
-	runSeeds(t, releases, fixedSeeds{short: []uint64{1}, full: []uint64{2, 3}, lastInReleaseRun: 8})
+	const seedWithAnAutomaticRollback = 8
+	runSeeds(t, releases, fixedSeeds{
+		short:            []uint64{1},
+		full:             []uint64{2, 3, seedWithAnAutomaticRollback},
+		lastInReleaseRun: 8,
+	})
 }
 
 // runSeeds plays a story with the seeds that the flags ask for, or else with the fixed seeds.
