@@ -58,14 +58,14 @@ func (h *Fleet) AwaitOutput(code int, parts []string, args ...string) {
 func (h *Fleet) awaitOutputAt(server localfleet.Addresses, code int, parts, args []string) (output string) {
 	h.T.Helper()
 	args = append(slices.Clone(args), "--server", server.HTTP)
-	h.Eventually(strings.Join(args, " "), func(context.Context) error {
+	h.Eventually(strings.Join(args, " "), Paced(func(context.Context) error {
 		var got int
 		got, output = Rollcall(h.T, args...)
 		if got != code || !ContainsAll(output, parts) {
 			return fmt.Errorf("exit code %d, want %d and %q:\n%s", got, code, parts, output)
 		}
 		return nil
-	})
+	}))
 	return output
 }
 
@@ -73,13 +73,13 @@ func (h *Fleet) awaitOutputAt(server localfleet.Addresses, code int, parts, args
 // ignores the exit code, padding and line breaks.
 func (h *Fleet) AwaitWords(want string, args ...string) (out string) {
 	h.T.Helper()
-	h.Eventually(fmt.Sprintf("rollcall %q prints %q", args, want), func(context.Context) error {
+	h.Eventually(fmt.Sprintf("rollcall %q prints %q", args, want), Paced(func(context.Context) error {
 		_, out = Rollcall(h.T, append(args, "--server", "http://"+h.Addresses.HTTP)...)
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			return fmt.Errorf("it prints:\n%s", out)
 		}
 		return nil
-	})
+	}))
 	return out
 }
 

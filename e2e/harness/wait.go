@@ -45,6 +45,22 @@ func (h *Fleet) Eventually(what string, check func(context.Context) error) {
 	}
 }
 
+// Paced slows down the repetition of a check that starts processes, which costs far more CPU time than a request. It adds
+// 25% of the time waited so far to each interval, between 20 and 250 ms.
+func Paced(check func(context.Context) error) func(context.Context) error {
+	began := time.Now()
+	return func(ctx context.Context) error {
+		err := check(ctx)
+		if err != nil {
+			select {
+			case <-ctx.Done():
+			case <-time.After(min(max(time.Since(began)/4, 20*time.Millisecond), 250*time.Millisecond)):
+			}
+		}
+		return err
+	}
+}
+
 // AwaitLog waits until the process has logged a text. It fails at once if the process exits without logging it.
 func AwaitLog(t *testing.T, p *localfleet.Process, what string) {
 	t.Helper()

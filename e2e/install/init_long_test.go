@@ -151,10 +151,10 @@ func (m *rentedMachine) refuses(command string, texts ...string) {
 // awaitSuccess repeats lines of shell until they succeed.
 func (m *rentedMachine) awaitSuccess(lines string) {
 	m.fleet.T.Helper()
-	m.fleet.Eventually(func(ctx context.Context) error {
+	m.fleet.Eventually(harness.Paced(func(ctx context.Context) error {
 		_, err := m.try(ctx, lines)
 		return err
-	})
+	}))
 }
 
 // caller returns an outside caller of the machine's Envoy, which verifies the certificate.

@@ -25,7 +25,9 @@ func StartDocker(m *lan.Machines, host string) *Engine {
 	programs := FetchDocker(t)
 	plugins := filepath.Join(m.Home, ".docker", "cli-plugins")
 	must.NoError(t, os.MkdirAll(plugins, 0o700))
-	must.NoError(t, os.Symlink(harness.FetchCondaBinary(t, "docker-compose"), filepath.Join(plugins, "docker-compose")))
+	// Docker starts Compose twice for each command, and Compose spends a quarter of its start on garbage collection.
+	compose := harness.WrapBinary(t, harness.FetchCondaBinary(t, "docker-compose"), "export GOGC=800")
+	must.NoError(t, os.Symlink(compose, filepath.Join(plugins, "docker-compose")))
 	for name, text := range dockerFiles {
 		must.NoError(t, os.WriteFile(filepath.Join(m.Home, name), []byte(text), 0o600))
 	}

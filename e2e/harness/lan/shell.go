@@ -74,13 +74,13 @@ func (m *Machines) RequireResult(host, script string, wants ...string) string {
 // AwaitOutput repeats a script until its output contains want.
 func (m *Machines) AwaitOutput(host, script, want string) {
 	m.T.Helper()
-	harness.Eventually(m.T, func(ctx context.Context) error {
+	harness.Eventually(m.T, harness.Paced(func(ctx context.Context) error {
 		out, err := m.TryScript(ctx, host, script)
 		if err == nil && !strings.Contains(out, m.Renames.Replace(want)) {
 			err = errors.New(script + " printed\n" + out + "\nwant " + want)
 		}
 		return err
-	})
+	}))
 }
 
 // AwaitPrinted repeats a command that changes nothing until its output matches what the page shows.
