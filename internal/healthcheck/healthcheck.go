@@ -10,7 +10,8 @@ import (
 	"net/http"
 )
 
-// maxBodySize is how many bytes of a response body are read. Health check responses are far smaller.
+// maxBodySize is how many bytes of a response body are read. Health check responses are far smaller. The body is read
+// although only the status decides, because many applications log an error if the connection closes while they write.
 const maxBodySize = 64 << 10
 
 // Healthy reports whether the response has a 2xx status.

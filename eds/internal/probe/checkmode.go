@@ -113,7 +113,7 @@ const streamRetryChecks = 5
 
 // continueWithoutWrapper switches to TCP checks, because the member's process has exited while the endpoint still
 // accepts connections. An endpoint that had already been found faulty stays out of service, in which case it returns
-// false.
+// false, because the port may now belong to another application.
 func (w *watcher) continueWithoutWrapper() bool {
 	switch w.detector.verdict {
 	case Good, Unknown, Silent, Contradicted:

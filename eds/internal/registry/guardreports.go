@@ -16,7 +16,9 @@ import (
 // failed independently. Envoy's own outlier detection also leaves very few failed requests to report.
 //
 // A removed endpoint gets no more requests, so the removal outlasts the reports. It ends if a client reports a success
-// after all, or if the service has no other endpoint left.
+// after all, or if the service has no other endpoint left. Until it answers a probe, the endpoint still counts towards
+// the guard's threshold, so that the guard goes on holding the others. Reports never remove a contradicted endpoint,
+// because it is known to be alive.
 func (r *Registry) applyGuardReports(in *Input, svc *serviceCandidates) {
 	state := r.states[svc.name]
 	if state == nil || len(state.silences) == 0 {

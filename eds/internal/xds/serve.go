@@ -32,7 +32,8 @@ import (
 const (
 	// Per connection. It is small because requests are small and there are many Envoys.
 	readBufferSize = 4 << 10
-	// Per connection being written to. A change is written to all connections at once.
+	// Per connection being written to. A change is written to all connections at once. The size is a compromise: with
+	// 8 KB a new service is sent faster, but a large service takes nearly twice as long.
 	writeBufferSize = 16 << 10
 	streamWindow    = 256 << 10 // Flow control window of a stream. It fits an Envoy's first request.
 	connWindow      = 16 << 20  // Flow control window of a connection.

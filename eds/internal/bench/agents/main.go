@@ -1,6 +1,23 @@
 // Command agents measures the load that the agents of many machines put on EDS servers: memory, idle CPU time, and
 // what a change costs and how long it takes. It starts the servers itself, from any binary of 0.4.0 or later. All agents
 // and clients connect to the first server. One process serves all the endpoints, each on its own loopback address.
+//
+// Each stage of a server handles only what has changed, but a profile still shows this work growing with the fleet:
+//   - Every change copies up to three lists with a pointer for each endpoint, and the list of services. Several stages
+//     compare those lists with their previous versions. The lists are most of what a change allocates, so they cause much
+//     of its CPU time through garbage collections, each of which scans the whole heap.
+//   - Every change briefly visits each service, each rejected member and each lost member. The checkpoint visits each
+//     member of the gossip pool, at most once a second.
+//   - A change of a service's endpoints copies the record of its addresses, which includes up to 10,000 past ones.
+//   - While a change is on its way between two servers, they pass over all registrations about once a second. During a
+//     mass registration, they also exchange the stamps of all.
+//   - Comparing digests after a change hashes all endpoints, although only the changed services are encoded again.
+//   - There is one pass over all members when the service keys change, an EDS server comes or goes, a service starts or
+//     stops mixing protocols, a registrar is lost, or a member changes at the address of a lost registrar.
+//   - There is one pass over the gossip pool when a member proves its address.
+//   - A server that has just started counts all endpoints for each Snapshot, to compare them with what clients know.
+//   - A preview, a status report or a scrape of the metrics makes one or more passes over the fleet.
+//   - While a machine with an agent is unreachable, there is one pass over all endpoints every 2 s.
 package main
 
 import (

@@ -11,6 +11,11 @@ import (
 )
 
 // Renewal describes the last time that an application repeated its registration request to extend its lease.
+//
+// Renewals are not replicated. If there are other servers, the server that receives a renewal saves its time before it
+// responds, so that the renewal still wins against an earlier request from the other side of a partition. It takes that
+// time from the slowest server's clock (see Options.ClockLead), so that a fast clock cannot make the renewal win against
+// a later request.
 type Renewal struct {
 	By      string    // Who registered the endpoint.
 	At      time.Time // Zero if another server receives the renewals, or did until it went away.
