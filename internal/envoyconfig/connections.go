@@ -20,7 +20,7 @@ const DefaultConnectTimeout = 1100 * time.Millisecond
 // endpointIdleTimeout closes an unused HTTP/1.1 connection before the application does, because a request that is sent
 // while the application closes the connection is lost. gunicorn closes such connections after 2 s, and uvicorn and
 // Node.js after 5 s. Envoy 1.36 also applies this timeout while it connects, so it must not be shorter than
-// DefaultConnectTimeout.
+// DefaultConnectTimeout. With that version, it also caps a longer --connect-timeout.
 const endpointIdleTimeout = DefaultConnectTimeout + 150*time.Millisecond
 
 // TCP keepalive ends a request 25 s after its endpoint's machine has vanished. HTTP/2 pings cannot be used, because

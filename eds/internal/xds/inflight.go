@@ -83,6 +83,9 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 //     service.
 //   - Its cluster has not been replaced since the endpoint went into service, because Envoy's reports omit the requests
 //     of a replaced cluster (seen with 1.40.0).
+//
+// If an Envoy reads its clusters from a file, the server notices a replacement only with api_type GRPC. With delta ADS,
+// a drain just after the replacement can therefore cut off a request.
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
 	confirmedIdle := s.loads.ConfirmedIdle(e)
 	// In panic mode, which begins when too few endpoints are healthy, Envoy sends requests to unhealthy endpoints too.

@@ -1,5 +1,8 @@
 // Package openconns finds the open TCP connections to a draining endpoint by reading /proc. A drain uses it to wait for
 // requests in flight from clients that do not report them.
+//
+// The kernel does not yet list a new connection whose first packet was lost or overtaken, so a drain can cut off its
+// request.
 package openconns
 
 import (

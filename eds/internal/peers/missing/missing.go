@@ -147,6 +147,7 @@ func (s *server) isPartlyMoved() bool {
 }
 
 // recordMoves updates s.moved from the clients that have connected to each of the other servers since lastContact.
+// It only counts the streams that arrive, so it can mistake a new Envoy for one that has moved.
 func (s *server) recordMoves(arrivals []ledger.Census) {
 	var envoys, subscriptions int
 	for _, arrived := range arrivals {

@@ -9,6 +9,7 @@ import (
 // An Envoy that exits after its connection has timed out can no longer close that connection, so only the report of
 // `rollcall envoy run` shows that it has gone. The report must be matched by the ID of the process. All Envoys of a reload
 // have the same ClientKey, and one may exit while another is cut off and still serves callers.
+// An Envoy with the user's own bootstrap has no such report, so it stays missing after it exits.
 
 const (
 	maxProcessID = 64 // In bytes.
