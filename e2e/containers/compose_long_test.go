@@ -47,7 +47,7 @@ func TestReleaseReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) 
 	deploys := func(version, script string) {
 		m.Sh("docker tag my/shop my/shop:" + version + "; VERSION=" + version + " sh " + script)
 		var replicas []engines.Container
-		for _, id := range strings.Fields(m.Sh("docker ps --all --quiet")) {
+		for id := range strings.FieldsSeq(m.Sh("docker ps --all --quiet")) {
 			said := strings.Fields(m.Sh("docker inspect --format {{.ImageName}} " + id + "; docker port " + id + " 8080"))
 			if !strings.HasSuffix(said[0], ":"+version) {
 				t.Errorf("a container has the image %s, want version %s", said[0], version)
