@@ -41,9 +41,10 @@ type fixedSeeds struct {
 
 func TestFleetKeepsItsPromises(t *testing.T) {
 	const seedThatBrokeAnInvariant = 18
+	const seedWithReportsAtAnotherServer = 7
 	runSeeds(t, faultRounds, fixedSeeds{
 		short:            []uint64{1, 2, 3},
-		full:             []uint64{4, 5, 6, seedThatBrokeAnInvariant},
+		full:             []uint64{4, 5, 6, seedWithReportsAtAnotherServer, seedThatBrokeAnInvariant},
 		lastInReleaseRun: 24,
 	})
 }
