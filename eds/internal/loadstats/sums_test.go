@@ -25,7 +25,7 @@ func newCountingServer(node string) countingServer {
 func (s countingServer) query(t *testing.T, now time.Time, peers ...countingServer) {
 	t.Helper()
 	s.Prune(func(string, netip.AddrPort) bool { return true }, now)
-	answers := []ServerEvidence{{}} // An older release answers without counts.
+	answers := []ServerEvidence{ServerEvidence{}.Truncated()} // An older release answers without counts.
 	for _, peer := range peers {
 		encoded, err := json.Marshal(ServerEvidence{Counts: peer.Share(s.Watched(now), now)})
 		var answer ServerEvidence
@@ -194,4 +194,16 @@ func TestServersThatStartedAtDifferentTimesBeginTheirEpochsTogether(t *testing.T
 			t.Errorf("after %s, the epochs are %d and %d", now.Sub(start), first.epoch(now), second.epoch(now))
 		}
 	})
+}
+
+func TestServerWithoutReportsLearnsThatMostMachinesSeeFailures(t *testing.T) {
+	here, there := newCountingServer("a"), newCountingServer("b")
+	there.client.Report(web(at(hostA, 5, 1, 0)), start)
+	for range 10 { // The machine's other Envoys do not outweigh the failure.
+		join(there.table, "b", zone).Report(web(at(hostA, 5, 0, 0)), start)
+	}
+	here.query(t, start, there)
+	if !here.FailsForMostMachines("web", hostA, start) {
+		t.Error("the failure on the only machine does not count")
+	}
 }
