@@ -2,6 +2,7 @@ package harness
 
 import (
 	"os/exec"
+	"slices"
 
 	"sigs.k8s.io/yaml"
 
@@ -26,6 +27,7 @@ func (h *Fleet) Bootstrap(api envoy.API, args ...string) Bootstrap {
 func (h *Fleet) BootstrapWith(args ...string) Bootstrap {
 	h.T.Helper()
 	args = append([]string{"envoy", "bootstrap", "--listen", h.Addresses.Listener, "--admin", h.Addresses.Admin}, args...)
+	args = h.addTwinFlag(args, slices.Contains(args, string(envoy.REST)))
 	out := must.Get(exec.CommandContext(h.T.Context(), Binary, args...).Output())(h.T)
 	var boot Bootstrap
 	must.NoError(h.T, yaml.Unmarshal(out, &boot))

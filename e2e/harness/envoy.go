@@ -16,12 +16,14 @@ func (h *Fleet) AddEnvoy(api envoy.API, args ...string) *localfleet.Process {
 	if api == envoy.REST {
 		args = append(args, "--refresh-delay", "100ms")
 	}
+	args = h.addTwinFlag(args, api == envoy.REST)
 	return must.Get(h.Envoy(Context(h.T), string(api), args...))(h.T)
 }
 
 // AddDynamicEnvoy starts an Envoy that gets all services and routes from the EDS server, and waits until it serves.
 func (h *Fleet) AddDynamicEnvoy(api envoy.API, args ...string) *localfleet.Process {
 	h.T.Helper()
+	args = h.addTwinFlag(args, api == envoy.REST)
 	p := must.Get(h.StartDynamicEnvoy(string(api), args...))(h.T)
 	must.NoError(h.T, p.Await(Context(h.T), h.Admin.Ready))
 	return p
@@ -43,10 +45,18 @@ type ExtraEnvoy struct {
 // AddExtraEnvoy starts another Envoy that knows only the given EDS server, and waits until it serves.
 func (h *Fleet) AddExtraEnvoy(server localfleet.Addresses, api envoy.API, args ...string) ExtraEnvoy {
 	h.T.Helper()
+	extra := h.ForExtraEnvoy(server)
+	return ExtraEnvoy{extra, ChildOf(h.T, extra.AddEnvoy(api, args...).PID())}
+}
+
+// ForExtraEnvoy returns a fleet that uses the given EDS server and its twin, and has ports for an Envoy of its own.
+func (h *Fleet) ForExtraEnvoy(server localfleet.Addresses) *Fleet {
+	h.T.Helper()
 	at := FreeAddresses(h.T)
 	at.HTTP, at.XDS, at.Gossip = server.HTTP, server.XDS, server.Gossip
 	extra := NewAt(h.T, at)
-	return ExtraEnvoy{extra, ChildOf(h.T, extra.AddEnvoy(api, args...).PID())}
+	extra.twin = h.twin
+	return extra
 }
 
 // AwaitEndpoints waits until Envoy's endpoints are exactly these upstreams. It sends them no requests.

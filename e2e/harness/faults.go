@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
+	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
@@ -13,7 +14,12 @@ import (
 // with the benchmarks.
 func NewFaultFleet(t *testing.T, api string, n int) *scenarios.Fleet {
 	t.Helper()
-	return must.Get(scenarios.NewFleet(Context(t), New(t).Local, api, n, "--no-retries"))(t)
+	h := New(t)
+	h.AddEDS()
+	h.AddEnvoy(envoy.API(api), "--no-retries")
+	fleet := &scenarios.Fleet{Fleet: h.Local}
+	must.NoError(t, fleet.Fill(Context(t), n))
+	return fleet
 }
 
 // NewFaultMachines is like [NewFaultFleet], but gives each upstream its own network namespace.

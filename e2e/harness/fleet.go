@@ -18,6 +18,8 @@ import (
 type Fleet struct {
 	*Local
 	T *testing.T
+
+	twin *twin // Nil unless the EDS server has a twin.
 }
 
 // Local is the name under which a [Fleet] embeds its [testfleet.Fleet], whose methods return errors.
@@ -56,10 +58,12 @@ func ForEachTransport(t *testing.T, test func(*Fleet, envoy.API)) {
 	}
 }
 
-// AddEDS starts the EDS server and waits until it is ready.
+// AddEDS starts the EDS server and waits until it is ready. The server gets a twin if the test [NeedsTwin].
 func (h *Fleet) AddEDS(args ...string) *localfleet.Process {
 	h.T.Helper()
-	return must.Get(h.EDS(Context(h.T), args...))(h.T)
+	server := must.Get(h.EDS(Context(h.T), args...))(h.T)
+	h.AddTwin(args...)
+	return server
 }
 
 // AddSecondEDS starts another EDS server in the pool, and waits until it serves the service with one

@@ -143,7 +143,12 @@ func (h *Fleet) AwaitDepartedMember() {
 // neither lists that server nor tells anyone its addresses.
 func (h *Fleet) AwaitPeer(api *localfleet.API, gossipAddr string) {
 	h.T.Helper()
-	h.Eventually("an EDS server has polled the one at "+gossipAddr, func(ctx context.Context) error {
+	h.Eventually("an EDS server has polled the one at "+gossipAddr, HasPolledPeer(api, gossipAddr))
+}
+
+// HasPolledPeer returns the check for which [Fleet.AwaitPeer] waits.
+func HasPolledPeer(api *localfleet.API, gossipAddr string) func(context.Context) error {
+	return func(ctx context.Context) error {
 		var status client.Status
 		if err := api.Get(ctx, "/status", &status); err != nil {
 			return err
@@ -152,7 +157,7 @@ func (h *Fleet) AwaitPeer(api *localfleet.API, gossipAddr string) {
 			return fmt.Errorf("it knows %+v", status.Servers)
 		}
 		return nil
-	})
+	}
 }
 
 // AwaitFinding waits until the EDS server's status has, or no longer has, a problem or note of the given kind and name.

@@ -13,6 +13,7 @@ import (
 )
 
 // StartFirstServer runs a command that starts an EDS server with --ip, and waits until its own machine has joined.
+// The server gets a twin if the test needs one.
 func (m *Machines) StartFirstServer(host, line string) *localfleet.Process {
 	m.T.Helper()
 	server := m.StartOn(host, line)
@@ -20,6 +21,9 @@ func (m *Machines) StartFirstServer(host, line string) *localfleet.Process {
 		_, err := os.Stat(filepath.Join(m.JoinedDir(host), "machine.yaml"))
 		return err
 	}))
+	if harness.NeedsTwin(m.T) {
+		m.startJoinedTwin(server, host, line)
+	}
 	return server
 }
 
@@ -28,15 +32,23 @@ func (m *Machines) AddServer(rollcall, host, first, name, flags string) *localfl
 	m.T.Helper()
 	m.Admit(rollcall, host, first, name, "--role eds --yes --from "+host)
 	server := m.StartOn(host, rollcall+" eds "+flags)
-	harness.AwaitLog(m.T, server, "gossip has settled")
-	m.AwaitOutput(first, "rollcall join; cat $ROLLCALL_JOINED/machine.yaml", host+":")
+	m.awaitListedServer(server, host, first)
 	return server
 }
 
-// StopServer stops an EDS server in an orderly way.
+func (m *Machines) awaitListedServer(server *localfleet.Process, host, first string) {
+	m.T.Helper()
+	harness.AwaitLog(m.T, server, "gossip has settled")
+	m.AwaitOutput(first, "rollcall join; cat $ROLLCALL_JOINED/machine.yaml", host+":")
+}
+
+// StopServer stops an EDS server, and its twin if it has one, in an orderly way.
 func (m *Machines) StopServer(server *localfleet.Process) {
 	m.T.Helper()
 	must.NoError(m.T, server.Stop(harness.Context(m.T)))
+	if server == m.twin.of {
+		m.StopServer(m.twin.Process)
+	}
 }
 
 // Admit joins host to the fleet of server under the given name, using the binary rollcall.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,12 +28,17 @@ type Machines struct {
 	Home    string            // The home and working directory of every machine.
 	Index   map[string]int    // Each machine's number in Network, by its address in the manual.
 	Renames *strings.Replacer // Replaces the manual's addresses with the real ones.
+
+	twin twin // Zero unless the EDS server has a twin.
 }
 
 // New creates a machine for each address. They are removed when the test ends.
 func New(t *testing.T, addrs ...string) *Machines {
 	t.Helper()
 	prereq.NetworkNamespaces(t)
+	if harness.NeedsTwin(t) {
+		addrs = append(slices.Clone(addrs), twinHost)
+	}
 	network := must.Get(netns.New(harness.Context(t), len(addrs)))(t)
 	t.Cleanup(func() {
 		if err := network.Close(); err != nil {

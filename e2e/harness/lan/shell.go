@@ -21,7 +21,7 @@ func (m *Machines) StartOn(host, line string) *localfleet.Process {
 	m.T.Helper()
 	program, args := m.Network.Command(m.Index[host], "", "")
 	own := "env XDG_STATE_HOME=" + filepath.Join(m.Home, host) + " ROLLCALL_JOINED=" + m.JoinedDir(host)
-	words := slices.Concat([]string{program}, args, []string{own, m.Renames.Replace(line)})
+	words := slices.Concat([]string{program}, args, []string{own, m.Renames.Replace(m.addTwinFlag(line))})
 	return harness.Terminal(m.T, m.Home, strings.Join(words, " "))
 }
 
