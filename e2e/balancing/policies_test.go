@@ -52,8 +52,8 @@ func newBalancedService(h *harness.Fleet, name string) *balancedService {
 	return s
 }
 
-// addEndpoints starts one endpoint for each JSON object of tags. Each takes workTime for a request that succeeds.
-func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) (endpoints []*testEndpoint) {
+// listEndpoints starts one endpoint for each JSON object of tags. Each takes workTime for a request that succeeds.
+func (s *balancedService) listEndpoints(workTime time.Duration, tags ...string) (endpoints []*testEndpoint) {
 	s.T.Helper()
 	var hosts []string
 	for _, endpointTags := range tags {
@@ -79,6 +79,13 @@ func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) (
 		hosts = append(hosts, fmt.Sprintf(`{"ip_address":%q,"port":%d,"tags":%s}`, e.addr.Addr(), e.addr.Port(), endpointTags))
 	}
 	s.Request(http.StatusCreated, http.MethodPost, "/edsservice/"+s.name, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	return endpoints
+}
+
+// addEndpoints is like listEndpoints, and then sends requests until each endpoint has had one.
+func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) []*testEndpoint {
+	s.T.Helper()
+	endpoints := s.listEndpoints(workTime, tags...)
 	s.Eventually("every endpoint gets requests", func(ctx context.Context) error {
 		for range 5 * len(endpoints) {
 			s.caller.Get(ctx)

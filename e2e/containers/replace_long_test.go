@@ -136,6 +136,21 @@ func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
 	f.awaitImages("2", 0)
 }
 
+// Some requests succeed, so only a comparison with the old container shows that the release is broken.
+func TestLongReplaceIsUndoneIfMostRequestsFailBehindAStaticEnvoy(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "docker")
+	f.Sh(`tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"flaky\"]" -c "EXPOSE 8080" - my/shop:flaky`)
+	f.Sh(runShop + "my/shop:1")
+	f.awaitEndpoints(1)
+	load := localfleet.StartLoad(harness.ContextFor(t, 3*harness.Timeout), f.client, 20)
+	defer load.Stop()
+
+	output := f.ShExit(1, "rollcall replace shop -- "+runShop+"my/shop:flaky")
+	harness.AssertContains(t, output, "undoing this step", "but most requests to", "not replaced, and still running")
+	f.awaitImages("1", 0)
+}
+
 // The test's ssh function runs the command locally, so both addresses stand for the same machine. The second run has
 // a settling time of its own.
 func TestReleaseManualUpdatesMachinesInTurn(t *testing.T) {

@@ -8,7 +8,8 @@
 //
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
-// if the path is /broken. Otherwise it is 404 for /missing.
+// if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz. Otherwise it is 404
+// for /missing.
 package main
 
 import (
@@ -16,6 +17,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -38,12 +40,14 @@ func main() {
 		return
 	}
 	id := uuid.NewString()
+	var requests atomic.Int64
 	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			delay, _ := time.ParseDuration(r.URL.Path[1:])
 			time.Sleep(delay)
 			w.Header().Set("X-Release", os.Args[1])
-			if os.Args[1] == "fail" || r.URL.Path == "/broken" {
+			isUnlucky := os.Args[1] == "flaky" && r.URL.Path != "/healthz" && requests.Add(1)%5 != 0
+			if os.Args[1] == "fail" || isUnlucky || r.URL.Path == "/broken" {
 				w.WriteHeader(http.StatusInternalServerError)
 			} else if r.URL.Path == "/missing" {
 				w.WriteHeader(http.StatusNotFound)
