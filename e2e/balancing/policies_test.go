@@ -251,7 +251,9 @@ func TestRetryLeavesAnEndpointThatRefusesConnections(t *testing.T) {
 			shop.sendInTurn(1, "/stream")
 			h.Request(http.StatusOK, http.MethodPut, "/edsservice/shop?wait=acked",
 				localfleet.HostList(int(busy.addr.Port()), harness.FreePort(t)))
-			server.Kill() // Otherwise it would lower the endpoint's weight.
+			for _, p := range h.WithTwin(server) {
+				p.Kill() // Otherwise it would lower the endpoint's weight.
+			}
 			if failed := shop.sendInTurn(200, "/"); failed > maxFailed {
 				t.Errorf("%d of 200 requests failed, want at most %d", failed, maxFailed)
 			}

@@ -24,7 +24,7 @@ func TestReleaseBrokenEndpointOfAQuietServiceGetsFewRequests(t *testing.T) {
 		h.AddDynamicEnvoy(envoy.DeltaADS)
 		assertQuietServicePenalizesUntilTheRepair(t, h)
 	})
-	// Envoy opens its streams in turn, so its endpoints come from one server and its load reports go to the other.
+	// Envoy opens its streams in turn, so its first load reports go to the server at which it does not subscribe.
 	t.Run("two EDS servers", func(t *testing.T) {
 		harness.Parallel(t)
 		f := mixed.New(t, harness.Binary)

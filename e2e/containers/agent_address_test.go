@@ -23,7 +23,7 @@ func startAgentWithSecondAddress(t *testing.T, rollcall string) (eds, agent *loc
 	m := lan.New(t, server, machine)
 	addAddress := "sh -c 'ip address add " + secondAddress + "/24 dev $(ip -o -4 address show scope global | cut -d\" \" -f2)'"
 	must.NoError(t, m.StartOn(machine, addAddress).Wait(harness.Context(t)))
-	m.StartOn(server, rollcall+" eds --insecure --consul --gossip 10.0.0.5:7946")
+	m.StartOnlyServer(server, rollcall+" eds --insecure --consul --gossip 10.0.0.5:7946")
 	for _, port := range []string{"9000", "9001"} {
 		m.StartOn(machine, "python3 -m http.server --bind "+secondAddress+" "+port)
 	}

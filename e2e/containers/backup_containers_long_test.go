@@ -36,6 +36,7 @@ func TestReleaseRestoreKeepsEachServiceOnItsOwnContainers(t *testing.T) {
 func testRestoreWithContainers(t *testing.T, swapPorts bool) {
 	harness.Parallel(t)
 	prereq.Program(t, "python3", "python3")
+	harness.WithoutTwin(t, "the test is about what a restored server knows without a peer")
 	const first, web, edge = "10.0.0.5", "10.0.0.7", "10.0.0.8"
 	j := lan.New(t, first, web, edge)
 	server := j.StartFirstServer(first, "rollcall eds --ip "+first)

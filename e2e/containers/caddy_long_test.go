@@ -83,7 +83,7 @@ func newCaddySite(t *testing.T) caddySite {
 	s.WriteFile("admin.Caddyfile", adminCaddyfile)
 	s.WriteFile("public/index.html", caddyHomePage)
 	s.WriteFile("routes.yaml", "site: [example.org]")
-	server := m.StartOn(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --route-policy routes.yaml")
+	m.StartOnlyServer(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --route-policy routes.yaml")
 
 	ca := must.Get(certs.NewCA("authority for tests", 0))(t)
 	chain, key, err := ca.Issue(certs.Leaf{Hosts: []string{"example.org"}})
@@ -101,7 +101,6 @@ func newCaddySite(t *testing.T) caddySite {
 	t.Cleanup(transport.CloseIdleConnections)
 	s.caller = &http.Client{Transport: transport}
 
-	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
 	m.StartOn(fleetServer, "rollcall envoy run --dynamic --listen :443 --tls-dir tls")
 	harness.AwaitLog(t, s.Start(fleetAgent), "connected to an EDS server")
 	return s

@@ -61,7 +61,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 		must.NoError(t, os.WriteFile(filepath.Join(m.Home, name), []byte(text), 0o600))
 	}
 	harness.GoBuild(t, "e2e/testdata/abrupt", m.Home)
-	must.NoError(t, m.StartOn(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000").Await(harness.Context(t), m.API(eds).Ready))
+	m.StartOnlyServer(eds, "rollcall eds --insecure --gossip 10.0.0.5:7946 --xds 10.0.0.5:18000")
 	p := m.StartOn(machine, "unshare --pid --mount --ipc --fork --kill-child sh replace.sh")
 	var (
 		loads  scenarios.Loads

@@ -39,8 +39,7 @@ func newContainerFleet(t *testing.T, engine string) *containerFleet {
 	t.Helper()
 	m := lan.New(t, fleetServer, fleetMachine)
 	harness.GoBuild(t, "e2e/testdata/release", m.Home)
-	server := m.StartOn(fleetServer, fleetEDS)
-	f := &containerFleet{server: server}
+	f := &containerFleet{server: m.StartOnlyServer(fleetServer, fleetEDS)}
 	if engine == "docker" {
 		f.Engine = engines.StartDocker(m, fleetMachine)
 	} else {
@@ -49,7 +48,6 @@ func newContainerFleet(t *testing.T, engine string) *containerFleet {
 	f.Sh(`for tag in 1 2 3 exit hang fail; do
 	tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"$tag\"]" -c "EXPOSE 8080" - my/shop:$tag
 done`)
-	must.NoError(t, server.Await(harness.Context(t), m.API(fleetServer).Ready))
 	f.startAgent()
 	dial := m.Dialer(fleetServer)
 	f.admin = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial)

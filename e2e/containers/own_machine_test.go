@@ -11,6 +11,7 @@ import (
 
 func TestRestartedServerServesContainersOnItsMachineOnlyIfTheirAgentConfirmsThem(t *testing.T) {
 	harness.Parallel(t)
+	harness.WithoutTwin(t, "the test is about what a restarted server knows without a peer")
 	f := mixed.New(t, harness.Binary)
 	agent := f.StartAgent(harness.Binary)
 	member, container := f.JoinByGossip(harness.Binary), f.StartContainer(agent)

@@ -37,7 +37,7 @@ func (e twoEnvoys) signal(sig syscall.Signal) {
 func (e twoEnvoys) behind() map[string]time.Time {
 	e.T.Helper()
 	var answer struct{ Clients []client.Follower }
-	must.NoError(e.T, e.API.Get(harness.Context(e.T), "/clients", &answer))
+	must.NoError(e.T, e.API.Get(harness.Context(e.T), "/clients?all=true", &answer))
 	behind := make(map[string]time.Time)
 	for _, c := range answer.Clients {
 		for _, s := range c.Services {
@@ -101,6 +101,7 @@ func (e twoEnvoys) changes(ctx context.Context, kind string) (float64, error) {
 // The metric counts a change when every client has acknowledged it, not earlier.
 func TestChangesAreTimedUntilEveryClientAcknowledges(t *testing.T) {
 	harness.Parallel(t)
+	harness.WithoutTwin(t, "the metric covers only a server's own clients")
 	e := newTwoEnvoys(t)
 	a, b := e.AddUpstream(), e.AddUpstream()
 	e.awaitChangesAcked("serve", 2)

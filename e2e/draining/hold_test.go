@@ -223,7 +223,9 @@ func TestRequestsFailWhenNoEndpointIsExpected(t *testing.T) {
 		"when it expires without an EDS server": func(c *onlyCopy) {
 			c.Rollcall("set", c.Service, "--hold", "2s", "--wait")
 			c.stop()
-			c.eds.Kill()
+			for _, server := range c.WithTwin(c.eds) {
+				server.Kill()
+			}
 			c.post("/held")(http.StatusServiceUnavailable)
 		},
 		"when an operator ends it": func(c *onlyCopy) {

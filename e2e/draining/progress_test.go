@@ -10,6 +10,7 @@ import (
 
 func TestProgressOfAChangeNamesTheEnvoyThatHangs(t *testing.T) {
 	harness.Parallel(t)
+	harness.WithoutTwin(t, "a progress event covers only a server's own clients")
 	e := newTwoEnvoys(t)
 	u := e.AddUpstream()
 	e.AwaitAcked(u.Port, client.Acked{Have: 2, Of: 2})

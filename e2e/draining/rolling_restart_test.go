@@ -24,6 +24,7 @@ func TestRollingRestartStopsAtAnInstanceThatIsNotAccepted(t *testing.T) {
 	h.WriteFile("/etc/systemd/system/other.service", 0o644, []byte("[Service]\nExecStart=/bin/sleep infinity\n"))
 	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
 systemctl start rollcall-eds other; systemctl start rollcall@web1 rollcall@web2`)
+	h.StartTwinUnit("--insecure")
 	h.AwaitInService("shop", 2)
 
 	h.Sh("rollcall drain shop 10.0.0.5:9001")
@@ -66,6 +67,7 @@ func TestRollingRestartSaysWhatASplitMeansForAnInstance(t *testing.T) {
 	}
 	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
 systemctl start rollcall-eds; systemctl start rollcall@web1 rollcall@web2`)
+	h.StartTwinUnit("--insecure")
 	h.AwaitInService("shop", 2)
 
 	// The second instance becomes the last of its group only while the command runs.

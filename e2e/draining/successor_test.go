@@ -88,7 +88,9 @@ func TestStopWithoutAnEDSServerSaysThatItCouldNotDrain(t *testing.T) {
 	library := h.AddUpstream("--drain-timeout", "1h")
 	registrar := startRegistrar(h, h.AddUnregisteredApp(), "1h")
 	harness.AwaitLog(t, library.Process, "endpoint in service")
-	must.NoError(t, server.Stop(harness.Context(t)))
+	for _, p := range h.WithTwin(server) {
+		must.NoError(t, p.Stop(harness.Context(t)))
+	}
 	for _, p := range []*localfleet.Process{library.Process, registrar} {
 		assertDrainIncomplete(t, stopAndReadLog(t, p), "no EDS server is available")
 	}

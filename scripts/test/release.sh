@@ -7,7 +7,7 @@ cd "$(dirname "$0")/../.."
 
 # The stage NAME is the function stage_NAME. The background stages are CPU-bound and have no deadlines, so they use the
 # time that the others leave while they wait.
-foreground_stages="e2e seeds benchmarks fuzz newest-go portability"
+foreground_stages="e2e twins seeds benchmarks fuzz newest-go portability"
 background_stages="simulations security"
 
 stage_e2e() {
@@ -20,6 +20,9 @@ stage_e2e() {
 	tests="(TestRelease[A-Z].*|$extended)"
 	ROLLCALL_TEST_RELEASE=1 test_topics -run "^$tests\$" $(list_topics "^func $tests\(")
 }
+
+# Two EDS servers must behave like one, so these topics run again with a twin for each server.
+stage_twins() { ROLLCALL_E2E_TWIN=1 ROLLCALL_TEST_RELEASE=1 test_topics ./e2e/draining ./e2e/balancing ./e2e/containers; }
 
 stage_seeds() { ROLLCALL_TEST_RELEASE=1 test_plain ./e2e/sim; }
 
@@ -56,7 +59,7 @@ run_selected() { # stages
 }
 
 . scripts/test/stages.sh
-if is_in e2e "$selected"; then ROLLCALL_TEST_RELEASE=1 prepare_fixtures; fi
+if is_in e2e "$selected" || is_in twins "$selected"; then ROLLCALL_TEST_RELEASE=1 prepare_fixtures; fi
 {
 	renice -n 19 -p $BASHPID >/dev/null
 	run_selected $background_stages

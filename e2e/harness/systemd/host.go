@@ -86,10 +86,21 @@ mkdir -p /etc/rollcall; cd /etc/rollcall; umask 027; rollcall keygen gossip >gos
 chgrp rollcall gossip.key; ln -s $PWD/gossip.key /root
 systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file /root/gossip.key
 until rollcall ping; do sleep 0.1; done`)
+	h.StartTwinUnit("--gossip-key-file /root/gossip.key")
 	return h
 }
 
 // OnPodmanHost adapts a command of the manual to the machine of NewPodmanHost.
 func OnPodmanHost(command string) string {
 	return strings.ReplaceAll(command, "10.0.0.7", "10.0.0.5")
+}
+
+// StartTwinUnit starts a twin of the EDS server at 10.0.0.5 if the test needs one. See [harness.NeedsTwin].
+func (h *Host) StartTwinUnit(flags string) {
+	h.T.Helper()
+	if harness.NeedsTwin(h.T) {
+		h.Sh("systemd-run --quiet rollcall eds --data-dir /root/twin --join 10.0.0.5 --gossip 10.0.0.5:7900 " +
+			"--http 127.0.0.1:8081 --xds 127.0.0.1:18001 " + flags)
+		h.Sh("until rollcall ping --server 127.0.0.1:8081; do sleep 0.1; done")
+	}
 }
