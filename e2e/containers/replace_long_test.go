@@ -125,9 +125,16 @@ func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
 
 	output := f.ShExit(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
 	t.Log(output)
-	harness.AssertContains(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but all requests to",
+	harness.AssertContains(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but most requests to",
 		"--ignore-failing-requests", "not replaced, and still running")
 	f.awaitImages("1", 0)
+
+	// Endpoints are not compared under a hashing policy, which leaves the slower verdict that every request fails.
+	f.Script(fleetServer, "rollcall lb-policy shop ring_hash")
+	output = f.ShExit(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
+	harness.AssertContains(t, output, "undoing this step", "but all requests to", "not replaced, and still running")
+	f.awaitImages("1", 0)
+	f.Script(fleetServer, "rollcall lb-policy shop auto")
 
 	// An old container whose requests fail does not prevent the deployment of a fix.
 	f.Sh("rollcall replace shop --settle 0s --ignore-failing-requests -- " + runShop + "my/shop:fail")
