@@ -142,16 +142,22 @@ func (s *balancedService) balancingRule(e *testEndpoint) string {
 	return ""
 }
 
-// problemsOfKind returns the service and endpoint of each problem of one kind in the status.
+// problemsOfKind returns the service and endpoint of each problem of one kind in the status. It asks a twin too,
+// because GET /status has only what one server sees.
 func problemsOfKind(ctx context.Context, h *harness.Fleet, kind string) (subjects []string, err error) {
-	var status client.Status
-	err = h.API.Get(ctx, "/status", &status)
-	for _, problem := range status.Problems {
-		if problem.Kind == kind {
-			subjects = append(subjects, problem.Service+" "+problem.Name)
+	for _, api := range h.APIWithTwin() {
+		var status client.Status
+		if err := api.Get(ctx, "/status", &status); err != nil {
+			return nil, err
+		}
+		for _, problem := range status.Problems {
+			subject := problem.Service + " " + problem.Name
+			if problem.Kind == kind && !slices.Contains(subjects, subject) {
+				subjects = append(subjects, subject)
+			}
 		}
 	}
-	return subjects, err
+	return subjects, nil
 }
 
 func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {

@@ -254,6 +254,7 @@ func TestRequestsFailWhenNoEndpointIsExpected(t *testing.T) {
 
 func TestOldestEnvoyGetsNoHoldAndCommandsSaySo(t *testing.T) {
 	harness.Parallel(t)
+	harness.WithoutTwin(t, "rollcall hosts checks only whether the server's own Envoys can hold requests")
 	c := newOnlyCopy(t)
 	c.Options.Envoy = harness.FetchOldestEnvoy(t)
 	c.addEnvoy(envoy.DeltaADS)

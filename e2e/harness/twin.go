@@ -35,7 +35,8 @@ func NeedsTwin(t *testing.T) bool {
 // twin is the second EDS server of a [Fleet].
 type twin struct {
 	*localfleet.Process
-	at localfleet.Addresses
+	at  localfleet.Addresses
+	api *localfleet.API
 }
 
 // AddTwin starts the twin of the running EDS server if the test needs one, and waits until the two know each other.
@@ -47,8 +48,8 @@ func (h *Fleet) AddTwin(args ...string) {
 	}
 	at := FreeAddresses(h.T)
 	args = append([]string{"--join", h.Addresses.Gossip}, args...)
-	h.twin = &twin{must.Get(h.StartEDSAt(at, args...))(h.T), at}
 	api := localfleet.NewAPI(at.HTTP)
+	h.twin = &twin{must.Get(h.StartEDSAt(at, args...))(h.T), at, api}
 	must.NoError(h.T, h.twin.Await(Context(h.T), api.Ready))
 	h.AwaitPeer(h.API, at.Gossip)
 	h.AwaitPeer(api, h.Addresses.Gossip)
@@ -60,6 +61,14 @@ func (h *Fleet) WithTwin(server *localfleet.Process) []*localfleet.Process {
 		return []*localfleet.Process{server}
 	}
 	return []*localfleet.Process{server, h.twin.Process}
+}
+
+// APIWithTwin returns the APIs of the EDS server and of its twin, if it has one.
+func (h *Fleet) APIWithTwin() []*localfleet.API {
+	if h.twin == nil {
+		return []*localfleet.API{h.API}
+	}
+	return []*localfleet.API{h.API, h.twin.api}
 }
 
 // addTwinFlag adds the twin, if there is one, to the flags of an Envoy.
