@@ -30,7 +30,8 @@ type DrainingEndpoint struct {
 	// the endpoint's open connections instead of on missing reports.
 	ReportWait time.Duration
 
-	NotSentTo map[Reporter]bool // Clients that have other endpoints of the service, but not this one.
+	// The service's subscribers. The value is true for those that have other endpoints of the service, but not this one.
+	NotSentTo map[Reporter]bool
 }
 
 // Idle reports whether no client has a request in flight to e, according to reports made after e.QuietSince. Clients
@@ -47,18 +48,23 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 		stats = s.targets[Target{Addr: e.Addr}]
 	}
 	for c := range t.clients {
-		if usesService := s != nil && c.services[e.Service] != nil; !usesService && c.lastReport.After(e.ServedSince) {
-			continue // The client has reported without the service, so it does not use it.
-		}
-		if e.NotSentTo[Reporter{c.Node, c.machine.addr}] {
+		lacksEndpoint, isSubscriber := e.NotSentTo[Reporter{c.Node, c.machine.addr}]
+		if lacksEndpoint {
 			continue
+		}
+		reportsService := c.services[e.Service] != nil
+		// Envoy includes a new cluster only from its next reporting period on, but may already have sent it requests.
+		mayHaveNewCluster := isSubscriber && !reportsService && c.counting != ByLocality &&
+			now.Sub(e.ServedSince) < reportTimeout
+		if !reportsService && !mayHaveNewCluster && c.lastReport.After(e.ServedSince) {
+			continue // The client has reported without the service, so it does not use it.
 		}
 		waitStart := e.QuietSince
 		if c.joined.After(waitStart) && !c.joined.After(e.RequestedAt) {
 			waitStart = c.joined
 		}
 		// Skip a client whose recent report shows no request in flight, and one whose report is overdue.
-		reported := c.currentAt.After(e.QuietSince)
+		reported := c.currentAt.After(e.QuietSince) && !mayHaveNewCluster
 		hasActive := stats != nil && stats.byClient[c] != nil && stats.byClient[c].active != 0
 		isIdle := reported && !hasActive
 		isOverdue := !reported && now.Sub(waitStart) > reportTimeout
