@@ -39,7 +39,8 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 		}
 	}
 	e.NotSentTo = notSentTo
-	// In the other order, an Envoy's first report could arrive between the two checks, and neither would wait for it.
+	// Missing reports are checked first. Otherwise an Envoy's first report could arrive between the two checks, and
+	// neither would wait for its requests.
 	isWaiting := s.awaitsMissingReports(e, subscribers, now)
 	return s.loads.Idle(e, now) && !isWaiting
 }
@@ -67,7 +68,7 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 			anyOnTheirWay = anyOnTheirWay || now.Sub(sub.ConnectionChanged) < min(e.ReportWait, reportSearchTime)
 		}
 	}
-	// The peers are queried during the first wait too, so that the two waits do not add up.
+	// The peers are queried even while reports are on their way, so that their answers are ready when that wait ends.
 	peers := s.opts.CountReportPeers()
 	mayBeBusyElsewhere := anyMissing && peers > 0 && !s.opts.IdleAtPeers(e, peers, now)
 	hasTimeLeft := now.Sub(e.RequestedAt) < e.ReportWait // New Envoys could keep arriving forever.

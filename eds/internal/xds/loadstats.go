@@ -66,8 +66,9 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 			if err := r.receive(b); err != nil {
 				return err
 			}
-			// A starting Envoy opens this stream at the same time as it subscribes, so it gets until its first report. One
-			// that reconnects already has counts in its first message.
+			// A starting Envoy opens this stream at the same time as it subscribes, so it is not redirected before its
+			// first report. A reconnecting Envoy can be redirected at once, and is recognized by the counts in its first
+			// message.
 			hasStarted := r.hasReported || len(r.services) > 0
 			if hasStarted && r.shouldRedirect(time.Now()) {
 				return nil // Envoy would log an error status as a warning.
