@@ -28,6 +28,18 @@ type pinTagger struct {
 	active  override.Override // The pin with which the new one is compared, or the zero Override.
 }
 
+// withTaggedPins calls tagPinnedContainers for the pins of a file. It works on a copy, because a file may be planned again.
+func (a *apiHandler) withTaggedPins(file []override.Override) (tagged []override.Override, warnings []string) {
+	tagged = slices.Clone(file)
+	for i := range tagged {
+		if o := &tagged[i]; o.Mode == override.Pin {
+			o.Endpoints = slices.Clone(o.Endpoints)
+			warnings = append(warnings, a.tagPinnedContainers(o, pinFromFile)...)
+		}
+	}
+	return tagged, truncateList(warnings)
+}
+
 // tagPinnedContainers sets the container tags of the entries of a pin that is about to be stored. It returns a warning for
 // each entry whose tags disagree with its address.
 func (a *apiHandler) tagPinnedContainers(pin *override.Override, source pinSource) (warnings []string) {

@@ -86,21 +86,33 @@ func (c precondition) requiresOnlyExistence() bool {
 	return c.match != nil && c.match.any && c.noneMatch == nil
 }
 
+// hasWildcard reports whether either header is "*".
+func (c precondition) hasWildcard() bool {
+	return (c.match != nil && c.match.any) || (c.noneMatch != nil && c.noneMatch.any)
+}
+
 // forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the
 // header value "*".
-func (c precondition) forService(serviceExists bool) func(serviceTag, overrideTag string) bool {
-	return func(serviceTag, _ string) bool { return c.allows(cmp.Or(serviceTag, noOverrideETag), serviceExists) }
+func (c precondition) forService(serviceExists func() bool) func(serviceTag, overrideTag string) bool {
+	return func(serviceTag, _ string) bool {
+		return c.allows(cmp.Or(serviceTag, noOverrideETag), c.hasWildcard() && serviceExists())
+	}
 }
 
 // forOverride returns a check against the ETag of a single override. existsWithoutOverride says whether the resource,
 // such as an endpoint, exists even if it has no override. That matters only for the header value "*".
-func (c precondition) forOverride(existsWithoutOverride bool) func(service, overrideTag string) bool {
+func (c precondition) forOverride(existsWithoutOverride func() bool) func(service, overrideTag string) bool {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {
-			return c.allows(noOverrideETag, existsWithoutOverride)
+			return c.allows(noOverrideETag, c.hasWildcard() && existsWithoutOverride())
 		}
 		return c.allows(overrideTag, true)
 	}
+}
+
+// forBareOverride is like forOverride for a resource that is nothing but its override, such as a split.
+func (c precondition) forBareOverride() func(service, overrideTag string) bool {
+	return c.forOverride(func() bool { return false })
 }
 
 // ifNoneMatchProblem returns the response for a write that failed because of If-None-Match alone. It returns nil for

@@ -1,75 +1,42 @@
 package api
 
 import (
-	"context"
-	"fmt"
-	"net/netip"
+	"net/http"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// Limits on checking the addresses in a new manual list, which is a list of endpoints that an operator has given by
-// hand.
-const (
-	maxCheckedAddresses = 16 // Limits both the registered addresses that are reported and the unregistered ones that are dialed.
-	warningDialTimeout  = 500 * time.Millisecond
-)
+// addWarnings adds everything that may surprise the author of a write to its result. It may query other EDS servers and dial
+// listed addresses, so it must not run inside a transaction. It does neither for a drain, which may be urgent.
+func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *commitResult) {
+	if opts.isFile {
+		result.warnings = append(result.warnings, unknownNameWarnings(result.before.snap, opts.declared)...)
+	}
+	if len(result.keys) == 0 {
+		return
+	}
+	before, after := result.before, result.after
+	edited := after.findAll(result.keys)
+	aboutLogins := lostLoginWarnings(before.snap, after.snap)
+	if opts.keepsLogin {
+		aboutLogins = append(aboutLogins, keptLoginWarnings(edited)...)
+		edited = nil
+	}
+	result.concernsLogin = len(aboutLogins) > 0
+	warnings := slices.Concat(aboutLogins, result.warnings)
 
-// manualListWarnings returns warnings about the manual list o, which has just been stored. It flags addresses that are
-// dead or refuse connections. If the list pins the service, which means that it replaces the registered endpoints, it
-// also flags addresses that no member has registered. Otherwise it flags those that a member has registered, unless they
-// are probed.
-func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
-	warnings := mergedContainerWarnings(s, o)
-	var unregistered []netip.AddrPort
-	// The source Gossip covers every way of registering.
-	isRegistered := func(e *registry.Endpoint) bool { return e.Source == registry.Gossip }
-	for _, listed := range o.Endpoints {
-		atAddress := s.EndpointsAt(listed.Addr)
-		i := slices.IndexFunc(atAddress, isRegistered)
-		switch {
-		case i < 0:
-			unregistered = append(unregistered, listed.Addr)
-		case atAddress[i].State == registry.StateDead && len(warnings) < maxCheckedAddresses:
-			warnings = append(warnings, fmt.Sprintf("%s is dead", listed.Addr))
-		}
-		if i >= 0 && o.Mode == override.Merge && !listed.Probe && len(warnings) < maxCheckedAddresses {
-			warnings = append(warnings, fmt.Sprintf("%s is also registered; once the EDS servers have forgotten that "+
-				`registration, it gets requests even if it is down: remove the list with "rollcall unpin" (DELETE), `+
-				`then add it again without this address or with --probe ("probe": true)`, listed.Addr))
-		}
+	switch kind := result.keys[0].Kind(); {
+	case opts.isFile:
+		warnings = append(warnings, removedRouteWarnings(before, after, result.keys)...)
+	case kind == override.KindEndpoint, kind == override.KindSelection: // The other kinds need ahead=true for an unknown name.
+		warnings = append(warnings, unknownNameWarnings(after.snap, edited)...)
 	}
-	sample := unregistered[:min(len(unregistered), maxCheckedAddresses)]
-	refuses := a.dialAll(ctx, sample)
-	for i, addr := range sample {
-		switch {
-		case refuses[i]:
-			warnings = append(warnings, fmt.Sprintf("%s refuses connections", addr))
-		case o.Mode == override.Pin:
-			warnings = append(warnings,
-				fmt.Sprintf("%s is not an endpoint that registered itself for service %q", addr, o.Service))
-		}
-	}
-	if more := len(unregistered) - len(sample); more > 0 && o.Mode == override.Pin {
-		warnings = append(warnings, fmt.Sprintf(
-			"%d more addresses are not endpoints that registered themselves for service %q", more, o.Service))
-	}
-	return warnings
-}
-
-// dialAll dials the addresses concurrently, and reports for each whether it refused the connection.
-func (a *apiHandler) dialAll(ctx context.Context, addrs []netip.AddrPort) []bool {
-	ctx, cancel := context.WithTimeout(ctx, warningDialTimeout)
-	defer cancel()
-	refuses := make([]bool, len(addrs))
-	var dialing sync.WaitGroup
-	for i, addr := range addrs {
-		dialing.Go(func() { refuses[i] = a.RefusesConnections(ctx, addr) })
-	}
-	dialing.Wait()
-	return refuses
+	result.warnings = slices.Concat(
+		warnings,
+		containerWarnings(after.snap, edited),
+		a.effectWarnings(r, after.snap, edited),
+		revivalWarnings(before, after.snap, result.keys),
+		a.manualListWarnings(r.Context(), opts, after.snap, edited),
+	)
 }

@@ -1,0 +1,125 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// transaction is what a request or a file asks of the override store.
+type transaction struct {
+	edits []override.Edit
+	// check runs before anything is stored, and returns the Snapshot that would result from the proposed overrides. An error
+	// aborts the transaction. For a dry run, that error is a *dryRunResult. check may be nil.
+	check    func(proposed []override.Override) (*registry.Snapshot, error)
+	warnings []string // What the planner noticed about the input.
+}
+
+// planner turns a request into a transaction. Every decision that depends on the stored overrides belongs in the planner or
+// in its transaction, because what a handler reads earlier may be outdated by then.
+type planner func(current overrideState) (transaction, error)
+
+// commitResult describes a transaction that has been stored, or that a dry run would store.
+type commitResult struct {
+	keys          []override.Key      // The key of each edit.
+	written       []override.Override // The result of each edit. Zero if the edit changed nothing.
+	before, after overrideState
+	revision      uint64 // Zero if nothing changed.
+	isVisible     bool   // Whether the registry has applied the edits in time.
+	warnings      []string
+	// Whether a warning is about a login, and must therefore reach even a caller who expects no body.
+	concernsLogin bool
+}
+
+// commit checks a write, stores it, waits until the registry has applied it, and works out its warnings. Requests and files
+// all take this path, and so get the same safeguards. A dry run ends with a *dryRunResult that holds the same warnings.
+func (a *apiHandler) commit(r *http.Request, opts writeOptions, plan planner) (commitResult, error) {
+	result, err := a.checkAndStore(r.Context(), opts, plan)
+	dry, isDryRun := errors.AsType[*dryRunResult](err)
+	if err != nil && !isDryRun {
+		return commitResult{}, err
+	}
+	if !isDryRun {
+		result.after, result.isVisible = a.awaitState(r, result)
+	}
+	a.addWarnings(r, opts, &result)
+	if isDryRun {
+		*dry.warnings = result.warnings
+	}
+	return result, err
+}
+
+// errConcurrentChange means that the overrides changed after a file was planned, so the plan no longer leads to the declared
+// state.
+var errConcurrentChange = fmt.Errorf("other requests are changing the overrides concurrently: %w", override.ErrStale)
+
+// maxPlanAttempts limits how often one request plans a file.
+const maxPlanAttempts = 3
+
+// checkAndStore makes every decision about whether and what to store, and stores it.
+func (a *apiHandler) checkAndStore(ctx context.Context, opts writeOptions, plan planner) (result commitResult, err error) {
+	for range maxPlanAttempts {
+		result, err = a.runTransaction(opts, plan)
+		if !errors.Is(err, errConcurrentChange) || ctx.Err() != nil {
+			break
+		}
+	}
+	return result, err
+}
+
+// runTransaction plans a transaction and runs it. The result's after is set only if the transaction has a check.
+func (a *apiHandler) runTransaction(opts writeOptions, plan planner) (commitResult, error) {
+	before := a.currentState()
+	tx, err := plan(before)
+	if err != nil {
+		return commitResult{}, err
+	}
+	result := commitResult{before: before, warnings: tx.warnings}
+	for _, e := range tx.edits {
+		result.keys = append(result.keys, e.Key)
+	}
+	var check func([]override.Override) error
+	if tx.check != nil {
+		check = func(proposed []override.Override) error {
+			snap, err := tx.check(proposed)
+			result.after = overrideState{proposed, snap}
+			return err
+		}
+	}
+	result.written, result.revision, err = a.Overrides.EditAll(tx.edits, check)
+	if opts.isFile && errors.Is(err, override.ErrStale) { // The preconditions of these edits are the plan's, not the caller's.
+		err = errConcurrentChange
+	}
+	return result, err
+}
+
+func (a *apiHandler) currentState() overrideState {
+	active, _ := a.Overrides.Active()
+	return overrideState{active, a.Registry.Snapshot()}
+}
+
+// awaitState returns the state after a stored write, and whether the registry has applied the write in time.
+func (a *apiHandler) awaitState(r *http.Request, stored commitResult) (state overrideState, isVisible bool) {
+	isVisible = a.awaitVisible(r, stored.revision)
+	state = a.currentState()
+	if isVisible {
+		return state, true
+	}
+	preview := stored.after.snap
+	if preview == nil && len(stored.before.snap.ProtectedServices()) > 0 { // A slow registry must not hide a lost login.
+		_, preview, _ = a.previewSnapshots(r, state.active)
+	}
+	state.snap = cmp.Or(preview, state.snap)
+	return state, false
+}
+
+// toAcknowledge returns what clients must acknowledge after a write to one service, one route or one selector.
+func (result commitResult) toAcknowledge() committedWrite {
+	service, _ := result.before.snap.Find(result.keys[0].Service)
+	return committedWrite{keys: result.keys, written: result.written, before: service}
+}
