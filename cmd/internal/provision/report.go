@@ -8,8 +8,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -99,9 +101,9 @@ func printPorts(out io.Writer, p plan) {
 	if p.servesHTTPS {
 		ports = append(ports, "80 and 443 on every address, for callers and the CA")
 	}
-	if _, ok := p.step(edsUnit); ok && !p.address.IsLoopback() {
-		ports = append(ports, fmt.Sprintf("%d (TCP and UDP), %d and %d on %s, for the fleet's machines",
-			gossipPort, apiPort, xdsPort, p.address))
+	if s, ok := p.step(edsUnit); ok && !p.address.IsLoopback() {
+		ports = append(ports, fmt.Sprintf("%s (TCP and UDP), %s and %s on %s, for the fleet's machines",
+			s.port("gossip", gossipPort), s.port("http", apiPort), s.port("xds", xdsPort), p.address))
 	}
 	if _, ok := p.step(agentUnit); ok && !p.address.IsLoopback() {
 		ports = append(ports, fmt.Sprintf("a random port (TCP and UDP) on %s, for the agent's gossip", p.address))
@@ -109,6 +111,14 @@ func printPorts(out io.Writer, p plan) {
 	if len(ports) > 0 {
 		fmt.Fprintf(out, "Ports:%s\n", indent(ports))
 	}
+}
+
+// port returns the port of an address flag in the unit's file, or defaultPort if the file sets none.
+func (s step) port(flag string, defaultPort int) string {
+	if _, port, err := net.SplitHostPort(s.flags.get(flag)); err == nil {
+		return port
+	}
+	return strconv.Itoa(defaultPort)
 }
 
 // printUndo prints commands as shell comments, so that they neither look like the command to run next, nor do anything

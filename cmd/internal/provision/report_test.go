@@ -23,3 +23,11 @@ func TestProductionServerSuggestsARouteThatNoDeployCanLose(t *testing.T) {
 		}
 	}
 }
+
+func TestListedPortsComeFromTheServersFile(t *testing.T) {
+	m := emptyMachine()
+	m.eds.settings = settings{"http": {private.String() + ":8090"}, "xds": {":18001"}}
+	if out := initOutput(t, t.TempDir(), Request{IP: private}, m); !strings.Contains(out, "7946 (TCP and UDP), 8090 and 18001 on") {
+		t.Errorf("init prints\n%s", out)
+	}
+}
