@@ -22,7 +22,8 @@ Envoy is dynamic, and the route * leads to myservice, so you can try "rollcall r
 "rollcall set". With --api, Envoy has a fixed route to myservice instead.
 
 It uses these ports on 127.0.0.1: 8080, 18000 and 7946 for the EDS server, 8081 to 8083
-for the upstreams, and 10000 and 9901 for Envoy.`,
+for the upstreams, and 10000 and 9901 for Envoy. If a port from 8080 to 8083 is busy, it
+chooses another one and prints it.`,
 		Example: `  rollcall demo
   rollcall demo --once --api delta-ads`,
 		Args: cli.NoArgs,

@@ -141,19 +141,34 @@ func TestNothingOutlivesAKilledDemo(t *testing.T) {
 	harness.Eventually(t, func(context.Context) error { return a.CheckFree() })
 }
 
+func TestDemoReplacesBusyApplicationPorts(t *testing.T) {
+	harness.Parallel(t)
+	harness.AcquireDefaultPorts(t)
+	for _, port := range []int{8080, 8082} {
+		listener := must.Get(net.Listen("tcp", localfleet.LoopbackAddr(port)))(t)
+		t.Cleanup(func() { _ = listener.Close() })
+	}
+	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
+	harness.AwaitLog(t, demo, "Ctrl-C stops everything")
+	harness.AssertContains(t, demo.Log(),
+		"Port 8080 is in use, so the demo uses port 8084", "Console: http://localhost:8084/",
+		"Port 8082 is in use, so the demo uses port 8085", "200 from ports 8081, 8085, 8083", "upstream -p 8086")
+	must.NoError(t, demo.Stop(harness.Context(t)))
+}
+
 func TestDemoNamesATakenPort(t *testing.T) {
 	harness.Parallel(t)
 	harness.AcquireDefaultPorts(t)
-	first := harness.Terminal(t, t.TempDir(), "rollcall upstream -p 8082")
+	first := harness.Terminal(t, t.TempDir(), "rollcall upstream -p 10000")
 	harness.Eventually(t, func(context.Context) error {
-		conn, err := net.Dial("tcp", "127.0.0.1:8082") // listening for a look would take the port from it
+		conn, err := net.Dial("tcp", "127.0.0.1:10000") // listening for a look would take the port from it
 		if err == nil {
 			conn.Close()
 		}
 		return err
 	})
 	code, out := harness.Rollcall(t, "demo", "--once")
-	if code != 1 || !strings.Contains(out, "127.0.0.1:8082") || strings.Contains(out, "runs") {
+	if code != 1 || !strings.Contains(out, "127.0.0.1:10000") || strings.Contains(out, "runs") {
 		t.Errorf("exit code %d, want 1 and the port named before anything runs:\n%s", code, out)
 	}
 	first.Kill()

@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Options configure Run. Every field except Out has a default.
+// Options configure Run. Every field except Out has a default. A default port from 8080 to 8083 is replaced if it is busy.
 type Options struct {
 	Once      bool                 // Run and verify every step, then return. Otherwise run until ctx is done.
 	Out       io.Writer            // Receives the demo's output.
@@ -79,11 +79,15 @@ func (o *Options) setDefaults() error {
 			o.Binary = self // rollcall-eds contains every command.
 		}
 	}
+	ports := portChooser{out: o.Out, nextSpare: firstSparePort}
 	if o.Addresses == (localfleet.Addresses{}) {
 		o.Addresses = localfleet.DefaultAddresses()
+		o.Addresses.HTTP = localfleet.LoopbackAddr(ports.choose(8080, "the API and the console"))
 	}
 	if len(o.Upstreams) == 0 {
-		o.Upstreams = []int{8081, 8082, 8083}
+		for _, port := range []int{8081, 8082, 8083} {
+			o.Upstreams = append(o.Upstreams, ports.choose(port, "an upstream"))
+		}
 	}
 	if len(o.Upstreams) != 3 {
 		return fmt.Errorf("the demo has %d upstreams: want 3", len(o.Upstreams))

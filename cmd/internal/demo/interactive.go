@@ -62,7 +62,8 @@ Console: %[2]s/
 Logs: %[9]s
 Ctrl-C stops everything.
 
-`, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, last.Port+1, a.Gossip, d.fleet.Dir, a.HTTP)
+`, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, findSparePort(firstSparePort),
+		a.Gossip, d.fleet.Dir, a.HTTP)
 }
 
 // describeChanges returns one line for each difference between two states of a service.
