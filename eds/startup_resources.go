@@ -2,6 +2,7 @@ package eds
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -77,8 +78,11 @@ func openDB(host hostos.OS, opts Options, wait time.Duration, catcher panics.Cat
 		DiskError:   host.SimulatedDiskError,
 	})
 	if errors.Is(err, database.ErrInUse) {
-		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own",
-			opterr.Name("DataDir"), opts.DataDir)
+		advice := "give each server its own"
+		if pid, found := database.LockHolder(opts.DataDir); found {
+			advice += fmt.Sprintf(", or stop that server, which is process %d", pid)
+		}
+		return nil, opterr.Errorf("%s %s is in use by another EDS server: %s", opterr.Name("DataDir"), opts.DataDir, advice)
 	}
 	return db, err
 }
