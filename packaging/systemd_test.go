@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -40,5 +41,27 @@ func TestUnitsAreHardened(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v (Debian: systemd)\n%s", unit, err, out)
 		}
+	}
+}
+
+func TestOnlyTheEnvoyUnitsMayBorrowSockets(t *testing.T) {
+	units, err := filepath.Glob("systemd/*.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var allowed []string
+	for _, unit := range append(units, "systemd/strict.conf") {
+		text, err := os.ReadFile(unit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if strings.HasPrefix(line, "SystemCallFilter=") && strings.Contains(line, "pidfd_getfd") {
+				allowed = append(allowed, filepath.Base(unit))
+			}
+		}
+	}
+	if got := strings.Join(allowed, " "); got != "rollcall-calls.service rollcall-envoy.service" {
+		t.Errorf("pidfd_getfd is allowed in %q", got)
 	}
 }

@@ -74,6 +74,9 @@ func (r *reloadable) reload(wantCode int) (output string) {
 	if code != wantCode {
 		r.T.Fatalf("the reload exits with %d, want %d: %s\n%s", code, wantCode, output, r.supervisor.Tail(20))
 	}
+	if log := r.supervisor.Log(); strings.Contains(log, "is already in use") {
+		r.T.Errorf("a reload warns of the ports that it shares:\n%s", log)
+	}
 	return output
 }
 

@@ -27,9 +27,9 @@ func requireRetransmitCap(t *testing.T) {
 	}
 }
 
-// onOldKernel is a script that runs rollcall under a seccomp filter, which Envoy inherits. The filter answers
-// setsockopt(_, IPPROTO_TCP, TCP_RTO_MAX_MS) as Linux did before 6.15. The verbs are setsockopt's number and the binary.
-const onOldKernel = `#!/usr/bin/env python3
+// oldKernelScript runs rollcall under a seccomp filter, which Envoy inherits. The filter answers
+// setsockopt(_, IPPROTO_TCP, TCP_RTO_MAX_MS) as Linux did before 6.15. onOldKernel fills in the verbs.
+const oldKernelScript = `#!/usr/bin/env python3
 import ctypes, errno, os, struct, sys
 
 LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
@@ -37,7 +37,8 @@ SYSCALL, SECOND_ARGUMENT, THIRD_ARGUMENT = 0, 24, 32
 FAIL, ALLOW = 0x50000, 0x7FFF0000
 PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, MODE_FILTER = 22, 38, 2
 steps = [
-    (LOAD, 0, 0, SYSCALL), (JUMP_IF_EQUAL, 0, 5, %d),
+    (LOAD, 0, 0, SYSCALL), (JUMP_IF_EQUAL, 0, 1, %d), (RETURN, 0, 0, %d),
+    (JUMP_IF_EQUAL, 0, 5, %d),
     (LOAD, 0, 0, SECOND_ARGUMENT), (JUMP_IF_EQUAL, 0, 3, 6),
     (LOAD, 0, 0, THIRD_ARGUMENT), (JUMP_IF_EQUAL, 0, 1, 44),
     (RETURN, 0, 0, FAIL | errno.ENOPROTOOPT),
@@ -51,11 +52,55 @@ binary = %q
 os.execv(binary, [binary, *sys.argv[1:]])
 `
 
+// onOldKernel returns oldKernelScript for a binary. onGetfd is the filter's action for the system call pidfd_getfd.
+func onOldKernel(binary string, onGetfd uint32) []byte {
+	return fmt.Appendf(nil, oldKernelScript, unix.SYS_PIDFD_GETFD, onGetfd, unix.SYS_SETSOCKOPT, binary)
+}
+
+// useOldKernel applies onOldKernel to the Envoys that the fleet starts from now on.
+func useOldKernel(h *harness.Fleet, onGetfd uint32) {
+	h.EnvoyRunner = filepath.Join(h.Dir, "rollcall-on-old-kernel")
+	must.NoError(h.T, harness.WriteScript(h.EnvoyRunner, onOldKernel(h.Binary, onGetfd)))
+}
+
+func TestEnvoyServesIfAFilterDeniesAccessToItsSockets(t *testing.T) {
+	harness.Parallel(t)
+	for name, action := range map[string]uint32{
+		"error": unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM),
+		"kill":  unix.SECCOMP_RET_KILL_PROCESS,
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			assertEnvoyServesDespite(t, action)
+		})
+	}
+}
+
+func TestReleaseEnvoyServesIfAFilterMakesTheTrialCallHang(t *testing.T) {
+	harness.Parallel(t)
+	assertEnvoyServesDespite(t, unix.SECCOMP_RET_KILL_THREAD)
+}
+
+func assertEnvoyServesDespite(t *testing.T, onGetfd uint32) {
+	const warning = "allow the system call pidfd_getfd"
+	h := harness.New(t)
+	h.AddEDS()
+	u := h.AddUpstream()
+	h.Binary = harness.WrapBinary(t, h.Binary, fmt.Sprintf(`cd %q; ulimit -c "$(ulimit -Hc)"`, h.Dir))
+	useOldKernel(h, onGetfd)
+	proxy := h.AddDynamicEnvoy(envoy.DeltaADS)
+	harness.AwaitLog(t, proxy, warning)
+	h.AwaitProxied(h.Service, "/", http.StatusOK, u.ID)
+	must.NoError(t, proxy.Stop(harness.Context(t)))
+	if log := proxy.Log(); strings.Count(log, warning) != 1 || strings.Contains(log, "core dumped") {
+		t.Errorf("want one warning and no core dump:\n%s", log)
+	}
+}
+
 func TestEnvoyServesOnAKernelWithoutTheRetransmitCap(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
-	h.EnvoyRunner = filepath.Join(h.Dir, "rollcall-on-old-kernel")
-	must.NoError(t, harness.WriteScript(h.EnvoyRunner, fmt.Appendf(nil, onOldKernel, unix.SYS_SETSOCKOPT, harness.Binary)))
+	useOldKernel(h, unix.SECCOMP_RET_ALLOW)
 	h.AddEDS()
 	u := h.AddUpstream()
 	h.AddDynamicEnvoy(envoy.DeltaADS)

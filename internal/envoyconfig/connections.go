@@ -25,10 +25,13 @@ const endpointIdleTimeout = DefaultConnectTimeout + 150*time.Millisecond
 
 // TCP keepalive ends a request 25 s after its endpoint's machine has vanished. HTTP/2 pings cannot be used, because
 // gRPC servers disconnect clients that ping often. Nor can TCP_USER_TIMEOUT, which breaks uploads to slow readers.
+//
+// Package lostpeer recognizes a connection to an endpoint by these values. They must not change, because its Envoy may
+// have them from a saved bootstrap or from an EDS server of another release.
 const (
-	endpointKeepaliveIdleSeconds     = 10
-	endpointKeepaliveIntervalSeconds = 5
-	endpointKeepaliveProbes          = 3
+	EndpointKeepaliveIdleSeconds     = 10
+	EndpointKeepaliveIntervalSeconds = 5
+	EndpointKeepaliveProbes          = 3
 )
 
 // All callers share an HTTP/2 connection to an endpoint. A caller that stops reading uses up one stream window's worth
@@ -51,9 +54,9 @@ const maxHeaders = 400
 // These settings mean nothing to proxyless gRPC clients.
 func (b *Builder) ConfigureConnections(c *clusterv3.Cluster, isHTTP2 bool) {
 	c.UpstreamConnectionOptions = &clusterv3.UpstreamConnectionOptions{TcpKeepalive: &corev3.TcpKeepalive{
-		KeepaliveTime:     wrapperspb.UInt32(endpointKeepaliveIdleSeconds),
-		KeepaliveInterval: wrapperspb.UInt32(endpointKeepaliveIntervalSeconds),
-		KeepaliveProbes:   wrapperspb.UInt32(endpointKeepaliveProbes),
+		KeepaliveTime:     wrapperspb.UInt32(EndpointKeepaliveIdleSeconds),
+		KeepaliveInterval: wrapperspb.UInt32(EndpointKeepaliveIntervalSeconds),
+		KeepaliveProbes:   wrapperspb.UInt32(EndpointKeepaliveProbes),
 	}}
 	common := &corev3.HttpProtocolOptions{MaxHeadersCount: wrapperspb.UInt32(maxHeaders)}
 	if isHTTP2 {

@@ -12,7 +12,7 @@ func TestEndpointTimeoutsFitLinuxAndCommonServers(t *testing.T) {
 		endpointIdleTimeout > gunicornKeepAlive-500*time.Millisecond {
 		t.Errorf("the connect timeout is %s, and the idle timeout is %s", DefaultConnectTimeout, endpointIdleTimeout)
 	}
-	if seconds := endpointKeepaliveIdleSeconds + endpointKeepaliveProbes*endpointKeepaliveIntervalSeconds; seconds >= 30 {
+	if seconds := EndpointKeepaliveIdleSeconds + EndpointKeepaliveProbes*EndpointKeepaliveIntervalSeconds; seconds >= 30 {
 		t.Errorf("a vanished machine is noticed after %d s", seconds)
 	}
 }

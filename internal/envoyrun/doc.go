@@ -26,7 +26,8 @@
 // # Failed requests
 //
 // Package failurelog reads Envoy's standard error, and logs the requests that fail. Browsers get a page with the ID by which to
-// find that line (errorpage.go).
+// find that line (errorpage.go). Package lostpeer ends the requests that wait for a machine which has vanished
+// (lostmachines.go).
 //
 // # Reports
 //

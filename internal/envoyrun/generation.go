@@ -200,7 +200,7 @@ func (g *generation) runOwnBootstrap(ctx context.Context, opts envoy.RunOptions)
 		if err := g.refuseReloads(); err != nil {
 			return err
 		}
-		return runEnvoy(ctx, opts)
+		return runEnvoy(ctx, opts, g.stderr)
 	}
 	if err := g.prepare(ctx, &opts, public); err != nil {
 		return err
@@ -213,5 +213,5 @@ func (g *generation) runOwnBootstrap(ctx context.Context, opts envoy.RunOptions)
 		defer giveUp.Stop()
 	}
 	opts.Ready = func(string) { g.takeOver(ctx, public, nil) }
-	return runEnvoy(ctx, opts)
+	return runEnvoy(ctx, opts, g.stderr)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"strings"
 
@@ -14,14 +15,40 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/handover"
 )
 
-// checkAddressesFree calls checkAddressFree for each of Envoy's addresses.
-func checkAddressesFree(o envoy.Options) error {
-	errs := []error{checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin)}
+// flagAddress is an address on which Envoy listens, with the flag that sets it.
+type flagAddress struct {
+	flag string
+	addr netip.AddrPort
+}
+
+// callerAddresses returns the addresses on which Envoy accepts callers.
+func callerAddresses(o envoy.Options) []flagAddress {
+	addresses := []flagAddress{{"--listen", o.Listener}}
 	if o.HTTPS != nil && o.HTTPS.Redirect.IsValid() {
-		errs = append(errs, checkAddressFree("--redirect", o.HTTPS.Redirect))
+		addresses = append(addresses, flagAddress{"--redirect", o.HTTPS.Redirect})
 	}
 	for _, l := range o.TCP {
-		errs = append(errs, checkAddressFree("--tcp", l.Address))
+		addresses = append(addresses, flagAddress{"--tcp", l.Address})
+	}
+	return addresses
+}
+
+// warnOfSharedPorts reports the addresses on which another Envoy listens. That is no error, because users may replace an
+// Envoy by starting the next one first.
+func warnOfSharedPorts(log io.Writer, o envoy.Options) {
+	for _, a := range callerAddresses(o) {
+		if handover.WouldSharePort(a.addr) {
+			fmt.Fprintf(log, "rollcall: %s %s is already in use, probably by another Envoy, and each will get some of the "+
+				"connections: unless you want that, stop the other process or choose another address\n", a.flag, a.addr)
+		}
+	}
+}
+
+// checkAddressesFree calls checkAddressFree for each of Envoy's addresses.
+func checkAddressesFree(o envoy.Options) error {
+	var errs []error
+	for _, a := range append(callerAddresses(o), flagAddress{"--admin", o.Admin}) {
+		errs = append(errs, checkAddressFree(a.flag, a.addr))
 	}
 	return errors.Join(errs...)
 }

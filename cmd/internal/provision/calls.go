@@ -119,9 +119,6 @@ func (p *plan) addCalls(m machine) error {
 	if m.units[calls.NetworkUnit].IsMasked {
 		errs = append(errs, maskedError(calls.NetworkUnit))
 	}
-	if _, hasOtherEnvoy := p.step(envoyUnit); !hasOtherEnvoy {
-		p.notes = append(p.notes, kernelNotes(m.kernel)...)
-	}
 	p.notes = append(p.notes, m.calls.notes()...)
 	ports := map[string]netip.AddrPort{"admin": callsAdmin, "listen": callsListener}
 	return errors.Join(append(errs, p.add(m, step{unit: calls.Unit}, p.isFounding, ports))...)

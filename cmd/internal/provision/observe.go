@@ -20,7 +20,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
-	"github.com/rollcall-fleet/rollcall/internal/sys/retransmit"
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
@@ -35,7 +34,6 @@ type machine struct {
 	units       map[string]systemd.UnitStatus
 	reloadable  map[string]bool // The units whose running process accepts `rollcall envoy reload`.
 	listeners   []listener
-	kernel      retransmit.Kernel
 	bind        bindState
 	calls       callsFacts // Read only for --calls.
 	hasEnvoy    bool
@@ -105,7 +103,6 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 	if m.listeners, err = readListeners(); err != nil {
 		return m, fmt.Errorf("list the open ports: %w", err)
 	}
-	m.kernel = retransmit.Probe()
 	m.bind = readBindState("/")
 	m.existingDirs = existingStateDirs("/")
 	m.hasEnvoy = hasEnvoy(m.envoy.settings.get("envoy"))

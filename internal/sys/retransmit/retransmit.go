@@ -9,10 +9,6 @@ const (
 	// CapMillis is the value for TCP_RTO_MAX_MS. It is the lowest that Linux accepts.
 	CapMillis = 1000
 
-	// RecommendedRetries is the value of net.ipv4.tcp_retries2 for a kernel without the cap. It ends the wait after
-	// about half a minute.
-	RecommendedRetries = 6
-
 	defaultRetries = 15
 )
 
@@ -25,6 +21,3 @@ type Kernel struct {
 // ShouldCap reports whether it is safe to set TCP_RTO_MAX_MS. With fewer retries than the default, the cap would end
 // connections during a network fault of a few seconds.
 func (k Kernel) ShouldCap() bool { return k.HasCap && k.Retries >= defaultRetries }
-
-// NeedsFewerRetries reports whether RecommendedRetries is the only way to shorten the wait, and is not set yet.
-func (k Kernel) NeedsFewerRetries() bool { return !k.HasCap && k.Retries > RecommendedRetries }

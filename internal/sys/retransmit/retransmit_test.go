@@ -8,22 +8,19 @@ import (
 
 func TestCapAndFewerRetriesAreNeverCombined(t *testing.T) {
 	for name, tt := range map[string]struct {
-		kernel             retransmit.Kernel
-		wantCap, wantFewer bool
+		kernel  retransmit.Kernel
+		wantCap bool
 	}{
 		"new kernel":                  {kernel: retransmit.Kernel{HasCap: true, Retries: 15}, wantCap: true},
 		"new kernel, more retries":    {kernel: retransmit.Kernel{HasCap: true, Retries: 20}, wantCap: true},
 		"new kernel, fewer retries":   {kernel: retransmit.Kernel{HasCap: true, Retries: 14}},
 		"new kernel, unknown retries": {kernel: retransmit.Kernel{HasCap: true}},
-		"old kernel":                  {kernel: retransmit.Kernel{Retries: 15}, wantFewer: true},
-		"old kernel, as recommended":  {kernel: retransmit.Kernel{Retries: 6}},
+		"old kernel":                  {kernel: retransmit.Kernel{Retries: 15}},
+		"old kernel, fewer retries":   {kernel: retransmit.Kernel{Retries: 6}},
 		"not Linux":                   {},
 	} {
 		if got := tt.kernel.ShouldCap(); got != tt.wantCap {
 			t.Errorf("%s: ShouldCap is %t", name, got)
-		}
-		if got := tt.kernel.NeedsFewerRetries(); got != tt.wantFewer {
-			t.Errorf("%s: NeedsFewerRetries is %t", name, got)
 		}
 	}
 }
