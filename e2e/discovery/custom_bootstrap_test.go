@@ -20,7 +20,13 @@ import (
 // ownBootstrap is the sample of a user's own bootstrap, with the fleet's addresses.
 func ownBootstrap(h *harness.Fleet) harness.Bootstrap {
 	h.T.Helper()
-	text := string(harness.ReadFile(h.T, "envoy/own.yaml"))
+	return sampleBootstrap(h, "envoy/own.yaml")
+}
+
+// sampleBootstrap is a sample file with the fleet's addresses and service.
+func sampleBootstrap(h *harness.Fleet, path string) harness.Bootstrap {
+	h.T.Helper()
+	text := strings.ReplaceAll(string(harness.ReadFile(h.T, path)), "myservice", h.Service)
 	for well, here := range map[string]string{
 		localfleet.DefaultAddresses().Admin: h.Addresses.Admin, localfleet.DefaultAddresses().Listener: h.Addresses.Listener, localfleet.DefaultAddresses().XDS: h.Addresses.XDS,
 	} {
@@ -34,7 +40,6 @@ func ownBootstrap(h *harness.Fleet) harness.Bootstrap {
 	if err := yaml.Unmarshal([]byte(text), &boot); err != nil {
 		h.T.Fatal(err)
 	}
-	boot.Cluster(localfleet.Backend)["eds_cluster_config"].(map[string]any)["service_name"] = h.Service
 	return boot
 }
 

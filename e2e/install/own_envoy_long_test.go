@@ -37,12 +37,13 @@ func TestLongFleetWithOwnEnvoyAndGoApplication(t *testing.T) {
 	// The reader's Envoy has the listener of the sample, which is on the port that rollcall's Envoy would use.
 	_, listener, _ := strings.Cut(string(harness.ReadFile(t, "envoy/own.yaml")), "\nstatic_resources:\n")
 	listener, _, _ = strings.Cut(listener, "  clusters:\n")
-	restartEnvoy := func(settings, clusters string) {
+	restartWith := func(beforeClusters, clusters string) {
 		t.Helper()
 		indented := strings.ReplaceAll("\n"+clusters, "\n", "\n  ")
-		m.WriteFile("/etc/envoy.yaml", 0o644, []byte(settings+"static_resources:\n"+listener+"  clusters:"+indented))
+		m.WriteFile("/etc/envoy.yaml", 0o644, []byte(beforeClusters+"  clusters:"+indented))
 		m.Sh("systemctl restart envoy")
 	}
+	restartEnvoy := func(settings, clusters string) { restartWith(settings+"static_resources:\n"+listener, clusters) }
 	const request = "curl -sS --noproxy '*' http://127.0.0.1:10000/"
 	static := strings.ReplaceAll(block("type: STATIC"), "10.0.0.7", "10.0.0.5")
 
@@ -76,6 +77,10 @@ func TestLongFleetWithOwnEnvoyAndGoApplication(t *testing.T) {
 
 	m.Sh(command("usermod"))
 	generated := m.Sh("cd /root; " + command("rollcall envoy bootstrap") + "; cat generated.yaml")
+	ownRoutes, _, _ := strings.Cut(string(harness.ReadFile(t, "envoy/own-routes.yaml")), "\n  clusters:\n")
+	restartWith(ownRoutes+"\n", firstCluster(t, generated))
+	await(request + " | grep -x hello")
+
 	restartEnvoy(block("retry_policy"), firstCluster(t, generated)+block("eds_cluster_config"))
 	await(request + " | grep -x hello")
 	await(command("rollcall clients") + " | grep envoy-1")

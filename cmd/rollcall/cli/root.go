@@ -26,7 +26,8 @@ the settings that "rollcall join" saved on this machine.
 		Example: `  rollcall status --server 10.0.0.5
   rollcall eds
   rollcall upstream -p 8081
-  rollcall envoy run
+  rollcall envoy run --dynamic
+  rollcall route set '*' myservice --ahead
   curl localhost:10000/`,
 		SilenceUsage:      true,
 		SilenceErrors:     true,
