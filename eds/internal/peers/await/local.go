@@ -139,7 +139,7 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 	for {
 		state, changed := l.currentState(subject{q.Service, q.Route, q.Cluster})
 		if !received {
-			revision, received = l.hasOverrides(q)
+			revision, received = l.hasOverrides(q.Overrides)
 		}
 		var a Answer
 		switch {
@@ -165,10 +165,43 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 	}
 }
 
-// hasOverrides reports whether this server has received the overrides in q. If so, it also returns a store revision
+// AwaitSettled waits until the server has finished discovering the fleet. It reports false if ctx is done first.
+func (l *Local) AwaitSettled(ctx context.Context) bool {
+	return l.awaitSnapshot(ctx, func(snap *registry.Snapshot) bool { return snap.Knowledge.HasSettled() })
+}
+
+// AwaitOverrides waits for a Snapshot that includes these versions of overrides, or later ones. It reports false if ctx
+// is done first.
+func (l *Local) AwaitOverrides(ctx context.Context, stamps map[string]replica.Stamp) bool {
+	revision, received := uint64(0), false
+	return l.awaitSnapshot(ctx, func(snap *registry.Snapshot) bool {
+		if !received {
+			revision, received = l.hasOverrides(stamps)
+		}
+		return received && snap.Revision >= revision
+	})
+}
+
+func (l *Local) awaitSnapshot(ctx context.Context, isWanted func(*registry.Snapshot) bool) bool {
+	for {
+		l.mu.Lock()
+		changed := l.changed
+		l.mu.Unlock()
+		if isWanted(l.snap.Load()) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// hasOverrides reports whether this server has received the given overrides. If so, it also returns a store revision
 // that includes them.
-func (l *Local) hasOverrides(q Question) (revision uint64, ok bool) {
-	for id, stamp := range q.Overrides {
+func (l *Local) hasOverrides(stamps map[string]replica.Stamp) (revision uint64, ok bool) {
+	for id, stamp := range stamps {
 		localStamp, storeRevision := l.StampOf(id)
 		if localStamp.Compare(stamp) < 0 {
 			return 0, false
