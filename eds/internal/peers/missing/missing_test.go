@@ -476,3 +476,14 @@ func TestNotesCannotCrowdOutACutOffEnvoy(t *testing.T) {
 		}
 	})
 }
+
+// After a restart, gossip can tell a server about another one that has already died.
+func TestLostServerThatNeverListedItsClientsMayHaveSome(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+		b.exit(fleet.Dead)
+		late := f.start(3, nil)
+		time.Sleep(settleTime)
+		expectGaps(t, "", false, a)
+		expectGaps(t, "", true, late)
+	})
+}

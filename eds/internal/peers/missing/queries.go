@@ -43,7 +43,15 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 		s := t.servers[listed.ID]
 		// An active server reports its own clients' acknowledgements, and the others have sent them elsewhere.
 		isUnreachable := listed.State == roster.Lost || listed.State == roster.Dismissed
-		if s == nil || !isUnreachable || s.missingEnvoys() == 0 {
+		if !isUnreachable {
+			continue
+		}
+		// A server that has never listed its clients may have some. Nothing waits for them, because their number is unknown.
+		if s == nil || s.takenAt.IsZero() {
+			gaps.Any = true
+			continue
+		}
+		if s.missingEnvoys() == 0 {
 			continue
 		}
 		add(barrier.Gap{
