@@ -3,10 +3,12 @@ package manual
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
@@ -55,7 +57,21 @@ func (f *exampleFleet) freezeTwoUpstreams() {
 	must.NoError(f.T, f.upstreams[8083].Signal(syscall.SIGSTOP))
 }
 
+// freezeEnvoy first waits for the listeners and routes, which Envoy requests only after it has acknowledged the endpoints.
+// It would otherwise stay behind on those too.
 func (f *exampleFleet) freezeEnvoy() {
+	harness.AwaitLog(f.T, f.envoy, "Envoy takes requests")
+	harness.Eventually(f.T, func(ctx context.Context) error {
+		var list client.FollowerList
+		if err := f.API(exampleHost).Get(ctx, "/clients", &list); err != nil {
+			return err
+		}
+		isBehind := func(r client.Received) bool { return !r.BehindSince.IsZero() }
+		if len(list.Clients) != 1 || slices.ContainsFunc(list.Clients[0].Resources, isBehind) {
+			return fmt.Errorf("the Envoy has not acknowledged everything: %+v", list.Clients)
+		}
+		return nil
+	})
 	pid := harness.ChildOf(f.T, f.envoy.PID())
 	must.NoError(f.T, syscall.Kill(pid, syscall.SIGSTOP))
 	f.T.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
