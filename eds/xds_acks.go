@@ -5,6 +5,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/turn"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -42,11 +43,13 @@ func (a *ackParts) serviceAcks(service string) ledger.ServiceAcks {
 }
 
 // waiterParts waits for clients' acknowledgements, on behalf of draining members and of operators who made a change.
+// It also waits for a turn to make that change.
 type waiterParts struct {
 	ackTimes  metric.Durations
 	receipts  *membersync.Receipts
 	localAcks *await.Local
 	ackWaiter *await.Pool
+	turns     *turn.Queue
 }
 
 func newWaiters(
@@ -79,10 +82,18 @@ func newWaiters(
 		Acked:       acks.ackedForOperators,
 	})
 	ackWaiter := await.New(await.Options{Barrier: acks.barrier, Local: localAcks, Ask: cluster.pool.Ask})
+	turns := turn.New(turn.Options{
+		Self:         base.self.ID,
+		Roster:       cluster.roster.Servers,
+		Ask:          cluster.pool.Ask,
+		AwaitSettled: localAcks.AwaitSettled,
+		AwaitWrites:  localAcks.AwaitOverrides,
+	})
 	return &waiterParts{
 		ackTimes:  ackTimes,
 		receipts:  receipts,
 		localAcks: localAcks,
 		ackWaiter: ackWaiter,
+		turns:     turns,
 	}
 }

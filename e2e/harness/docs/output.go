@@ -103,6 +103,7 @@ func (p Output) Await(t *testing.T, home string) {
 
 // Compare returns an error with both texts unless the real output matches the page.
 func (p Output) Compare(actual string) error {
+	actual = withoutTurnWarnings(actual)
 	if (p.anyOrder && p.matchesInAnyOrder(actual)) || (!p.anyOrder && p.matches(p.Text, actual)) {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/turn"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -39,7 +40,7 @@ type commitResult struct {
 // commit checks a write, stores it, waits until the registry has applied it, and works out its warnings. Requests and files
 // all take this path, and so get the same safeguards. A dry run ends with a *dryRunResult that holds the same warnings.
 func (a *apiHandler) commit(r *http.Request, opts writeOptions, plan planner) (commitResult, error) {
-	result, err := a.checkAndStore(r.Context(), opts, plan)
+	result, err := a.storeInTurn(r.Context(), opts, plan)
 	dry, isDryRun := errors.AsType[*dryRunResult](err)
 	if err != nil && !isDryRun {
 		return commitResult{}, err
@@ -52,6 +53,41 @@ func (a *apiHandler) commit(r *http.Request, opts writeOptions, plan planner) (c
 		*dry.warnings = result.warnings
 	}
 	return result, err
+}
+
+// storeInTurn calls checkAndStore while no other EDS server writes, or else adds a warning. A dry run takes no turn.
+func (a *apiHandler) storeInTurn(ctx context.Context, opts writeOptions, plan planner) (result commitResult, err error) {
+	if opts.dryRun {
+		return a.checkAndStore(ctx, opts, plan)
+	}
+	endTurn, err := a.TakeTurn(ctx)
+	if err != nil {
+		return result, problemf(http.StatusServiceUnavailable, "nothing was changed: %v", err)
+	}
+	defer func() {
+		missed := endTurn(a.recordStamps(result.keys))
+		if missed == nil || err != nil {
+			return
+		}
+		// The log is the only trace of this if the response has no body.
+		a.throttledLog.Warn("change stored without a turn among the EDS servers", "actor", opts.actor, "reason", missed)
+		result.warnings = append(result.warnings, fmt.Sprintf("this change was not checked against recent changes at other "+
+			"EDS servers, because %v: check the result with `rollcall overrides`", missed))
+	}()
+	return a.checkAndStore(ctx, opts, plan)
+}
+
+// recordStamps returns the current stamp of each record that belongs to one of the overrides.
+func (a *apiHandler) recordStamps(keys []override.Key) turn.Stamps {
+	stamps := make(turn.Stamps)
+	for _, k := range keys {
+		for _, record := range k.RecordKeys() {
+			if stamp, _ := a.Overrides.StampOf(record.ID()); !stamp.IsZero() {
+				stamps[record.ID()] = stamp
+			}
+		}
+	}
+	return stamps
 }
 
 // errConcurrentChange means that the overrides changed after a file was planned, so the plan no longer leads to the declared

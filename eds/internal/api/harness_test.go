@@ -157,6 +157,7 @@ func newRig(t testing.TB) *rig {
 		}
 	}()
 	r.opts = Options{
+		TakeTurn:      turnsOfOnlyServer(),
 		Registrations: registrations, Lifecycle: tracker, AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, GossipIP: netip.MustParseAddr("127.0.0.1"),
 		RegistrationService: &registration.Service{Store: registrations, Tracker: tracker, Probe: func(_ context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr.Port() == 9 {
