@@ -158,7 +158,10 @@ func (f incidents) canaryDies() {
 		}
 		return err
 	})
-	f.names(bothServers, append(takenBack, "rollcall split "+f.Service+" auto")...)
+	f.names(bothServers, takenBack...)
+	for _, i := range bothServers {
+		f.AwaitCommandAt(i, 5, "status", "intended?", "rollcall split "+f.Service+" auto")
+	}
 	f.Rollcall("split", f.Service, "auto")
 	f.AddUpstream("--az", "c") // in the place of the canary
 }

@@ -46,7 +46,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	// The service lists the endpoint.
 	case v.Host.IsValid():
-		v.Cause, v.Rules = s.Cause(&ref.endpoint), s.Rules(&ref.endpoint)
+		v.Cause, v.Rules = snap.CurrentCause(time.Now(), &s, &ref.endpoint), s.Rules(&ref.endpoint)
 		v.CauseCode = s.CauseCode(&ref.endpoint)
 		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: ref.endpoint.Locality}).DescribeSpread(
 			s.Localities()); spread != "" {

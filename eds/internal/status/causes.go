@@ -329,6 +329,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && o.Alive && c.kind != finding.KindVersionDown {
 			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
+		f.Text = joinClauses(f.Text, adviseAfterReboot(in, c.endpoints...))
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		isRecent := in.Now.Sub(since) < lossProblemPeriod
 		if causesProblem[c.key()] || (isRecent && slices.ContainsFunc(c.services, missing)) {

@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -98,11 +99,11 @@ func explainSplit(f *client.Finding, svc *registry.Service) {
 }
 
 // describeSpare describes a healthy endpoint that an override keeps out of service, and returns the command that ends the
-// override. Both are empty if there is no such endpoint.
+// override. Both are empty if there is no such endpoint. The command is also empty if it might make things worse.
 func describeSpare(svc *registry.Service) (text, remedy string) {
 	spare := svc.FindSpare(override.Key{})
 	if spare == nil {
-		return "", ""
+		return describeEmptyPin(svc)
 	}
 	// The clause about the last endpoint mentions a drain or an exclusion, but not that its share comes from a split.
 	isLast := svc.Last != nil && svc.Last.Key() == spare.Key()
@@ -110,12 +111,30 @@ func describeSpare(svc *registry.Service) (text, remedy string) {
 		text = nameEndpoint(spare.Endpoint) + " is healthy, but " + spare.Why
 	}
 	text = joinClauses(text, describeStalePinTags(svc, spare))
-	// While every request still reaches an endpoint, a version that was rolled back may well make things worse.
-	if spare.HasZeroShare && isServing(svc) && svc.Dropped() == 0 {
+	// While every request reaches an endpoint, the override may be the very repair that has ended the errors. A version
+	// that was rolled back is no better than one that fails.
+	reachesEndpoints := isServing(svc) && svc.Dropped() == 0
+	mayHelp := slices.ContainsFunc(svc.Served(), isKnownToFail) && !spare.HasZeroShare
+	if reachesEndpoints && !mayHelp {
 		return text, ""
 	}
 	return text, spare.Remedy()
 }
+
+// describeEmptyPin is describeSpare for a service that is pinned to an empty list. checkPins reports the other pins.
+func describeEmptyPin(svc *registry.Service) (text, remedy string) {
+	isListed := func(e *registry.Endpoint) bool { return e.Source == registry.Manual }
+	isEmptyPin := svc.Mode == override.Pin && !slices.ContainsFunc(svc.Endpoints, isListed)
+	standby := countStandby(svc)
+	if !isEmptyPin || isServing(svc) || standby == 0 {
+		return "", ""
+	}
+	text = plural.Phrase(standby, "endpoint is", "endpoints are") + " healthy, but the service is pinned to an empty list"
+	return text, "rollcall unpin " + shellQuote(svc.Name)
+}
+
+// isKnownToFail reports whether e fails its health check, or all of its requests.
+func isKnownToFail(e *registry.Endpoint) bool { return e.IsDown() || e.State == registry.StateLying }
 
 // explainFailedRequests explains the errors or missing answers of a service that has endpoints in service. It blames an
 // endpoint that is kept although it fails, or for errors a pin, which may serve a maintenance page.
@@ -124,7 +143,7 @@ func explainFailedRequests(now time.Time, svc *registry.Service, kind finding.Ki
 	served := svc.Served()
 	var addrs []string
 	for _, e := range served {
-		if e.IsDown() || e.State == registry.StateLying {
+		if isKnownToFail(e) {
 			return Clause{
 				Text:    fmt.Sprintf("%s still gets traffic: %s", nameEndpoint(e), svc.Cause(e)),
 				Hint:    endpointLogHint(e),
@@ -172,7 +191,7 @@ func findLastEndpoints(in Input, findings []client.Finding) map[string]LastEndpo
 			last.Command = "rollcall history " + shellQuote(f.Service)
 		}
 		if svc.Last != nil {
-			last.Text = describeLastEndpoint(in.Now, &svc)
+			last.Text = describeLastEndpoint(in, &svc)
 			last.Since = svc.OutSince
 			if !svc.IsOutOnPurpose(svc.Last) {
 				last.Hint = endpointLogHint(svc.Last)
@@ -199,9 +218,9 @@ func mergeLastEndpoints(service string, serverIDs []string, reports []Report) (e
 	return earliest, isEmpty
 }
 
-func describeLastEndpoint(now time.Time, svc *registry.Service) string {
+func describeLastEndpoint(in Input, svc *registry.Service) string {
 	subject := "the last endpoint, " + nameEndpoint(svc.Last)
-	age := roundDuration(now.Sub(svc.OutSince))
+	age := roundDuration(in.Now.Sub(svc.OutSince))
 	switch state := svc.Last.State; {
 	case state == registry.StateLeft:
 		return fmt.Sprintf("%s, shut down %s ago", subject, age)
@@ -211,7 +230,7 @@ func describeLastEndpoint(now time.Time, svc *registry.Service) string {
 		// If the endpoint works, an operator must have taken it out.
 		return fmt.Sprintf("%s, has been out of service for %s: %s", subject, age, svc.Cause(svc.Last))
 	}
-	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, svc.Cause(svc.Last))
+	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, in.Snapshot.CurrentCause(in.Now, svc, svc.Last))
 }
 
 // describeHold returns "" unless the requests for a service are waiting for an endpoint, either at this server or

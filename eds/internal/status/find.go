@@ -267,15 +267,24 @@ func isRouteTarget(overrides []override.Override, service string) bool {
 	})
 }
 
-// checkSplits reports traffic splits in which a group does not get the share that an operator configured.
+// checkSplits reports traffic splits in which a group does not get the share that an operator configured. That is only
+// a note if zone-aware routing causes it, because a single canary cannot be in every zone.
 func (s *statusBuilder) checkSplits(snap *registry.Snapshot) {
+	notes := 0
 	for _, svc := range snap.Services {
 		// A page leaves the other groups empty on purpose, and removing the split would revive them when the pin ends.
 		isOnlyCoveredByPage := svc.ShowsPage() && svc.Dropped() == 0
-		if text := svc.Split.Problem(); text != "" && !isOnlyCoveredByPage {
-			s.addProblem(finding.KindSplit,
-				client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"})
+		text := svc.Split.Problem()
+		if text == "" || isOnlyCoveredByPage {
+			continue
 		}
+		f := client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"}
+		if svc.Split.IsMerelyUneven() {
+			notes++
+			s.addNote(notes, finding.KindSplit, f)
+			continue
+		}
+		s.addProblem(finding.KindSplit, f)
 	}
 }
 

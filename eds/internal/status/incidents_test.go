@@ -364,7 +364,7 @@ func TestCanaryIsTakenBack(t *testing.T) {
 	p.expectProblem(time.Minute, "ramp", "web: version=2 no longer gets traffic: its ramp was rolled back 1m0s ago because endpoint 10.0.0.3:81 is dead", "rollcall hosts web")
 	p.setVerdict("web", probe.Dead, 3)
 	p.updateMember(5, func(m *fleet.Member) { m.Liveness = fleet.Dead }) // it is not shown any more
-	p.expectProblem(time.Second, "ramp", "then rollcall split web auto")
+	p.expectProblem(time.Second, "ramp", "then ; if intended, rollcall split web auto")
 	p.expectProblem(lossProblemPeriod, "")
 	p.in.Ramps[0].Rollback.Since = p.in.Now
 	p.expectProblem(time.Second, "ramp")

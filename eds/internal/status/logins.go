@@ -16,6 +16,9 @@ import (
 
 // This file checks the login services. When Envoy gets no verdict from one, the requests to its protected services get 503.
 // Site checks still pass, and the load reports of a protected service do not include those requests.
+//
+// `rollcall status` reads the protected services from the texts, after "the login service of" and "answers requests for",
+// so those words must not change.
 
 // loginRestartPeriod is how long a login service may be gone after a normal shutdown, before that is a problem.
 const loginRestartPeriod = 30 * time.Second

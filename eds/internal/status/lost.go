@@ -59,7 +59,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 			failsChecks := e.IsDown() && e.State != registry.StateLying
 			// Of several endpoints at one address, only the first owns it.
 			if failsChecks && svc.EndpointsAt(e.Addr)[0] == e {
-				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
+				all = append(all, lostEndpoint{svc.Name, downReason(in, &svc, e), e.Addr, e.Since})
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
 		if e := findByAddr(svc.Departed, lost.addr); e != nil && e.ID == m.ID && e.IsDown() {
-			lost.cause = downReason(&svc, e)
+			lost.cause = downReason(in, &svc, e)
 			lost.since = e.Since
 		}
 		all = append(all, lost)
@@ -93,9 +93,9 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 
 // downReason explains why e is down. If an operator has also taken e out, it gives the failure rather than the
 // override.
-func downReason(svc *registry.Service, e *registry.Endpoint) string {
+func downReason(in Input, svc *registry.Service, e *registry.Endpoint) string {
 	if isExcludedByOperator(svc, e) {
 		return "it does not respond"
 	}
-	return svc.Cause(e)
+	return joinClauses(in.Snapshot.CurrentCause(in.Now, svc, e), adviseAfterReboot(in, downEndpoint{svc.Name, e}))
 }

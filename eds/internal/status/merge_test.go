@@ -122,7 +122,7 @@ func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 func TestCommandsAskTheServerThatKnows(t *testing.T) {
 	guard := newFinding(finding.KindGuarded, "web", "", "")
 	v := MergeReports([]Report{reportFrom("1", guard), reportFrom("2", guard, client.Finding{Kind: string(finding.KindClientNACK), Name: "Envoy edge", Command: "rollcall clients"})}, nil)
-	if v.Problems[0].Then != "" || v.Problems[1].Command != "rollcall clients --at 2" {
+	if v.Problems[1].Then != "" || v.Problems[0].Command != "rollcall clients --at 2" {
 		t.Errorf("%+v", v.Problems)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -25,6 +24,7 @@ type Obstacle struct {
 // The more an obstacle says about the service itself, the higher it ranks. Servers exchange these values.
 const (
 	rankNoAgent      = 10
+	rankNotStarted   = 15
 	rankRegistration = 20
 	rankEngineLost   = 30
 	rankContainer    = 40
@@ -80,7 +80,8 @@ func findObstacles(in Input) map[string]Obstacle {
 	return found
 }
 
-// findMachineObstacle checks whether the machine of a service's last container could register another one.
+// findMachineObstacle checks whether the machine of a service's last container could register another one, and has
+// started that container again after a reboot.
 func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 	if svc.Last == nil || agentproto.ContainerKey(svc.Last.Tags) == "" {
 		return Obstacle{}, false
@@ -92,6 +93,9 @@ func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 			return Obstacle{Clause{Text: text, Hint: "check that the engine is running"}, rankEngineLost}, true
 		}
 	}
+	if advice := adviseAfterReboot(in, downEndpoint{svc.Name, svc.Last}); advice != "" {
+		return Obstacle{Clause{Text: advice}, rankNotStarted}, true
+	}
 	// If the container is unreachable, the whole machine may be down, and the agent is not to blame.
 	if svc.Last.State == registry.StateSilent || !in.Snapshot.Knowledge.MayConcludeDeath() || hasAgent(in, svc.Last) {
 		return Obstacle{}, false
@@ -100,16 +104,11 @@ func findMachineObstacle(in Input, svc *registry.Service) (Obstacle, bool) {
 	return Obstacle{Clause{text, runOnHint(machine), "journalctl -u rollcall-agent"}, rankNoAgent}, true
 }
 
-// hasAgent reports whether an agent is alive on the machine of e. The address finds an agent that has changed its name.
+// hasAgent reports whether an agent is alive on the machine of e.
 func hasAgent(in Input, e *registry.Endpoint) bool {
 	machine := e.Tags[agentproto.TagMachine]
 	isConnected := slices.ContainsFunc(in.Agents, func(a observed.AgentReport) bool { return a.Name == machine })
-	return isConnected || slices.ContainsFunc(in.Snapshot.Members, func(m *fleet.Member) bool {
-		if m.Role != fleet.RoleAgent || m.Liveness != fleet.Alive {
-			return false
-		}
-		return m.Endpoint.Tags[agentproto.TagMachine] == machine || m.Gossip.Addr() == e.Addr.Addr()
-	})
+	return isConnected || slices.ContainsFunc(in.Snapshot.Members, e.HasLiveAgent)
 }
 
 // runOnHint says where the finding's command has to run.

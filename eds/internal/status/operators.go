@@ -164,7 +164,8 @@ func (s *statusBuilder) checkRamps(in Input) {
 				s.addProblem(finding.KindRampStopped, f)
 				continue
 			}
-			f.Then = "rollcall split " + shellQuote(r.Service) + " auto"
+			// Removing the split repairs nothing, and would give traffic to the bad version if that starts again.
+			f.IfIntended = "rollcall split " + shellQuote(r.Service) + " auto"
 			hasDied := func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }
 			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed, hasDied) {
 				s.addProblem(finding.KindRampStopped, f)
@@ -215,6 +216,7 @@ func (s *statusBuilder) checkLosses(in Input) {
 		case gone > 0:
 			f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
 				svc.Name, gone, size, roundDuration(age), plural.Phrase(served, "is", "are"))
+			f.Text = joinClauses(f.Text, adviseAfterReboot(in, s.causes.downByService[svc.Name]...))
 		case svc.Guard != nil, svc.Mode == override.Pin: // Their own findings report the endpoints that they keep.
 			continue
 		default:

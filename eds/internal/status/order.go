@@ -31,8 +31,8 @@ type problemList[T any] struct {
 func (p problemList[T]) findingAt(i int) *client.Finding { return p.finding(&p.list[i]) }
 
 // sortByCause sets each problem's Because to its root cause, and returns the problems ordered so that each root cause
-// is followed by its effects. A root cause with an effect that callers notice is listed no later than that
-// effect would be by itself.
+// is followed by its effects. Root causes that are critical, or have a critical effect, come first. Apart from that, a root
+// cause with an effect that callers notice is listed no later than that effect would be by itself.
 func (p problemList[T]) sortByCause() []T {
 	causes := p.rootCauses()
 	rank := func(i int) int { return finding.Rank(p.findingAt(i).Kind) }
@@ -49,7 +49,11 @@ func (p problemList[T]) sortByCause() []T {
 	for i := range rootRanks {
 		rootRanks[i] = rank(i)
 	}
+	isCritical := make([]bool, len(p.list))
 	for i, root := range causes {
+		if finding.Lookup(p.findingAt(i).Kind).Alert.Severity == finding.Critical {
+			isCritical[root] = true
+		}
 		if isSeenByCallers(p.findingAt(i)) {
 			rootRanks[root] = min(rootRanks[root], rank(i))
 		}
@@ -58,7 +62,12 @@ func (p problemList[T]) sortByCause() []T {
 	slices.SortStableFunc(order, func(a, b int) int {
 		rootA, rootB := causes[a], causes[b]
 		if rootA != rootB {
-			return cmp.Or(rootRanks[rootA]-rootRanks[rootB], rank(rootA)-rank(rootB), rootA-rootB)
+			return cmp.Or(
+				cmpx.TrueFirst(isCritical[rootA], isCritical[rootB]),
+				rootRanks[rootA]-rootRanks[rootB],
+				rank(rootA)-rank(rootB),
+				rootA-rootB,
+			)
 		}
 		return cmp.Or(cmpx.TrueFirst(a == rootA, b == rootA), rank(a)-rank(b))
 	})

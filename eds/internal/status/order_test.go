@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 )
 
-func TestFailingEndpointPrecedesRouteWarningsOnlyIfCallersSuffer(t *testing.T) {
+func TestFailingEndpointPrecedesRouteWarnings(t *testing.T) {
 	in := inputWithFailingCallers(1)
 	in.FailingPaths = loadstats.FailingPaths{"web0": {in.Snapshot.Services[0].Endpoints[0].Addr: {Nodes: []string{"edge"}}}}
 	expectOrder := func(want ...finding.Kind) {
@@ -27,7 +27,7 @@ func TestFailingEndpointPrecedesRouteWarningsOnlyIfCallersSuffer(t *testing.T) {
 	}
 	expectOrder(finding.KindFailsRequests, finding.KindFailing, finding.KindRouteConflict)
 	in.Outcomes = outcomes.Verdict{}
-	expectOrder(finding.KindRouteConflict, finding.KindFailsRequests, finding.KindFailing)
+	expectOrder(finding.KindFailsRequests, finding.KindFailing, finding.KindRouteConflict)
 }
 
 func TestFailingCallersAreAnEffectOfTheirStoppedSite(t *testing.T) {
@@ -39,5 +39,24 @@ func TestFailingCallersAreAnEffectOfTheirStoppedSite(t *testing.T) {
 	problems := MergeReports([]Report{ReportOf(in)}, nil).Problems
 	if len(problems) != 2 || problems[1].Because != "site_down web0 a.test" {
 		t.Errorf("the problems are %+v", problems)
+	}
+}
+
+func TestCriticalCausesComeFirstAndKeepTheirEffects(t *testing.T) {
+	want := []client.Finding{
+		{Kind: "crash_loop", Service: "shop"}, // A warning with a critical effect.
+		{Kind: "empty", Service: "shop", Because: "crash_loop shop"},
+		{Kind: "stalled", Service: "api"}, // Its callers suffer, so it overtakes the next one.
+		{Kind: "unanswered", Service: "api", Because: "stalled api", Dismiss: client.Subject{Kind: "unanswered"}},
+		{Kind: "lying", Service: "blog"},
+		{Kind: "machine", Name: "web-1"},
+		{Kind: "part", Service: "wiki", Because: "machine web-1"},
+		{Kind: "split", Service: "pay"},
+	}
+	reversed := slices.Clone(want)
+	slices.Reverse(reversed)
+	got := problemList[client.Finding]{reversed, func(f *client.Finding) *client.Finding { return f }}.sortByCause()
+	if !slices.Equal(got, want) {
+		t.Errorf("the order is %+v", got)
 	}
 }

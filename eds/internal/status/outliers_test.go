@@ -39,10 +39,8 @@ func TestMachineThatPassesItsChecksIsNotCalledDown(t *testing.T) {
 
 	p := blockedPool(t, 0)
 	p.setVerdict("web", probe.Dead, 1)
-	for _, f := range p.expectProblem(time.Second, "part").Problems {
-		if f.Kind == "machine" {
-			t.Errorf("with one endpoint that passes its check, a problem is %+v", f)
-		}
+	if problems := p.expectProblem(time.Second, "lying").Problems; len(problems) != 2 || problems[1].Kind != "part" {
+		t.Errorf("with one endpoint that passes its check, the problems are %+v", problems)
 	}
 }
 

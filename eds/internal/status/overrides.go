@@ -14,10 +14,10 @@ import (
 )
 
 // checkOverrides counts the active overrides (operators' instructions, such as drains and pins), and adds notes about
-// those that expire soon or never.
+// those that expire soon or never. A finished ramp gets no note, because it has no effect.
 func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
-	permanentNotes := 0
+	permanentNotes, expiringNotes := 0, 0
 	for _, o := range in.Overrides {
 		switch end := o.EndsAt(in.Now); {
 		case end.IsZero() && o.IsDeclared(): // Overrides declared in a file are meant to be permanent.
@@ -25,6 +25,9 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			s.Overrides.WithoutEnd++ // These are meant to be permanent too, so they get no note.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
+			if o.Finished {
+				continue
+			}
 			permanentNotes++
 			end := "has no expiry"
 			// The override applies to a member ID rather than an address, and that ID is new on each start.
@@ -41,7 +44,11 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			})
 		case end.Sub(in.Now) < expiryNoticePeriod:
 			s.Overrides.EndingSoon++
-			s.addNote(s.Overrides.EndingSoon, finding.KindOverrideExpiring, client.Finding{
+			if o.Finished {
+				continue
+			}
+			expiringNotes++
+			s.addNote(expiringNotes, finding.KindOverrideExpiring, client.Finding{
 				Service: o.Service,
 				Text: fmt.Sprintf("%s expires in %s%s",
 					describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)) + effectSuffix(in.Snapshot, o),
@@ -114,9 +121,6 @@ func effectSuffix(snap *registry.Snapshot, o override.Override) string {
 	svc, _ := snap.Find(o.Service)
 	if addr, ok := o.Address(); ok && len(svc.EndpointsAt(addr)) == 0 {
 		return "; no endpoint has that address now"
-	}
-	if o.Finished {
-		return "; its ramp has finished, so it has no effect"
 	}
 	if o.Kind() != override.KindSplit {
 		return ""

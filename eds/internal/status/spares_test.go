@@ -63,7 +63,15 @@ func TestOutageNamesTheOverrideThatKeepsAHealthyEndpointOut(t *testing.T) {
 			withDrainedSpare("a leak")(in)
 		}, explanation: "; 10.0.0.2:80 is healthy, but drained by ann: a leak"}, undrain},
 		"errors beside a drain": {incident{state: registry.StateHealthy, isServed: true, change: withDrainedSpare(""),
+			explanation: "; 10.0.0.2:80 is healthy, but drained by ann"}, ""},
+		"a failing endpoint beside a drain": {incident{state: registry.StateLying, isServed: true, change: withDrainedSpare(""),
 			explanation: "; 10.0.0.2:80 is healthy, but drained by ann"}, undrain},
+		"a failing endpoint after a rollback": {incident{state: registry.StateLying, isServed: true, change: withRollback,
+			explanation: "because the ramp was rolled back"}, ""},
+		"an empty pin": {incident{state: registry.StateHealthy, change: func(in *Input) {
+			in.Snapshot.Services[0].Mode = override.Pin
+			in.Snapshot.Services[0].Last.Source = registry.Gossip
+		}, explanation: "; 1 endpoint is healthy, but the service is pinned to an empty list"}, "rollcall unpin shop"},
 		"a release under a leftover split": {incident{state: registry.StateLeft, change: withLeftover,
 			explanation: "is healthy, but kept out by the split: the rest gets 0 % of the requests, as set by git (declared in a file)"}, auto},
 		"a crash after a rollback": {incident{state: registry.StateDead, change: withRollback,
@@ -180,20 +188,51 @@ func TestRampThatWaitsToRollBackSaysWhy(t *testing.T) {
 }
 
 func TestNoteSaysThatAnOverrideHasOutlivedItsPurpose(t *testing.T) {
-	finished := *splitOfShop("2", split.Whole).Override
-	finished.Finished, finished.Owner = true, ""
 	drainOf := func(addr string) override.Override {
 		return override.Override{Key: override.Key{Service: "shop", Endpoint: addr}, State: override.Drain, Actor: "ann"}
 	}
 	for want, o := range map[string]override.Override{
-		"by git; its ramp has finished, so it has no effect": finished,
-		"by ann; no endpoint has that address now":           drainOf(spareAddr),
+		"by ann; no endpoint has that address now": drainOf(spareAddr),
 		"by ann": drainOf("10.0.0.1:80"),
 	} {
 		in := Input{Now: now, Snapshot: settled(service("shop", endpoint("10.0.0.1:80", registry.StateHealthy, true)))}
 		in.Overrides = []override.Override{o}
 		if notes := Evaluate(in).Notes; !slices.ContainsFunc(notes, func(f client.Finding) bool { return strings.HasSuffix(f.Text, want) }) {
 			t.Errorf("the notes are %+v, want %q", notes, want)
+		}
+	}
+}
+
+func TestFinishedRampIsCountedButGetsNoNote(t *testing.T) {
+	for _, until := range []time.Time{{}, now.Add(time.Minute)} {
+		for isFinished, wantNotes := range map[bool]int{false: 1, true: 0} {
+			ramp := *splitOfShop("2", split.Whole).Override
+			ramp.Finished, ramp.Owner, ramp.Until = isFinished, "", until
+			s := Evaluate(Input{Now: now, Snapshot: settled(), Overrides: []override.Override{ramp}})
+			if len(s.Notes) != wantNotes || s.Overrides.WithoutEnd+s.Overrides.EndingSoon != 1 {
+				t.Errorf("finished %t, until %s: the notes are %+v, and the counts %+v", isFinished, until, s.Notes, s.Overrides)
+			}
+		}
+	}
+}
+
+func TestShareThatIsMerelyUnevenIsANote(t *testing.T) {
+	for text, tt := range map[string]struct {
+		canaries               int
+		isImprecise, isProblem bool
+	}{
+		"spread unevenly across zones":     {canaries: 1},
+		"too many endpoints for its share": {canaries: 1, isImprecise: true, isProblem: true},
+		"has no endpoint in service":       {isProblem: true},
+	} {
+		shop := service("shop", endpoint("10.0.0.1:80", registry.StateHealthy, true))
+		shop.Split = splitOfShop("2", 25_000, tt.canaries, 4)
+		shop.Split.Shares = []split.Share{20_000, 80_000}
+		shop.Split.Uneven, shop.Split.Imprecise = true, tt.isImprecise
+		s := Evaluate(Input{Now: now, Snapshot: settled(shop)})
+		isWanted := func(f client.Finding) bool { return strings.Contains(f.Text, text) }
+		if slices.ContainsFunc(s.Problems, isWanted) != tt.isProblem || slices.ContainsFunc(s.Notes, isWanted) == tt.isProblem {
+			t.Errorf("%s: the problems are %+v, and the notes %+v", text, s.Problems, s.Notes)
 		}
 	}
 }
