@@ -128,7 +128,7 @@ func (s stage) allowsProblems(status string) bool {
 	return s.turnsOff != nil || (s.holdsRequests && onlyProblemIsHold.MatchString(status))
 }
 
-var onlyProblemIsHold = regexp.MustCompile(`(?m)^problem: shop: .*; requests will wait for up to `)
+var onlyProblemIsHold = regexp.MustCompile(`(?m)^problem: shop\S* is down\n\n  shop: .*; requests will wait for up to `)
 
 // watchStatus runs rollcall status every second on each machine, until the returned function is called. A problem fails
 // the test unless the stage allows it. A server that does not answer does not, because the stages restart them.

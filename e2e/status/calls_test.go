@@ -22,7 +22,7 @@ func TestStoppedServiceBehindATCPListenerIsAProblemUntilItIsRetired(t *testing.T
 	p.AddDynamicEnvoy(envoy.DeltaADS, "--tcp", localfleet.LoopbackAddr(harness.FreePort(t))+"="+p.Service)
 	p.AwaitProxied(p.Service, "/", http.StatusOK, "")
 	must.NoError(t, u.Stop(harness.Context(t)))
-	awaitFirstLine(p, 5, p.Service+": no endpoint in service for ")
+	awaitOpening(p, 5, p.Service+": no endpoint in service for ")
 	p.AwaitOutput(5, []string{"rollcall retire " + p.Service}, "status")
 	p.Rollcall("retire", p.Service)
 	awaitAllIsWell(p)

@@ -42,7 +42,7 @@ func TestGaugeOfEachServerFollowsTheStatus(t *testing.T) {
 	awaitGauge(p)
 
 	startAgentAt(p, "127.0.0.2", "web-1").Kill()
-	awaitFirstLine(p, 5, "problem: the agent on machine web-1")
+	awaitOpening(p, 5, "problem: the agent on machine web-1")
 	awaitGauge(p, `kind="no_agent",service="",subject="web-1"`)
 
 	p.Rollcall("dismiss", "no_agent", "web-1")

@@ -54,6 +54,7 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 	app := startApp(p.Fleet, harness.Echo)
 	addService(p.Fleet, "wiki", app)
 	awaitOnlyProblem(p.Fleet, asked, "login_down", "gate: the login service of wiki has no endpoint in service")
+	awaitOpening(p, 5, "problem: requests to wiki fail\n", "the login service of wiki")
 	addService(p.Fleet, "gate", startApp(p.Fleet, harness.Echo))
 	p.AwaitProxied("wiki", "/", http.StatusOK, "")
 	awaitProblems(p.Fleet, asked, "all is well", isWell)
@@ -71,6 +72,9 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 			"envoy", "run", "--envoy", harness.EnvoyPath, "--eds", p.At[0].XDS, "--listen", at.Listener, "--admin", at.Admin,
 		}, tt.args)...)
 		awaitOnlyProblem(p.Fleet, asked, tt.kind, tt.text)
+		if tt.kind == "login_down" {
+			awaitOpening(p, 5, "problem: requests to wiki fail\n", tt.text)
+		}
 		must.NoError(t, extra.Stop(harness.Context(t)))
 	}
 

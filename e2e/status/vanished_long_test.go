@@ -58,7 +58,7 @@ func TestReleaseRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 	for _, host := range servers {
 		must.NoError(t, m.StartOn(host, "ip neighbour flush to "+machine).Wait(harness.Context(t)))
 	}
-	awaitFirstLineOn(m, servers, 5, "db: 1 of 2 endpoints went down")
+	awaitOpeningOn(m, servers, 5, "db: 1 of 2 endpoints went down")
 	await(first, "hanging")
 	hangingAt := time.Now()
 	time.Sleep(20 * time.Second) // The kernel gives up on the machine every three seconds.
@@ -72,5 +72,5 @@ func TestReleaseRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 		t.Error("the history shows the endpoint as unhealthy too")
 	}
 	must.NoError(t, m.Network.Cut(t.Context(), m.Index[machine], false))
-	awaitFirstLineOn(m, servers, 0, "all is well")
+	awaitOpeningOn(m, servers, 0, "all is well")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -64,7 +65,7 @@ func hasAll(selector string, parts []string) string {
 	return strings.Join(all, " && ")
 }
 
-// verdict waits for the exit code and the first line of rollcall status, and until page is true, and logs how long each took.
+// verdict waits for the exit code and the opening of rollcall status, and until page is true, and logs how long each took.
 func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 	w.T.Helper()
 	ctx, began := harness.Context(w.T), time.Now()
@@ -91,18 +92,21 @@ func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 	w.T.Logf("status after %v, the page after %v: %q", commands, pages, parts)
 }
 
-// begins waits until rollcall status at the i-th server ends with code, and has these parts in its first line.
+// begins waits until rollcall status at the i-th server ends with code, and has these parts in its opening.
 func (w *paged) begins(ctx context.Context, i, code int, parts []string) error {
-	return awaitFirstLineOf(ctx, code, parts, harness.Binary, "status", "--server", w.At[i].HTTP)
+	return awaitOpeningOf(ctx, code, parts, harness.Binary, "status", "--server", w.At[i].HTTP)
 }
 
-// awaitFirstLineOf repeats a command until it exits with code, and has these parts in its first line.
-func awaitFirstLineOf(ctx context.Context, code int, parts []string, program string, args ...string) error {
+// opening matches the first line of the status. If that line only names the damage, it also matches the first cause and
+// its commands.
+var opening = regexp.MustCompile(`^.*(\n\n  .*(\n    → .*)*)?`)
+
+// awaitOpeningOf repeats a command until it exits with code, and has these parts in its opening.
+func awaitOpeningOf(ctx context.Context, code int, parts []string, program string, args ...string) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, program, args...)
 		out, err := cmd.CombinedOutput()
-		first, _, _ := strings.Cut(string(out), "\n")
-		if cmd.ProcessState.ExitCode() == code && harness.ContainsAll(first, parts) {
+		if cmd.ProcessState.ExitCode() == code && harness.ContainsAll(opening.FindString(string(out)), parts) {
 			return nil
 		}
 		time.Sleep(100 * time.Millisecond) // The poll is slow because each attempt starts a process.

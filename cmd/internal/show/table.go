@@ -30,6 +30,8 @@ type colour string
 
 const (
 	red         colour = "\x1b[31m"
+	green       colour = "\x1b[32m"
+	cyan        colour = "\x1b[36m"
 	yellow      colour = "\x1b[33m"
 	grey        colour = "\x1b[90m"
 	resetColour colour = "\x1b[m"

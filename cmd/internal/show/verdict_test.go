@@ -28,18 +28,18 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 			zone, finding("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
 		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
 		{"a site is down because of a problem", client.Verdict{Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
-			"problem: b is wrong → rollcall hosts\n    and web a.test is wrong\n"},
+			"problem: a.test is down\n\n  b is wrong\n    → rollcall hosts\n    and web a.test is wrong\n"},
 		{"callers suffer from a problem of their service", client.Verdict{Problems: []client.Seen{
 			finding("lying", "web", "", "", "", ""),
 			{Finding: client.Finding{Service: "web", Because: "lying web", Dismiss: client.Subject{Kind: "failing"}, Text: "53 of 60 fail"}},
-		}}, "problem: web is wrong\n    and 53 of 60 fail\n"},
+		}}, "problem: requests to web fail\n\n  web is wrong\n    and 53 of 60 fail\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
 			finding("pin", "web", "", "", "rollcall hosts web", "rollcall unpin web"),
 		}}, "2 problems, the first: b is wrong → rollcall hosts\n    affects: cart, 10.0.0.2:7946\n  web is wrong\n    → rollcall hosts web\n    → rollcall unpin web\n"},
 	} {
 		var b strings.Builder
-		if err := Verdict(&b, tt.v, false); err != nil {
+		if err := Verdict(&b, tt.v, VerdictOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if got, _, _ := strings.Cut(b.String(), "\nservices "); got != tt.want {
@@ -62,7 +62,7 @@ func TestVerdictSaysIfTheEnvoysOfAServerAreNotCounted(t *testing.T) {
 		v.Clients.Connected = tt.connected
 		v.Servers = []client.Peer{{Address: "10.0.0.2:7946", Reached: tt.otherAnswered}}
 		var b strings.Builder
-		if err := Verdict(&b, v, tt.isOneServer); err != nil {
+		if err := Verdict(&b, v, VerdictOptions{IsOneServer: tt.isOneServer}); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(b.String(), "Envoys     "+want+"\n") {
@@ -80,7 +80,7 @@ func TestVerdictCountsEachSilentServerOnce(t *testing.T) {
 	}
 	v.Unheard = []client.Server{{Address: "10.0.0.3:7946"}}
 	var b strings.Builder
-	if err := Verdict(&b, v, false); err != nil {
+	if err := Verdict(&b, v, VerdictOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if want := "3 others, 2 of which did not answer\n"; !strings.Contains(b.String(), want) {
@@ -92,17 +92,17 @@ func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 	const retire = "rollcall retire web"
 	v := client.Verdict{Problems: []client.Seen{
 		{Finding: client.Finding{Kind: "empty", Service: "web", Text: "web is empty; it shut down", IfIntended: retire}},
-		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire}},
+		{Finding: client.Finding{Kind: "site_down", Service: "web", Name: "a.test", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire}},
 	}}
 	for i := range maxEndingsListed + 1 {
 		v.Notes = append(v.Notes, client.Seen{Finding: client.Finding{IfIntended: "rollcall dismiss envoy " + strconv.Itoa(i)}})
 	}
 	var b strings.Builder
-	if err := Verdict(&b, v, false); err != nil {
+	if err := Verdict(&b, v, VerdictOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	body, footer, _ := strings.Cut(b.String(), "\nintended?")
-	if !strings.HasPrefix(body, "problem: web is empty; it shut down\n    and a.test is down\n") || strings.Contains(body, retire) {
+	if !strings.HasPrefix(body, "problem: a.test is down\n\n  web is empty; it shut down\n    and a.test is down\n") || strings.Contains(body, retire) {
 		t.Errorf("the status is:\n%s", body)
 	}
 	if strings.Count(footer, retire+"\n") != 1 || !strings.Contains(footer, "envoy 0\n") || !strings.Contains(footer, "and 2 more") {

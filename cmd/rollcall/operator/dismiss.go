@@ -23,7 +23,7 @@ func newDismiss() *cobra.Command {
 		Short:   "Dismiss a finding of rollcall status that you have dealt with",
 		Long: `Some findings need your judgement. For example, rollcall cannot tell whether an
 Envoy that stopped responding is still serving callers or was switched off.
-"rollcall status" shows the exact command for each finding that you can dismiss.
+"rollcall status --all" shows the command for each finding that you can dismiss.
 
 The dismissal applies to all EDS servers and is recorded in the audit log. It
 covers only the current occurrence: if the same thing happens again, it is

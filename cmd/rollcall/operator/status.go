@@ -14,14 +14,18 @@ import (
 
 func newStatus() *cobra.Command {
 	var flags remoteFlags
+	var all bool
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show whether all is well, and what to do if not",
-		Long: `Shows the problems of the whole fleet, whichever EDS server you query. Root
-causes come first (a zone, a machine, a version or an operator's change),
-followed by services, endpoints, Envoys and EDS servers. Each problem comes with
-a command to investigate it and, where possible, a command to fix it. Use --at
-to see the view of a single EDS server.
+		Long: `Shows the problems of the whole fleet, whichever EDS server you query. The
+first line says which sites and services fail for their callers, if any do. Root
+causes follow, the critical ones first, each with a command to investigate it
+and, where possible, a command to fix it. Use --at to see the view of a single
+EDS server.
+
+While there is a problem, a terminal shows the notes, most counts and the
+commands that dismiss a problem only with --all. A pipe always gets everything.
 
 Exit codes:
   0  all is well
@@ -36,7 +40,7 @@ Exit codes:
 				return err
 			}
 			err = flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
-				return show.Verdict(w, resp.Value, flags.forwardTo != "")
+				return show.Verdict(w, resp.Value, show.VerdictOptions{IsOneServer: flags.forwardTo != "", All: all})
 			})
 			if err == nil && len(resp.Value.Problems) > 0 {
 				return cli.ExitError{Code: cli.ExitProblem}
@@ -46,6 +50,7 @@ Exit codes:
 	}
 	flags.add(c)
 	flags.addAtFlag(c)
+	c.Flags().BoolVar(&all, "all", false, "show everything on a terminal, even while there is a problem")
 	return c
 }
 

@@ -36,6 +36,25 @@ func TestStatusEndsWithTheExitCodeOfWhatItFinds(t *testing.T) {
 	}
 }
 
+func TestStatusOnATerminalIsBriefAndColouredUnlessToldOtherwise(t *testing.T) {
+	refused := member(otherID, "payments", 8083)
+	refused.Quarantine = "no service key"
+	t.Setenv("ROLLCALL_SERVER", edstest.Start(t, refused).URL)
+	for _, tt := range []struct{ noColor, command, want string }{
+		{"", "status", "\x1b[31mproblem: payments"},
+		{"1", "status", "no service key\r\n    → rollcall members\r\n\r\nendpoints "},
+		{"1", "status --all", "\r\noverrides "},
+	} {
+		t.Setenv("NO_COLOR", tt.noColor)
+		var out screen
+		err := rollcallTo(t.Context(), newTerminal(t, &out), strings.Fields(tt.command)...)
+		if exit, ok := errors.AsType[cli.ExitError](err); !ok || exit.Code != cli.ExitProblem {
+			t.Errorf("%s ends with %v", tt.command, err)
+		}
+		out.await(t, tt.want)
+	}
+}
+
 func TestWhyNamesTheRulesInOrder(t *testing.T) {
 	r := newTestAPI(t)
 	r.mustRun("drain", "web", "127.0.0.1:8081", "--reason", "disk errors")

@@ -1,0 +1,43 @@
+package show
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+func TestDamageNamesUpToThreeVictimsAndCountsTheRest(t *testing.T) {
+	empty := func(service string) client.Finding { return client.Finding{Kind: "empty", Service: service} }
+	callers := func(kind, service string) client.Finding {
+		return client.Finding{Kind: kind, Service: service, Dismiss: client.Subject{Kind: kind}}
+	}
+	login := func(protected string) client.Finding {
+		return client.Finding{Kind: "login_down", Service: "gate", Text: "gate: the login service of " + protected + " fails or hangs"}
+	}
+	for _, tt := range []struct {
+		want     string
+		problems []client.Finding
+	}{
+		{"", []client.Finding{{Kind: "part", Service: "a"}, {Kind: "from_a_later_release", Service: "b"}}},
+		{"", []client.Finding{{Kind: "failing", Service: "a", Text: "a: 20% of attempts are failing"}}},
+		{"a is down", []client.Finding{callers("failing", "a"), empty("a")}},
+		{"b.test and a are down", []client.Finding{empty("a"), empty("b"), {Kind: "site_down", Service: "b", Name: "b.test"}}},
+		{"every HTTPS site is down", []client.Finding{{Kind: "site_down", Name: "https"}}},
+		{"c is down, requests to b fail, and requests to a get no answer",
+			[]client.Finding{callers("unanswered", "a"), callers("failing", "b"), empty("c")}},
+		{"a, b and c are down, and 1 more is affected", []client.Finding{callers("failing", "d"), empty("a"), empty("b"), empty("c")}},
+		{"a, b and c are down, and at least 7 more are affected",
+			[]client.Finding{empty("a"), empty("b"), empty("c"), {Kind: "empty", Omitted: 7}, callers("failing", "d")}},
+		{"requests to a and b fail", []client.Finding{empty("gate"), login("a, b"), callers("failing", "a")}},
+		{"requests to a, b and c fail, and at least 6 more are affected", []client.Finding{login("a, b, c, d, e and 4 more")}},
+		{"requests to a fail", []client.Finding{{Kind: "login_down", Text: "Envoy edge answers requests for a with 503, because"}}},
+	} {
+		var problems []client.Seen
+		for _, f := range tt.problems {
+			problems = append(problems, client.Seen{Finding: f})
+		}
+		if got := describeDamage(problems); got != tt.want {
+			t.Errorf("got %q, want %q", got, tt.want)
+		}
+	}
+}
