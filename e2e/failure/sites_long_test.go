@@ -337,7 +337,11 @@ func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
 
 	s.partition(usSite, euSite)
 	awaitStatus(euServer, "problem: region us: all 2 endpoints")
-	s.awaitOutputOn(usServer, "rollcall status", docs.Printed(t, docs.SitesPage, "rollcall status").Compare)
+	// The guide shows a terminal, where line breaks take the place of semicolons.
+	shown := docs.Printed(t, docs.SitesPage, "rollcall status")
+	s.awaitOutputOn(usServer, "rollcall status", func(output string) error {
+		return shown.Compare(strings.ReplaceAll(output, ";", ""))
+	})
 
 	s.partition(usSite, nil)
 	awaitStatus(euServer, "all is well")
