@@ -29,6 +29,9 @@ must be in service on every Envoy too.
 If a restart fails or an EDS server rejects the application, the command stops so that the
 remaining services keep running, and prints how to continue.
 
+The command does not look at other machines. Run it on one machine at a time, while another
+machine serves.
+
 UNIT may contain *, ? and [], as with systemctl. It matches running and failed units.
 rollcall-eds goes first, because EDS servers must be upgraded before everything else.`,
 		Example: "  rollcall rolling-restart 'rollcall@web*'\n  rollcall rolling-restart 'rollcall@*' --dry-run",
