@@ -50,7 +50,7 @@ traffic. If the service gets an endpoint again, it is no longer retired.`,
 			if err != nil {
 				return err
 			}
-			flags.printServerWarnings(resp.Warnings, nil)
+			flags.printServerWarnings(resp.Warnings)
 			return flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
 				_, err := fmt.Fprintln(w, client.Printable(args[0])+" is retired")
 				return err

@@ -28,6 +28,7 @@ type planner func(current overrideState) (transaction, error)
 // commitResult describes a transaction that has been stored, or that a dry run would store.
 type commitResult struct {
 	keys          []override.Key      // The key of each edit.
+	replaced      []override.Override // What each edit found.
 	written       []override.Override // The result of each edit. Zero if the edit changed nothing.
 	before, after overrideState
 	revision      uint64 // Zero if nothing changed.
@@ -115,7 +116,7 @@ func (a *apiHandler) runTransaction(opts writeOptions, plan planner) (commitResu
 	if err != nil {
 		return commitResult{}, err
 	}
-	result := commitResult{before: before, warnings: tx.warnings}
+	result := commitResult{before: before, replaced: recordReplaced(tx.edits), warnings: tx.warnings}
 	for _, e := range tx.edits {
 		result.keys = append(result.keys, e.Key)
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -196,7 +197,9 @@ func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 	first := r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","tags":{"az":"b"},"expires_in":"1h","reason":"disk"}`, "X-Rollcall-Actor", "ann")
 	for _, same := range []string{`{}`, `{"state":"drain"}`, `{"tags":{}}`, `{"tags":{"az":"b","other":null},"reason":"disk","load_balancing_weight":null}`} {
 		got := r.mustMergePatch(200, "PATCH", hostByID, same, "X-Rollcall-Actor", "bob")
-		if got.body != first.body || got.header.Get("ETag") != first.header.Get("ETag") {
+		// A patch that sets a value is told about the expiry.
+		body := regexp.MustCompile(`,"warnings":\[.*keeps its earlier expiry.*\]`).ReplaceAllString(got.body, "")
+		if body != first.body || got.header.Get("ETag") != first.header.Get("ETag") {
 			t.Errorf("after the patch %s, the response is\n%s, want it unchanged:\n%s", same, got.body, first.body)
 		}
 	}

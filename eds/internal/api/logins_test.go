@@ -125,7 +125,7 @@ func TestEveryWriteThatTakesALoginFromAHostListsThatHost(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newLoginRig(t)
 			r.must(200, "PUT", ownFile, file)
-			r.assertWarning(tt.method, tt.path, tt.body, tt.want)
+			r.assertWarning(tt.method, tt.path, tt.body, tt.want, asPersonUnlessFile(tt.path)...)
 		})
 	}
 }

@@ -24,7 +24,11 @@ func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *com
 		edited = nil
 	}
 	result.concernsLogin = len(aboutLogins) > 0
-	warnings := slices.Concat(aboutLogins, result.warnings)
+	changes := result.changes()
+	warnings := slices.Concat(aboutLogins, result.warnings, endedDrainWarnings(opts.actor, changes, before))
+	if !opts.isFile {
+		warnings = append(warnings, sameOwnerWarnings(opts.actor, changes)...)
+	}
 
 	switch kind := result.keys[0].Kind(); {
 	case opts.isFile:
@@ -37,6 +41,7 @@ func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *com
 		containerWarnings(after.snap, edited),
 		a.effectWarnings(r, after.snap, edited),
 		revivalWarnings(before, after.snap, result.keys),
+		expiryWarnings(opts, changes),
 		a.manualListWarnings(r.Context(), opts, after.snap, edited),
 	)
 }

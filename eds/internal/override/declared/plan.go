@@ -71,6 +71,9 @@ type Plan struct {
 	Skipped   []Step // Steps that Import mode leaves out.
 	Unchanged int    // Number of overrides that already match the file.
 	Owned     int    // Number of overrides that the owner has now.
+
+	// The overrides that are no longer in the owner's file, but stay because another actor has changed them.
+	LeftBehind []override.Override
 }
 
 // New computes the plan that makes the owner's overrides match the file.
@@ -78,15 +81,12 @@ func New(in Input) Plan {
 	var p Plan
 	byKey := func(a, b *override.Override) int { return a.Compare(b.Key) }
 	slicediff.Sorted(in.Active, in.Wanted, byKey, func(current, wanted *override.Override) {
-		owned := current != nil && IsOwnedBy(in.Owner, *current)
-		if owned {
+		if current != nil && IsOwnedBy(in.Owner, *current) {
 			p.Owned++
 		}
 		switch {
 		case wanted == nil:
-			if owned && in.Mode != Import {
-				p.Steps = append(p.Steps, Step{Action: Revoke, Before: *current})
-			}
+			p.remove(in, *current)
 		case current == nil:
 			p.create(in, *wanted)
 		default:
@@ -102,6 +102,17 @@ func IsOwnedBy(owner string, o override.Override) bool { return o.Owner == owner
 // OwnedBy returns the active overrides for which IsOwnedBy is true.
 func OwnedBy(owner string, active []override.Override) []override.Override {
 	return slices.DeleteFunc(slices.Clone(active), func(o override.Override) bool { return !IsOwnedBy(owner, o) })
+}
+
+// remove plans an override that is active but not in the file.
+func (p *Plan) remove(in Input, current override.Override) {
+	switch {
+	case in.Mode == Import:
+	case IsOwnedBy(in.Owner, current):
+		p.Steps = append(p.Steps, Step{Action: Revoke, Before: current})
+	case current.Owner == in.Owner:
+		p.LeftBehind = append(p.LeftBehind, current)
+	}
 }
 
 // create plans an override that is in the file but not active. It is a conflict if another actor has revoked it.
@@ -151,6 +162,11 @@ func isEquivalent(a, b override.Override, compareReason bool) bool {
 	if reasonDiffers || !a.Until.Equal(b.Until) {
 		return false
 	}
+	return HasSameEffect(a, b)
+}
+
+// HasSameEffect reports whether a and b differ at most in their metadata and times.
+func HasSameEffect(a, b override.Override) bool {
 	return bytes.Equal(encodeEffect(a), encodeEffect(b))
 }
 

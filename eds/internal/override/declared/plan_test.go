@@ -34,7 +34,7 @@ func TestPlanForAnOverridesFileDependsOnTheOwnerAndLastEditorOfEachOverride(t *t
 		o.Key.Endpoint, o.State = override.SplitKey, ""
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2"}}, Ramp: &split.Ramp{Steps: []split.Step{{Share: 100}}}}
 	}
-	type want struct{ apply, force, imports string } // Each is "same", "", an action or "conflict".
+	type want struct{ apply, force, imports string } // Each is "same", "left", "", an action or "conflict".
 	for name, tt := range map[string]struct {
 		current *override.Override // Nil if the store has no such override.
 		wanted  *override.Override // Nil if the override is not in the file.
@@ -53,7 +53,7 @@ func TestPlanForAnOverridesFileDependsOnTheOwnerAndLastEditorOfEachOverride(t *t
 		"another actor's, and different":          {new(with(drain("", "ann"), force)), &wanted, want{"conflict", "change", ""}},
 		"another actor's, and not in the file":    {new(drain("", "ann")), nil, want{}},
 		"changed by another actor":                {new(with(drain("ci", "ann"), force)), &wanted, want{"conflict", "change", ""}},
-		"changed by another, and not in the file": {new(drain("ci", "ann")), nil, want{}},
+		"changed by another, and not in the file": {new(drain("ci", "ann")), nil, want{"left", "left", ""}},
 		"revoked by another actor":                {new(with(drain("ci", "ann"), revoke)), &wanted, want{"conflict", "create", ""}},
 		"another actor's, and revoked":            {new(with(drain("", "ann"), revoke)), &wanted, want{"create", "create", ""}},
 		"revoked by the owner":                    {new(with(drain("ci", "ci"), revoke)), &wanted, want{"create", "create", ""}},
@@ -80,6 +80,8 @@ func TestPlanForAnOverridesFileDependsOnTheOwnerAndLastEditorOfEachOverride(t *t
 // outcome summarizes a plan for a single override in one word.
 func outcome(p Plan) string {
 	switch {
+	case len(p.LeftBehind) == 1 && len(p.Steps)+len(p.Conflicts)+p.Unchanged == 0:
+		return "left"
 	case len(p.Steps) == 1:
 		return string(p.Steps[0].Action)
 	case len(p.Conflicts) == 1:

@@ -1,0 +1,75 @@
+package operator
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestUndrainWarnsOnceForEachNameOfTheEndpoint(t *testing.T) {
+	r := newTestAPI(t)
+	r.typeLine("exclude web 127.0.0.1:8081 --actor bob")
+	r.typeLine("drain web " + firstID + " --actor ci --for 1h")
+	for _, flags := range []string{" --dry-run", ""} {
+		_, stderr := r.typeLine("undrain web " + firstID + flags)
+		if strings.Count(stderr, "exclude by bob") != 1 || strings.Count(stderr, "drain by ci") != 1 {
+			t.Errorf("undrain%s printed %q, want each override once", flags, stderr)
+		}
+	}
+	if left := r.overrides(); len(left) > 0 {
+		t.Errorf("these overrides are left: %+v", left)
+	}
+}
+
+func TestTemporaryPinWarnsOnceAndOffersToRestoreTheList(t *testing.T) {
+	r := newTestAPI(t)
+	r.typeLine("merge web 127.0.0.1:9000 127.0.0.1:9001")
+	stderr := r.assertWarning("pin web 127.0.0.1:8081 --for 90m", "the list of web expires in 1h30m,")
+	if n := strings.Count(stderr, "warning:"); n != 1 {
+		t.Errorf("got %d warnings, want 1: %s", n, stderr)
+	}
+	r.assertWarning("pin web 127.0.0.1:8082", "the list of web keeps its earlier expiry")
+	r.typeLine("unpin web")
+	r.paste(stderr, "127.0.0.1:9001")
+}
+
+func TestOverrideThatOutlivesItsFileGetsAWarningButIsNoDifference(t *testing.T) {
+	const warning = "route a.test is no longer in the file, but stays because bob has changed it"
+	r := newTestAPI(t)
+	r.typeLine("apply -f " + r.writeFile("routes: {a.test: web, b.test: web}"))
+	r.typeLine("route set a.test other --actor bob")
+	r.typeLine("route set c.test other --actor bob")
+	file := r.writeFile("routes: {b.test: web}")
+	if _, stderr := r.typeLine("diff -f " + file); !strings.Contains(stderr, warning) {
+		t.Errorf("diff printed %q, want %q", stderr, warning)
+	}
+	_, command, _ := strings.Cut(r.assertWarning("apply -f "+file, warning), "to remove it: rollcall ")
+	r.typeLine(command)
+	r.assertWarning("apply -f "+file, "")
+}
+
+func TestExplicitActorGetsAWarningIfTheServerUsesAnotherName(t *testing.T) {
+	r := newTestAPI(t)
+	authenticated := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		req.Header.Set(fleet.ActorHeader, "web-1")
+		r.Config.Handler.ServeHTTP(w, req)
+	}))
+	t.Cleanup(authenticated.Close)
+	drain := "drain web 127.0.0.1:8081 --server " + authenticated.URL
+	r.assertWarning(drain+" --actor bob", "--actor bob has no effect, because the EDS server knows you as web-1")
+	r.assertWarning(drain+" --actor web-1", "")
+	r.assertWarning(drain, "")
+}
+
+func TestPinUnderASplitStoresTheEndpointsOwnWeights(t *testing.T) {
+	r := newCanaryAPI(t)
+	r.typeLine("split web version=2:5% rest:")
+	r.typeLine("pin web 127.0.0.1:8081 127.0.0.1:8082")
+	r.typeLine("split web auto")
+	if hosts := r.overrides()[0].Hosts; len(hosts) != 2 || hosts[0].Tags.Weight != 10 || hosts[1].Tags.Weight != 10 {
+		t.Errorf("the pin lists %+v, want two endpoints of weight 10", hosts)
+	}
+}

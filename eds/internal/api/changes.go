@@ -1,0 +1,90 @@
+package api
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// overrideChange is what one edit does to an override.
+type overrideChange struct {
+	was  override.Override // Has only its key if there was no override.
+	next override.Override // A tombstone if the edit revokes the override, and equal to was if it changes nothing.
+}
+
+// recordReplaced makes each edit note the override that it finds in the returned slice. Unlike a list that was read before
+// the transaction, this cannot miss a concurrent write.
+func recordReplaced(edits []override.Edit) []override.Override {
+	replaced := make([]override.Override, len(edits))
+	for i, e := range edits {
+		edits[i].Change = func(was override.Override, exists bool) (override.Override, error) {
+			replaced[i] = was
+			return e.Change(was, exists)
+		}
+	}
+	return replaced
+}
+
+func (result commitResult) changes() []overrideChange {
+	changes := make([]overrideChange, len(result.replaced))
+	for i, was := range result.replaced {
+		changes[i] = overrideChange{was, result.written[i]}
+		if result.written[i].Stamp.IsZero() {
+			changes[i].next = was
+		}
+	}
+	return changes
+}
+
+// namedFields returns the sorted fields that a write sets or removes, spelled as by fieldsOf. A file has no patch and repeats
+// every field, so there they are the fields that change, or all of them if only the terms change.
+func (c overrideChange) namedFields(patch mergePatch) []string {
+	was, next := fieldsOf(c.was), fieldsOf(c.next)
+	all := maps.Clone(was)
+	maps.Copy(all, next)
+	names := slices.Sorted(maps.Keys(all))
+	switch {
+	case patch != nil:
+		return slices.DeleteFunc(names, func(name string) bool { return !patch.hasField(name) })
+	case maps.Equal(was, next):
+		return names
+	default:
+		return slices.DeleteFunc(names, func(name string) bool { return was[name] == next[name] })
+	}
+}
+
+// unnamedFields returns the sorted fields that the override keeps although the write does not name them.
+func (c overrideChange) unnamedFields(patch mergePatch) []string {
+	kept := fieldsOf(c.next)
+	for _, name := range c.namedFields(patch) {
+		delete(kept, name)
+	}
+	return slices.Sorted(maps.Keys(kept))
+}
+
+// fieldsOf returns the values that o sets for an endpoint or as a service's settings, by their paths in a patch.
+func fieldsOf(o override.Override) map[string]string {
+	settings := o.ServiceSettings.JSON()
+	fields := map[string]string{
+		"state":     string(o.State),
+		"protocol":  settings.Protocol,
+		"lb_policy": settings.Policy,
+		"near":      settings.Near,
+		"warmup":    settings.Warmup,
+		"aperture":  string(settings.Aperture),
+	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		fields[setting.Name] = setting.Get(o.HTTPSettings)
+	}
+	maps.DeleteFunc(fields, func(_, value string) bool { return value == "" })
+	if o.Weight != 0 {
+		fields["load_balancing_weight"] = strconv.Itoa(int(o.Weight))
+	}
+	for name, value := range o.Tags {
+		fields["tags."+name] = value
+	}
+	return fields
+}

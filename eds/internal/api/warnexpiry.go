@@ -1,0 +1,101 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/declared"
+	"github.com/rollcall-fleet/rollcall/internal/advice"
+)
+
+// expiryWarnings reports the expiries that may surprise the operator. All fields of an override share one expiry, and an
+// override that expires leaves nothing behind, not even the override that it replaced.
+func expiryWarnings(opts writeOptions, changes []overrideChange) (warnings []string) {
+	for _, c := range changes {
+		if c.was.Stamp.IsZero() || c.next.Until.IsZero() || c.renewsOwnDrain(opts.actor) {
+			continue
+		}
+		subject, outcome := c.describeExpiry(opts.patch)
+		var text string
+		var lines []string
+		switch {
+		case c.endsPermanent(opts.patch):
+			text = fmt.Sprintf("%s expires %s, and the permanent one does not come back: %s", subject, whenExpires(c.next), outcome)
+			lines = c.adviseRestoring(opts)
+		case c.inheritsExpiry(opts):
+			text = fmt.Sprintf("%s keeps its earlier expiry, at %s: %s", subject, formatUTC(c.next.Until), outcome)
+			lines = []string{c.adviseKeeping(opts)}
+		default:
+			continue
+		}
+		if opts.isFile {
+			lines = []string{`to avoid that, apply the file again before then, with the lasting value and no "until"`}
+		}
+		warnings = append(warnings, advice.Warning(text, lines...))
+	}
+	return truncateList(warnings)
+}
+
+// renewsOwnDrain reports whether actor changes only the terms of their own override, which is only a drain or an exclusion.
+func (c overrideChange) renewsOwnDrain(actor string) bool {
+	isOnlyDrain := c.was.State.TakesOut() && len(fieldsOf(c.was)) == 1
+	return c.was.Actor == actor && isOnlyDrain && hasSameEffect(c.was, c.next)
+}
+
+// endsPermanent reports whether the new expiry will end something permanent. The fields of an endpoint that the write names
+// are meant to expire, which restores the normal state.
+func (c overrideChange) endsPermanent(patch mergePatch) bool {
+	if kind := c.was.Kind(); kind == override.KindEndpoint || kind == override.KindSelection {
+		return c.was.Until.IsZero() && len(c.unnamedFields(patch)) > 0
+	}
+	return c.was.Until.IsZero()
+}
+
+// inheritsExpiry reports whether the write sets a value that gets the expiry of the earlier override.
+func (c overrideChange) inheritsExpiry(opts writeOptions) bool {
+	switch {
+	case opts.patch != nil:
+		fields := fieldsOf(c.next)
+		setsValue := slices.ContainsFunc(c.namedFields(opts.patch), func(name string) bool { return fields[name] != "" })
+		return setsValue && !opts.patch.hasExpiry()
+	case opts.isFile: // An edit has left "until" in place.
+		return c.next.Until.Equal(c.was.Until) && !declared.HasSameEffect(c.was, c.next)
+	default: // A PUT inherits nothing by itself, but the CLI and the console copy the time that they have read.
+		return opts.duration == 0 && c.next.Until.Sub(c.was.EndsAt(time.Now())).Abs() < time.Second
+	}
+}
+
+// describeExpiry returns what expires, and what happens then.
+func (c overrideChange) describeExpiry(patch mergePatch) (subject, outcome string) {
+	switch o := c.next; o.Kind() {
+	case override.KindRoute:
+		return "the route " + o.Route, "its requests then get 404, unless a service claims it or another route matches"
+	case override.KindSplit:
+		return "the split of " + o.Service, "every endpoint then gets requests by its own weight, even in a group that has 0%"
+	case override.KindList:
+		return "the list of " + o.Service, "the service then has only the endpoints that register themselves"
+	case override.KindSettings:
+		return "the override of the settings of " + o.Service,
+			"all of its settings then return to what the endpoints declare, or to their defaults"
+	default:
+		outcome = "everything that it sets then ends"
+		if unnamed := c.unnamedFields(patch); len(unnamed) > 0 {
+			outcome += ", including its " + strings.Join(unnamed, ", ")
+		}
+		return "the override of the " + o.Name(), outcome
+	}
+}
+
+// whenExpires returns a phrase such as "in 1h". A duration is not turned into a time, because a write would then word its
+// warning differently from its dry run, and the CLI would print both.
+func whenExpires(o override.Override) string {
+	if o.For == 0 {
+		return "at " + formatUTC(o.Until)
+	}
+	return "in " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(o.For.String())
+}
+
+func formatUTC(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
