@@ -17,3 +17,13 @@ export function agreed(preview) {
   const what = consequence(preview)
   return !what || confirm(what + '. Continue?')
 }
+
+/**
+ * minEndpointsLeft returns the value of keep for a confirmed preview. It is 1, or 0 if the preview already empties a service.
+ * @param {{ served?: { after: number }, changes?: { served: { before: number, after: number } }[] }} preview
+ * @returns {number}
+ */
+export function minEndpointsLeft({ served, changes }) {
+  const emptiesService = changes ? changes.some((c) => c.served.before > 0 && c.served.after === 0) : !served?.after
+  return emptiesService ? 0 : 1
+}
