@@ -107,4 +107,29 @@ func TestDeployScriptStopsBeforeARestartThatWouldDoHarm(t *testing.T) {
 	h.AwaitServedCount(h.Service, 2)
 	h.Rollcall("weight", h.Service, only.ID, "2")
 	expectStop(address, 1, `"status":412`)
+	h.Rollcall("drain", h.Service, only.ID, "--reason", "deploy") // The weight remains.
+	expectStop(address, 1, `"status":412`)
+	h.Rollcall("weight", h.Service, only.ID, "auto", "--reason", "disk errors")
+	expectStop(address, 1, `"status":412`)
+	h.Rollcall("exclude", h.Service, only.ID, "--reason", "deploy")
+	expectStop(address, 1, `"status":412`)
+}
+
+func TestDeployScriptCanRunAgainAfterItWasKilled(t *testing.T) {
+	harness.Parallel(t)
+	prereq.Program(t, "curl", "curl")
+	prereq.Program(t, "jq", "jq")
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddUpstream()
+	address := localfleet.LoopbackAddr(h.AddUpstream().Port)
+	h.AwaitServedCount(h.Service, 2)
+
+	killed := startDeployScript(h, address)
+	killed.stopOnRequest(address, killed.Kill)
+	h.AwaitServedCount(h.Service, 1)
+	again := startDeployScript(h, address)
+	again.stopOnRequest(address, func() {})
+	harness.AwaitExit(t, again.Process, 0)
+	h.AwaitServedCount(h.Service, 2)
 }
