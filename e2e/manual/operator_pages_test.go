@@ -232,6 +232,8 @@ func runStep(t *testing.T, home string, step pageStep) {
 		}
 		switch {
 		case strings.HasPrefix(line, "rollcall merge"): // It warns that nothing listens at the example's address.
+		case strings.HasPrefix(line, "rollcall import"): // It takes over that merged list.
+			docs.AssertNoWarning(t, line, strings.Replace(output, "rollcall: warning: 127.0.0.1:9000 refuses connections\n", "", 1))
 		case strings.HasPrefix(line, "rollcall drain 127.0.0.1 "): // That machine has every endpoint of the example.
 			if !strings.Contains(output, "myservice is left with no endpoint in service") {
 				t.Errorf("%s does not warn about the outage: %s", line, output)
