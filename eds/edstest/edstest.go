@@ -30,6 +30,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/turn"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -96,6 +97,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	handler := api.New(api.Options{
 		Registry:           s.loop,
 		Overrides:          store,
+		TakeTurn:           takeTurnAtOnce,
 		Dismiss:            dismissals.Add,
 		Registrations:      registrations,
 		Discovery:          discovery,
@@ -287,4 +289,9 @@ func (fakeKeyring) Use(_ context.Context, fingerprint string, _ []string) (strin
 
 func (r fakeKeyring) Remove(ctx context.Context, fingerprint string, _ []string) (string, client.Keys, error) {
 	return r.Use(ctx, fingerprint, nil)
+}
+
+// takeTurnAtOnce lets every write proceed, because there is no other server to wait for.
+func takeTurnAtOnce(context.Context) (turn.End, error) {
+	return func(turn.Stamps) error { return nil }, nil
 }
