@@ -2,21 +2,39 @@ package status
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// adviseAfterReboot says how to bring back the first of the endpoints that is missing after a reboot, or returns "". The
-// container's log would not help, because only `docker start` prints why the engine cannot start it. The advice has a
+// maxStartsAdvised limits the containers in one command. The status advises the next ones once those are back.
+const maxStartsAdvised = 10
+
+// adviseAfterReboot says how to bring back the containers that are missing after the reboot of one machine, or returns "".
+// Their logs would not help, because only `docker start` prints why the engine cannot start a container. The advice has a
 // condition, because a container that is still starting looks the same.
 func adviseAfterReboot(in Input, down ...downEndpoint) string {
+	var machine string
+	var containers []string
 	for _, d := range down {
-		if in.Snapshot.IsMissingAfterReboot(in.Now, d.Endpoint) {
-			container, machine := d.Tags[agentproto.TagContainer], d.Tags[agentproto.TagMachine]
-			return sanitize.Clean(fmt.Sprintf("machine %s is back after its reboot, but container %s is not; "+
-				"if it did not start, run `docker start %s` on %[1]s, or the same with podman", machine, container, shellQuote(container)))
+		isElsewhere := machine != "" && machine != d.Tags[agentproto.TagMachine]
+		if !isElsewhere && in.Snapshot.IsMissingAfterReboot(in.Now, d.Endpoint) {
+			machine = d.Tags[agentproto.TagMachine]
+			containers = append(containers, shellQuote(d.Tags[agentproto.TagContainer]))
 		}
 	}
-	return ""
+	if len(containers) == 0 {
+		return ""
+	}
+	slices.Sort(containers)
+	containers = slices.Compact(containers) // A container can have several endpoints.
+	missing := fmt.Sprintf("container %s is not; if it", containers[0])
+	if len(containers) > 1 {
+		missing = fmt.Sprintf("%d containers are not; if they", len(containers))
+	}
+	names := strings.Join(containers[:min(len(containers), maxStartsAdvised)], " ")
+	return sanitize.Clean(fmt.Sprintf("machine %s is back after its reboot, but %s did not start, "+
+		"run `docker start %s` on %[1]s, or the same with podman", machine, missing, names))
 }

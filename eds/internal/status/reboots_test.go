@@ -71,3 +71,13 @@ func TestContainerThatHasStartedAfterARebootButIsNotReadyGetsItsLog(t *testing.T
 		t.Errorf("the problem is %q", s.Problems[0].Text)
 	}
 }
+
+func TestMachineThatHasRebootedGetsOneCommandForAllItsContainers(t *testing.T) {
+	p := newPool(t)
+	p.shutDownMachine(0, 3)
+	p.updateMember(3, func(m *fleet.Member) {
+		m.Endpoint.Tags = map[string]string{agentproto.TagMachine: "m1", agentproto.TagContainer: "db"}
+	})
+	p.setAgent(fleet.Alive)
+	p.expectProblem(0, "zone", "2 containers are not; if they did not start, run `docker start app db` on m1")
+}
