@@ -95,6 +95,9 @@ func (l findingLayout) textLines(text string, margin int, c colour) (lines []lin
 		lines = append(lines, line{part, c})
 	}
 	for _, clause := range clauses[1:] {
+		if l.isBrief && clause == "Envoys ask for it" { // The headline implies this, and the cause should be near the top.
+			continue
+		}
 		for _, part := range wrapClause(clause, l.width, clauseMargin, clauseMargin+2) {
 			lines = append(lines, line{text: part})
 		}
