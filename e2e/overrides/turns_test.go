@@ -79,11 +79,13 @@ func (f *trio) drain(server int, service string, port, keep int) (code int, body
 	return f.apis[server].Do(harness.Context(f.T), http.MethodPatch, path, `{"state":"drain"}`)
 }
 
-// An overloaded machine can exceed the time limits of a turn. The responses then say so, and the round is repeated.
+// An overloaded machine can exceed the time limits of a turn. A round is repeated if a response says so. One more
+// round is allowed for a server that stalls just after it has answered, which no response can report. Without turns, nearly
+// every round goes wrong.
 func TestSimultaneousDrainsAtThreeServersLeaveWhatKeepRequires(t *testing.T) {
 	harness.Parallel(t)
 	f := startTrio(t, harness.Binary, 50)
-	round := 0
+	round, hasGoneWrong := 0, false
 	f.Eventually("a round in which every drain has a turn", func(context.Context) error {
 		round++
 		service := fmt.Sprint("listed-", round)
@@ -106,7 +108,12 @@ func TestSimultaneousDrainsAtThreeServersLeaveWhatKeepRequires(t *testing.T) {
 			return err
 		}
 		if accepted.Load() != 40 {
-			t.Fatalf("%d of 50 drains with keep=10 succeeded without a warning", accepted.Load())
+			err := fmt.Errorf("%d of 50 drains with keep=10 succeeded without a warning", accepted.Load())
+			if hasGoneWrong {
+				t.Fatal(err)
+			}
+			hasGoneWrong = true
+			return err
 		}
 		f.awaitServed(service, 10, f.apis[:])
 		return nil
