@@ -17,6 +17,10 @@ peers)
 	scripts/fetch/system-packages.sh peers
 	go run ./e2e/bench/peers "$@"
 	;;
+setups)
+	# It needs root, ip and nft.
+	scripts/as-built.sh go run ./e2e/bench/peers -setups "$@"
+	;;
 fanout)
 	go run ./eds/internal/bench/fanout "$@"
 	go test ./eds/internal/xds/resources -run XXX -bench MergeToBytes -benchtime 300x
@@ -36,7 +40,7 @@ idle)
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
-	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, fanout, gossip, agents or idle" >&2
+	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, fanout, gossip, agents or idle" >&2
 	exit 2
 	;;
 esac

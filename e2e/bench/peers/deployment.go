@@ -39,6 +39,7 @@ type endpoint struct {
 	ip      string
 	port    int
 	work    time.Duration
+	fails   bool
 	process *localfleet.Process // The application, or the wrapper that runs it.
 }
 
@@ -106,6 +107,7 @@ func (d *deployment) startAll(ctx context.Context, r row) error {
 	if r.slowEndpoint {
 		d.endpoints[0].work = slowWork
 	}
+	d.endpoints[0].fails = r.failingEndpoint
 	if err := d.stack.driver.start(ctx, d); err != nil {
 		return err
 	}
@@ -161,7 +163,9 @@ func (d *deployment) spawn(machine int, program string, args ...string) (*localf
 }
 
 // appArgs returns the arguments of an endpoint's application.
-func appArgs(e *endpoint) []string { return []string{"-listen", e.addr(), "-work", e.work.String()} }
+func appArgs(e *endpoint) []string {
+	return []string{"-listen", e.addr(), "-work", e.work.String(), "-fail=" + strconv.FormatBool(e.fails)}
+}
 
 // api returns a client for an HTTP server, as seen from the proxy's machine.
 func (d *deployment) api(addr string) *localfleet.API {

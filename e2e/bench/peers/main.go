@@ -3,7 +3,7 @@
 // namespaces of its own. The results are Markdown tables. docs/internals/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
-// with `make bench BENCH=peers`.
+// with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go).
 package main
 
 import (
@@ -11,16 +11,27 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"regexp"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // trialTimeout limits one trial, including the start of its deployment.
 const trialTimeout = 2 * time.Minute
+
+// comparison is what one run measures and prints.
+type comparison struct {
+	rows   []row
+	stacks []stack
+	print  func(io.Writer, []stackResult) error
+}
 
 func main() {
 	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more; "+
@@ -30,9 +41,15 @@ func main() {
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
 		"rollcall, envoy, rollcall-full-scan, rollcall-tcp, traefik, traefik-p2c, caddy, caddy-least, haproxy, "+
 		"haproxy-least")
+	comparesSetups := flag.Bool("setups", false, "compare setups of rollcall instead, with the rows crash, hang, slow and "+
+		"failing, and the stacks dynamic, two-servers, own-routes, static, weights and tcp")
 	flag.Parse()
+	c := comparison{allRows(), allStacks(), printTable}
+	if *comparesSetups {
+		c = comparison{setupRows(), allSetups(), printSetups}
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *trials, *rowPattern, *stackPattern)
+	err := run(ctx, c, *trials, *rowPattern, *stackPattern)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
@@ -40,12 +57,12 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, trials int, rowPattern, stackPattern string) error {
+func run(ctx context.Context, c comparison, trials int, rowPattern, stackPattern string) error {
 	if trials < 1 {
 		return fmt.Errorf("-trials is %d: want 1 or more", trials)
 	}
-	rows, rowErr := filterByName(allRows(), rowPattern, func(r row) string { return r.name })
-	stacks, stackErr := filterByName(allStacks(), stackPattern, func(s stack) string { return s.name })
+	rows, rowErr := filterByName(c.rows, rowPattern, func(r row) string { return r.name })
+	stacks, stackErr := filterByName(c.stacks, stackPattern, func(s stack) string { return s.name })
 	if err := errors.Join(rowErr, stackErr); err != nil {
 		return err
 	}
@@ -72,7 +89,7 @@ func run(ctx context.Context, trials int, rowPattern, stackPattern string) error
 		}
 		fmt.Fprintf(os.Stderr, "%s took %s\n", r.name, time.Since(began).Round(time.Second))
 	}
-	return errors.Join(append(failed, ctx.Err(), printTable(os.Stdout, all))...)
+	return errors.Join(append(failed, ctx.Err(), c.print(os.Stdout, all))...)
 }
 
 // filterByName returns the items whose name matches a regular expression. It is an error if there are none.
@@ -94,14 +111,23 @@ func filterByName[T any](items []T, pattern string, nameOf func(T) string) ([]T,
 func measure(ctx context.Context, tools tools, r row, trials int, stacks []stackResult) error {
 	failures := make([]error, len(stacks))
 	for range trials {
+		var running sync.WaitGroup
 		for i, s := range stacks {
 			if ctx.Err() != nil || failures[i] != nil || !s.isMeasuredIn(r) {
 				continue
 			}
-			if err := runTrial(ctx, tools, s.stack, r, s.samples); err != nil {
-				failures[i] = fmt.Errorf("%s, %s: %w", s.name, r.name, err)
+			running.Go(func() {
+				if err := runTrial(ctx, tools, s.stack, r, s.samples); err != nil {
+					failures[i] = fmt.Errorf("%s, %s: %w", s.name, r.name, err)
+				}
+			})
+			if r.overlapsAfter == 0 {
+				running.Wait()
+			} else {
+				_ = backoff.Sleep(ctx, r.overlapsAfter) // The next iteration checks ctx.
 			}
 		}
+		running.Wait()
 	}
 	return errors.Join(failures...)
 }

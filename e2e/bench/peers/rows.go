@@ -25,15 +25,19 @@ const (
 // row is a scenario. It has either a trial, which fills one or two columns of the main table, or workloads, each of
 // which gets a table of its own.
 type row struct {
-	name         string   // The name for -rows.
-	once         bool     // One trial is enough, because it already covers many requests or many restarts.
-	slowEndpoint bool     // The first endpoint is 60 times slower than the others.
-	httpsHosts   int      // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
-	onlyStacks   []string // If set, only these stacks are measured.
-	reloads      bool     // The proxy is started with whatever it needs to reload.
-	hasOneCopy   bool     // The service has a single endpoint.
-	trial        func(ctx context.Context, d *deployment, results samples) error
-	workloads    []workload
+	name            string   // The name for -rows.
+	once            bool     // One trial is enough, because it already covers many requests or many restarts.
+	slowEndpoint    bool     // The first endpoint is 60 times slower than the others.
+	failingEndpoint bool     // The first endpoint passes its health check, but fails every request of the load.
+	httpsHosts      int      // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
+	onlyStacks      []string // If set, only these stacks are measured.
+	reloads         bool     // The proxy is started with whatever it needs to reload.
+	hasOneCopy      bool     // The service has a single endpoint.
+	trial           func(ctx context.Context, d *deployment, results samples) error
+	workloads       []workload
+
+	// If set, the next stack's trial starts after this time, because a trial is idle for most of its duration.
+	overlapsAfter time.Duration
 }
 
 // trialCount returns how many trials the row gets, given the value of -trials.
@@ -152,7 +156,7 @@ func restartInTurn(ctx context.Context, d *deployment, results samples) error {
 }
 
 // hangEndpoint pauses an application with SIGSTOP. Its kernel still accepts connections. If rollcall checks only that,
-// it never removes the endpoint, so the load then continues until its status reports the problem.
+// it never removes the endpoint, so in the comparison of stacks the load continues until its status reports the problem.
 func hangEndpoint(ctx context.Context, d *deployment, results samples) error {
 	var hungAt time.Time
 	answers, err := underLoad(ctx, d, func(*load) error {

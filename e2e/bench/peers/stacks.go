@@ -67,7 +67,7 @@ type rollcall struct {
 
 func edsGossipAddr(d *deployment) string { return d.network.Addr(proxyMachine) + ":7946" }
 
-func (r rollcall) start(ctx context.Context, d *deployment) error {
+func (r rollcall) startServer(ctx context.Context, d *deployment) error {
 	args := []string{"eds", "--insecure", "--gossip", edsGossipAddr(d), "--data-dir", "data"}
 	if r.policy != "" {
 		args = append(args, "--lb-policy", r.policy)
@@ -76,7 +76,11 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 	if err != nil {
 		return err
 	}
-	if err := eds.Await(ctx, d.api(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
+	return eds.Await(ctx, d.api(localfleet.DefaultAddresses().HTTP).Ready)
+}
+
+func (r rollcall) start(ctx context.Context, d *deployment) (err error) {
+	if err := r.startServer(ctx, d); err != nil {
 		return err
 	}
 	for _, host := range d.hosts {
@@ -85,7 +89,7 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 			return err
 		}
 	}
-	args = []string{"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"]}
+	args := []string{"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"]}
 	if d.servesHTTPS() {
 		args = append(args, "--tls-dir", tlsDir)
 	}
@@ -97,7 +101,12 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 	return err
 }
 
-func (r rollcall) startEndpoint(_ context.Context, d *deployment, e *endpoint) (err error) {
+func (r rollcall) startEndpoint(_ context.Context, d *deployment, e *endpoint) error {
+	return r.runApp(d, e)
+}
+
+// runApp starts an endpoint's application under `rollcall run`, which also gets flags.
+func (r rollcall) runApp(d *deployment, e *endpoint, flags ...string) (err error) {
 	args := []string{
 		"run", "--service", service, "--address", e.ip, "--port", strconv.Itoa(e.port), "--health", r.health,
 		"--insecure", "--gossip", e.ip + ":0", "--join", edsGossipAddr(d),
@@ -105,7 +114,7 @@ func (r rollcall) startEndpoint(_ context.Context, d *deployment, e *endpoint) (
 	if d.hasOneCopy() {
 		args = append(args, rollcallPatience)
 	}
-	e.process, err = d.spawn(e.machine, "rollcall", slices.Concat(args, []string{"--", d.tools.paths["app"]}, appArgs(e))...)
+	e.process, err = d.spawn(e.machine, "rollcall", slices.Concat(args, flags, []string{"--", d.tools.paths["app"]}, appArgs(e))...)
 	return err
 }
 

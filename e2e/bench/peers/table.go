@@ -16,6 +16,7 @@ const (
 	columnRolling
 	columnHang
 	columnSlow
+	columnFailing
 	columnMachine
 	columnReload
 	columnOnlyCopy
@@ -38,6 +39,8 @@ func (c column) describe() (heading, format string) {
 		return "Lost to a hang", "%.0f"
 	case columnSlow:
 		return "Share of a slow endpoint", "%.1f%%"
+	case columnFailing:
+		return "Share of a failing endpoint", "%.1f%%"
 	case columnMachine:
 		return "Lost with a machine", "%.0f"
 	case columnReload:

@@ -34,3 +34,14 @@ func TestTableComparesTransferSpeedsWithTraefik(t *testing.T) {
 		}
 	}
 }
+
+func TestTableOfSetupsHasAColumnForEachFault(t *testing.T) {
+	var out strings.Builder
+	err := printSetups(&out, []stackResult{{allSetups()[0], samples{columnStart: {90}, columnHang: {9, 4, 7}, columnFailing: {5}}}})
+	want := "| Setup | Lost to `kill -9` | Lost to a hang | Share of a slow endpoint | Share of a failing endpoint |\n" +
+		"|---|---|---|---|---|\n" +
+		"| A dynamic Envoy |  | 7 (9) |  | 5.0% |\n"
+	if err != nil || out.String() != want {
+		t.Errorf("got error %v and table\n%s\nwant\n%s", err, &out, want)
+	}
+}

@@ -18,6 +18,7 @@ const maxDownload = 256 << 20
 func main() {
 	addr := flag.String("listen", "127.0.0.1:9000", "address to listen on")
 	workTime := flag.Duration("work", 5*time.Millisecond, "how long a request to /work takes")
+	fails := flag.Bool("fail", false, "answer every request to /work at once with status 500")
 	flag.Parse()
 	pid := strconv.Itoa(os.Getpid())
 	server := http.Server{
@@ -34,6 +35,10 @@ func main() {
 				_, _ = w.Write(make([]byte, min(max(size, 0), maxDownload)))
 				return
 			case "/work":
+				if *fails {
+					http.Error(w, pid, http.StatusInternalServerError)
+					return
+				}
 				time.Sleep(*workTime)
 			}
 			_, _ = io.WriteString(w, pid)
