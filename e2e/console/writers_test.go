@@ -75,6 +75,20 @@ func TestStaleDrainDialogAsksBeforeItEmptiesTheService(t *testing.T) {
 	h.AwaitServedCount(h.Service, 0)
 }
 
+func TestStaleDialogForSeveralEndpointsDrainsNoneOfThem(t *testing.T) {
+	harness.Parallel(t)
+	h, c, first, second := openTwoVersions(t)
+	third := localfleet.LoopbackAddr(h.AddUpstream().Port)
+	c.Visit("#/services/myservice?on=" + first + "," + second)
+	c.AwaitText("3 of 3 in service")
+	c.Click("", "Change 2 endpoints")
+	c.AwaitText("2 of 3 endpoints, with")
+	h.Rollcall("drain", h.Service, third)
+	c.Click("", "Drain")
+	c.AwaitText("The endpoints have changed since the preview")
+	h.AwaitServedCount(h.Service, 2)
+}
+
 func TestStaleUnpinDialogKeepsAnotherOperatorsPin(t *testing.T) {
 	harness.Parallel(t)
 	h, c, first, second := openTwoVersions(t)

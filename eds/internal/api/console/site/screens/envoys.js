@@ -15,7 +15,7 @@ export function envoys(app) {
   list.sort((a, b) => Boolean(b.last_nack) - Boolean(a.last_nack) || behind(b).length - behind(a).length || byName(clientName(a), clientName(b)))
   return [
     h('h1', {}, 'Envoys'), banners, search(),
-    all.length === 0 ? known && h('div', { class: 'empty' }, h('p', {}, 'No Envoy is connected. To start an Envoy, run:'), h('pre', {}, 'rollcall envoy run'))
+    all.length === 0 ? known && h('div', { class: 'empty' }, h('p', {}, 'No Envoy is connected. To start an Envoy, run:'), h('pre', {}, 'rollcall envoy run --dynamic'))
       : table(columns(app), list, { key: (c) => `${c.server} ${c.node} ${c.peer} ${c.transport} ${c.connected}`, label: 'Envoys', rowClass: (c) => (c.last_nack ? 'bad' : behind(c).length ? 'held' : '') }),
     callers(reports),
   ]

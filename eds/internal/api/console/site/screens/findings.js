@@ -95,7 +95,7 @@ const operatorScreens = (app) => app.state.status?.you.role === 'operator' && ap
  * @param {App} app
  * @param {Finding} problem
  */
-function remedyButton(app, { then = '', service }) {
+function remedyButton(app, { then = '', service = '' }) {
   const screens = operatorScreens(app)
   if (!screens) return null
   const [, command, argument] = /^rollcall (unpin|undo) (.*)/.exec(then) ?? []

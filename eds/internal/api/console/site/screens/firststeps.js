@@ -12,12 +12,12 @@ export function firstSteps(status) {
   if (!status?.clients.connected) {
     steps.push({
       title: 'Start an Envoy',
-      text: 'It listens on port 10000, and sends requests to “myservice”.',
-      command: 'rollcall envoy run',
+      text: 'It listens on port 10000, and chooses the service by a request’s host name.',
+      command: 'rollcall envoy run --dynamic',
     }, {
       title: 'Send a request',
       text: 'The sample application responds with its id.',
-      command: 'curl localhost:10000',
+      command: 'curl -H Host:myservice localhost:10000',
     })
   }
   return nextSteps('Get started', 'No service has registered yet. This page updates as soon as one does. The commands assume the default ports.', steps)
