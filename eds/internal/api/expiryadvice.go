@@ -55,7 +55,7 @@ func (c overrideChange) adviseRestoring(opts writeOptions) []string {
 		lines := []string{c.adviseKeeping(opts)}
 		if o.Weight != 0 {
 			restore := advice.New("weight", o.Service, o.Endpoint, strconv.Itoa(int(o.Weight))).Forever()
-			lines = append(lines, restore.To("restore the weight afterwards"))
+			lines = append(lines, restore.To("restore the weight, but only after that expiry"))
 		}
 		return lines
 	}

@@ -19,7 +19,8 @@ const (
 	warningDialTimeout  = 500 * time.Millisecond
 )
 
-// manualListWarnings checks the manual lists among the written overrides. They share one time limit.
+// manualListWarnings checks the manual lists among the written overrides. They share one time limit for dialing, so an
+// address that drops packets can keep those of later lists from being dialed.
 func (a *apiHandler) manualListWarnings(
 	ctx context.Context,
 	opts writeOptions,

@@ -12,7 +12,7 @@ import (
 
 // This file has the warnings about overrides that several people, pipelines or files write.
 
-// endedDrainWarnings reports the drains and exclusions of other operators that actor's changes end or shorten.
+// endedDrainWarnings reports the drains and exclusions of other operators that actor's changes end, shorten or take over.
 func endedDrainWarnings(actor string, changes []overrideChange, before overrideState) (warnings []string) {
 	warn := func(verb string, o override.Override, outcome string) {
 		if o.State.TakesOut() && o.Actor != actor {
@@ -27,6 +27,8 @@ func endedDrainWarnings(actor string, changes []overrideChange, before overrideS
 			warn("replaces", c.was, "; it now expires "+whenExpires(c.next))
 		case c.next.State != c.was.State:
 			warn("replaces", c.was, "")
+		case c.next.Actor != c.was.Actor: // An override has one actor, so this is the last chance to name the earlier one.
+			warn("replaces", c.was, "; that state stays, but under your name")
 		}
 		for _, o := range c.overruledByForce(before) {
 			warn("replaces", *o, "; it has no effect on "+c.next.Endpoint+" while the force lasts")
@@ -88,6 +90,9 @@ func sameOwnerWarnings(actor string, changes []overrideChange) (warnings []strin
 func leftBehindWarnings(overrides []override.Override) (warnings []string) {
 	for _, o := range overrides {
 		text := fmt.Sprintf("the override of the %s is no longer in the file, but stays because %s has changed it", o.Name(), o.Actor)
+		if o.State.TakesOut() { // Removing it would put the endpoint back into service.
+			text += ": " + describeDrain(o)
+		}
 		warnings = append(warnings, advice.Warning(text, advice.New("undo", o.Key.ID()).To("remove it")))
 	}
 	return truncateList(warnings)

@@ -31,8 +31,9 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 		selected  = "PATCH /hosts?tag=version=v2 "
 		file      = `PUT /declared/ci?force=true {"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"load_balancing_weight":5}}}}}`
 
-		anns     = `exclude by ann, until revoked: disk (host 127.0.0.1:8081 of service "myservice")`
-		inherits = "keeps its earlier expiry"
+		anns      = `exclude by ann, until revoked: disk (host 127.0.0.1:8081 of service "myservice")`
+		takenOver = "that state stays, but under your name"
+		inherits  = "keeps its earlier expiry"
 	)
 	byID := "PATCH /edsservice/myservice/hosts/" + memberID.String() + " "
 	for name, tt := range map[string]struct {
@@ -54,12 +55,13 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 		"own permanent weight":      {weight, "ann", drain10m, []string{"rollcall weight myservice 127.0.0.1:8081 5 --for forever"}},
 		"own permanent tag":         {patch + `{"tags":{"a":"1"}}`, "ann", patch + `{"tags":{"b":"1"},"expires_in":"1h"}`, []string{"its tags.a"}},
 		"inherited by an exclusion": {drain10m, "ann", exclude, []string{inherits}},
-		"inherited by a weight":     {drain10m, "ci", weight, []string{inherits}},
+		"inherited by a weight":     {drain10m, "ci", weight, []string{takenOver, inherits}},
 		"inherited by a repetition": {drain10m, "ci", drain, []string{inherits}},
 
-		"longer drain":             {drain10m, "ci", drain1h, nil},
-		"drain made permanent":     {drain10m, "ci", patch + `{"state":"drain","expires_in":null}`, nil},
-		"permanent weight":         {exclude, "ci", weight, nil},
+		"longer drain":         {drain10m, "ci", drain1h, []string{takenOver}},
+		"drain made permanent": {drain10m, "ci", patch + `{"state":"drain","expires_in":null}`, []string{takenOver}},
+		"permanent weight":     {exclude, "ci", weight, []string{anns + "; " + takenOver}},
+
 		"drain under another name": {exclude, "ci", byID + `{"state":"drain","expires_in":"10m"}`, nil},
 		"named field expires":      {weight, "ann", weight10m, nil},
 		"own drain gets an expiry": {drain, "ann", drain10m, nil},
@@ -117,4 +119,11 @@ func TestManualChangeUnderTheNameOfAFileWarnsThatApplyMayUndoIt(t *testing.T) {
 		assertEachContains(t, r.previewAndWrite("web-1", apply))
 	}
 	assertEachContains(t, r.previewAndWrite("ann", drain))
+}
+
+func TestAdviceToRemoveALeftoverOverrideShowsItsExclusion(t *testing.T) {
+	r := newCanaryRig(t)
+	r.previewAndWrite("ci", `PUT /declared/ci {"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"load_balancing_weight":5}}}}}`)
+	r.previewAndWrite("ann", "PATCH "+canaryHost+` {"state":"exclude","reason":"disk"}`)
+	assertEachContains(t, r.previewAndWrite("ci", `PUT /declared/ci {"services":{}}`), "exclude by ann, until revoked: disk")
 }
