@@ -39,6 +39,7 @@ func TestServerThatTimedOutIsTriedLastFor30Seconds(t *testing.T) {
 		"after a read":            {"a up", []step{{0, read, "a up"}, {29 * time.Second, write, "up"}, {time.Second, read, "a up"}}},
 		"a write is not repeated": {"a up", []step{{0, write, "a"}, {0, write, "up"}}},
 		"a dry run is repeated":   {"a up", []step{{0, dryRun, "a up"}, {0, write, "up"}}},
+		"a diff is repeated":      {"a up", []step{{0, request{method: http.MethodPost, path: "/diff/ci"}, "a up"}}},
 		"no time was left":        {"a b up", []step{{0, read, "a b"}, {0, write, "up"}}},
 		"all have timed out":      {"a b", []step{{0, write, "a"}, {0, write, "b"}, {0, write, "a"}}},
 	} {
