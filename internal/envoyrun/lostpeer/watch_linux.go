@@ -18,7 +18,8 @@ import (
 const (
 	sweepInterval = 5 * time.Second
 
-	// maxSilence lets a busy connection survive a network fault of 20 s, after which Linux next retransmits at about 26 s.
+	// maxSilence lets a busy connection survive a network fault of 20 s, after which Linux next retransmits at about 26 s
+	// on a LAN. With a longer round trip, that retransmission comes too late, and the connection survives about 15 s.
 	maxSilence = 30 * time.Second
 
 	// minUnanswered is how many retransmissions or probes in a row must be unanswered. Silence is no proof by itself, because
