@@ -82,11 +82,7 @@ func (a *apiHandler) storeInTurn(ctx context.Context, opts writeOptions, plan pl
 func (a *apiHandler) recordStamps(keys []override.Key) turn.Stamps {
 	stamps := make(turn.Stamps)
 	for _, k := range keys {
-		for _, record := range k.RecordKeys() {
-			if stamp, _ := a.Overrides.StampOf(record.ID()); !stamp.IsZero() {
-				stamps[record.ID()] = stamp
-			}
-		}
+		a.addStamps(stamps, k.RecordKeys())
 	}
 	return stamps
 }

@@ -121,13 +121,18 @@ func (a *apiHandler) stampsOf(write committedWrite) (stamps map[string]replica.S
 		if write.ignoresExtraSettings {
 			records = []override.Key{k}
 		}
-		for _, record := range records {
-			if stamp, _ := a.Overrides.StampOf(record.ID()); !stamp.IsZero() {
-				stamps[record.ID()] = stamp
-			}
-		}
+		a.addStamps(stamps, records)
 	}
 	return stamps, false
+}
+
+// addStamps adds the current stamp of each record to stamps, unless the store has no such record.
+func (a *apiHandler) addStamps(stamps map[string]replica.Stamp, records []override.Key) {
+	for _, record := range records {
+		if stamp, _ := a.Overrides.StampOf(record.ID()); !stamp.IsZero() {
+			stamps[record.ID()] = stamp
+		}
+	}
 }
 
 // waitForAll waits for each question concurrently until the deadline, and combines the results.
