@@ -10,7 +10,7 @@ import (
 
 const canaryHost = "/edsservice/myservice/hosts/127.0.0.1:8081"
 
-// asPersonUnlessFile returns the header that gives a manual change another name than that of the file's owner.
+// asPersonUnlessFile returns the header that attributes a manual change to ann instead of the file's owner.
 func asPersonUnlessFile(path string) []string {
 	if strings.HasPrefix(path, "/declared/") {
 		return nil

@@ -111,8 +111,8 @@ func describeSpare(svc *registry.Service) (text, remedy string) {
 		text = nameEndpoint(spare.Endpoint) + " is healthy, but " + spare.Why
 	}
 	text = joinClauses(text, describeStalePinTags(svc, spare))
-	// While every request reaches an endpoint, the override may be the very repair that has ended the errors. A version
-	// that was rolled back is no better than one that fails.
+	// If no request is dropped, the override may be what stopped the errors. Ending it is then advised only if a served
+	// endpoint fails, and never if that would restore a version that was rolled back.
 	reachesEndpoints := isServing(svc) && svc.Dropped() == 0
 	mayHelp := slices.ContainsFunc(svc.Served(), isKnownToFail) && !spare.HasZeroShare
 	if reachesEndpoints && !mayHelp {

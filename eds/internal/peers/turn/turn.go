@@ -74,7 +74,7 @@ type group struct {
 	// Closed when the writes may proceed. From then on, no write joins, and missed and expires do not change.
 	ready   chan struct{}
 	missed  error     // Why the group has no turn, or nil.
-	expires time.Time // The granter gives the turn to nobody else before this time. Zero if there is no other server.
+	expires time.Time // The earliest time at which the lease can expire. Zero if there is no other server.
 
 	// Queue.mu guards the fields below.
 	pending  int // The writes that have not ended, plus one until the group is ready.
