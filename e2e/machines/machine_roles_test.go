@@ -231,3 +231,23 @@ func TestUpgradeKeepsTheUserOfApplicationsOnAMachineWithoutAServer(t *testing.T)
 	h.Sh("/root/postinstall.sh; systemctl start rollcall@web")
 	h.Sh("rm /etc/systemd/system/rollcall@.service.d/00-previous-user.conf; /root/postinstall.sh; ! systemctl start rollcall@web")
 }
+
+func TestUserOutsideTheGroupIsWarnedOnlyOnAMachineThatHasJoined(t *testing.T) {
+	harness.Parallel(t)
+	h := systemd.NewHost(t, true)
+	h.WriteFile("/root/postinstall.sh", 0o755, harness.ReadFile(t, "packaging/scripts/postinstall.sh"))
+	const application = "runuser -u nobody -- rollcall run --service app -p 9000 -- true 2>&1"
+	for _, step := range []struct {
+		name, command string
+		warns         bool
+	}{
+		{"the installation", "/root/postinstall.sh", false},
+		{"joining", "touch /etc/rollcall/machine/machine.yaml", true},
+		{"an upgrade", "/root/postinstall.sh", true},
+	} {
+		h.Sh(step.command)
+		if said := h.Sh(application); strings.Contains(said, "machine directory") != step.warns {
+			t.Errorf("after %s, want a warning: %t, got:\n%s", step.name, step.warns, said)
+		}
+	}
+}

@@ -30,6 +30,9 @@ install -d -m 2770 -g rollcall /etc/rollcall/machine /etc/rollcall/machine/priva
 find /etc/rollcall/machine -type f ! -name '*authority*' -exec chgrp rollcall {} + -exec chmod g+r {} +
 # Only the EDS server may read the CA's key. If the group can still read it, the server corrects that when it starts.
 find /etc/rollcall/machine -type f -name authority -user root -perm 600 -exec chown rollcall {} +
+# Users outside the group cannot look into the directory, so this modification time tells their processes that the machine
+# has not joined. Adding a file changes it. The value is unusedModTime in internal/machinedir.
+[ -e /etc/rollcall/machine/machine.yaml ] || touch -m -d @1000000000 /etc/rollcall/machine
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 old=$(systemctl list-units --plain --no-legend --state=running rollcall-eds.service rollcall-agent.service 'rollcall@*.service' | cut -d' ' -f1)

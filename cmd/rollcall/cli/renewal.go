@@ -64,7 +64,7 @@ func warnAboutMachineDir(c *cobra.Command) {
 }
 
 // WarnIfSystemDirIsUnreadable warns if c runs with the default servers only because its user cannot read the
-// system-wide machine directory. The packages create that directory whether or not the machine joins, so a short-lived
+// system-wide machine directory. That directory can exist although the machine is in no fleet, so a short-lived
 // command calls this only after it has failed.
 func WarnIfSystemDirIsUnreadable(c *cobra.Command) {
 	dir := MachineDir(c)
