@@ -62,11 +62,11 @@ func (g findingGroup) withoutRepeatedClauses(effect client.Seen) string {
 	if effect.Service != g.Service {
 		return effect.Text
 	}
-	shown := strings.Split(g.Text, "; ")[1:]
+	shown := splitClauses(g.Text)[1:]
 	for _, summary := range g.summaries {
-		shown = append(shown, strings.Split(summary, "; ")[1:]...)
+		shown = append(shown, splitClauses(summary)[1:]...)
 	}
-	clauses := slices.DeleteFunc(strings.Split(effect.Text, "; "), func(c string) bool { return slices.Contains(shown, c) })
+	clauses := slices.DeleteFunc(splitClauses(effect.Text), func(c string) bool { return slices.Contains(shown, c) })
 	return strings.Join(clauses, "; ")
 }
 
