@@ -40,7 +40,7 @@ type serviceSum struct {
 	totals map[netip.AddrPort]Requests
 }
 
-// answer is the latest that one server has said about a service.
+// answer holds one server's latest counts for a service.
 type answer struct {
 	at               time.Time
 	counts           ServiceCounts
@@ -121,10 +121,10 @@ func (s *Sums) ServicesWithFailures(now time.Time) map[string]bool {
 
 // Completed counts an endpoint's requests at all servers.
 type Completed struct {
-	Done, Failed uint64 // In the last 5 to 10 seconds.
-	// These only grow while the service is watched and has the endpoint. Their starting value has no meaning.
-	AllDone, AllFailed uint64
-	Active             uint64 // Requests in flight.
+	Recent Requests // In the last 5 to 10 seconds.
+	// Total only grows while the service is watched and has the endpoint. Its starting value has no meaning.
+	Total  Requests
+	Active uint64 // Requests in flight.
 }
 
 // Completed returns the request counts of each of a service's endpoints, and watches the service.
@@ -135,13 +135,12 @@ func (s *Sums) Completed(name string, now time.Time) map[netip.AddrPort]Complete
 	sum.add(s.self, answer{at: now, counts: s.table.localCounts(name, now)})
 	all := make(map[netip.AddrPort]Completed, len(sum.totals))
 	for addr, total := range sum.totals {
-		all[addr] = Completed{AllDone: total.Done, AllFailed: total.Failed}
+		all[addr] = Completed{Total: total}
 	}
 	for _, a := range sum.byServer {
 		for addr, n := range a.counts {
 			c := all[addr]
-			c.Done += n.Recent.Done
-			c.Failed += n.Recent.Failed
+			c.Recent = c.Recent.Plus(n.Recent)
 			c.Active += n.Active
 			all[addr] = c
 		}

@@ -57,7 +57,7 @@ func TestTotalsIncludeEveryRequestHoweverRare(t *testing.T) {
 			there.query(t, now, here)
 			got = here.Completed("web", now)[hostA]
 		})
-		if got.AllDone != 24 || got.AllFailed != 12 {
+		if got.Total.Done != 24 || got.Total.Failed != 12 {
 			t.Errorf("with requests every %d s, the counts are %+v, want 12 failures in 24", gap, got)
 		}
 	}
@@ -92,12 +92,12 @@ func TestPeerIsCountedAtMostOnce(t *testing.T) {
 			}
 			before := got
 			got = here.Completed("web", now)[hostA]
-			if got.AllFailed < before.AllFailed || got.Failed > uint64(i+1) {
+			if got.Total.Failed < before.Total.Failed || got.Recent.Failed > uint64(i+1) {
 				t.Errorf("%s: in second %d, the counts went from %+v to %+v", script, i, before, got)
 			}
 		}
-		if got.AllFailed != want {
-			t.Errorf("%s: %d failures were counted, want %d", script, got.AllFailed, want)
+		if got.Total.Failed != want {
+			t.Errorf("%s: %d failures were counted, want %d", script, got.Total.Failed, want)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestTotalsOfARemovedEndpointAreForgotten(t *testing.T) {
 	s.Completed("web", start)
 	s.client.Leave()
 	s.Prune(func(_ string, addr netip.AddrPort) bool { return addr == hostA }, start)
-	if got := s.Completed("web", start); len(got) != 1 || got[hostA].AllDone != 1 {
+	if got := s.Completed("web", start); len(got) != 1 || got[hostA].Total.Done != 1 {
 		t.Errorf("the counts are %v", got)
 	}
 }

@@ -71,8 +71,8 @@ func startRamp(t *testing.T) *rampFixture {
 			return []ledger.Client{{Node: r.client, Services: []ledger.Progress{{Name: "web", Sent: "2", Acked: "1"}}, NACK: r.nack}}, 1
 		},
 		Completed: func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
-			r.ended = loadstats.Completed{Done: 100, Failed: r.failed, AllDone: r.ended.AllDone + 100, AllFailed: r.ended.AllFailed + r.failed}
-			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.1:80"): {Done: 100, AllDone: r.ended.AllDone}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
+			r.ended = loadstats.Completed{Recent: loadstats.Requests{Done: 100, Failed: r.failed}, Total: r.ended.Total.Plus(loadstats.Requests{Done: 100, Failed: r.failed})}
+			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.1:80"): {Recent: loadstats.Requests{Done: 100}, Total: loadstats.Requests{Done: r.ended.Total.Done}}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
 		},
 		PeersReachable: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
 	})
@@ -179,7 +179,7 @@ func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, done := startRamp(t), uint64(1000) // before the ramp
 		r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
-			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.2:80"): {Done: 900, Failed: 900, AllDone: done, AllFailed: done}}
+			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.2:80"): {Recent: loadstats.Requests{Done: 900, Failed: 900}, Total: loadstats.Requests{Done: done, Failed: done}}}
 		}
 		r.after(time.Second, 0)
 		done += 4

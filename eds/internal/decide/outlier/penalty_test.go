@@ -97,8 +97,7 @@ func (m *trafficModel) play(seconds int) (penalizedFor int) {
 			reports[c] = append(reports[c],
 				loadstats.TargetCount{Target: loadstats.Target{Addr: m.service.Endpoints[i].Addr}, Count: count})
 		}
-		m.updatePenalties(m.now) // It runs before the reports arrive, which is the slower order.
-		m.updateStreaks(m.now)
+		m.updateCorrections(m.now) // It runs before the reports arrive, which is the slower order.
 		for c, targets := range reports {
 			m.clients[c].Report([]loadstats.ServiceReport{{Name: "web", Targets: targets}}, m.now)
 		}
