@@ -126,6 +126,7 @@ func (t *Table) allCallers(name string, addr netip.AddrPort, now time.Time) map[
 	return stats.callers(len(stats.byClient), t.epoch(now))
 }
 
+// callers returns up to limit machines that have recently sent requests, and for each whether any of its requests failed.
 func (s *targetStats) callers(limit int, epoch int32) map[netip.Addr]bool {
 	sawFailure := make(map[netip.Addr]bool)
 	for c, perClient := range s.byClient {

@@ -30,8 +30,8 @@ type DrainingEndpoint struct {
 	// the endpoint's open connections instead of on missing reports.
 	ReportWait time.Duration
 
-	// The service's subscribers. The value is true for those that have other endpoints of the service, but not this one.
-	NotSentTo map[Reporter]bool
+	// Subscribers has an entry for each subscriber of the service, which says whether its subset includes the endpoint.
+	Subscribers map[Reporter]bool
 }
 
 // Idle reports whether no client has a request in flight to e, according to reports made after e.QuietSince. Clients
@@ -43,19 +43,18 @@ type DrainingEndpoint struct {
 func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	idle, s, stats := true, t.services[e.Service], (*targetStats)(nil)
-	if s != nil {
-		stats = s.targets[Target{Addr: e.Addr}]
-	}
+	idle := true
+	stats := t.targetsOf(e.Service)[Target{Addr: e.Addr}]
+	isNewEndpoint := now.Sub(e.ServedSince) < reportTimeout
 	for c := range t.clients {
-		lacksEndpoint, isSubscriber := e.NotSentTo[Reporter{c.Node, c.machine.addr}]
-		if lacksEndpoint {
+		hasEndpoint, isSubscriber := e.Subscribers[Reporter{c.Node, c.machine.addr}]
+		if isSubscriber && !hasEndpoint {
 			continue
 		}
 		reportsService := c.services[e.Service] != nil
+		isSubscribedEnvoy := isSubscriber && c.counting != ByLocality
 		// Envoy includes a new cluster only from its next reporting period on, but may already have sent it requests.
-		mayHaveNewCluster := isSubscriber && !reportsService && c.counting != ByLocality &&
-			now.Sub(e.ServedSince) < reportTimeout
+		mayHaveNewCluster := isSubscribedEnvoy && isNewEndpoint && !reportsService
 		if !reportsService && !mayHaveNewCluster && c.lastReport.After(e.ServedSince) {
 			continue // The client has reported without the service, so it does not use it.
 		}

@@ -28,17 +28,13 @@ const clusterWarmupTime = 2 * time.Second
 // load reporting (LRS) streams, and loadstats.Table evaluates them. Idle tells it which reporters were never sent the
 // endpoint, because none of their streams has it in its subset of the service.
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
-	notSentTo := make(map[loadstats.Reporter]bool)
+	e.Subscribers = make(map[loadstats.Reporter]bool)
 	subscribers := s.ledger.ListSubscribers(e.Service)
 	for _, sub := range subscribers {
 		reporter := loadstats.Reporter{Node: sub.Node, From: sub.Machine}
-		// A reporter may have several streams, and all of them must exclude the endpoint.
-		allExclude, hasEarlierStream := notSentTo[reporter]
-		if !hasEarlierStream || allExclude {
-			notSentTo[reporter] = sub.Excludes(e.Addr)
-		}
+		// A reporter may have several streams, and any of them can give it the endpoint.
+		e.Subscribers[reporter] = e.Subscribers[reporter] || !sub.Excludes(e.Addr)
 	}
-	e.NotSentTo = notSentTo
 	// Missing reports are checked first. Otherwise an Envoy's first report could arrive between the two checks, and
 	// neither would wait for its requests.
 	isWaiting := s.awaitsMissingReports(e, subscribers, now)
@@ -63,9 +59,11 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 	}
 	var anyMissing, anyOnTheirWay bool
 	for _, sub := range subscribers {
-		if sub.NoPanic && !sub.Excludes(e.Addr) && !s.reportStreams.has(sub.Process) {
+		expectsReports := sub.NoPanic && !sub.Excludes(e.Addr)
+		if expectsReports && !s.reportStreams.has(sub.Process) {
 			anyMissing = true
-			anyOnTheirWay = anyOnTheirWay || now.Sub(sub.ConnectionChanged) < min(e.ReportWait, reportSearchTime)
+			hasJustConnected := now.Sub(sub.ConnectionChanged) < min(e.ReportWait, reportSearchTime)
+			anyOnTheirWay = anyOnTheirWay || hasJustConnected
 		}
 	}
 	// The peers are queried even while reports are on their way, so that their answers are ready when that wait ends.
