@@ -15,8 +15,8 @@ type overrideChange struct {
 	next override.Override // A tombstone if the edit revokes the override, and equal to was if it changes nothing.
 }
 
-// recordReplaced makes each edit note the override that it finds in the returned slice. Unlike a list that was read before
-// the transaction, this cannot miss a concurrent write.
+// recordReplaced returns a slice that the edits fill, as they run, with the overrides that they replace. Unlike a list that
+// was read before the transaction, the slice cannot miss a concurrent write.
 func recordReplaced(edits []override.Edit) []override.Override {
 	replaced := make([]override.Override, len(edits))
 	for i, e := range edits {
@@ -40,7 +40,7 @@ func (result commitResult) changes() []overrideChange {
 }
 
 // namedFields returns the sorted fields that a write sets or removes, spelled as by fieldsOf. A file has no patch and repeats
-// every field, so there they are the fields that change, or all of them if only the terms change.
+// every field, so its result is the fields that change, or all fields if none does.
 func (c overrideChange) namedFields(patch mergePatch) []string {
 	was, next := fieldsOf(c.was), fieldsOf(c.next)
 	all := maps.Clone(was)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/turn"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -28,7 +29,7 @@ type planner func(current overrideState) (transaction, error)
 // commitResult describes a transaction that has been stored, or that a dry run would store.
 type commitResult struct {
 	keys          []override.Key      // The key of each edit.
-	replaced      []override.Override // What each edit found.
+	replaced      []override.Override // The override that each edit found in the store.
 	written       []override.Override // The result of each edit. Zero if the edit changed nothing.
 	before, after overrideState
 	revision      uint64 // Zero if nothing changed.
@@ -56,10 +57,45 @@ func (a *apiHandler) commit(r *http.Request, opts writeOptions, plan planner) (c
 	return result, err
 }
 
-// storeInTurn calls checkAndStore while no other EDS server writes, or else adds a warning. A dry run takes no turn.
+// commitEdits commits edits that are known in advance. See planEdits.
+func (a *apiHandler) commitEdits(r *http.Request, opts writeOptions, edits ...override.Edit) (commitResult, error) {
+	return a.commit(r, opts, func(overrideState) (transaction, error) { return a.planEdits(r, opts, edits...) })
+}
+
+// planEdits returns the transaction for edits that all concern one service, one route or one selector, which matches
+// endpoints by zone, region, address or tag.
+//
+// If the write needs checking, the registry computes a preview inside the transaction: the Snapshot that would result
+// from the edits. checkWrite compares that with the current Snapshot, and can abort the transaction.
+func (a *apiHandler) planEdits(r *http.Request, opts writeOptions, edits ...override.Edit) (transaction, error) {
+	if err := a.requireServices(opts); err != nil {
+		return transaction{}, err
+	}
+	tx := transaction{edits: edits}
+	// A write needs no preview unless it is a dry run, must keep a minimum of endpoints, or sets a traffic split, which
+	// may be unachievable.
+	if !opts.dryRun && opts.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
+		return tx, nil
+	}
+	tx.check = func(proposed []override.Override) (*registry.Snapshot, error) {
+		was, next, err := a.previewSnapshots(r, proposed)
+		if err != nil {
+			return nil, err
+		}
+		var replaced *client.Override
+		if opts.dryRun {
+			current, _ := a.Overrides.Active()
+			replaced = findReplacedOverride(opts.actor, edits, overrideState{current, was}, overrideState{proposed, next})
+		}
+		return next, a.checkWrite(opts, edits[0].Key, was, next, replaced)
+	}
+	return tx, nil
+}
+
+// storeInTurn calls runWithRetries while no other EDS server writes, or else adds a warning. A dry run takes no turn.
 func (a *apiHandler) storeInTurn(ctx context.Context, opts writeOptions, plan planner) (result commitResult, err error) {
 	if opts.dryRun {
-		return a.checkAndStore(ctx, opts, plan)
+		return a.runWithRetries(ctx, opts, plan)
 	}
 	endTurn, err := a.TakeTurn(ctx)
 	if err != nil {
@@ -75,7 +111,7 @@ func (a *apiHandler) storeInTurn(ctx context.Context, opts writeOptions, plan pl
 		result.warnings = append(result.warnings, fmt.Sprintf("this change was not checked against recent changes at other "+
 			"EDS servers, because %v: check the result with `rollcall overrides`", missed))
 	}()
-	return a.checkAndStore(ctx, opts, plan)
+	return a.runWithRetries(ctx, opts, plan)
 }
 
 // recordStamps returns the current stamp of each record that belongs to one of the overrides.
@@ -94,8 +130,8 @@ var errConcurrentChange = fmt.Errorf("other requests are changing the overrides 
 // maxPlanAttempts limits how often one request plans a file.
 const maxPlanAttempts = 3
 
-// checkAndStore makes every decision about whether and what to store, and stores it.
-func (a *apiHandler) checkAndStore(ctx context.Context, opts writeOptions, plan planner) (result commitResult, err error) {
+// runWithRetries calls runTransaction, and calls it again if a concurrent write has outdated the plan of a file.
+func (a *apiHandler) runWithRetries(ctx context.Context, opts writeOptions, plan planner) (result commitResult, err error) {
 	for range maxPlanAttempts {
 		result, err = a.runTransaction(opts, plan)
 		if !errors.Is(err, errConcurrentChange) || ctx.Err() != nil {
@@ -105,7 +141,7 @@ func (a *apiHandler) checkAndStore(ctx context.Context, opts writeOptions, plan 
 	return result, err
 }
 
-// runTransaction plans a transaction and runs it. The result's after is set only if the transaction has a check.
+// runTransaction plans a transaction and runs it. commitResult.after is set only if the transaction has a check.
 func (a *apiHandler) runTransaction(opts writeOptions, plan planner) (commitResult, error) {
 	before := a.currentState()
 	tx, err := plan(before)

@@ -63,11 +63,12 @@ func (c overrideChange) adviseRestoring(opts writeOptions) []string {
 
 // adviseRestoringList gives a command if the list is short, and has no entry that the command would store differently.
 func adviseRestoringList(list override.Override) string {
-	needsRequest := func(e override.Endpoint) bool {
+	wouldDiffer := func(e override.Endpoint) bool {
 		hasTags := e.Weight > 1 || e.Canary || len(e.Tags) > 0 || e.Locality.Zone != "" || e.Locality.Region != ""
 		return hasTags || e.Probe != list.Endpoints[0].Probe
 	}
-	if n := len(list.Endpoints); n == 0 || n > maxListedMessages || slices.ContainsFunc(list.Endpoints, needsRequest) {
+	fitsCommand := len(list.Endpoints) > 0 && len(list.Endpoints) <= maxListedMessages
+	if !fitsCommand || slices.ContainsFunc(list.Endpoints, wouldDiffer) {
 		return "to restore the permanent list, run rollcall unpin, and then set the list again without an expiry"
 	}
 	args := []string{list.Service}

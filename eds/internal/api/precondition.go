@@ -91,9 +91,12 @@ func (c precondition) hasWildcard() bool {
 	return (c.match != nil && c.match.any) || (c.noneMatch != nil && c.noneMatch.any)
 }
 
+// etagCheck reports whether a write's preconditions hold for the current ETags. The store calls it inside the transaction.
+type etagCheck = func(serviceTag, overrideTag string) bool
+
 // forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the
 // header value "*".
-func (c precondition) forService(serviceExists func() bool) func(serviceTag, overrideTag string) bool {
+func (c precondition) forService(serviceExists func() bool) etagCheck {
 	return func(serviceTag, _ string) bool {
 		return c.allows(cmp.Or(serviceTag, noOverrideETag), c.hasWildcard() && serviceExists())
 	}
@@ -101,7 +104,7 @@ func (c precondition) forService(serviceExists func() bool) func(serviceTag, ove
 
 // forOverride returns a check against the ETag of a single override. existsWithoutOverride says whether the resource,
 // such as an endpoint, exists even if it has no override. That matters only for the header value "*".
-func (c precondition) forOverride(existsWithoutOverride func() bool) func(service, overrideTag string) bool {
+func (c precondition) forOverride(existsWithoutOverride func() bool) etagCheck {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {
 			return c.allows(noOverrideETag, c.hasWildcard() && existsWithoutOverride())
@@ -111,7 +114,7 @@ func (c precondition) forOverride(existsWithoutOverride func() bool) func(servic
 }
 
 // forBareOverride is like forOverride for a resource that is nothing but its override, such as a split.
-func (c precondition) forBareOverride() func(service, overrideTag string) bool {
+func (c precondition) forBareOverride() etagCheck {
 	return c.forOverride(func() bool { return false })
 }
 

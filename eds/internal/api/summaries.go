@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/google/uuid"
@@ -82,12 +81,9 @@ func describeOverride(snap *registry.Snapshot, o override.Override) string {
 	return what + " " + endpointAddress(snap, o.Endpoint)
 }
 
-// endpointAddress returns the ip:port of an endpoint that an override identifies by address or by process UUID. A
-// container and an unknown UUID are returned unchanged.
+// endpointAddress returns the ip:port of an endpoint that an override identifies by process UUID. An address, a container
+// and an unknown UUID are returned unchanged.
 func endpointAddress(snap *registry.Snapshot, endpoint string) string {
-	if _, err := netip.ParseAddrPort(endpoint); err == nil {
-		return endpoint
-	}
 	if id, err := uuid.Parse(endpoint); err == nil {
 		if m, known := snap.Member(id); known {
 			return m.Endpoint.Addr.String()

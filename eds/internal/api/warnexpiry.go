@@ -15,7 +15,9 @@ import (
 // override that expires leaves nothing behind, not even the override that it replaced.
 func expiryWarnings(opts writeOptions, changes []overrideChange) (warnings []string) {
 	for _, c := range changes {
-		if c.was.Stamp.IsZero() || c.next.Until.IsZero() || c.renewsOwnDrain(opts.actor) {
+		isNew := c.was.Stamp.IsZero()
+		isPermanent := c.next.Until.IsZero()
+		if isNew || isPermanent || c.renewsOwnDrain(opts.actor) {
 			continue
 		}
 		subject, outcome := c.describeExpiry(opts.patch)
@@ -39,7 +41,8 @@ func expiryWarnings(opts writeOptions, changes []overrideChange) (warnings []str
 	return truncateList(warnings)
 }
 
-// renewsOwnDrain reports whether actor changes only the terms of their own override, which is only a drain or an exclusion.
+// renewsOwnDrain reports whether actor changes only the expiry or the reason of their own drain or exclusion. It is false if
+// the override also sets a weight or tags.
 func (c overrideChange) renewsOwnDrain(actor string) bool {
 	isOnlyDrain := c.was.State.TakesOut() && len(fieldsOf(c.was)) == 1
 	return c.was.Actor == actor && isOnlyDrain && hasSameEffect(c.was, c.next)
@@ -64,7 +67,8 @@ func (c overrideChange) inheritsExpiry(opts writeOptions) bool {
 	case opts.isFile: // An edit has left "until" in place.
 		return c.next.Until.Equal(c.was.Until) && !declared.HasSameEffect(c.was, c.next)
 	default: // A PUT inherits nothing by itself, but the CLI and the console copy the time that they have read.
-		return opts.duration == 0 && c.next.Until.Sub(c.was.EndsAt(time.Now())).Abs() < time.Second
+		hasSameEnd := c.next.Until.Sub(c.was.EndsAt(time.Now())).Abs() < time.Second
+		return opts.duration == 0 && hasSameEnd
 	}
 }
 
