@@ -25,7 +25,8 @@ var knownViolations = []knownViolation{{
 }}
 
 // followsDelayedRenewal reports whether the application may have lost its address to a request that its crashed
-// predecessor sent during a partition (docs/getting-started/known-limits.md).
+// predecessor sent during a partition. A server recognizes a delayed renewal only if its instance has deregistered, which a
+// crashed instance has not.
 func followsDelayedRenewal(w *world, v violation) bool {
 	const maxRequestDelay = time.Minute
 	hasInstance := func(a *app) bool { return a.kind.usesHTTP() && a.kind != throughConsul }
