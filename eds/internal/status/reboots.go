@@ -30,11 +30,11 @@ func adviseAfterReboot(in Input, down ...downEndpoint) string {
 	}
 	slices.Sort(containers)
 	containers = slices.Compact(containers) // A container can have several endpoints.
-	missing := fmt.Sprintf("container %s is not; if it", containers[0])
+	subject, pronoun := "container "+containers[0]+" is", "it"
 	if len(containers) > 1 {
-		missing = fmt.Sprintf("%d containers are not; if they", len(containers))
+		subject, pronoun = fmt.Sprintf("%d containers are", len(containers)), "they"
 	}
 	names := strings.Join(containers[:min(len(containers), maxStartsAdvised)], " ")
-	return sanitize.Clean(fmt.Sprintf("machine %s is back after its reboot, but %s did not start, "+
-		"run `docker start %s` on %[1]s, or the same with podman", machine, missing, names))
+	return sanitize.Clean(fmt.Sprintf("machine %s is back after its reboot, but %s not; if %s did not start, "+
+		"run `docker start %s` on %[1]s, or the same with podman", machine, subject, pronoun, names))
 }

@@ -37,7 +37,7 @@ func Watch(ctx context.Context, pid int) error {
 	if err == nil {
 		err = sweepRepeatedly(ctx, pid)
 	}
-	if backoff.Sleep(ctx, exitGrace) != nil {
+	if backoff.Sleep(ctx, exitGrace) != nil { // The process has exited, which explains any error.
 		return nil
 	}
 	return err
@@ -50,7 +50,7 @@ func sweepRepeatedly(ctx context.Context, pid int) error {
 	}
 	defer unix.Close(pidfd)
 	for backoff.Sleep(ctx, sweepInterval) == nil {
-		// ProtectProc hides a process that must not be accessed. Other errors, such as a lack of descriptors, can pass.
+		// ProtectProc hides a process that must not be accessed. Other errors, such as a lack of descriptors, are temporary.
 		if err := sweep(pid, pidfd); errors.Is(err, os.ErrPermission) || errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -169,7 +169,7 @@ func (q *Queue) acquire(ctx context.Context, g *group) (granter *fleet.Member) {
 	ctx, cancel := context.WithTimeout(ctx, maxTotalWait)
 	defer cancel()
 	// A server that is starting may lack older writes than a grant lists. It still takes a turn, for the others' sake.
-	if !withinStep(ctx, q.opts.AwaitSettled) {
+	if !awaitBriefly(ctx, q.opts.AwaitSettled) {
 		g.missed = errStarting
 	}
 	others := q.opts.Roster().Running()
@@ -193,7 +193,7 @@ func (q *Queue) awaitGrant(ctx context.Context, granter *fleet.Member, ticket uu
 		r, err := q.send(ctx, granter, request{Type: requestType, Ticket: ticket})
 		switch {
 		case r.State == stateGranted:
-			if !withinStep(ctx, func(ctx context.Context) bool { return q.opts.AwaitWrites(ctx, r.Recent) }) {
+			if !awaitBriefly(ctx, func(ctx context.Context) bool { return q.opts.AwaitWrites(ctx, r.Recent) }) {
 				return time.Time{}, errMissingWrites
 			}
 			return asked.Add(leaseTTL), nil
@@ -207,7 +207,8 @@ func (q *Queue) awaitGrant(ctx context.Context, granter *fleet.Member, ticket uu
 	}
 }
 
-func withinStep(ctx context.Context, await func(context.Context) bool) bool {
+// awaitBriefly calls await with a time limit of maxStepWait.
+func awaitBriefly(ctx context.Context, await func(context.Context) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxStepWait)
 	defer cancel()
 	return await(ctx)
