@@ -70,6 +70,11 @@ type network struct {
 	Gateway           string   `json:"Gateway"`
 	MACAddress        string   `json:"MacAddress"`
 	Aliases           []string `json:"Aliases"`
+	// The addresses that the container asked for.
+	IPAMConfig struct {
+		IPv4Address string `json:"IPv4Address"`
+		IPv6Address string `json:"IPv6Address"`
+	} `json:"IPAMConfig"`
 }
 
 // mount is a volume or a directory of the machine that a container can access.

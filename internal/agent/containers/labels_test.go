@@ -211,13 +211,33 @@ func TestAgentKnowsWhoChoseAContainersPort(t *testing.T) {
 		"-p 33000-34000:8080":   {"published", "8080/tcp", "33000-34000", fleet.PortRandom},
 		"-P -p 33593:53/udp":    {"published", "53/udp", "33593", fleet.PortRandom},
 		"--network host":        {"host", "", "", fleet.PortFixed},
-		"an address of its own": {"lan", "", "", ""},
+		"an address of its own": {"lan", "", "", fleet.PortRandom},
 	} {
 		c := recordedContainer(t, tt.recorded, "rollcall.service=shop", "rollcall.port=8080")
 		c.HostConfig.PortBindings = map[string][]portBinding{tt.key: {{HostPort: tt.asked}}}
 		served, refused := endpointsFromLabels(c, home)
 		if len(served) != 1 || served[0].Member.PortChoice != tt.want {
 			t.Errorf("%s: served %+v and refused %v, want the port choice %q", name, served, refused, tt.want)
+		}
+	}
+}
+
+func TestAgentKnowsWhoChoseAContainersIPAddress(t *testing.T) {
+	for settings, want := range map[string]fleet.PortChoice{
+		`{"IPAddress": "10.1.0.2", "IPAMConfig": null}`:                                fleet.PortRandom,
+		`{"IPAddress": "10.1.0.2", "IPAMConfig": {"IPv6Address": "fd00::2"}}`:          fleet.PortRandom,
+		`{"IPAddress": "10.1.0.2", "IPAMConfig": {"IPv4Address": "10.1.0.2"}}`:         "",
+		`{"GlobalIPv6Address": "fd00::2", "IPAMConfig": {"IPv6Address": "FD00:0::2"}}`: "",
+	} {
+		var own network
+		if err := json.Unmarshal([]byte(settings), &own); err != nil {
+			t.Fatal(err)
+		}
+		c := recordedContainer(t, "lan", "rollcall.service=shop", "rollcall.port=8080", "rollcall.network=own")
+		c.NetworkSettings.Networks["own"] = own
+		served, refused := endpointsFromLabels(c, home)
+		if len(served) != 1 || served[0].Member.PortChoice != want {
+			t.Errorf("%s: served %+v and refused %v, want the port choice %q", settings, served, refused, want)
 		}
 	}
 }
