@@ -42,6 +42,7 @@ func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *com
 		a.effectWarnings(r, after.snap, edited),
 		revivalWarnings(before, after.snap, result.keys),
 		expiryWarnings(opts, changes),
+		zoneTagWarnings(edited),
 		a.manualListWarnings(r.Context(), opts, after.snap, edited),
 	)
 }

@@ -87,6 +87,20 @@ func (a *apiHandler) checkManualList(ctx context.Context, opts writeOptions, o o
 	return warnings
 }
 
+// zoneTagWarnings reports the listed hosts that have the tag "zone", but no zone. Flags, labels and selectors all say "zone",
+// whereas in a list that is an ordinary tag.
+func zoneTagWarnings(written []override.Override) (warnings []string) {
+	for _, o := range written {
+		for _, listed := range o.Endpoints {
+			if listed.Tags["zone"] != "" && listed.Locality.Zone == "" {
+				warnings = append(warnings, fmt.Sprintf(`%s of service %q is listed without a zone, because "zone" is an `+
+					`ordinary tag: use the tag "az"`, listed.Addr, o.Service))
+			}
+		}
+	}
+	return truncateList(warnings)
+}
+
 // dialAll dials the addresses concurrently, and reports for each whether it refused the connection.
 func (a *apiHandler) dialAll(ctx context.Context, addrs []netip.AddrPort) []bool {
 	refuses := make([]bool, len(addrs))
