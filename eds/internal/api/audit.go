@@ -98,7 +98,7 @@ func readSince(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
+	if t, err := parseTime(text); err == nil {
 		return t, nil
 	}
 	d, err := parseDuration(text)
