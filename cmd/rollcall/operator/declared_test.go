@@ -252,3 +252,20 @@ func TestExportWarnsThatARampWouldStartAgain(t *testing.T) {
 		t.Errorf("%v: it says %s", err, &said)
 	}
 }
+
+func TestCapitalizedBooleansInAFileAreBooleansExceptInText(t *testing.T) {
+	for service, want := range map[string]string{
+		`{split: {overflow: FALSE, shares: {True: 5}}}`:    `{"split":{"overflow":false,"shares":{"True":5}}}`,
+		`{merge: {hosts: [{probe: True}], reason: True}}`:  `{"merge":{"hosts":[{"probe":true}],"reason":"True"}}`,
+		`{hosts: {a: {tags: {canary: TRUE, beta: TRUE}}}}`: `{"hosts":{"a":{"tags":{"canary":true,"beta":"TRUE"}}}}`,
+		`{split: {overflow: "True"}}`:                      `{"split":{"overflow":"True"}}`,
+	} {
+		state, err := readStateFile("-", strings.NewReader("services: {shop: "+service+"}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(state.json); got != `{"services":{"shop":`+want+`}}` {
+			t.Errorf("%s: got %s, want the service %s", service, got, want)
+		}
+	}
+}

@@ -106,11 +106,12 @@ func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) e
 func scalarJSON(n *yaml.Node, isString bool) []byte {
 	tag := n.ShortTag()
 	isBoolOrNumber := tag == "!!bool" || tag == "!!int" || tag == "!!float"
+	literal := []byte(strings.ToLower(n.Value)) // Unlike JSON, YAML also has True and TRUE.
 	switch {
 	case tag == "!!null":
 		return []byte("null")
-	case !isString && isBoolOrNumber && json.Valid([]byte(n.Value)):
-		return []byte(n.Value)
+	case !isString && isBoolOrNumber && json.Valid(literal):
+		return literal
 	}
 	return stringJSON(n.Value)
 }
