@@ -81,6 +81,9 @@ func TestCertificateWithoutItsIntermediateIsReportedAndServed(t *testing.T) {
 		if strings.Contains(problem, "lacks its intermediate") != test.isReported || (watched.Err() != nil) != test.isReported {
 			t.Errorf("%s: the problem is %q, and the error %v", name, problem, watched.Err())
 		}
+		if test.isReported && !strings.Contains(problem, "whole bundle") {
+			t.Errorf("%s: the problem %q does not advise the whole bundle", name, problem)
+		}
 		if watched.has() != "shop.crt: shop.test" || watched.LoadErr() != nil || !reload.Usable(watched.Err()) {
 			t.Errorf("%s: it serves %q, with the error %v", name, watched.has(), watched.Err())
 		}
@@ -104,5 +107,35 @@ func TestReportAboutAPrivateCAHidesNoExpiryAndEndsWithItsRoot(t *testing.T) {
 	watched.after(time.Second)
 	if err := watched.Err(); err != nil {
 		t.Errorf("with the root: %v", err)
+	}
+}
+
+func TestGapBeyondTheFirstLinkIsLoggedOnceAndIsNoProblem(t *testing.T) {
+	root := sign(t, "root", nil, issuerURL)
+	second := sign(t, "second", root, issuerURL)
+	first := sign(t, "first", second, issuerURL)
+	leaf := sign(t, "shop", first, issuerURL)
+	for name, test := range map[string]struct {
+		appended []byte
+		lines    int
+	}{
+		"one intermediate":       {first.certPEM, 1},
+		"both intermediates":     {slices.Concat(first.certPEM, second.certPEM), 0},
+		"the bundle, in reverse": {slices.Concat(root.certPEM, second.certPEM, first.certPEM), 0},
+	} {
+		dir := t.TempDir()
+		write(t, filepath.Join(dir, "shop.crt"), slices.Concat(leaf.certPEM, test.appended))
+		write(t, filepath.Join(dir, "shop.key"), leaf.keyPEM)
+		write(t, filepath.Join(dir, "ca.crt"), root.certPEM)
+		watched := watchDir(dir)
+		watched.after(time.Hour)
+		log := watched.log.String()
+		const gap = `shop.crt ends_with="CN=first" unknown_issuer="CN=second"`
+		if strings.Count(log, "\n") != test.lines || strings.Count(log, gap) != test.lines {
+			t.Errorf("%s: want %d lines about the gap, but the log has\n%s", name, test.lines, log)
+		}
+		if watched.has() != "shop.crt: shop.test" || watched.Err() != nil {
+			t.Errorf("%s: it serves %q, with the error %v", name, watched.has(), watched.Err())
+		}
 	}
 }
