@@ -40,6 +40,9 @@ func TestFailingSelfCheckIsLogged(t *testing.T) {
 				next = reg.Handler(next)
 			}
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+				if got := req.UserAgent(); got != "rollcall-probe" {
+					t.Errorf("the user agent is %q, want rollcall-probe", got)
+				}
 				asked <- struct{}{}
 				next.ServeHTTP(w, req)
 			})}

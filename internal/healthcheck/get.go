@@ -13,6 +13,9 @@ import (
 // MaxResponseSize is how many bytes of a response Get reads, including the headers.
 const MaxResponseSize = 128 << 10
 
+// UserAgent identifies rollcall's health checks, so that an application can keep them out of its logs.
+const UserAgent = "rollcall-probe"
+
 // ErrHTTP2Only means that the server answered with an HTTP/2 frame, as gRPC servers do.
 var ErrHTTP2Only = errors.New("the server speaks only HTTP/2")
 

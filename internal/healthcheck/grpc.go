@@ -57,7 +57,7 @@ func checkGRPC(ctx context.Context, conn net.Conn, spec Spec) Result {
 	if spec.GRPCUseTLS && spec.TLSServerName != "" { // gRPC's clients do this too, and a proxy may route by that name.
 		req.Host = spec.TLSServerName
 	}
-	req.Header.Set("User-Agent", "rollcall-probe")
+	req.Header.Set("User-Agent", UserAgent)
 	var body []byte
 	resp, err := transport.RoundTrip(req)
 	if err == nil {

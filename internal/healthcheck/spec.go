@@ -187,7 +187,7 @@ func (r Runner) checkHTTP(ctx context.Context, conn net.Conn, spec Spec, machine
 	if err != nil {
 		return Result{Failed, "the request is not valid"}
 	}
-	req.Header = http.Header{"User-Agent": {"rollcall-probe"}, "Accept": {"text/plain, text/*, */*"}}
+	req.Header = http.Header{"User-Agent": {UserAgent}, "Accept": {"text/plain, text/*, */*"}}
 	for name, values := range spec.Header {
 		req.Header[http.CanonicalHeaderKey(name)] = values
 	}

@@ -136,6 +136,7 @@ func checkHTTP(url string, config *tls.Config, passes func(*http.Response) bool)
 		if err != nil {
 			return nil, err
 		}
+		req.Header.Set("User-Agent", healthcheck.UserAgent)
 		resp, err := client.Do(req)
 		if err != nil {
 			return nil, err

@@ -120,6 +120,9 @@ func TestCheckHTTPPassesBelow500AndFollowsNoRedirect(t *testing.T) {
 			if req.Method != http.MethodGet || req.RequestURI != "/" {
 				t.Errorf("got %s %s, want GET /", req.Method, req.RequestURI)
 			}
+			if got := req.UserAgent(); got != "rollcall-probe" {
+				t.Errorf("the user agent is %q, want rollcall-probe", got)
+			}
 			w.Header().Set("Location", "/login")
 			w.WriteHeader(status)
 		}))
