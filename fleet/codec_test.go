@@ -243,6 +243,20 @@ func TestPortChoiceIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
 	}
 }
 
+// Release 0.8.0 does not know the field, and must arrive at the same bytes.
+func TestRequiredLoginIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
+	older := fullMember()
+	older.Settings.Hold, older.PortChoice, older.HealthDetail = "30s", fleet.PortRandom, "slow"
+	current := older
+	older.Unknown, current.Settings.ForwardAuth = `"fa":"required"`, fleet.LoginRequired
+	roundTrip(t, current)
+	want, olderErr := fleet.Encode(older)
+	got, err := fleet.Encode(current)
+	if err != nil || olderErr != nil || string(got) != string(want) {
+		t.Errorf("the metadata is %s (%v), want %s (%v)", got, err, want, olderErr)
+	}
+}
+
 func TestFixedPortSurvivesARoundTrip(t *testing.T) {
 	m := fullMember()
 	m.PortChoice = fleet.PortFixed

@@ -18,23 +18,13 @@ func TestEveryHTTPSettingAppearsInTheAPISpecWebConsoleAndDocs(t *testing.T) {
 			return fmt.Sprintf("        %s: { $ref: \"#/components/schemas/%s\" }\n", s.Name, schema)
 		}
 	}
-	// onlyDeclared leaves out the login, which only an operator can set.
-	onlyDeclared := func(item func(fleet.HTTPSetting) string) func(fleet.HTTPSetting) string {
-		return func(s fleet.HTTPSetting) string {
-			if s.Kind == fleet.SettingLogin {
-				return ""
-			}
-			return item(s)
-		}
-	}
 	const inputs = `(?m)(^ {8}\w+: \{ \$ref: "#/components/schemas/SettingInput" \}\n)+`
 	for _, list := range []struct {
 		path    string
 		pattern string // Matches each whole list in the file. The group "next" matches text after the list, which is kept.
 		item    func(fleet.HTTPSetting) string
 	}{
-		{"../eds/internal/api/openapi.yaml", inputs + `(?P<next> {8}(expires_in|reason):)`, property("SettingInput")},
-		{"../eds/internal/api/openapi.yaml", inputs + `(?P<next> {8}instance:)`, onlyDeclared(property("SettingInput"))},
+		{"../eds/internal/api/openapi.yaml", inputs + `(?P<next> {8}(expires_in|reason|instance):)`, property("SettingInput")},
 		{"../eds/internal/api/openapi.yaml", `(?m)(^ {8}\w+: \{ \$ref: "#/components/schemas/SettingValue" \}\n)+`, property("SettingValue")},
 		{"../eds/internal/api/console/site/lib/httpsettings.js", `(?m)(^  \{ name: .*\n)+`, func(s fleet.HTTPSetting) string {
 			help := strings.ReplaceAll(s.Help, "'", "’")
@@ -43,9 +33,9 @@ func TestEveryHTTPSettingAppearsInTheAPISpecWebConsoleAndDocs(t *testing.T) {
 		{"../docs/guides/route-requests.md", "(?m)(^\\| `--[a-z-]+` \\| `(false|off)` \\|.*\n)+", func(s fleet.HTTPSetting) string {
 			return fmt.Sprintf("| `--%s` | `%s` | %s%s |\n", s.Flag(), s.Default(), strings.ToUpper(s.Help[:1]), s.Help[1:])
 		}},
-		{"../docs/guides/run-and-update-containers.md", "`rollcall.strip-prefix`(, `rollcall.[a-z-]+`)+", onlyDeclared(func(s fleet.HTTPSetting) string {
+		{"../docs/guides/run-and-update-containers.md", "`rollcall.strip-prefix`(, `rollcall.[a-z-]+`)+", func(s fleet.HTTPSetting) string {
 			return ", `rollcall." + s.Flag() + "`"
-		})},
+		}},
 	} {
 		var items strings.Builder
 		for _, setting := range fleet.AllHTTPSettings() {

@@ -21,7 +21,7 @@ func TestHTTPSettingValuesAreValidatedAndNormalizedWhenParsed(t *testing.T) {
 		"forward-auth": {
 			" gate/Check ": "gate/Check", "sso/": "sso/", "a/authz/*": "a/authz/*", "gate/a?group=b": "gate/a?group=b", "OFF": "off",
 			"gate": "", "/check": "", "http://gate/check": "", "gate:80/check": "", "gate/a b": "", "gate/a\nb": "", "gate/a#b": "",
-			"gate/ü": "", "gate/" + strings.Repeat("x", 256): "", "": "",
+			"gate/ü": "", "gate/" + strings.Repeat("x", 256): "", "": "", "Required": "required",
 		},
 		"canonical-host": {
 			" Example.ORG. ": "example.org", "off": "off", "https://example.org": "", "example.org:443": "", "example.org/a": "",

@@ -11,7 +11,7 @@ import (
 //	upstream.WithHTTPSettings(fleet.HTTPSettings{StripPrefix: "true", RequestTimeout: "2m", RetryOn: "502,503"})
 //
 // The values are written as in the flags of rollcall run. If the endpoints of a service disagree, the majority decides,
-// except that one endpoint is enough to make the service internal.
+// except that one endpoint is enough to make the service internal, or to require a login.
 func WithHTTPSettings(settings fleet.HTTPSettings) Option {
 	return func(o *options) { o.settings = settings }
 }

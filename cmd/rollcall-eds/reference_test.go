@@ -54,9 +54,7 @@ var flagGroups = []flagGroup{
 func settingFlags() string {
 	var names []string
 	for _, setting := range fleet.AllHTTPSettings() {
-		if setting.Kind != fleet.SettingLogin { // An endpoint cannot declare it.
-			names = append(names, setting.Flag())
-		}
+		names = append(names, setting.Flag())
 	}
 	return strings.Join(names, " ")
 }

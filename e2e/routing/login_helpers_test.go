@@ -67,6 +67,7 @@ func (s *loginSite) check(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/ping":
 	case r.URL.Path == "/check" && r.Header.Get("Authorization") == password:
 		w.Header().Set("Remote-User", "ann")
+		w.Header().Set("Authorization", "Bearer from-the-login-service")
 	default:
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.WriteHeader(http.StatusUnauthorized)

@@ -66,3 +66,29 @@ func TestReleaseGoingBackToAnOlderServerHidesAProtectedServiceFromHTTPS(t *testi
 	awaitSettings(f, 0, map[string]string{"forward_auth": "gate/check", "internal": "false"})
 	awaitStatus(protected, http.StatusServiceUnavailable)
 }
+
+// Release 0.8.0 does not know "required", and its routes ask the login service with other headers.
+func TestReleaseServerUpgradeEnforcesARequiredLoginAndKeepsTheListener(t *testing.T) {
+	harness.Parallel(t)
+	release := harness.Release(t, "0.8.0")
+	f := mixed.New(t, release)
+	f.EnvoyRunner, f.Binary = release, harness.Binary
+	f.AddUpstream("--service", "blog", "--forward-auth", "required")
+	f.AddUpstream("--service", "wiki", "--forward-auth", "required")
+	f.AddUpstream("--service", "gate")
+	f.Rollcall("set", "wiki", "--forward-auth", "gate/healthz")
+	f.AddDynamicEnvoy(envoy.DeltaADS)
+	listeners := func() string { return fmt.Sprint(must.Get(f.ConfigDump(harness.Context(t)))(t).Listeners()) }
+	f.AwaitProxied("blog", "/", http.StatusOK, "")
+	f.AwaitProxied("wiki", "/", http.StatusOK, "")
+	before := listeners()
+	harness.AssertContains(t, before, "rollcall.forward_auth")
+
+	must.NoError(t, f.Servers[0].Stop(harness.Context(t)))
+	f.StartServer(0, harness.Binary)
+	f.AwaitProxied("blog", "/", http.StatusServiceUnavailable, "")
+	f.AwaitProxied("wiki", "/", http.StatusOK, "")
+	if after := listeners(); after != before {
+		t.Errorf("the listeners were\n%s\nand are\n%s", before, after)
+	}
+}

@@ -100,7 +100,12 @@ func findVictims(problems []client.Seen) (victims []victim) {
 // service, those of the services that it protects.
 func isBehindAnotherOutage(service string, problems []client.Seen) bool {
 	return slices.ContainsFunc(problems, func(p client.Seen) bool {
-		return p.Service == service && (p.Kind == "site_down" || p.Kind == "login_down")
+		if p.Service != service {
+			return false
+		}
+		protected, _ := protectedServices(p)
+		isLoginService := p.Kind == "login_down" && !slices.Contains(protected, service)
+		return p.Kind == "site_down" || isLoginService
 	})
 }
 

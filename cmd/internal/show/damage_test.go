@@ -31,6 +31,7 @@ func TestDamageNamesUpToThreeVictimsAndCountsTheRest(t *testing.T) {
 		{"requests to a and b fail", []client.Finding{empty("gate"), login("a, b"), callers("failing", "a")}},
 		{"requests to a, b and c fail, and at least 6 more are affected", []client.Finding{login("a, b, c, d, e and 4 more")}},
 		{"requests to a fail", []client.Finding{{Kind: "login_down", Text: "Envoy edge answers requests for a with 503, because"}}},
+		{"requests to a fail", []client.Finding{{Kind: "login_down", Service: "a", Text: "so Envoy answers requests for a with 503"}}},
 	} {
 		var problems []client.Seen
 		for _, f := range tt.problems {

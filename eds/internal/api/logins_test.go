@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 const (
@@ -216,6 +217,29 @@ func TestListingTheEndpointsOfALoginServiceWarnsInEitherOrder(t *testing.T) {
 func TestRegistrationCannotDeclareALogin(t *testing.T) {
 	r := newLoginRig(t)
 	r.assertRefused("PUT", "/register/wiki/127.0.0.1:9100", loginPatch, "rollcall set SERVICE --forward-auth LOGIN/PATH")
+}
+
+func TestOperatorCannotSetALoginToRequired(t *testing.T) {
+	newLoginRig(t).assertRefused("PATCH", wikiPath, `{"forward_auth":"required"}`, "only an endpoint can declare")
+}
+
+// The flag is a switch, so it takes a value only after an equals sign.
+func TestRefusalOfInternalWithALoginAdvisesAValidFlag(t *testing.T) {
+	newLoginRig(t).assertRefused("PATCH", wikiPath, `{"forward_auth":"gate/check","internal":true}`, "--internal=auto")
+}
+
+func TestLoginWarningsOfAServiceThatDeclaresItsRoute(t *testing.T) {
+	for declared, want := range map[string]struct{ onSet, onRemove string }{
+		"":                  {"and then add the label rollcall.forward-auth=required", "this takes the login from"},
+		fleet.LoginRequired: {"", "its requests get 503 without a login"},
+	} {
+		r := newLoginRig(t)
+		wiki := len(r.registry.members) - 2
+		r.registry.members[wiki].Routes = []fleet.Route{{Host: "wiki.example.org", Prefix: "/"}}
+		r.registry.members[wiki].Settings.ForwardAuth = declared
+		r.assertWarning("PATCH", wikiPath, loginPatch, want.onSet)
+		r.assertWarning("PATCH", wikiPath, `{"forward_auth":null}`, want.onRemove)
+	}
 }
 
 func TestTheAPINeverShowsALoginAsInternal(t *testing.T) {

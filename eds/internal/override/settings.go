@@ -255,9 +255,11 @@ func (s ServiceSettings) check() error {
 		return fmt.Errorf("aperture is %d: want %d to %d, or off", s.Aperture, MinAperture, MaxAperture)
 	case s.Near != "" && !slices.Contains(zoneaware.Scopes(), string(s.Near)):
 		return fmt.Errorf("near is %.100q: want one of %s", s.Near, strings.Join(zoneaware.Scopes(), ", "))
+	case s.ForwardAuth == fleet.LoginRequired:
+		return errors.New("only an endpoint can declare forward_auth as required: want a service and a path, such as gate/check, or off")
 	case s.RequiresLogin() && s.Internal != "":
 		return errors.New("an operator cannot set both internal and forward_auth: " +
-			"remove the other one in the same command, with --internal auto or --forward-auth auto")
+			"remove the other one in the same command, with --internal=auto or --forward-auth auto")
 	}
 	return s.HTTPSettings.Check()
 }

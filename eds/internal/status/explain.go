@@ -153,13 +153,13 @@ func explainFailedRequests(now time.Time, svc *registry.Service, kind finding.Ki
 		addrs = append(addrs, e.Addr.String())
 	}
 	c := Clause{Command: "rollcall hosts " + shellQuote(svc.Name)}
+	login, _ := svc.Login()
 	switch {
 	case kind == finding.KindUnanswered:
 		c.Text = "the application may be hung, so read its log; if other Envoys get answers, check the network instead"
 	case svc.Mode == override.Pin && svc.List != nil:
 		c.Text = fmt.Sprintf("all requests go to %s, because of %s", joinFirst(maxListedPerKind, addrs), describePin(now, svc.List))
-	case svc.RequiresLogin():
-		login, _ := svc.Login()
+	case login != "":
 		c.Text = "look for `request failed` in Envoy's log, which says whether the application or its login service " + login + " failed"
 	default:
 		c.Text = "look for `request failed` in Envoy's log, and read the application's log"

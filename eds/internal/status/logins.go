@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // This file checks the login services. When Envoy gets no verdict from one, the requests to its protected services get 503.
@@ -29,6 +30,11 @@ func (s *statusBuilder) checkLogins(in Input) {
 	if table == nil {
 		return
 	}
+	for _, svc := range in.Snapshot.ProtectedServices() {
+		if svc.ForwardAuth == fleet.LoginRequired && isServing(svc) && !inheritsLogin(table, svc.Name) {
+			s.addProblem(finding.KindLoginDown, describeMissingLogin(in.Snapshot, svc))
+		}
+	}
 	byLogin, publicByLogin := servicesByLogin(table), servicesByLogin(cmp.Or(table.Public, table))
 	if len(byLogin) == 0 {
 		return
@@ -43,6 +49,51 @@ func (s *statusBuilder) checkLogins(in Input) {
 		} else {
 			s.checkLoginsOfEnvoy(in.Snapshot, e, byLogin)
 		}
+	}
+}
+
+// inheritsLogin reports whether a service without a login of its own has routes, and shares another service's login on all of
+// them. The route for its own name is left out, because every service has it, even a canary that nobody calls by name.
+func inheritsLogin(table *route.Table, service string) (inherits bool) {
+	for _, t := range []*route.Table{table, cmp.Or(table.Public, table)} {
+		for i := range t.Rules {
+			rule := &t.Rules[i]
+			if rule.Source == route.ServiceName || !rule.LeadsTo(service) {
+				continue
+			}
+			if rule.Settings.ForwardAuth == fleet.LoginRequired {
+				return false
+			}
+			inherits = true
+		}
+	}
+	return inherits
+}
+
+// describeMissingLogin lists the endpoints that require a login, because one among many is enough to close the service.
+func describeMissingLogin(snap *registry.Snapshot, svc *registry.Service) client.Finding {
+	var running, ended []string
+	for _, m := range snap.Members {
+		switch {
+		case m.Service != svc.Name || !m.Settings.RequiresLogin():
+		case registry.HasEnded(m):
+			ended = append(ended, m.Endpoint.Addr.String())
+		default:
+			running = append(running, m.Endpoint.Addr.String())
+		}
+	}
+	declaring := running
+	if len(running) == 0 {
+		declaring = ended
+	}
+	slices.Sort(declaring)
+	set := "rollcall set " + shellQuote(svc.Name) + " --forward-auth "
+	return client.Finding{
+		Service: svc.Name,
+		Text: fmt.Sprintf("%s: no login is set, but forward-auth=required is declared by %s, so Envoy answers requests for %[1]s with 503",
+			svc.Name, joinFirst(maxListedPerKind, slices.Compact(declaring))),
+		Command:    set + "LOGIN/PATH",
+		IfIntended: set + "off",
 	}
 }
 

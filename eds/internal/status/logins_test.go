@@ -220,3 +220,49 @@ func TestDismissalOfASharedAddressHidesNothingElse(t *testing.T) {
 	pinTo("other", "10.0.0.2:81")(p)
 	p.expectOnly(finding.KindUnprotected, "the service other")
 }
+
+// requireLoginAt makes one member declare forward-auth=required.
+func requireLoginAt(member int) func(*pool) {
+	return func(p *pool) {
+		p.updateMember(member, func(m *fleet.Member) { m.Settings.ForwardAuth = fleet.LoginRequired })
+	}
+}
+
+func TestRequiredLoginThatIsNotSetIsAProblem(t *testing.T) {
+	const missing = "web: no login is set, but forward-auth=required is declared by 10.0.0.1:81, so Envoy answers requests for web with 503"
+	split := overrideIs(override.Override{
+		Key: override.Key{Route: "example.org"}, To: []override.Target{{Service: "canary", Weight: 1}, {Service: "web", Weight: 9}},
+	})
+	inherit := together(split, protect("canary", "gate/check"))
+	ownRoute := overrideIs(override.Override{Key: override.Key{Route: "web.example.org"}, To: []override.Target{{Service: "web", Weight: 1}}})
+	for _, f := range []fault{
+		{"one of three endpoints requires it", together(), missing},
+		{"that endpoint has stopped", func(p *pool) { p.shutDown(fleet.Left, webMembers[0]) }, ""},
+		{"it is set", protect("web", "gate/check"), ""},
+		{"it is off", protect("web", "off"), ""},
+		{"a split route has no login", split, missing},
+		{"a split route has a login", inherit, ""},
+		{"only one of two routes has a login", together(inherit, ownRoute), missing},
+	} {
+		t.Run(f.what, func(t *testing.T) {
+			p := poolOf(t, "gate", "web", "canary")
+			together(requireLoginAt(webMembers[0]), f.inject)(p)
+			got := p.expectOnly(finding.KindLoginDown, f.want)
+			hasCommands := got.Command == "rollcall set web --forward-auth LOGIN/PATH" && got.IfIntended == "rollcall set web --forward-auth off"
+			if f.want != "" && !hasCommands {
+				t.Errorf("the commands are %q and %q", got.Command, got.IfIntended)
+			}
+		})
+	}
+}
+
+func TestWaysAroundARequiredLoginAreProblems(t *testing.T) {
+	const canary = 6
+	p := protectedPool(t)
+	requireLoginAt(canary)(p)
+	p.in.Envoys[0].TCPServices = []string{"canary"}
+	p.expectOnly(finding.KindUnprotected, "serves canary without a login")
+	p.in.Envoys[0].TCPServices = nil
+	pinTo("alias", p.members[canary].Endpoint.Addr.String())(p)
+	p.expectOnly(finding.KindUnprotected, "canary: the service alias leads to its endpoint")
+}

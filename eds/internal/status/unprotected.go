@@ -141,10 +141,14 @@ func showsPageInsteadOfApplication(svc *registry.Service) bool {
 }
 
 func describeSharedAddress(protected, open *registry.Service, e *registry.Endpoint) client.Finding {
+	since := e.Since
+	if protected.Settings != nil { // It is nil if only the endpoints require the login.
+		since = cmpx.Later(protected.Settings.Since, since)
+	}
 	return dismissible(finding.KindUnprotected, client.Finding{
 		Service: protected.Name,
 		Name:    open.Name,
-		Since:   cmpx.Later(protected.Settings.Since, e.Since),
+		Since:   since,
 		Text: fmt.Sprintf("%s: the service %s leads to its endpoint %s too, but has no login; set one there as well",
 			protected.Name, open.Name, e.Addr),
 		Command: "rollcall hosts " + shellQuote(open.Name),

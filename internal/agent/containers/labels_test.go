@@ -87,7 +87,7 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.service=shop rollcall.enable=true", "shop" + at + "tcp"},
 		{"rollcall.service=shop rollcall.enable=no", `shop refused: label rollcall.enable: "no": want true or false`},
 		{"rollcall.enable=true", " refused: label rollcall.service is missing: set it to the service's name"},
-		{"rollcall.service=shop rollcall.colour=blue", "shop refused: label rollcall.colour is unknown: want rollcall. and one of service, port, health, network, weight, zone, region, canary, route, protocol, strip-prefix, internal, sticky, request-timeout, retry-on, headers, compress, canonical-host, hold, health-timeout, tag.NAME"},
+		{"rollcall.service=shop rollcall.colour=blue", "shop refused: label rollcall.colour is unknown: want rollcall. and one of service, port, health, network, weight, zone, region, canary, route, protocol, strip-prefix, internal, sticky, request-timeout, retry-on, headers, compress, canonical-host, hold, forward-auth, health-timeout, tag.NAME"},
 		{"rollcall.service=shop rollcall.tags.version=2", "shop" + at + "tcp\ntags refused: label rollcall.tags.version is unknown: did you mean rollcall.tag.version?"},
 
 		{"rollcall.admin.port=8080", "admin" + at + "tcp"},

@@ -19,6 +19,10 @@ func TestSplitRouteSendsNoRequestPastAServicesLogin(t *testing.T) {
 		"only the small one": {small: "gate/a", want: "gate/a", targets: []string{"large", "small"}, note: "large gets the forward-auth of small"},
 		"the same":           {small: "gate/a", large: "gate/a", want: "gate/a", targets: []string{"large", "small"}},
 		"different ones":     {small: "gate/a", large: "gate/b", want: "gate/b", targets: []string{"large"}, note: "small gets no requests"},
+
+		"the small one requires one": {small: "required", large: "gate/a", want: "gate/a", targets: []string{"large", "small"}, note: "small gets the"},
+		"the large one requires one": {small: "gate/a", large: "required", want: "gate/a", targets: []string{"large", "small"}, note: "large gets the"},
+		"required, but not set":      {small: "required", want: "required", targets: []string{"large", "small"}, note: "large gets the"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			site := fleet.Route{Host: "example.org", Prefix: "/"}

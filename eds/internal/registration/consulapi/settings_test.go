@@ -37,3 +37,12 @@ func TestMetaKeyCannotDeclareALogin(t *testing.T) {
 		}
 	})
 }
+
+func TestMetaKeyCanRequireALogin(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.put("10.0.0.1:5000", "service/register", `{"Name":"wiki","Port":81,"Meta":{"rollcall-forward-auth":"required"}}`)
+		if m := r.only(); m == nil || !m.Settings.RequiresLogin() {
+			r.Errorf("the endpoint is %+v, want it to require a login", m)
+		}
+	})
+}
