@@ -2,6 +2,7 @@ package xds
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,7 @@ import (
 func withAdminRoute(services ...registry.Service) *registry.Snapshot {
 	in := route.Input{Operator: []route.Rule{{
 		Route: fleet.Route{Host: "admin.example.org", Prefix: "/"}, To: []route.Target{{Service: "admin", Weight: 1}},
+		Source: route.Operator,
 	}}}
 	for _, s := range services {
 		in.Services = append(in.Services, route.Service{Name: s.Name, Alive: true, Settings: s.HTTPSettings})
@@ -92,6 +94,49 @@ func TestReconnectingEnvoyKeepsItsPlaceholderUntilItHasTheRoutes(t *testing.T) {
 		e.answer(t, routing.RoutesURL, false)
 		e.expectPlaceholder(t, false)
 	})
+}
+
+func TestEnvoyThatReconnectsWithoutDeltaGetsARestrictedClusterOnlyAfterTheRoutes(t *testing.T) {
+	needsLogin := service("admin", hostA)
+	needsLogin.ForwardAuth = fleet.LoginRequired
+	for name, tt := range map[string]struct {
+		admin                   registry.Service
+		hasCurrentRoutes, waits bool
+	}{
+		"internal":               {admin: internalAdmin(), waits: true},
+		"requires a login":       {admin: needsLogin, waits: true},
+		"not restricted":         {admin: service("admin", hostA)},
+		"the routes are current": {admin: internalAdmin(), hasCurrentRoutes: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
+				snap := withAdminRoute(tt.admin, service("shop", hostB))
+				routesVersion := "1-0-earlier"
+				if tt.hasCurrentRoutes {
+					table, err := routing.New(routing.Options{}).Next(snap)
+					must(t, err)
+					routesVersion = table.Public().Hosts.Version
+				}
+				e := reconnect(s, routing.ClusterURL, "1-0-earlier")
+				e.setPublic()
+				synctest.Wait()
+				e.subscriptionFor(routing.RoutesURL).initialVersion = routesVersion
+				e.watch(routing.RoutesURL)
+				s.Update(snap)
+				time.Sleep(time.Minute)
+				if tt.waits {
+					if version := e.lastSentVersion(routing.ClusterURL); version != "" {
+						t.Fatalf("the clusters %s were sent before the client accepted the routes", version)
+					}
+					e.answer(t, routing.RoutesURL, false)
+				}
+				e.expectPlaceholder(t, false)
+				if got := e.sent(routing.ClusterURL); !slices.Equal(got, []string{"admin", "shop"}) {
+					t.Errorf("the clusters are %q, want both", got)
+				}
+			})
+		})
+	}
 }
 
 func TestEnvoyWithItsOwnRoutesGetsTheClusterOfANewService(t *testing.T) {
