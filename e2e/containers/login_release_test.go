@@ -33,12 +33,7 @@ const (
 func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	harness.Parallel(t)
 	s := newLoginSite(t)
-	// The test has no terminal, so it pipes the password in.
-	hash := s.run("echo " + caddyPassword + " | " + strings.Replace(s.block("sh", "hash-password"), " -it ", " -i ", 1))
-	caddyfile := strings.Replace(s.block("caddyfile", "YOUR_HASH"), "YOUR_HASH", hash, 1)
-	s.WriteFile("gate.Caddyfile", caddyfile)
-	s.follow("--name gate")
-	s.awaitInService("gate")
+	caddyfile := s.startGate()
 	s.follow("my/dash")
 	s.awaitRefusal("dash")
 
@@ -76,6 +71,8 @@ func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	s.awaitInService("gate")
 	s.awaitRefusal("dash")
 
+	s.removeContainers("dash")
+	s.run(strings.Replace(s.block("sh", "my/dash"), "-l rollcall.forward-auth=required", "", 1))
 	s.run(s.block("sh", "--forward-auth auto"))
 	s.awaitResponse(unlistedCaller, site, "user=[] email=[] uri=/ status 200")
 }
@@ -107,7 +104,7 @@ func TestReleaseAllowListRecipeAdmitsOnlyListedCallers(t *testing.T) {
 // an agent. Two more machines are callers. The home directory stands in for /etc/rollcall.
 type loginSite struct {
 	*engines.Engine
-	server, agent *localfleet.Process
+	server, agent, envoy *localfleet.Process
 }
 
 func newLoginSite(t *testing.T) *loginSite {
@@ -124,12 +121,12 @@ func newLoginSite(t *testing.T) *loginSite {
 		"-addext 'subjectAltName=DNS:*.example.org' -keyout tls/site.key -out tls/site.crt")
 	// These options take the place of DNS and of a public CA, so that the guide's curl commands run unchanged.
 	s.WriteFile(".curlrc", s.Renames.Replace("connect-to = \":443:10.0.0.5:443\"\ncacert = tls/site.crt\nnoproxy = *\n"))
-	s.WriteFile("eds.yaml", s.Renames.Replace("ip: 10.0.0.5\nno-site-checks: true\n"))
+	s.WriteFile("routes.yaml", `"*": ["*.example.org"]`) // Labels may claim these hosts, as after rollcall init --domain.
+	s.WriteFile("eds.yaml", s.Renames.Replace("ip: 10.0.0.5\nno-site-checks: true\nroute-policy: routes.yaml\n"))
 	s.WriteFile("agent.yaml", "name: web-1\n")
 	s.startServer()
 	s.startAgent()
-	s.StartOn(fleetServer, "rollcall envoy run --dynamic --listen :443 --tls-dir tls")
-	s.awaitResponse(unlistedCaller, "https://unknown.example.org", "status 404")
+	s.startEnvoy()
 	return s
 }
 
@@ -142,6 +139,23 @@ func (s *loginSite) startAgent() {
 	s.T.Helper()
 	s.agent = s.Start("rollcall agent --config agent.yaml")
 	harness.AwaitLog(s.T, s.agent, "connected to an EDS server")
+}
+
+func (s *loginSite) stopAgent() {
+	s.T.Helper()
+	must.NoError(s.T, syscall.Kill(harness.ChildOf(s.T, s.agent.PID()), syscall.SIGTERM)) // nsenter does not pass on signals.
+	must.NoError(s.T, s.agent.Wait(harness.Context(s.T)))
+}
+
+func (s *loginSite) startEnvoy() {
+	s.T.Helper()
+	s.envoy = s.StartOn(fleetServer, "rollcall envoy run --dynamic --listen :443 --tls-dir tls")
+	s.awaitResponse(unlistedCaller, "https://unknown.example.org", "status 404")
+}
+
+func (s *loginSite) removeContainers(service string) {
+	s.T.Helper()
+	s.run("docker rm -f $(docker ps -q -f label=rollcall.service=" + service + ")")
 }
 
 // block returns the guide's only code block in this language that contains the text.
@@ -164,6 +178,18 @@ func (s *loginSite) follow(text string) {
 	docs.AssertNoWarning(s.T, script, s.run(script))
 }
 
+// startGate starts the login service of the password recipe, and returns its Caddyfile.
+func (s *loginSite) startGate() string {
+	s.T.Helper()
+	// The test has no terminal, so it pipes the password in.
+	hash := s.run("echo " + caddyPassword + " | " + strings.Replace(s.block("sh", "hash-password"), " -it ", " -i ", 1))
+	caddyfile := strings.Replace(s.block("caddyfile", "YOUR_HASH"), "YOUR_HASH", hash, 1)
+	s.WriteFile("gate.Caddyfile", caddyfile)
+	s.follow("--name gate")
+	s.awaitInService("gate")
+	return caddyfile
+}
+
 // addServiceKey follows the guide's section on service keys. It restarts the processes itself, in place of systemctl.
 func (s *loginSite) addServiceKey() {
 	s.T.Helper()
@@ -172,8 +198,7 @@ func (s *loginSite) addServiceKey() {
 	}
 	s.follow("keygen")
 	addLine("agent.yaml", "service-key:")
-	must.NoError(s.T, syscall.Kill(harness.ChildOf(s.T, s.agent.PID()), syscall.SIGTERM)) // nsenter does not pass on signals.
-	must.NoError(s.T, s.agent.Wait(harness.Context(s.T)))
+	s.stopAgent()
 	s.startAgent()
 	addLine("eds.yaml", "service-keys:")
 	s.StopServer(s.server)

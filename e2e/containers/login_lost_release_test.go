@@ -1,0 +1,111 @@
+package containers
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+)
+
+const dashURL = "https://dash.example.org/"
+
+func TestReleasePasswordRecipeStaysClosedAfterARenameAndTheLossOfAllData(t *testing.T) {
+	harness.Parallel(t)
+	harness.WithoutTwin(t, "it would keep the data")
+	s := newLoginSite(t)
+	s.startGate()
+	defer s.callWithoutPassword()()
+	s.startWithRouteLabel("dash")
+	s.setMissingLogin("dash")
+
+	s.removeContainers("dash")
+	s.startWithRouteLabel("board")
+	s.setMissingLogin("board")
+
+	// The CA is lost too, so the agent and Envoy have to start again in the new fleet.
+	s.StopServer(s.server)
+	s.stopAgent()
+	must.NoError(t, s.envoy.Stop(harness.Context(t)))
+	must.NoError(t, os.RemoveAll(s.DataDir(fleetServer)))
+	must.NoError(t, os.RemoveAll(s.JoinedDir(fleetServer)))
+	s.startServer()
+	s.startAgent()
+	s.startEnvoy()
+	s.setMissingLogin("board")
+}
+
+func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfAnOlderBackup(t *testing.T) {
+	harness.Parallel(t)
+	harness.WithoutTwin(t, "it would keep the data")
+	s := newLoginSite(t)
+	s.startGate()
+	s.Script(fleetServer, "rollcall backup fleet.tar.gz")
+	defer s.callWithoutPassword()()
+	s.startWithRouteLabel("dash")
+	s.setMissingLogin("dash")
+
+	s.StopServer(s.server)
+	s.Script(fleetServer, "rollcall restore fleet.tar.gz")
+	s.startServer()
+	time.Sleep(3 * time.Minute) // The calls must outlast the two minutes for which Envoy may keep its routes.
+	s.setMissingLogin("dash")
+}
+
+// startWithRouteLabel starts the application of the password recipe as the given service, with its route in a label.
+func (s *loginSite) startWithRouteLabel(service string) {
+	s.T.Helper()
+	_, args, _ := strings.Cut(s.block("sh", "my/dash"), "docker run")
+	s.run("docker run -l rollcall.route=dash.example.org" + strings.Replace(args, "service=dash", "service="+service, 1))
+}
+
+// setMissingLogin waits until the service is closed for lack of a login, sets the login, and waits until it works.
+func (s *loginSite) setMissingLogin(service string) {
+	s.T.Helper()
+	s.AwaitOutput(fleetServer, lan.PrintStatus, service+": no login is set")
+	s.awaitResponse(unlistedCaller, dashURL, "login service\n status 503")
+	s.run("rollcall set " + service + " --forward-auth gate/password")
+	s.awaitResponse(unlistedCaller, "-u ann:"+caddyPassword+" "+dashURL, "user=[ann] email=[] uri=/ status 200")
+	s.assertRefused(unlistedCaller, dashURL, http.StatusUnauthorized)
+}
+
+// callWithoutPassword keeps requesting dashURL. The function that it returns stops that, and checks that no request got in.
+func (s *loginSite) callWithoutPassword() (stop func()) {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(harness.ReadFile(s.T, filepath.Join(s.Home, "tls/site.crt")))
+	caller := &http.Client{Timeout: harness.Timeout, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots},
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return s.Dialer(unlistedCaller)(ctx, network, s.Addr(fleetServer)+":443")
+		},
+	}}
+	ctx, cancel := context.WithCancel(s.T.Context())
+	statuses := make(map[int]int)
+	var calling sync.WaitGroup
+	calling.Go(func() {
+		for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
+			if resp, err := harness.ReadResponse(caller.Get(dashURL)); err == nil {
+				statuses[resp.StatusCode]++
+			}
+		}
+	})
+	return func() {
+		cancel()
+		calling.Wait()
+		caller.CloseIdleConnections()
+		s.T.Logf("the responses without the password, by status: %v", statuses)
+		if statuses[http.StatusOK] > 0 || len(statuses) == 0 {
+			s.T.Error("want some responses, and none with status 200")
+		}
+	}
+}
