@@ -7,6 +7,9 @@ const (
 	IDHeader = "X-Rollcall-Id"
 	// ActorHeader carries the operator's name in an API request, for the audit log.
 	ActorHeader = "X-Rollcall-Actor"
+	// KeepGroupsHeader with the value true makes an EDS server reject a write after which a split would fail more
+	// requests. It is a header because servers before 0.9.0 reject a query parameter that they do not know.
+	KeepGroupsHeader = "X-Rollcall-Keep-Groups"
 	// UnsettledHeader in an API response means that the EDS server has just started and is still discovering the fleet,
 	// so the result may be incomplete.
 	UnsettledHeader = "X-Rollcall-Unsettled"

@@ -75,6 +75,22 @@ func TestStaleDrainDialogAsksBeforeItEmptiesTheService(t *testing.T) {
 	h.AwaitServedCount(h.Service, 0)
 }
 
+func TestStaleDrainDialogAsksBeforeItLeavesOnlyACanary(t *testing.T) {
+	harness.Parallel(t)
+	h, c, first, _ := openTwoVersions(t)
+	c.Click(first, "Change")
+	c.AwaitText("1 of 2 endpoints, with 75% of the traffic")
+	h.Rollcall("split", h.Service, "version=2:10%", "rest:")
+	c.Click("", "Drain")
+	c.AwaitText("The endpoints have changed since the preview")
+	h.AwaitServedCount(h.Service, 2)
+
+	c.AnswerConfirmations(true)
+	c.Submit("Drain")
+	c.AwaitConfirmation("90% of the requests to myservice would fail")
+	h.AwaitServedCount(h.Service, 1)
+}
+
 func TestStaleDialogForSeveralEndpointsDrainsNoneOfThem(t *testing.T) {
 	harness.Parallel(t)
 	h, c, first, second := openTwoVersions(t)

@@ -74,6 +74,29 @@ func TestLastEndpointStaysWhereAnotherOperatorWasQuicker(t *testing.T) {
 	}
 }
 
+func TestLastStableEndpointStaysIfACanaryStartsAfterTheDryRun(t *testing.T) {
+	r := newTestAPI(t)
+	c, err := client.New(client.Options{Servers: []string{r.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.PatchHost(t.Context(), "web", secondID, client.Change{"tags": map[string]string{"version": "3"}}, client.Terms{}); err != nil {
+		t.Fatal(err)
+	}
+	drain := func(terms client.Terms) (client.Answer[client.HostOverride], error) {
+		if !terms.DryRun {
+			r.mustRun("split", "web", "version=3:10%", "rest:")
+		}
+		return c.PatchHost(t.Context(), "web", firstID, client.Change{"state": client.Drain}, terms)
+	}
+	_, applied, err := previewAndWrite(t.Context(), &overrideFlags{}, os.Stdout, client.Terms{}, drain)
+	if applied || cli.ExitCode(err) != cli.ExitConflict {
+		t.Errorf("applied is %t, with the error %v; want a conflict", applied, err)
+	}
+	r.mustRun("drain", "web", firstID, "--yes")
+}
+
 func TestAllOverridesOfAServiceAreRemoved(t *testing.T) {
 	r := newTestAPI(t)
 	r.mustRun("drain", "web", "1f0c0")

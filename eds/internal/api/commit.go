@@ -74,7 +74,8 @@ func (a *apiHandler) planEdits(r *http.Request, opts writeOptions, edits ...over
 	tx := transaction{edits: edits}
 	// A write needs no preview unless it is a dry run, must keep a minimum of endpoints, or sets a traffic split, which
 	// may be unachievable.
-	if !opts.dryRun && opts.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
+	mustKeepEndpoints := opts.minServed > 0 || opts.keepsGroups
+	if !opts.dryRun && !mustKeepEndpoints && edits[0].Key.Kind() != override.KindSplit {
 		return tx, nil
 	}
 	tx.check = func(proposed []override.Override) (*registry.Snapshot, error) {

@@ -79,3 +79,22 @@ func TestManualChangeToATrafficRampIsVisibleImmediately(t *testing.T) {
 	}
 	r.must(409, "PATCH", serviceSplitPath, `{"ramp":"go"}`)
 }
+
+func TestKeepGroupsRejectsOnlyAWriteThatMakesASplitFailMoreRequests(t *testing.T) {
+	const stable = "/edsservice/myservice/hosts/127.0.0.1:8082"
+	keepGroups := []string{fleet.KeepGroupsHeader, "true"}
+	r := newCanaryRig(t)
+	r.must(200, "PUT", serviceSplitPath, `{"tag":"version","shares":{"v2":10},"rest":90}`)
+	r.must(409, "PATCH", stable, drainPatch, keepGroups...)
+	r.must(409, "PATCH", "/hosts?tag=version=v1", drainPatch, keepGroups...)
+	r.must(409, "PUT", serviceSplitPath, `{"tag":"version","shares":{"v3":60},"rest":40}`, keepGroups...)
+	r.mustAs("ci", 409, "PUT", "/declared/ci", `{"services":{"myservice":{"hosts":{"127.0.0.1:8082":{"state":"drain"}}}}}`, keepGroups...)
+	r.must(400, "PATCH", stable, drainPatch, fleet.KeepGroupsHeader, "maybe")
+
+	// The stable group takes over from a canary.
+	r.must(200, "PATCH", canaryHost+"?dry_run=true", drainPatch, keepGroups...)
+	// This is what `rollcall drain --yes` of 0.8.0 sends.
+	r.must(200, "PATCH", stable+"?keep=1", drainPatch)
+	// An outage that exists already blocks no other change.
+	r.must(200, "PATCH", canaryHost, `{"load_balancing_weight":5}`, keepGroups...)
+}

@@ -44,10 +44,11 @@ let reads = new AbortController()
 
 // request returns the value and the ETag of an answer, or throws a Problem. match is an ETag: the
 // request is refused if something changed since.
-export async function request(method, path, { body, match } = {}) {
+export async function request(method, path, { body, match, keepGroups } = {}) {
   const more = { Accept: 'application/json' }
   if (body !== undefined) more['Content-Type'] = 'application/json'
   if (match) more['If-Match'] = match
+  if (keepGroups) more['X-Rollcall-Keep-Groups'] = 'true'
   if (method !== 'GET' && actor.get()) more['X-Rollcall-Actor'] = encodeHeader(actor.get())
   let response, text
   try {

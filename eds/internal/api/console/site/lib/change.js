@@ -18,12 +18,16 @@ export function agreed(preview) {
   return !what || confirm(what + '. Continue?')
 }
 
+/** @typedef {{ served?: { before: number, after: number }, split?: { dropped?: number } }} ServicePreview */
+
 /**
- * minEndpointsLeft returns the value of keep for a confirmed preview. It is 1, or 0 if the preview already empties a service.
- * @param {{ served?: { after: number }, changes?: { served: { before: number, after: number } }[] }} preview
- * @returns {number}
+ * safeguardsFor returns the conditions with which the server rejects an outage that a confirmed preview did not show.
+ * @param {ServicePreview & { changes?: ServicePreview[] }} preview
+ * @returns {{ keep: number, keepGroups: boolean }}
  */
-export function minEndpointsLeft({ served, changes }) {
+export function safeguardsFor(preview) {
+  const { served, changes } = preview
   const emptiesService = changes ? changes.some((c) => c.served.before > 0 && c.served.after === 0) : !served?.after
-  return emptiesService ? 0 : 1
+  const emptiesGroup = (changes ?? [preview]).some((c) => c.split?.dropped > 0)
+  return { keep: emptiesService ? 0 : 1, keepGroups: !emptiesGroup }
 }
