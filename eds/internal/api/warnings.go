@@ -27,7 +27,7 @@ func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *com
 	changes := result.changes()
 	warnings := slices.Concat(aboutLogins, result.warnings, endedDrainWarnings(opts.actor, changes, before))
 	if !opts.isFile {
-		warnings = append(warnings, sameOwnerWarnings(opts.actor, changes)...)
+		warnings = slices.Concat(warnings, repeatedDrainWarnings(opts, changes), sameOwnerWarnings(opts.actor, changes))
 	}
 
 	switch kind := result.keys[0].Kind(); {

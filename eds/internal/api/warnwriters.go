@@ -37,6 +37,18 @@ func endedDrainWarnings(actor string, changes []overrideChange, before overrideS
 	return truncateList(warnings)
 }
 
+// repeatedDrainWarnings reports the drains and exclusions that are not stored because another operator has set the same.
+// That operator would later end them without a warning.
+func repeatedDrainWarnings(opts writeOptions, changes []overrideChange) (warnings []string) {
+	for _, c := range changes {
+		if opts.patch.removesFromService() && c.next.IsSameVersion(c.was) && c.was.Actor != opts.actor {
+			warnings = append(warnings, "another operator has already set this, and may end it without knowing of you: "+
+				describeDrain(c.was)+"; to record it as yours, give a reason of your own")
+		}
+	}
+	return truncateList(warnings)
+}
+
 // expiresEarlier reports whether the change brings the end of the override forward. An inherited expiry may be rounded.
 func (c overrideChange) expiresEarlier() bool {
 	now := time.Now()

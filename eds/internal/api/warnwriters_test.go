@@ -33,6 +33,7 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 
 		anns      = `exclude by ann, until revoked: disk (host 127.0.0.1:8081 of service "myservice")`
 		takenOver = "that state stays, but under your name"
+		repeated  = "another operator has already set this"
 		inherits  = "keeps its earlier expiry"
 	)
 	byID := "PATCH /edsservice/myservice/hosts/" + memberID.String() + " "
@@ -56,8 +57,11 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 		"own permanent tag":         {patch + `{"tags":{"a":"1"}}`, "ann", patch + `{"tags":{"b":"1"},"expires_in":"1h"}`, []string{"its tags.a"}},
 		"inherited by an exclusion": {drain10m, "ann", exclude, []string{inherits}},
 		"inherited by a weight":     {drain10m, "ci", weight, []string{takenOver, inherits}},
-		"inherited by a repetition": {drain10m, "ci", drain, []string{inherits}},
+		"inherited by a repetition": {drain10m, "ci", drain, []string{repeated, inherits}},
 
+		"same drain":           {drain, "ci", drain, []string{repeated}},
+		"same selector":        {selected + drainPatch, "ci", selected + drainPatch, []string{repeated}},
+		"same with a reason":   {drain, "ci", patch + `{"state":"drain","reason":"deploy"}`, []string{takenOver}},
 		"longer drain":         {drain10m, "ci", drain1h, []string{takenOver}},
 		"drain made permanent": {drain10m, "ci", patch + `{"state":"drain","expires_in":null}`, []string{takenOver}},
 		"permanent weight":     {exclude, "ci", weight, []string{anns + "; " + takenOver}},
