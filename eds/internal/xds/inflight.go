@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // A drain uses this file to learn when the endpoint's process can stop (see membersync.Receipts):
@@ -57,17 +58,21 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 	if e.ReportWait == 0 {
 		return false
 	}
+	peers := s.opts.CountReportPeers()
+	arrivalTime := reportSearchTime
+	if peers == 0 { // Nobody redirects the reports, so the Envoy's next attempt delivers them.
+		arrivalTime = draintime.ReportReconnectDelay + 3*loadstats.Interval
+	}
 	var anyMissing, anyOnTheirWay bool
 	for _, sub := range subscribers {
 		expectsReports := sub.NoPanic && !sub.Excludes(e.Addr)
 		if expectsReports && !s.reportStreams.has(sub.Process) {
 			anyMissing = true
-			hasJustConnected := now.Sub(sub.ConnectionChanged) < min(e.ReportWait, reportSearchTime)
+			hasJustConnected := now.Sub(sub.ConnectionChanged) < min(e.ReportWait, arrivalTime)
 			anyOnTheirWay = anyOnTheirWay || hasJustConnected
 		}
 	}
 	// The peers are queried even while reports are on their way, so that their answers are ready when that wait ends.
-	peers := s.opts.CountReportPeers()
 	mayBeBusyElsewhere := anyMissing && peers > 0 && !s.opts.IdleAtPeers(e, peers, now)
 	hasTimeLeft := now.Sub(e.RequestedAt) < e.ReportWait // New Envoys could keep arriving forever.
 	return (anyOnTheirWay && hasTimeLeft) || mayBeBusyElsewhere

@@ -130,6 +130,17 @@ func TestDrainDoesNotTakeMissingReportsForAnIdleEndpoint(t *testing.T) {
 	}
 }
 
+func TestOnlyServerStopsWaitingForReportsWithinTheDefaultTimeout(t *testing.T) {
+	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
+	now := time.Now()
+	e := loadstats.DrainingEndpoint{
+		Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now, RequestedAt: now, ReportWait: time.Hour,
+	}
+	if !s.Idle(e, now.Add(9*time.Second)) {
+		t.Error("the drain still waits for an Envoy that sends no reports")
+	}
+}
+
 func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
 	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
 	now := time.Now()

@@ -62,7 +62,23 @@ func (d *drain) waitingFor(unconfirmed []openconns.Clients) string {
 // done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
 // machine, and otherwise waits for UnobservedGracePeriod.
 func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
+	return t.waitDrained(ctx, newDrain(ctx, endpoint))
+}
+
+// WaitDrainedWithGrace is like WaitDrained, but gives up after the timeout unless UnobservedGracePeriod has begun by then.
+func (t *Tracker) WaitDrainedWithGrace(ctx context.Context, endpoint probe.Key, timeout time.Duration) DrainStatus {
 	d := newDrain(ctx, endpoint)
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	status := t.waitDrained(limited, d)
+	hasGraceBegun := d.conns == nil && !d.graceEnd.IsZero()
+	if status.Drained || !hasGraceBegun || ctx.Err() != nil {
+		return status
+	}
+	return t.waitDrained(ctx, d)
+}
+
+func (t *Tracker) waitDrained(ctx context.Context, d *drain) DrainStatus {
 	var previous DrainStatus
 	for {
 		status := t.tryToComplete(ctx, d, untilCanceled)

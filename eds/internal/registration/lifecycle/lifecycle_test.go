@@ -254,6 +254,22 @@ func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 	})
 }
 
+func TestOnlyAGracePeriodThatHasBegunOutlastsTheTimeout(t *testing.T) {
+	for receiptAfter, want := range map[time.Duration]bool{7 * time.Second: true, 11 * time.Second: false} {
+		withFixture(t, func(r *fixture) {
+			<-r.leave(time.Second)
+			done := make(chan DrainStatus, 1)
+			go func() { done <- r.WaitDrainedWithGrace(r.t.Context(), r.key, 10*time.Second) }()
+			time.Sleep(receiptAfter)
+			m, _ := r.snap.Member(r.key.ID)
+			r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone, Behind: "*"})
+			if got := <-done; got.Drained != want {
+				r.t.Errorf("with a receipt after %s, the status is %+v", receiptAfter, got)
+			}
+		})
+	}
+}
+
 func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		if _, _, err := r.store.End(regstore.Deregistration{Service: "shop", Addr: r.key.Addr, Actor: "alice"}); err != nil {
