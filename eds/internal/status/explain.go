@@ -121,7 +121,8 @@ func describeSpare(svc *registry.Service) (text, remedy string) {
 	return text, spare.Remedy()
 }
 
-// describeEmptyPin is describeSpare for a service that is pinned to an empty list. checkPins reports the other pins.
+// describeEmptyPin counts the healthy endpoints that a pin to an empty list keeps out of service, and returns the command that
+// removes the pin. Both are empty for any other pin, which checkPins reports.
 func describeEmptyPin(svc *registry.Service) (text, remedy string) {
 	isListed := func(e *registry.Endpoint) bool { return e.Source == registry.Manual }
 	isEmptyPin := svc.Mode == override.Pin && !slices.ContainsFunc(svc.Endpoints, isListed)
@@ -233,8 +234,11 @@ func describeLastEndpoint(in Input, svc *registry.Service) string {
 	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, in.Snapshot.CurrentCause(in.Now, svc, svc.Last))
 }
 
-// describeHold returns "" unless the requests for a service are waiting for an endpoint, either at this server or
-// at the server that provided last.
+// describeHold says how much longer Envoys will hold the requests for a service that has no endpoint. It uses the end of this
+// server's hold, or else the end that another server has reported in last, because the servers may disagree.
+//
+// It returns "" if neither server has an active hold. It also returns "" unless some server has both a subscriber of the
+// service and an Envoy that can hold requests, because the requests otherwise fail at once.
 func describeHold(now time.Time, svc *registry.Service, last LastEndpoint, reports []Report) string {
 	until := last.HoldUntil
 	if svc.RequestHold.IsActive() {
