@@ -83,7 +83,7 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	resp, err := healthcheck.Get(conn, r.Member().Endpoint.Addr.String(), path, healthcheck.UserAgent)
+	resp, err := healthcheck.Get(conn, r.Member().Endpoint.Addr.String(), path)
 	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError ||
 		errors.Is(err, healthcheck.ErrHTTP2Only) {
 		return err

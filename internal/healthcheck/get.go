@@ -28,16 +28,13 @@ func (e *SendError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *SendError) Unwrap() error { return e.Err }
 
-// Get sends one HTTP/1.1 health check over conn and reads the response's headers. The path is sent exactly as given,
-// and an empty userAgent is omitted. The caller sets the deadline of conn, and closes both the response body and conn.
-func Get(conn io.ReadWriter, host, path, userAgent string) (*http.Response, error) {
-	if strings.ContainsFunc(host+path+userAgent, unicode.IsControl) { // A line break would inject a header.
+// Get sends one HTTP/1.1 health check over conn and reads the response's headers. The path is sent exactly as given.
+// The caller sets the deadline of conn, and closes both the response body and conn.
+func Get(conn io.ReadWriter, host, path string) (*http.Response, error) {
+	if strings.ContainsFunc(host+path, unicode.IsControl) { // A line break would inject a header.
 		return nil, &SendError{errors.New("the health check's address or path contains a control character")}
 	}
-	request := "GET " + path + " HTTP/1.1\r\nHost: " + host + "\r\n"
-	if userAgent != "" {
-		request += "User-Agent: " + userAgent + "\r\n"
-	}
+	request := "GET " + path + " HTTP/1.1\r\nHost: " + host + "\r\nUser-Agent: " + UserAgent + "\r\n"
 	if _, err := io.WriteString(conn, request+"Connection: close\r\n\r\n"); err != nil {
 		return nil, &SendError{err}
 	}

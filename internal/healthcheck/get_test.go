@@ -16,12 +16,12 @@ func fakeConn(response string, sent io.Writer) io.ReadWriter {
 }
 
 func TestGetSendsThePathAsGiven(t *testing.T) {
-	for _, tt := range []struct{ path, userAgent, want string }{
-		{"/up?a=%2f", "probe", "GET /up?a=%2f HTTP/1.1\r\nHost: web\r\nUser-Agent: probe\r\nConnection: close\r\n\r\n"},
-		{"//up", "", "GET //up HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n"},
+	for _, tt := range []struct{ path, want string }{
+		{"/up?a=%2f", "GET /up?a=%2f HTTP/1.1\r\nHost: web\r\nUser-Agent: rollcall-probe\r\nConnection: close\r\n\r\n"},
+		{"//up", "GET //up HTTP/1.1\r\nHost: web\r\nUser-Agent: rollcall-probe\r\nConnection: close\r\n\r\n"},
 	} {
 		var sent strings.Builder
-		resp, err := Get(fakeConn("HTTP/1.1 204 No Content\r\n\r\n", &sent), "web", tt.path, tt.userAgent)
+		resp, err := Get(fakeConn("HTTP/1.1 204 No Content\r\n\r\n", &sent), "web", tt.path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestGetSendsThePathAsGiven(t *testing.T) {
 
 func TestGetDetectsAnHTTP2Server(t *testing.T) {
 	const settingsFrame = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-	if _, err := Get(fakeConn(settingsFrame, io.Discard), "web", "/", ""); !errors.Is(err, ErrHTTP2Only) {
+	if _, err := Get(fakeConn(settingsFrame, io.Discard), "web", "/"); !errors.Is(err, ErrHTTP2Only) {
 		t.Errorf("Get returned %v, want %v", err, ErrHTTP2Only)
 	}
 }
@@ -43,7 +43,7 @@ func TestGetReportsARequestThatWasNotSent(t *testing.T) {
 	_, closed := io.Pipe()
 	_ = closed.Close()
 	for path, sent := range map[string]io.Writer{"/": closed, "/two\r\nlines": io.Discard} {
-		_, err := Get(fakeConn("HTTP/1.1 200 OK\r\n\r\n", sent), "web", path, "")
+		_, err := Get(fakeConn("HTTP/1.1 200 OK\r\n\r\n", sent), "web", path)
 		if _, ok := errors.AsType[*SendError](err); !ok {
 			t.Errorf("Get of %q returned %v, want a SendError", path, err)
 		}

@@ -48,7 +48,7 @@ func CheckOnce(ctx context.Context, dial func(ctx context.Context, network, addr
 // checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
 // contains neither text from the application nor the query string, which may hold a secret.
 func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
-	resp, err := healthcheck.Get(conn, addr, path, healthcheck.UserAgent)
+	resp, err := healthcheck.Get(conn, addr, path)
 	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError {
 		return fmt.Errorf("cannot send a request to %s", addr)
 	}
