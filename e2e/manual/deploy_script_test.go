@@ -103,8 +103,11 @@ func TestDeployScriptStopsBeforeARestartThatWouldDoHarm(t *testing.T) {
 
 	expectStop(localfleet.LoopbackAddr(harness.FreePort(t)), 22, "404")
 	expectStop(address, 1, "keep requires at least 1")
-	h.AddUpstream()
+	h.AddUpstream("--tag", "version=2")
 	h.AwaitServedCount(h.Service, 2)
+	h.Rollcall("split", h.Service, "version=2:10%", "rest:")
+	expectStop(address, 1, "a group of its split")
+	h.Rollcall("split", h.Service, "auto")
 	h.Rollcall("weight", h.Service, only.ID, "2")
 	expectStop(address, 1, `"status":412`)
 	h.Rollcall("drain", h.Service, only.ID, "--reason", "deploy") // The weight remains.

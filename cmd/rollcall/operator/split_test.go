@@ -92,3 +92,10 @@ func TestRampBackWarnsIfNoEndpointIsLeft(t *testing.T) {
 		t.Errorf("error %v, and it printed %q", err, stderr)
 	}
 }
+
+func TestExplicitShareOfTheRestIsNotReplacedByTheRemainder(t *testing.T) {
+	s, err := parseSplit([]string{"version=2:5%", "rest:50%"})
+	if err != nil || *s.Rest != 50 {
+		t.Errorf("got %+v, %v; want 50%% for the rest, so that the server rejects the sum", s, err)
+	}
+}

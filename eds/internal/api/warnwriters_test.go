@@ -1,6 +1,7 @@
 package api
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -130,4 +131,35 @@ func TestAdviceToRemoveALeftoverOverrideShowsItsExclusion(t *testing.T) {
 	r.previewAndWrite("ci", `PUT /declared/ci {"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"load_balancing_weight":5}}}}}`)
 	r.previewAndWrite("ann", "PATCH "+canaryHost+` {"state":"exclude","reason":"disk"}`)
 	assertEachContains(t, r.previewAndWrite("ci", `PUT /declared/ci {"services":{}}`), "exclude by ann, until revoked: disk")
+}
+
+func TestNoCommandIsAdvisedThatWouldRestoreAListWithoutItsTags(t *testing.T) {
+	const byHand = "then set the list again"
+	for tags, want := range map[string]string{
+		`{}`:                          "rollcall pin myservice 127.0.0.1:8081",
+		`{"az":"eu-1a"}`:              byHand,
+		`{"region":"eu"}`:             byHand,
+		`{"canary":true}`:             byHand,
+		`{"version":"v2"}`:            byHand,
+		`{"load_balancing_weight":5}`: byHand,
+	} {
+		r := newCanaryRig(t)
+		list := `PUT /edsservice/myservice {"hosts":[{"ip_address":"127.0.0.1","port":8081,"tags":` + tags + `}]}`
+		r.warningsOf("ann", list, "")
+		if got := strings.Join(r.warningsOf("ann", list, "expires_in=1h"), "\n"); !strings.Contains(got, want) {
+			t.Errorf("with the tags %s, the warnings lack %q:\n%s", tags, want, got)
+		}
+	}
+}
+
+func TestApplyingAFileIsLoggedOnlyIfItChangesSomething(t *testing.T) {
+	var log strings.Builder
+	r := newRig(t)
+	r.restartWith(func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	for range 2 {
+		r.mustAs("ci", 200, "PUT", "/declared/ci", `{"services":{"myservice":{"near":"zone"}}}`)
+	}
+	if strings.Count(log.String(), "declared state applied") != 1 {
+		t.Errorf("want one line for two applications of a file, got:\n%s", log.String())
+	}
 }

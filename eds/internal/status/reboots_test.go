@@ -81,3 +81,9 @@ func TestMachineThatHasRebootedGetsOneCommandForAllItsContainers(t *testing.T) {
 	p.setAgent(fleet.Alive)
 	p.expectProblem(0, "zone", "2 containers are not; if they did not start, run `docker start app db` on m1")
 }
+
+func TestRebootIsNoticedIfTheServerLearnedOfTheAgentFirst(t *testing.T) {
+	p := newPool(t)
+	p.shutDownMachine(0, 1, 2)
+	p.expectProblem(20*time.Second, "empty", startAdvice)
+}
