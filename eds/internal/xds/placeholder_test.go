@@ -99,12 +99,15 @@ func TestReconnectingEnvoyKeepsItsPlaceholderUntilItHasTheRoutes(t *testing.T) {
 func TestEnvoyThatReconnectsWithoutDeltaGetsARestrictedClusterOnlyAfterTheRoutes(t *testing.T) {
 	needsLogin := service("admin", hostA)
 	needsLogin.ForwardAuth = fleet.LoginRequired
+	hasLogin := service("admin", hostA)
+	hasLogin.ForwardAuth = "shop/check"
 	for name, tt := range map[string]struct {
 		admin                   registry.Service
 		hasCurrentRoutes, waits bool
 	}{
 		"internal":               {admin: internalAdmin(), waits: true},
 		"requires a login":       {admin: needsLogin, waits: true},
+		"has a login":            {admin: hasLogin, waits: true},
 		"not restricted":         {admin: service("admin", hostA)},
 		"the routes are current": {admin: internalAdmin(), hasCurrentRoutes: true},
 	} {
@@ -172,4 +175,38 @@ func TestServerThatHasJustStartedReplacesNoClusterWithAPlaceholder(t *testing.T)
 		time.Sleep(2 * time.Second)
 		e.expectPlaceholder(t, true)
 	})
+}
+
+func TestServerThatHasJustStartedOpensNoRouteToEndpointsThatItDoesNotKnow(t *testing.T) {
+	for name, tt := range map[string]struct {
+		earlier *registry.Snapshot
+		waits   bool
+	}{
+		"the Envoy has the cluster":     {withAdminRoute(internalAdmin()), true},
+		"the Envoy has the placeholder": {withAdminRoute(), false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			end := time.Now().Add(time.Minute)
+			s := New(Options{PriorsEnd: func() time.Time { return end }})
+			defer s.publisher.Close()
+			ctx, cancel := context.WithCancel(t.Context())
+			defer synctest.Wait()
+			defer cancel()
+			go s.feed.run(ctx)
+			s.Update(withAdminRoute())
+			e := reconnectWithCluster(t, s, tt.earlier)
+			synctest.Wait()
+			e.subscriptionFor(routing.RoutesURL).initialVersion = "1-0-earlier"
+			e.watch(routing.RoutesURL)
+			time.Sleep(time.Until(end) - time.Second)
+			if waits := e.lastSentVersion(routing.RoutesURL) == ""; waits != tt.waits {
+				t.Errorf("%s: the routes are withheld: %t", name, waits)
+			}
+			time.Sleep(2 * time.Second)
+			e.expectPlaceholder(t, true)
+			if e.lastSentVersion(routing.RoutesURL) == "" {
+				t.Errorf("%s: the routes did not follow the placeholder", name)
+			}
+		})
+	}
 }
