@@ -61,7 +61,7 @@ func TestReleasePairsOfWaysToRegisterOneAddress(t *testing.T) {
 		{first: byLoneLibrary, second: byLabel},
 		{first: byLoneLibrary, second: byRegistrar, restarts: true},
 		{first: byLibrary, second: byLabel, status: "note label", mentions: itself},
-		{first: byLibrary, second: byInternalLabel, status: "note label", mentions: "other than rollcall.route and rollcall.internal"},
+		{first: byLibrary, second: byInternalLabel, status: "note label", mentions: "other than rollcall.route, rollcall.internal and rollcall.forward-auth"},
 		{first: byLibrary, second: byLabel, renames: true},
 		{first: byLibrary, second: byRegistrar},
 		{first: byLibrary, second: byRegistrar, renames: true, restarts: true},

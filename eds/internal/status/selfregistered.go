@@ -34,6 +34,13 @@ func (s *statusBuilder) checkSelfRegisteredContainers(in Input) {
 			s.addProblem(finding.KindExposed, f)
 			continue
 		}
+		hasOperatorDecided := svc.Settings != nil && svc.Settings.ForwardAuth != ""
+		lacksLogin := c.Labels.Settings.RequiresLogin() && !svc.RequiresLogin() && !hasOperatorDecided
+		if lacksLogin && !isGossipMember(c.Application) {
+			f.Text = fmt.Sprintf("%s has no login, despite the label rollcall.forward-auth of %s", service, cause)
+			s.addProblem(finding.KindUnprotected, f)
+			continue
+		}
 		notes++
 		if notes <= maxListedContainers {
 			f.Text = service + ": " + cause
@@ -43,12 +50,12 @@ func (s *statusBuilder) checkSelfRegisteredContainers(in Input) {
 }
 
 // describeIgnoredLabels says which labels have no effect, and why. Alongside a gossip member, the agent's registration is
-// accepted, so its routes and the setting "internal" still apply.
+// accepted, so its routes, "internal" and a required login still apply.
 func describeIgnoredLabels(c observed.SelfRegisteredContainer) string {
 	isMember := isGossipMember(c.Application)
 	labels, registrar := "its labels", "its application has registered itself"
 	if isMember {
-		labels = "its labels other than rollcall.route and rollcall.internal"
+		labels = "its labels other than rollcall.route, rollcall.internal and rollcall.forward-auth"
 	}
 	if isMember && c.Application.Probe.OnBehalf {
 		registrar = "rollcall run or rollcall register has registered its application"

@@ -22,10 +22,11 @@ func TestLabelsThatHaveNoEffectAreReportedWithTheirContainer(t *testing.T) {
 		problem = "problem exposed web-1/shop-1: shop is not internal, despite the label rollcall.internal of container shop-1 on machine web-1: "
 		rest    = " at 10.0.0.7:9000; register it in only one way"
 		itself  = "its labels have no effect, because its application has registered itself" + rest
-		most    = "its labels other than rollcall.route and rollcall.internal have no effect, because "
+		most    = "its labels other than rollcall.route, rollcall.internal and rollcall.forward-auth have no effect, because "
 		member  = note + most + "its application has registered itself" + rest
 	)
 	internal := fleet.HTTPSettings{Internal: "true"}
+	required := fleet.HTTPSettings{ForwardAuth: fleet.LoginRequired}
 	for _, tt := range []struct {
 		name     string
 		overHTTP bool // Otherwise the application is a gossip member.
@@ -36,6 +37,9 @@ func TestLabelsThatHaveNoEffectAreReportedWithTheirContainer(t *testing.T) {
 		{"only the labels are internal", true, func(labels, _ *fleet.Member) { labels.Settings = internal }, problem + itself},
 		{"both are internal", true, func(labels, app *fleet.Member) { labels.Settings, app.Settings = internal, internal }, note + itself},
 		{"the labels have another service", true, func(labels, _ *fleet.Member) { labels.Service, labels.Settings = "admin", internal }, problem + itself},
+		{"only the labels require a login", true, func(labels, _ *fleet.Member) { labels.Settings = required },
+			"problem unprotected web-1/shop-1: shop has no login, despite the label rollcall.forward-auth of container shop-1 on machine web-1: " + itself},
+		{"both require a login", true, func(labels, app *fleet.Member) { labels.Settings, app.Settings = required, required }, note + itself},
 		{"a member", false, func(_, _ *fleet.Member) {}, member},
 		{"a member and internal labels", false, func(labels, _ *fleet.Member) { labels.Settings = internal }, member},
 		{"a later registrar", false, func(_, app *fleet.Member) { app.Probe.OnBehalf = true },
@@ -72,7 +76,7 @@ func TestLabelsThatHaveNoEffectAreReportedWithTheirContainer(t *testing.T) {
 		var got, want []string
 		for severity, findings := range map[string][]client.Finding{"problem": result.Problems, "note": result.Notes} {
 			for _, f := range findings {
-				if f.Kind == "label" || f.Kind == "exposed" {
+				if f.Kind == "label" || f.Kind == "exposed" || f.Kind == "unprotected" {
 					got = append(got, severity+" "+f.Kind+" "+f.Name+": "+f.Text)
 				}
 			}
