@@ -42,8 +42,8 @@ func endedDrainWarnings(actor string, changes []overrideChange, before overrideS
 func repeatedDrainWarnings(opts writeOptions, changes []overrideChange) (warnings []string) {
 	for _, c := range changes {
 		if opts.patch.removesFromService() && c.next.IsSameVersion(c.was) && c.was.Actor != opts.actor {
-			warnings = append(warnings, "another operator has already set this, and may end it without knowing of you: "+
-				describeDrain(c.was)+"; to record it as yours, give a reason of your own")
+			warnings = append(warnings, "another operator has already set this, and may end it without knowing that you rely on it: "+
+				describeDrain(c.was)+"; tell them, or take it over by giving a reason of your own")
 		}
 	}
 	return truncateList(warnings)
