@@ -47,6 +47,7 @@ func TestReleaseInstallationWithoutPackagesWorksAsDocumented(t *testing.T) {
 	check := docs.CommandsStarting(t, docs.InstallPage, "rollcall eds --config")[0]
 	docs.Printed(t, docs.InstallPage, check).Check(t, sh(check))
 	sh(docs.CommandsStarting(t, docs.InstallPage, "systemctl restart")[0])
+	sh(`rollcall status --all | grep -E '^servers +127\.0\.0\.1:8080 \([^)]+\)'`) // The upgrade steps need the address and version.
 	sh(docs.CommandsStarting(t, docs.InstallationReference, "runuser")[0])
 
 	// The page assumes a machine that has joined, which would have saved these settings.

@@ -40,6 +40,7 @@ var deployCommands = map[string]string{
 	"rollcall eds --config /etc/rollcall/eds.yaml --check":                        "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 	"runuser -u rollcall -- rollcall eds --config /etc/rollcall/eds.yaml --check": "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 	"systemctl restart rollcall-eds":                                              "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall status --all":                                                       "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 	"systemctl reload rollcall-eds":                                               "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 }
 
