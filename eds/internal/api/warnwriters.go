@@ -40,8 +40,11 @@ func endedDrainWarnings(actor string, changes []overrideChange, before overrideS
 // repeatedDrainWarnings reports the drains and exclusions that are not stored because another operator has set the same.
 // That operator would later end them without a warning.
 func repeatedDrainWarnings(opts writeOptions, changes []overrideChange) (warnings []string) {
+	if !opts.patch.removesFromService() {
+		return nil
+	}
 	for _, c := range changes {
-		if opts.patch.removesFromService() && c.next.IsSameVersion(c.was) && c.was.Actor != opts.actor {
+		if c.next.IsSameVersion(c.was) && c.was.Actor != opts.actor {
 			warnings = append(warnings, "another operator has already set this, and may end it without knowing that you rely on it: "+
 				describeDrain(c.was)+"; tell them, or take it over by giving a reason of your own")
 		}

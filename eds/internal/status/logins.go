@@ -53,7 +53,7 @@ func (s *statusBuilder) checkLogins(in Input) {
 }
 
 // inheritsLogin reports whether a service without a login of its own has routes, and shares another service's login on all of
-// them. The route for its own name is left out, because every service has it, even a canary that nobody calls by name.
+// them. The route for its own name is left out, because every service has it, even a canary that is never called by name.
 func inheritsLogin(table *route.Table, service string) (inherits bool) {
 	for _, t := range []*route.Table{table, cmp.Or(table.Public, table)} {
 		for i := range t.Rules {

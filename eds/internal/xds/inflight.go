@@ -60,7 +60,7 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 	}
 	peers := s.opts.CountReportPeers()
 	arrivalTime := reportSearchTime
-	if peers == 0 { // Nobody redirects the reports, so the Envoy's next attempt delivers them.
+	if peers == 0 { // No other server can redirect the reports, so the Envoy's next attempt delivers them.
 		arrivalTime = draintime.ReportReconnectDelay + 3*loadstats.Interval
 	}
 	var anyMissing, anyOnTheirWay bool
