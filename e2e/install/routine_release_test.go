@@ -126,7 +126,8 @@ func (f *loadedFleet) installPackages() {
 	f.web1.sh(f.pageCommand("rollcall backup"))
 	for _, m := range f.machines() {
 		m.mentions(f.pageCommand("apt install"), "rollcall-eds.service", "rollcall-agent.service",
-			"systemctl reload rollcall-envoy", "systemctl reload rollcall-calls")
+			"systemctl reload rollcall-envoy", "systemctl reload rollcall-calls",
+			"systemctl restart rollcall-envoy", "systemctl restart rollcall-calls")
 	}
 }
 

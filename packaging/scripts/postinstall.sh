@@ -41,11 +41,19 @@ These still run the old version:
 $old
 To restart them one after the other: rollcall rolling-restart rollcall-eds rollcall-agent 'rollcall@*'
 END
+previous_version=${2:-} # Only dpkg passes it.
 # An Envoy that was started by 0.4.0 or earlier has no socket for reloads.
 advise_on_envoy() {
 	systemctl is-active --quiet "$1.service" || return 0
 	if [ -S "/run/$1/reload" ]; then
 		echo "$1.service still runs the old version. To replace it without losing requests: systemctl reload $1"
+		# A reload keeps the unit's system call filter, which lacks pidfd_getfd in these releases.
+		case $previous_version in
+		0.[0-8].*) cat <<END ;;
+It can close the connections to a lost machine only after one restart. Envoy refuses connections meanwhile, so
+send this machine's traffic elsewhere or choose a quiet moment, and then run: systemctl restart $1
+END
+		esac
 		return
 	fi
 	cat <<END
