@@ -62,6 +62,36 @@ func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfAnOlderBackup(t *testi
 	s.setMissingLogin("dash")
 }
 
+func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfABackupWithAnOpenCopy(t *testing.T) {
+	harness.Parallel(t)
+	harness.WithoutTwin(t, "it would keep the data")
+	s := newLoginSite(t)
+	s.startGate()
+	s.run("docker run -d --name open -p 10.0.0.5::8080 -l rollcall.service=dash my/dash")
+	s.run("rollcall route set dash.example.org dash --ahead")
+	s.awaitResponse(unlistedCaller, dashURL, "user=[] email=[] uri=/ status 200")
+	s.StopServer(s.server) // This saves the registrations, so the backup is sure to have the open copy.
+	s.Script(fleetServer, "rollcall backup fleet.tar.gz")
+	s.startServer()
+	s.follow("my/dash")
+	s.AwaitOutput(fleetServer, "echo served=$(rollcall hosts dash | grep -c ' up .* yes ').", "served=2.")
+	// A restored server sends nothing while a port from the backup answers, so the gate gets a new port too.
+	s.run("docker rm -f open; docker restart gate")
+	s.awaitResponse(unlistedCaller, dashURL, "status 401")
+	s.awaitRefusal("dash")
+	defer s.callWithoutPassword()()
+
+	// An agent on another machine can need two minutes to find the restored server.
+	s.StopServer(s.server)
+	s.stopAgent()
+	s.Script(fleetServer, "rollcall restore fleet.tar.gz")
+	s.startServer()
+	harness.AwaitLog(s.T, s.server, "gossip has settled")
+	time.Sleep(130 * time.Second) // The calls must outlast the two minutes for which Envoy may keep its routes.
+	s.startAgent()
+	s.setMissingLogin("dash")
+}
+
 // startWithRouteLabel starts the application of the password recipe as the given service, with its route in a label.
 func (s *loginSite) startWithRouteLabel(service string) {
 	s.T.Helper()

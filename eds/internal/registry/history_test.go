@@ -45,6 +45,36 @@ func TestMassRemovalGuardKeepsEndpointsThatStoppedAnsweringDuringAServerRestart(
 	}
 }
 
+func TestStoppedEndpointsFromABackupDoNotCountAsRecordsUntilOneRuns(t *testing.T) {
+	for _, isRestored := range []bool{false, true} {
+		opts := defaults
+		opts.IsRestored = isRestored
+		r, now := New(opts), epoch
+		for _, step := range []struct {
+			name                    string
+			settled, runs, isBackup bool
+		}{
+			{name: "the record is read", runs: true},
+			{name: "its port refuses connections", isBackup: true},
+			{name: "the server settles", settled: true, isBackup: true},
+			{name: "the record changes again", settled: true, isBackup: true},
+			{name: "the endpoint runs", settled: true, runs: true},
+			{name: "it crashes", settled: true},
+		} {
+			now = now.Add(time.Second)
+			m, e := upstream(1), probe.Evidence{Verdict: probe.Good, Probed: true, Since: now}
+			if !step.runs {
+				m.Liveness, e.Verdict = fleet.Dead, probe.Refused
+			}
+			evidence := map[probe.Key]probe.Evidence{probe.KeyOf(m): e}
+			snap, _ := r.Decide(Input{Now: now, Settled: step.settled, Members: []*fleet.Member{m}, Evidence: evidence})
+			if got, want := snap.Services[0].HasNoRecords, isRestored && step.isBackup; got != want {
+				t.Errorf("restored: %t; after %q, HasNoRecords is %t", isRestored, step.name, got)
+			}
+		}
+	}
+}
+
 // An endpoint whose state has changed since this server started keeps its own timestamp.
 func TestHealthTimestampIsCopiedFromAPeerOnlyIfBothServersAgreeOnTheHealth(t *testing.T) {
 	r, in := New(defaults), Input{Now: epoch, Evidence: make(map[probe.Key]probe.Evidence)}
