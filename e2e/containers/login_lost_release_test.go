@@ -73,6 +73,7 @@ func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfABackupWithAnOpenCopy(
 	s.StopServer(s.server) // This saves the registrations, so the backup is sure to have the open copy.
 	s.Script(fleetServer, "rollcall backup fleet.tar.gz")
 	s.startServer()
+	s.awaitInService("dash")
 	s.follow("my/dash")
 	s.AwaitOutput(fleetServer, "echo served=$(rollcall hosts dash | grep -c ' up .* yes ').", "served=2.")
 	// A restored server sends nothing while a port from the backup answers, so the gate gets a new port too.
