@@ -4,14 +4,14 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from . import holds, login
+from . import holds, login, required_login
 from .fleet import Fleet
 from .mixed_sites import DISMISSED
 
 Records = dict[str, dict[str, Any]]  # Entries by kind, and then by a key that identifies the entry.
 
 REGISTERED = ["shop", "cart", "mail", "search", "billing"]
-WITH_SETTINGS = {"mail", "billing", DISMISSED, login.SERVICE, *holds.SERVICES}
+WITH_SETTINGS = {"mail", "billing", DISMISSED, login.SERVICE, *holds.SERVICES, *required_login.SERVICES}
 
 
 def records(fleet: Fleet) -> Records:
@@ -31,7 +31,7 @@ def records(fleet: Fleet) -> Records:
         "routes": by((without(route, "since", "clients") for route in routes), "host", "prefix"),
         "registrations": {
             f"{name} {host['id']}": registration(host)
-            for name in [*REGISTERED, DISMISSED, *holds.SERVICES]
+            for name in [*REGISTERED, DISMISSED, *holds.SERVICES, *required_login.SERVICES]
             for host in services.get(name, {}).get("hosts", [])
             if "registered" in host
         },

@@ -17,8 +17,8 @@ def store(fleet: Fleet) -> bool:
     return all(fleet.rollcall("desk", *command).returncode == 0 for command in commands)
 
 
-def required_by_routes(fleet: Fleet) -> set[str]:
+def required_by_routes(fleet: Fleet, service: str) -> set[str]:
     """Returns what api/logins prints about the routes to the service: their logins, or an error."""
-    args = [fleet.address("xds"), SERVICE, *fleet.envoy_credentials()]
+    args = [fleet.address("xds"), service, *fleet.envoy_credentials()]
     client = fleet.run.talk(fleet.run.bin / "logins", *args, cwd=fleet.directory)
     return set(client.communicate()[0].splitlines())

@@ -134,6 +134,9 @@ def steer(r: Requests) -> None:
     r.ask("PATCH", users, {"near": "zone", "lb_policy": "random", "protocol": "http1", "warmup": "1m", **terms})
     shares = {"tag": "version", "shares": {"2": 5}, "rest": 95, "overflow": True}
     r.ask("PUT", f"{split}?ahead=true&reason=canary", shares)
+    empty_group = {"tag": "version", "shares": {"none": 60}, "rest": 40}
+    keep_groups = {"X-Rollcall-Keep-Groups": "true"}
+    r.ask("PUT", f"{split}?ahead=true", empty_group, keep_groups, name="PUT a split with X-Rollcall-Keep-Groups")
     ramp = {"ramp": [{"share": 5, "for": "1h"}, {"share": 100}], "abort_on": ["guard"], "max_errors": 7}
     r.ask("PUT", f"{split}?ahead=true", {"tag": "version", "shares": {"2": 100}, "rest": 0, **ramp}, name="PUT a ramp")
     for to in ("pause", "go", "back"):
