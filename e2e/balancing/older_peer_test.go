@@ -42,7 +42,7 @@ func (s *balancedService) weightInEnvoy(e *testEndpoint) int {
 	return must.Get(strconv.Atoi(found[1]))(s.T)
 }
 
-func TestFailingEndpointLosesWeightAndDrainCompletesWithAnOlderPeer(t *testing.T) {
+func TestReleaseFailingEndpointLosesWeightAndDrainCompletesWithAnOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	withPeerThatSharesNoCounts(t, func(f *mixed.Fleet) {
 		f.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
@@ -70,7 +70,7 @@ func TestFailingEndpointLosesWeightAndDrainCompletesWithAnOlderPeer(t *testing.T
 	})
 }
 
-func TestHealthyRampCompletesWithAnOlderPeer(t *testing.T) {
+func TestReleaseHealthyRampCompletesWithAnOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	withPeerThatSharesNoCounts(t, func(f *mixed.Fleet) {
 		views := addEnvoyAtEachServer(f.Pair)

@@ -143,8 +143,12 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 		t.Logf("%s has these records:\n%s", m.host, stored[m])
 	}
 
+	needsRestart := harness.CompareVersions(version, "0.9.0") < 0 // Earlier units do not allow pidfd_getfd.
 	for _, m := range machines {
-		m.sh("dpkg --refuse-confold --refuse-confdef -i rollcall_*.deb; systemctl restart rollcall-eds")
+		said := m.sh("dpkg --refuse-confold --refuse-confdef -i rollcall_*.deb; systemctl restart rollcall-eds")
+		if strings.Contains(said, "systemctl restart rollcall-envoy") != needsRestart {
+			t.Errorf("the upgrade gives the wrong advice about restarting Envoy:\n%s", said)
+		}
 		assertNothingLost()
 	}
 	for _, m := range machines {

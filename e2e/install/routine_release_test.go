@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	previousRelease = "0.8.0"
+	previousRelease = "0.9.0"
 
 	// The previous release stores this response header, and every later stage must keep sending it.
 	storedHeader, storedValue = "X-Frame-Options", "DENY"
@@ -126,8 +126,7 @@ func (f *loadedFleet) installPackages() {
 	f.web1.sh(f.pageCommand("rollcall backup"))
 	for _, m := range f.machines() {
 		m.mentions(f.pageCommand("apt install"), "rollcall-eds.service", "rollcall-agent.service",
-			"systemctl reload rollcall-envoy", "systemctl reload rollcall-calls",
-			"systemctl restart rollcall-envoy", "systemctl restart rollcall-calls")
+			"systemctl reload rollcall-envoy", "systemctl reload rollcall-calls")
 	}
 }
 

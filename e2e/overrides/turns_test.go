@@ -138,7 +138,7 @@ func TestDrainSucceedsBesideAFailedGranter(t *testing.T) {
 	}
 }
 
-func TestDrainSucceedsWithAWarningIfTheGranterPredatesTurns(t *testing.T) {
+func TestReleaseDrainSucceedsWithAWarningIfTheGranterPredatesTurns(t *testing.T) {
 	harness.Parallel(t)
 	f := startTrio(t, harness.Release(t, "0.8.0"), 2)
 	f.listEndpoints("listed")
