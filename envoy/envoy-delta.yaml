@@ -14,6 +14,14 @@ cluster_manager:
           retry_back_off:
             base_interval: 0.200s
             max_interval: 2s
+      initial_metadata:
+      - key: x-rollcall-retries
+        value: "1"
+      retry_policy:
+        num_retries: 20
+        retry_back_off:
+          base_interval: 0.020s
+        retry_on: unavailable
     transport_api_version: V3
 node:
   cluster: rollcall

@@ -24,6 +24,38 @@ func TestLoadReportsFollowTheSubscriptionOfANewOrRestartedEnvoy(t *testing.T) {
 	}
 }
 
+func TestLoadReportsOfANewEnvoyFindTheirServerWithoutADelay(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	p.AddUpstream()
+	// Without a refusal, round robin sends the reports astray at every start. With one, that can still happen before the
+	// servers have exchanged their state, or if the subscription is late on a busy machine.
+	const starts = 4
+	for range starts {
+		proxy := p.AddDynamicEnvoy(envoy.DeltaADS, "--eds", p.At[1].XDS)
+		awaitReportsAtConnectedServer(p, "Envoy's start")
+		if must.Get(p.Admin.ReopenedReportStreams(harness.Context(t)))(t) == 0 {
+			return
+		}
+		must.NoError(t, proxy.Stop(harness.Context(t)))
+	}
+	t.Errorf("at each of %d starts, Envoy has had to wait to open a new stream", starts)
+}
+
+// This Envoy never reports again once it has retried a stream. The servers know each other's state by its second start.
+func TestLoadReportsOfTheOldestEnvoyFollowItsSubscription(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.Options.Envoy = harness.FetchOldestEnvoy(t)
+	p := h.PairWith(harness.FreeAddresses(t))
+	p.AddUpstream()
+	for _, event := range []string{"Envoy's start", "Envoy's restart"} {
+		proxy := p.AddDynamicEnvoy(envoy.ADS, "--eds", p.At[1].XDS)
+		awaitReportsAtConnectedServer(p, event)
+		must.NoError(t, proxy.Stop(harness.Context(t)))
+	}
+}
+
 func TestReleaseLoadReportsFollowTheSubscriptionAfterEachServerRestarts(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t)

@@ -91,6 +91,11 @@ func (a *Admin) UnansweredPings(ctx context.Context, cluster string) (int, error
 	return a.readStat(ctx, "cluster."+cluster+".http2.keepalive_timeout")
 }
 
+// ReopenedReportStreams returns how often Envoy has had to wait 5 s to open a new stream for its load reports.
+func (a *Admin) ReopenedReportStreams(ctx context.Context) (int, error) {
+	return a.readStat(ctx, "load_reporter.retries")
+}
+
 // readStat returns the value of one of Envoy's counters or gauges.
 func (a *Admin) readStat(ctx context.Context, name string) (int, error) {
 	path := "/stats?format=json&filter=" + url.QueryEscape("^"+regexp.QuoteMeta(name)+"$")

@@ -66,6 +66,9 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 			if err := r.receive(b); err != nil {
 				return err
 			}
+			if !r.hasReported && r.shouldRefuse(stream.Context()) {
+				return errReportElsewhere
+			}
 			// A starting Envoy opens this stream at the same time as it subscribes, so it is not redirected before its
 			// first report. A reconnecting Envoy can be redirected at once, and is recognized by the counts in its first
 			// message.

@@ -12,17 +12,22 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	loadstatsv3 "github.com/envoyproxy/go-control-plane/envoy/service/load_stats/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 // envoyProcess returns the node of an Envoy that `rollcall envoy run` has started.
 func envoyProcess(t *testing.T, id string) *corev3.Node {
-	metadata, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": 0, "process": id}})
+	settings, err := structpb.NewStruct(map[string]any{"rollcall": map[string]any{"panic_threshold": 0, "process": id}})
 	must(t, err)
-	return &corev3.Node{Id: "envoy-1", Metadata: metadata}
+	return &corev3.Node{Id: "envoy-1", Metadata: settings}
 }
 
 func startWithSubscriber(t *testing.T, opts Options, subscriber *corev3.Node) *runningServer {
@@ -79,6 +84,66 @@ func TestEnvoyThatKeepsComingBackKeepsItsReports(t *testing.T) {
 		if got := s.keepsReports(t, node); got != (earlier == maxReportRedirects) {
 			t.Errorf("after %d redirects, kept is %v", earlier, got)
 		}
+	}
+}
+
+// refusesReports opens a stream as an Envoy with rollcall's retry policy does, and reports whether the server refuses it.
+func (s *runningServer) refusesReports(t *testing.T, reporter *corev3.Node) bool {
+	t.Helper()
+	ctx := metadata.AppendToOutgoingContext(t.Context(), envoyconfig.RetriesReportsHeader, "1")
+	stream, err := loadstatsv3.NewLoadReportingServiceClient(s.conn).StreamLoadStats(ctx)
+	must(t, err)
+	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{Node: reporter}))
+	_, err = stream.Recv()
+	if err != nil && status.Code(err) != codes.Unavailable {
+		t.Fatalf("the stream ended with %v, which Envoy would not retry", err)
+	}
+	return err != nil
+}
+
+func TestNewReportsAreRefusedOnlyIfTheirEnvoyMaySubscribeAtAPeer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		process string
+		peers   int
+		refused bool
+	}{
+		"the subscriber":             {"old", 1, false},
+		"its successor in a reload":  {"new", 1, true},
+		"its successor, but no peer": {"new", 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startWithSubscriber(t, Options{CountReportPeers: func() int { return tt.peers }}, envoyProcess(t, "old"))
+			if got := s.refusesReports(t, envoyProcess(t, tt.process)); got != tt.refused {
+				t.Errorf("refused is %v", got)
+			}
+		})
+	}
+}
+
+func TestEnvoyThatCannotRepeatItsFirstMessageIsNotRefused(t *testing.T) {
+	s := start(t, Options{CountReportPeers: func() int { return 1 }})
+	s.Update(settled(service("web", hostA)))
+	for minor, want := range map[uint32]bool{36: false, 37: true} {
+		reporter := envoyProcess(t, "any")
+		reporter.UserAgentVersionType = &corev3.Node_UserAgentBuildVersion{UserAgentBuildVersion: &corev3.BuildVersion{
+			Version: &typev3.SemanticVersion{MajorNumber: 1, MinorNumber: minor},
+		}}
+		if got := s.refusesReports(t, reporter); got != want {
+			t.Errorf("for Envoy 1.%d, refused is %v", minor, got)
+		}
+	}
+}
+
+func TestEnvoyThatReportsElsewhereOnPurposeIsRefusedAndRedirectedOnlyAFewTimes(t *testing.T) {
+	s := start(t, Options{CountReportPeers: func() int { return 1 }})
+	s.Update(settled(service("web", hostA)))
+	for earlier := range maxReportRedirects + 1 {
+		if got := s.refusesReports(t, node); got != (earlier < maxReportRedirects) {
+			t.Errorf("after %d refusals, refused is %v", earlier, got)
+		}
+	}
+	if s.keepsReports(t, node) {
+		t.Error("the refusals have used up the redirects, so the wrong server keeps an Envoy that was slow to subscribe")
 	}
 }
 
