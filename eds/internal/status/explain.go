@@ -53,7 +53,7 @@ func explain(f *client.Finding, seenBy []string, local Report, reports []Report)
 	case kind == finding.KindSplit:
 		explainSplit(f, &svc)
 	case isEmpty:
-		spare, remedy := describeSpare(&svc)
+		spare, remedy := describeSpare(&svc, last.Text)
 		obstacle := mergeObstacles(f.Service, reports)
 		hold := describeHold(local.now, &svc, last, reports)
 		hint := last.Hint
@@ -75,7 +75,7 @@ func explain(f *client.Finding, seenBy []string, local Report, reports []Report)
 		}
 	case isServing(&svc) && (kind == finding.KindFailing || kind == finding.KindUnanswered):
 		cause := explainFailedRequests(local.now, &svc, kind)
-		spare, remedy := describeSpare(&svc)
+		spare, remedy := describeSpare(&svc, "")
 		f.Text = joinClauses(f.Text, cause.Text, spare, cause.Hint)
 		f.Command = cause.Command
 		f.Then = cmp.Or(f.Then, remedy)
@@ -90,7 +90,7 @@ func explainSplit(f *client.Finding, svc *registry.Service) {
 	isKeptOutBySplit := func(e *registry.Endpoint) bool { return slices.Contains(svc.HeldOutBy(e), svc.Split.Override) }
 	switch {
 	case svc.Dropped() > 0:
-		spare, remedy := describeSpare(svc)
+		spare, remedy := describeSpare(svc, "")
 		f.Text, f.Then = joinClauses(f.Text, spare), remedy
 	case !svc.IsDivided() && !slices.ContainsFunc(svc.Endpoints, isKeptOutBySplit):
 		// The split has outlived its groups, and removing it would change no traffic.
@@ -100,14 +100,16 @@ func explainSplit(f *client.Finding, svc *registry.Service) {
 
 // describeSpare describes a healthy endpoint that an override keeps out of service, and returns the command that ends the
 // override. Both are empty if there is no such endpoint. The command is also empty if it might make things worse.
-func describeSpare(svc *registry.Service) (text, remedy string) {
+// lastClause is what the finding says about the last endpoint, which the text does not repeat.
+func describeSpare(svc *registry.Service, lastClause string) (text, remedy string) {
 	spare := svc.FindSpare(override.Key{})
 	if spare == nil {
 		return describeEmptyPin(svc)
 	}
-	// The clause about the last endpoint mentions a drain or an exclusion, but not that its share comes from a split.
-	isLast := svc.Last != nil && svc.Last.Key() == spare.Key()
-	if !isLast || spare.By[len(spare.By)-1].Kind() == override.KindSplit {
+	// The clause about the last endpoint may mention a drain or an exclusion, but not that its share comes from a split.
+	// It may also come from another server, which saw another endpoint leave last.
+	isDescribed := strings.Contains(lastClause, nameEndpoint(spare.Endpoint)+", "+outOfServiceFor)
+	if !isDescribed || spare.By[len(spare.By)-1].Kind() == override.KindSplit {
 		text = nameEndpoint(spare.Endpoint) + " is healthy, but " + spare.Why
 	}
 	text = joinClauses(text, describeStalePinTags(svc, spare))
@@ -219,6 +221,9 @@ func mergeLastEndpoints(service string, serverIDs []string, reports []Report) (e
 	return earliest, isEmpty
 }
 
+// outOfServiceFor follows the name of a last endpoint that an operator has taken out.
+const outOfServiceFor = "has been out of service for"
+
 func describeLastEndpoint(in Input, svc *registry.Service) string {
 	subject := "the last endpoint, " + nameEndpoint(svc.Last)
 	age := roundDuration(in.Now.Sub(svc.OutSince))
@@ -229,7 +234,7 @@ func describeLastEndpoint(in Input, svc *registry.Service) string {
 		return fmt.Sprintf("%s, began to shut down %s ago", subject, age)
 	case svc.Last.IsHealthy(), svc.Last.IsInMaintenance():
 		// If the endpoint works, an operator must have taken it out.
-		return fmt.Sprintf("%s, has been out of service for %s: %s", subject, age, svc.Cause(svc.Last))
+		return fmt.Sprintf("%s, %s %s: %s", subject, outOfServiceFor, age, svc.Cause(svc.Last))
 	}
 	return fmt.Sprintf("%s, has been down for %s: %s", subject, age, in.Snapshot.CurrentCause(in.Now, svc, svc.Last))
 }
