@@ -39,7 +39,8 @@ type Receipt struct {
 	//   - ReceiptServing: the names of the gRPC applications counted in Programs.
 	//   - ReceiptDenied: the reason.
 	//   - ReceiptGone: the [Machines] of clients that may still have requests in flight but do not report them. The
-	//     member can check their connections to the endpoint instead.
+	//     member can check their connections to the endpoint instead. If there are none, "====" means that the clients
+	//     are closing their connections.
 	Behind string
 
 	// Warning describes clients that may still send requests but were not waited for, such as an Envoy that is cut off.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // The first of two EDS servers is lost before the drain or as it begins. Its only Envoy has a request in flight, and
@@ -79,6 +80,33 @@ func TestDrainTimeoutBlamesEnvoysOnlyIfOneHasNotConfirmed(t *testing.T) {
 		if !errors.Is(err, ErrNotDrained) || strings.Contains(err.Error(), "not every Envoy") != blamesEnvoy ||
 			strings.Contains(err.Error(), "WithDrainTimeout") == blamesEnvoy {
 			t.Errorf("if the second server waits for %q, the error is %q", behind, err)
+		}
+	}
+}
+
+func TestDrainWaitsForAllConnectionsOnlyIfEveryServerWithClientsHasReleasedThem(t *testing.T) {
+	released := fleet.Receipt{Clients: 1, Behind: draintime.ClientsAreClosing}
+	inconclusive := fleet.Receipt{Clients: 1, Behind: "*"}
+	olderServer, noClients := fleet.Receipt{Clients: 1}, fleet.Receipt{}
+	for name, tt := range map[string]struct {
+		receipts []fleet.Receipt
+		waits    bool
+		busy     int
+	}{
+		"conclusive reports":        {[]fleet.Receipt{released, noClients}, true, 0},
+		"some inconclusive reports": {[]fleet.Receipt{released, inconclusive}, true, 1},
+		"a server of 0.9.0":         {[]fleet.Receipt{released, olderServer}, false, 0},
+		"no clients":                {[]fleet.Receipt{noClients}, false, 0},
+	} {
+		l := newReceiptLedger()
+		var members []*fleet.Member
+		for _, r := range tt.receipts {
+			r.Server, r.State = uuid.New(), fleet.ReceiptGone
+			l.record(r)
+			members = append(members, &fleet.Member{ID: r.Server, Role: fleet.RoleEDS, Liveness: fleet.Alive})
+		}
+		if waits, busy := l.areClientsClosing(members), l.possiblyBusyClients(members); waits != tt.waits || len(busy) != tt.busy {
+			t.Errorf("with %s, it waits for all connections: %v, and longer for %v", name, waits, busy)
 		}
 	}
 }

@@ -5,15 +5,10 @@ import (
 	"net"
 	"net/http"
 	"sync"
-	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
-
-// lingerTimeout limits how long a drained server waits for its clients to close their connections. Each of Envoy's
-// worker threads closes its connections to a removed endpoint shortly after the main thread has acknowledged the
-// removal. Until then it may still send requests, and one would be lost if the server closed the connection first.
-const lingerTimeout = time.Second
 
 // connTracker tracks an HTTP server's open connections. It excludes connections whose latest request was a health
 // check, because EDS servers keep those open.
@@ -104,9 +99,9 @@ func (c *connTracker) shutdown(ctx context.Context, srv *http.Server) error {
 	}
 }
 
-// wait returns once no connection is open, or after lingerTimeout.
+// wait returns once no connection is open, or after draintime.CloseTimeout.
 func (c *connTracker) wait(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lingerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, draintime.CloseTimeout)
 	defer cancel()
 	for c.count() > 0 {
 		select {

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
+
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -68,7 +70,7 @@ func TestLingerIgnoresHealthCheckConnections(t *testing.T) {
 	}{
 		{"/healthz", time.Hour, 0},
 		{"/", 200 * time.Millisecond, 200 * time.Millisecond},
-		{"/", time.Hour, lingerTimeout},
+		{"/", time.Hour, draintime.CloseTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var r Registration

@@ -167,13 +167,14 @@ func (c controlHandler) streamProgress(
 	for ctx.Err() == nil {
 		list, active := c.table.drainingEndpoints(d)
 		blockers, now := d.blockers(list), time.Now()
+		isDrained := len(blockers) == 0 && !d.isClosing(list, now)
 		switch {
 		case !active:
 			_ = out.write(Progress{Cancelled: true})
 			return false
-		case len(blockers) == 0, now.After(deadline):
+		case isDrained, now.After(deadline):
 			return out.write(Progress{Blockers: blockers, Done: true, Warnings: c.table.drainWarnings(d)}) == nil
-		case now.Sub(began) > progressDelay && !slices.Equal(blockers, reported):
+		case len(blockers) > 0 && now.Sub(began) > progressDelay && !slices.Equal(blockers, reported):
 			reported = blockers
 			if out.write(Progress{Blockers: blockers}) != nil {
 				return false

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/leakcheck"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
@@ -229,6 +231,43 @@ func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 	d.openConns[at] = openconns.New(at) // which has none
 	if behind := d.blockers(list); len(behind) > 0 {
 		t.Errorf("without a connection it waits for %q", behind)
+	}
+}
+
+// deadlineRecorder accepts a write deadline, as a real connection does.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
+
+func TestDrainWaitsBrieflyForConnectionsThatConclusiveReportsDoNotShow(t *testing.T) {
+	for name, tt := range map[string]struct{ closesAfter, timeout, want time.Duration }{
+		"the connection closes":           {300 * time.Millisecond, time.Minute, 300 * time.Millisecond},
+		"it belongs to another program":   {time.Hour, time.Minute, draintime.CloseTimeout},
+		"the drain has a shorter timeout": {time.Hour, 500 * time.Millisecond, 500 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				tab := newTestTable(t, t.Context(), io.Discard)
+				d, began := tab.startDrain(box), time.Now()
+				d.openConns[at] = openconns.NewWithList(at, func(netip.AddrPort) ([]netip.AddrPort, error) {
+					if time.Since(began) >= tt.closesAfter {
+						return nil, nil
+					}
+					return []netip.AddrPort{netip.MustParseAddrPort("192.0.2.9:40000")}, nil
+				})
+				tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Drained: true})
+				out := deadlineRecorder{httptest.NewRecorder()}
+				controlHandler{table: tab}.streamProgress(t.Context(), d, began.Add(tt.timeout),
+					progressWriter{out, http.NewResponseController(out)})
+				var p Progress
+				if err := json.Unmarshal(out.Body.Bytes(), &p); err != nil || !p.Done || len(p.Blockers) > 0 {
+					t.Errorf("the progress is %q, want only a success", out.Body)
+				}
+				if took := time.Since(began); took < tt.want || took > tt.want+openconns.PollInterval {
+					t.Errorf("the drain took %s, want %s", took, tt.want)
+				}
+			})
+		})
 	}
 }
 

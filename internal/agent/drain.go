@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -19,9 +20,10 @@ import (
 // containerDrain tracks a container that `rollcall stop` is about to stop. While the drain exists, the agent reports
 // the container's endpoints as draining, so clients send them no new requests.
 //
-// The drain then waits for requests in flight, in two steps. First the EDS server reports that no client is known to
+// The drain then waits for requests in flight, in three steps. First the EDS server reports that no client is known to
 // use the endpoint any more (Reply.Drained). That report also lists the clients that do not report their requests
-// (Reply.UnconfirmedClients). For those, the agent watches their TCP connections to the container.
+// (Reply.UnconfirmedClients). For those, the agent watches their TCP connections to the container. Finally, it waits
+// briefly for all connections to close (see draintime.CloseTimeout).
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
 	began          time.Time
@@ -137,15 +139,13 @@ type drainingEndpoint struct {
 // it sends its first report only after two progress intervals, so the timeout must be well above that.
 const firstDrainReportTimeout = 4 * draintime.ProgressInterval
 
-// drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was
-// cancelled.
+// drainingEndpoints returns the endpoints of d. active is false if the drain was cancelled.
 func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEndpoint, active bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	reportExpected := t.server.Load() != nil && time.Since(d.began) < firstDrainReportTimeout
 	for _, ep := range t.endpoints {
-		isUnused := ep.drainStatus.Drained && len(ep.drainStatus.UnconfirmedClients) == 0
-		if ep.Instance == d.instance && !isUnused {
+		if ep.Instance == d.instance {
 			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus, reportExpected})
 		}
 	}
@@ -191,21 +191,39 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 // connectionBlockers describes the open connections from clients that do not report their requests, and so may still
 // have some in flight.
 func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
-	addr, inner := e.Member.Endpoint.Addr, e.DirectAddr
-	if d.openConns[addr] == nil && d.host.IsSimulated() { // A simulated container has no network namespace of its own.
+	if len(e.status.UnconfirmedClients) == 0 {
+		return nil
+	}
+	conns := d.connectionsOf(e)
+	if conns == nil {
+		return []string{"requests may be in flight: to let the agent see the container's connections, run it " +
+			"on the host or with --pid host"}
+	}
+	return conns.WaitReasons(e.status.UnconfirmedClients)
+}
+
+// isClosing reports whether a drain without blockers still waits for connections to close. It checks every endpoint, so
+// that their timeouts run at the same time.
+func (d *containerDrain) isClosing(list []drainingEndpoint, now time.Time) (isClosing bool) {
+	for _, e := range list {
+		if conns := d.connectionsOf(e); conns != nil && conns.IsClosing(now) {
+			isClosing = true
+		}
+	}
+	return isClosing
+}
+
+// connectionsOf returns the tracker for an endpoint's connections, or nil if the agent cannot see them.
+func (d *containerDrain) connectionsOf(e drainingEndpoint) *openconns.Connections {
+	addr := e.Member.Endpoint.Addr
+	switch {
+	case d.openConns[addr] != nil:
+	case d.host.IsSimulated(): // A simulated container has no network namespace of its own.
 		d.openConns[addr] = d.host.Connections(addr)
+	case e.IsProcessVisible():
+		d.openConns[addr] = openconns.NewForPublishedPort(addr, e.PID, cmp.Or(e.DirectAddr, addr))
 	}
-	if d.openConns[addr] == nil {
-		if !e.IsProcessVisible() {
-			return []string{"requests may be in flight: to let the agent see the container's connections, run it " +
-				"on the host or with --pid host"}
-		}
-		if !inner.IsValid() {
-			inner = addr
-		}
-		d.openConns[addr] = openconns.NewForPublishedPort(addr, e.PID, inner)
-	}
-	return d.openConns[addr].WaitReasons(e.status.UnconfirmedClients)
+	return d.openConns[addr]
 }
 
 // undoDrainDelay is how long a drained container that keeps running stays out of service beyond its stop timeout.

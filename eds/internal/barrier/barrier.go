@@ -52,6 +52,8 @@ type Answer struct {
 	Reason       string   // Any other reason why Done is false.
 	// The clients that have removed a draining endpoint, but may still have requests in flight to it.
 	Unconfirmed []openconns.Clients
+	// The clients may have requests in flight to a draining endpoint that this server has no way to see.
+	MayMissRequests bool
 }
 
 // Outcome says how far a change has come.
@@ -75,6 +77,8 @@ type Result struct {
 	Reasons      []string            // What else the wait needs, such as a server's answer.
 	Gaps         Gaps                // As of the end of the wait.
 	Unconfirmed  []openconns.Clients // Sorted by server.
+	// At least one server's answer has MayMissRequests.
+	MayMissRequests bool
 }
 
 // WaitingFor describes everything that keeps the result Pending.
@@ -133,7 +137,7 @@ func (b Barrier) awaitGaps(ctx context.Context, q Query, deadline time.Time) {
 
 // askAll runs one round of questions. onlyGapsRemain is true if every server has answered yes.
 func (b Barrier) askAll(ctx context.Context, q Query, hold time.Duration) (r Result, onlyGapsRemain bool) {
-	others := b.servers().Active()
+	others := b.Servers().Active()
 	answers := make([]Answer, len(others))
 	var asking sync.WaitGroup
 	for i, server := range others {
@@ -169,6 +173,7 @@ func (r *Result) add(server string, a Answer) {
 	r.Acked += max(a.Acked, 0)
 	r.Total += max(a.Total, 0)
 	r.Unconfirmed = append(r.Unconfirmed, a.Unconfirmed...)
+	r.MayMissRequests = r.MayMissRequests || a.MayMissRequests
 	for _, client := range a.Behind {
 		if len(r.Behind) < maxBehind && !slices.Contains(r.Behind, client) {
 			r.Behind = append(r.Behind, client)
@@ -179,7 +184,8 @@ func (r *Result) add(server string, a Answer) {
 	}
 }
 
-func (b Barrier) servers() roster.List {
+// Servers returns the other EDS servers.
+func (b Barrier) Servers() roster.List {
 	if b.Roster == nil {
 		return nil
 	}

@@ -75,7 +75,7 @@ func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 	if b.Missing != nil {
 		gaps = b.Missing(service)
 	}
-	for _, s := range b.servers() { // The roster is read last, so that it knows of every loss that Missing reports.
+	for _, s := range b.Servers() { // The roster is read last, so that it knows of every loss that Missing reports.
 		i := slices.IndexFunc(gaps.Blocking, func(gap Gap) bool { return gap.Server == s.ID })
 		reconnectEnd := s.StoppedAt.Add(reconnectTime)
 		switch {

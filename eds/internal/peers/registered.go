@@ -20,13 +20,13 @@ const (
 	// for which the other server may hold the query, or a slow drain would look like a server that does not answer.
 	drainQueryTimeout = lifecycle.LocalDrainTimeout + time.Second
 
-	// maxConcurrentDrainQueries limits the calls of DrainStatusAt that run at once. The other server may hold each
-	// query for a second while it waits for its clients, and it handles only 256 concurrent requests of all kinds.
+	// maxConcurrentDrainQueries limits the calls of DrainStatusAt that run at once, and separately those of WaitClosedAt.
+	// The other server may hold each query for a second, and it handles only 256 concurrent requests of all kinds.
 	maxConcurrentDrainQueries = 64
 )
 
-// RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.AskToReach and
-// Peers.DrainStatusAt send these questions.
+// RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.AskToReach,
+// Peers.DrainStatusAt and Peers.WaitClosedAt send these questions.
 type RegisteredEndpoints interface {
 	// CanReach reports whether the endpoint's port accepts a connection from this server.
 	CanReach(ctx context.Context, endpoint probe.Key) bool
@@ -34,6 +34,9 @@ type RegisteredEndpoints interface {
 	// LocalDrainStatus reports whether this server's clients have stopped using an endpoint that is deregistering. It
 	// waits up to a second for them.
 	LocalDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus
+
+	// WaitClosed waits up to a second for the connections to an endpoint on this machine to close.
+	WaitClosed(ctx context.Context, addr netip.AddrPort)
 }
 
 // AskToReach asks the other servers to connect to a registered endpoint, as a second opinion. A server that gossip has
@@ -83,6 +86,18 @@ func (p *Peers) DrainStatusAt(ctx context.Context, server *fleet.Member, endpoin
 }
 
 var errNoAnswer = errors.New("no answer")
+
+// WaitClosedAt lets the server on an endpoint's machine wait for the endpoint's connections to close. There is no result,
+// because the drain is complete in any case. A server up to 0.9.0 returns at once.
+func (p *Peers) WaitClosedAt(ctx context.Context, server *fleet.Member, addr netip.AddrPort) {
+	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout)
+	defer cancel()
+	if p.closeSlots.Acquire(ctx, 1) != nil {
+		return // The connections have had more than their second in the meantime.
+	}
+	defer p.closeSlots.Release(1)
+	peerquery.One[bool](ctx, p.Ask, server, drainQueryTimeout, request{Type: "closed", Addr: addr})
+}
 
 // AckAt asks another server how many of its clients have acknowledged the state of a registered endpoint. The error is a
 // phrase about that server.

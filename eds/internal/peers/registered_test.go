@@ -50,6 +50,33 @@ func TestManyEndpointsThatLeaveLeaveRoomForOtherQuestions(t *testing.T) {
 	})
 }
 
+// closingEndpoints has connections that close after a second.
+type closingEndpoints struct {
+	RegisteredEndpoints
+	asked netip.AddrPort
+}
+
+func (e *closingEndpoints) WaitClosed(_ context.Context, addr netip.AddrPort) {
+	e.asked = addr
+	time.Sleep(time.Second)
+}
+
+func TestOtherServerWaitsForTheConnectionsOnItsMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, endpoints := newPair(), new(closingEndpoints)
+		answer := p.there.Handler(Sources{Registered: endpoints})
+		p.here.Ask = func(ctx context.Context, _ *fleet.Member, query []byte) ([]byte, error) {
+			reply, _ := answer(ctx, query)
+			return reply, nil
+		}
+		addr, began := netip.MustParseAddrPort("10.0.0.2:9000"), time.Now()
+		p.here.WaitClosedAt(t.Context(), p.member, addr)
+		if took := time.Since(began); endpoints.asked != addr || took != time.Second {
+			t.Errorf("it waited %s for the connections to %s", took, endpoints.asked)
+		}
+	})
+}
+
 func TestServerThatKnowsNoRegistrationsIsNamed(t *testing.T) {
 	p := newPair()
 	var earlier atomic.Bool // an answer of a release that has no such field

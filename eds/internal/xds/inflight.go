@@ -14,9 +14,9 @@ import (
 //
 //  1. It waits until Idle is true, which means that no client reports a request in flight to the endpoint, and that
 //     no reports are still expected.
-//  2. It calls UnconfirmedMachines, because some clients have requests that they do not report. If there are no such
-//     clients, the drain is complete.
-//  3. Otherwise it calls StopLingering, and the member waits until those machines have closed their connections.
+//  2. It calls UnconfirmedMachines, because some clients have requests that they do not report.
+//  3. It calls StopLingering. The member waits until those machines have closed their connections, and then briefly for
+//     all other connections.
 //
 // An Envoy reports requests only for the endpoints in its assignment. A draining endpoint therefore lingers: it stays
 // in the assignment, marked as unhealthy.

@@ -1,5 +1,5 @@
 // Package openconns finds the open TCP connections to a draining endpoint by reading /proc. A drain uses it to wait for
-// requests in flight from clients that do not report them.
+// requests in flight that no load report shows.
 //
 // The kernel does not yet list a new connection whose first packet was lost or overtaken, so a drain can cut off its
 // request.
@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // PollInterval is the shortest time between two checks during a drain.
@@ -35,8 +37,11 @@ type Connections struct {
 	list     func(netip.AddrPort) ([]netip.AddrPort, error)
 	clients  []Clients               // The clients passed to the last Poll.
 	open     map[netip.AddrPort]bool // The connections still open, by remote address.
-	polls    int
-	nextPoll time.Time // The earliest time to read the kernel's list again.
+	reads    int
+	nextRead time.Time // The earliest time to read the kernel's list again.
+
+	closeDeadline time.Time // When IsClosing gives up. Zero until its first call.
+	hasClosed     bool      // IsClosing has found no connection.
 }
 
 // Clients describes the clients of one EDS server that may have requests in flight.
@@ -98,20 +103,28 @@ func rewriteLocalSources(list []netip.AddrPort, newSource netip.Addr) []netip.Ad
 	return list
 }
 
-// Poll returns the IP addresses from which the given clients still have connections. It ignores connections opened
-// after the first poll, because clients that have removed the endpoint open no new ones. If the kernel's list is
-// unavailable, it returns nothing.
-func (tracker *Connections) Poll(clients []Clients, now time.Time) (addrs []string) {
+// read returns the remote addresses of the endpoint's connections, or nothing if the kernel's list is unavailable. A read
+// can be slow with 100,000 connections, so it moves nextRead by a linear backoff.
+func (tracker *Connections) read(now time.Time) []netip.AddrPort {
+	began := time.Now()
+	list, _ := tracker.list(tracker.endpoint)
+	tracker.reads++
+	tracker.nextRead = now.Add(time.Duration(tracker.reads) * time.Since(began))
+	return list
+}
+
+// Poll returns the remote addresses of the connections that the given clients may still have, in order. It ignores
+// connections opened after the first poll, because clients that have removed the endpoint open no new ones. If the
+// kernel's list is unavailable, it returns nothing.
+func (tracker *Connections) Poll(clients []Clients, now time.Time) []netip.AddrPort {
 	if len(clients) == 0 {
 		return nil
 	}
 	// A different list of clients starts over, because the connections of added clients have not been recorded.
 	isFirstPoll := !slices.Equal(tracker.clients, clients)
-	if isFirstPoll || !now.Before(tracker.nextPoll) {
-		began := time.Now()
-		list, _ := tracker.list(tracker.endpoint)
+	if isFirstPoll || !now.Before(tracker.nextRead) {
 		open := make(map[netip.AddrPort]bool)
-		for _, c := range list {
+		for _, c := range tracker.read(now) {
 			if (isFirstPoll || tracker.open[c]) && slices.ContainsFunc(clients, func(f Clients) bool {
 				return f.mayInclude(c.Addr(), tracker.endpoint.Addr())
 			}) {
@@ -119,14 +132,26 @@ func (tracker *Connections) Poll(clients []Clients, now time.Time) (addrs []stri
 			}
 		}
 		tracker.clients, tracker.open = clients, open
-		tracker.polls++ // A poll can be slow with 100,000 connections, so polls back off.
-		tracker.nextPoll = now.Add(time.Duration(tracker.polls) * time.Since(began))
 	}
-	for c := range tracker.open {
-		addrs = append(addrs, c.Addr().String())
+	return slices.SortedFunc(maps.Keys(tracker.open), netip.AddrPort.Compare)
+}
+
+// IsClosing is the last step of a drain, and reports whether to keep waiting for the endpoint's connections to close. It
+// returns false once there is none, or draintime.CloseTimeout after its first call. Unlike Poll, it includes new
+// connections, which a worker thread that lags may open.
+func (tracker *Connections) IsClosing(now time.Time) bool {
+	isFirstCall := tracker.closeDeadline.IsZero()
+	if isFirstCall {
+		tracker.closeDeadline = now.Add(draintime.CloseTimeout)
+		tracker.reads = 0 // A long wait in Poll must not leave this step with a single read.
 	}
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
+	if tracker.hasClosed || !now.Before(tracker.closeDeadline) {
+		return false
+	}
+	if isFirstCall || !now.Before(tracker.nextRead) {
+		tracker.hasClosed = len(tracker.read(now)) == 0
+	}
+	return !tracker.hasClosed
 }
 
 // IsIdle reports whether the endpoint has no connection from anyone. It also returns true if the kernel's list is
@@ -136,13 +161,25 @@ func (tracker *Connections) IsIdle() bool {
 	return len(list) == 0
 }
 
-// WaitReasons describes the connections that a drain is still waiting for.
+// maxListedConnections limits the addresses in a message.
+const maxListedConnections = 3
+
+// WaitReasons describes the connections of Poll, which a drain is still waiting for.
 func (tracker *Connections) WaitReasons(clients []Clients) []string {
-	addrs := tracker.Poll(clients, time.Now())
-	if len(addrs) == 0 {
+	open := tracker.Poll(clients, time.Now())
+	if len(open) == 0 {
 		return nil
 	}
-	return []string{"requests may be in flight on connections from " + strings.Join(addrs, ", ")}
+	var addrs []string
+	for _, addr := range open[:min(len(open), maxListedConnections)] {
+		addrs = append(addrs, addr.String())
+	}
+	listed := strings.Join(addrs, ", ")
+	if len(open) > len(addrs) {
+		listed += " and others"
+	}
+	return []string{"requests may be in flight on connections from " + listed +
+		", which no load report accounts for and which may belong to another program"}
 }
 
 // Socket states in /proc/net/tcp, from the kernel's net/tcp_states.h.

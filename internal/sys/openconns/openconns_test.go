@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 func TestConnectionsToAnEndpointAreThoseThatTheKernelLists(t *testing.T) {
@@ -87,20 +89,76 @@ func TestOnlyOldConnectionsFromTheNamedMachinesAreWaitedFor(t *testing.T) {
 	list := []netip.AddrPort{client, stranger}
 	u := Connections{list: func(netip.AddrPort) ([]netip.AddrPort, error) { return list, nil }}
 	from, now := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{client.Addr()})}}, time.Now()
-	is := func(want ...string) {
+	is := func(want ...netip.AddrPort) {
 		t.Helper()
 		now = now.Add(time.Minute)
 		if got := u.Poll(from, now); !slices.Equal(got, want) {
 			t.Errorf("it waits for %v, want %v", got, want)
 		}
 	}
-	is("10.0.0.7")
+	is(client)
 	list = []netip.AddrPort{client, stranger, later}
-	is("10.0.0.7")
+	is(client)
 	list = []netip.AddrPort{stranger, later}
 	is()
 	list, from = []netip.AddrPort{stranger}, []Clients{{Machines: "*"}}
-	is("10.0.0.8")
+	is(stranger)
+}
+
+func TestLastStepWaitsForAnyConnectionUntilItClosesOrTheTimeoutEnds(t *testing.T) {
+	first, later := netip.MustParseAddrPort("10.0.0.7:1"), netip.MustParseAddrPort("10.0.0.8:2")
+	for name, closes := range map[string]bool{"they close": true, "one stays open": false} {
+		t.Run(name, func(t *testing.T) {
+			list, began := []netip.AddrPort{first}, time.Now()
+			u := Connections{list: func(netip.AddrPort) ([]netip.AddrPort, error) { return list, nil }}
+			if !u.IsClosing(began) {
+				t.Error("it does not wait for an open connection")
+			}
+			list = []netip.AddrPort{later}
+			if !u.IsClosing(began.Add(draintime.CloseTimeout / 3)) {
+				t.Error("it does not wait for a connection that was opened meanwhile")
+			}
+			if closes {
+				list = nil
+			}
+			if got := u.IsClosing(began.Add(draintime.CloseTimeout - time.Millisecond)); got == closes {
+				t.Errorf("just before the timeout, IsClosing is %v", got)
+			}
+			if u.IsClosing(began.Add(draintime.CloseTimeout)) {
+				t.Error("it still waits after the timeout")
+			}
+		})
+	}
+}
+
+func TestSlowReadsOfTheKernelsListBackOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readTime = 34 * time.Millisecond
+		reads := 0
+		u := Connections{list: func(netip.AddrPort) ([]netip.AddrPort, error) {
+			reads++
+			time.Sleep(readTime)
+			return []netip.AddrPort{netip.MustParseAddrPort("10.0.0.7:1")}, nil
+		}}
+		for u.IsClosing(time.Now()) {
+			time.Sleep(PollInterval)
+		}
+		if spent := time.Duration(reads) * readTime; reads < 2 || spent > draintime.CloseTimeout/3 {
+			t.Errorf("%d reads have taken %s", reads, spent)
+		}
+	})
+}
+
+func TestWaitReasonsListOnlyTheFirstConnections(t *testing.T) {
+	var list []netip.AddrPort
+	for port := range uint16(100) {
+		list = append(list, netip.AddrPortFrom(netip.MustParseAddr("10.0.0.7"), 100-port))
+	}
+	u := Connections{list: func(netip.AddrPort) ([]netip.AddrPort, error) { return list, nil }}
+	const want = "from 10.0.0.7:1, 10.0.0.7:2, 10.0.0.7:3 and others, which no load report accounts for"
+	if got := u.WaitReasons([]Clients{{Machines: "*"}}); len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("the reasons are %q", got)
+	}
 }
 
 func TestClientOfAnEDSServerIsKnownByTheAddressThatTheEndpointSees(t *testing.T) {
@@ -135,7 +193,7 @@ func TestConnectionsToAPublishedPortAreThoseOfTheContainerToo(t *testing.T) {
 	defer conn.Close()
 	published, inner := netip.MustParseAddrPort("192.0.2.7:1"), netip.MustParseAddrPort(ln.Addr().String())
 	here := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{published.Addr()})}} // as others see this machine
-	if got := NewForPublishedPort(published, os.Getpid(), inner).Poll(here, time.Now()); !slices.Equal(got, []string{"192.0.2.7"}) {
+	if got := NewForPublishedPort(published, os.Getpid(), inner).Poll(here, time.Now()); len(got) != 1 || got[0].Addr() != published.Addr() {
 		t.Errorf("there are connections from %q", got)
 	}
 	other := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{netip.MustParseAddr("192.0.2.8")})}}

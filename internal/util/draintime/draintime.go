@@ -9,10 +9,20 @@ import "time"
 // drain. Members recognise the text, so it must not change.
 const RequestsInFlight = "requests in flight"
 
+// ClientsAreClosing takes the place of the machines in a final receipt if no client has a request in flight, and the
+// clients have been told to close their connections. Members up to 0.9.0 read it as a hash that matches no machine.
+const ClientsAreClosing = "===="
+
 const (
 	// EnvoyWorkerDelay is how long Envoy's worker threads may keep using an endpoint after its main thread has
-	// acknowledged the removal. Measured times are a fraction of this.
+	// acknowledged the removal, unless its machine is overloaded. Measured times are a fraction of this.
 	EnvoyWorkerDelay = 25 * time.Millisecond
+
+	// CloseTimeout is how long a drain waits for all of an endpoint's connections to close, once no request is known to
+	// be in flight. Envoy's main thread sends the acknowledgements and load reports, so they cover neither a worker thread
+	// that lags nor one that is still connecting. A worker closes its connections only after it has applied the removal
+	// and finished its requests. Reaching this timeout is no failure, because a connection may belong to another program.
+	CloseTimeout = time.Second
 
 	// MaxReconnectBackoff is the longest that an Envoy with rollcall's bootstrap waits before it reconnects.
 	MaxReconnectBackoff = 2 * time.Second
@@ -34,7 +44,8 @@ const (
 	// FastFailover because an Envoy with a slow keepalive, or none, notices the loss later.
 	SlowFailover = FastFailover + 16*time.Second
 
-	// ReportReconnectDelay is the fixed time after which Envoy opens a new stream for its load reports.
+	// ReportReconnectDelay is the fixed time after which Envoy opens a new stream for its load reports, if a server
+	// has accepted the previous one.
 	ReportReconnectDelay = 5 * time.Second
 
 	// ProgressInterval is how often an EDS server tells a draining member what it is still waiting for.

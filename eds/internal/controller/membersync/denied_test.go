@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // denialFixture is receipts in virtual time, without Envoys.
@@ -138,7 +139,12 @@ type inFlight struct {
 }
 
 func (f *inFlight) Idle(loadstats.DrainingEndpoint, time.Time) bool { return !f.reported.Load() }
-func (f *inFlight) StopLingering(loadstats.DrainingEndpoint)        { f.letGo() }
+func (f *inFlight) StopLingering(loadstats.DrainingEndpoint) {
+	if f.letGo != nil {
+		f.letGo()
+	}
+}
+
 func (f *inFlight) UnconfirmedMachines(loadstats.DrainingEndpoint) []netip.Addr {
 	if f.cleared.Load() {
 		return nil
@@ -184,7 +190,7 @@ func TestDrainOfAnotherProgramNamesMachinesWithRequestsThatNoReportHas(t *testin
 		}
 		synctest.Wait()
 		requests.cleared.Store(true)
-		if r := <-told; r.State != fleet.ReceiptGone || r.Behind != "" {
+		if r := <-told; r.State != fleet.ReceiptGone || r.Behind != draintime.ClientsAreClosing {
 			t.Errorf("once reports say that there are none it receives %+v", r)
 		}
 	})

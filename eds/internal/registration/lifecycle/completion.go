@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
@@ -34,10 +34,10 @@ type drain struct {
 	graceEnd time.Time              // The end of UnobservedGracePeriod. Zero until all clients have dropped the endpoint.
 }
 
-func newDrain(ctx context.Context, endpoint probe.Key) *drain {
+func (t *Tracker) newDrain(endpoint probe.Key) *drain {
 	d := &drain{endpoint: endpoint}
-	if host := hostos.From(ctx); host.HasAddr(endpoint.Addr.Addr()) {
-		d.conns = host.Connections(endpoint.Addr)
+	if t.Host.HasAddr(endpoint.Addr.Addr()) {
+		d.conns = t.Host.Connections(endpoint.Addr)
 	}
 	return d
 }
@@ -60,14 +60,14 @@ func (d *drain) waitingFor(unconfirmed []openconns.Clients) string {
 
 // WaitDrained waits until no client of any EDS server has a request in flight to a draining endpoint, or until ctx is
 // done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
-// machine, and otherwise waits for UnobservedGracePeriod.
+// machine, and otherwise waits for UnobservedGracePeriod. Finally, it waits briefly for all connections to close.
 func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	return t.waitDrained(ctx, newDrain(ctx, endpoint))
+	return t.waitDrained(ctx, t.newDrain(endpoint))
 }
 
 // WaitDrainedWithGrace is like WaitDrained, but gives up after the timeout unless UnobservedGracePeriod has begun by then.
 func (t *Tracker) WaitDrainedWithGrace(ctx context.Context, endpoint probe.Key, timeout time.Duration) DrainStatus {
-	d := newDrain(ctx, endpoint)
+	d := t.newDrain(endpoint)
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	status := t.waitDrained(limited, d)
@@ -85,10 +85,45 @@ func (t *Tracker) waitDrained(ctx context.Context, d *drain) DrainStatus {
 		if !status.Drained && ctx.Err() != nil && previous.Behind != "" {
 			return previous // An interrupted check says less than the one before it.
 		}
-		if status.Drained || backoff.Sleep(ctx, drainPollInterval) != nil {
+		if status.Drained {
+			t.waitClosedAtAnyServer(ctx, d)
+			return status
+		}
+		if backoff.Sleep(ctx, drainPollInterval) != nil {
 			return status
 		}
 		previous = status
+	}
+}
+
+// waitClosedAtAnyServer runs WaitClosed at the EDS server on the endpoint's machine, if there is one. The drain must be
+// complete, because only the end of the registration makes the clients close their connections.
+func (t *Tracker) waitClosedAtAnyServer(ctx context.Context, d *drain) {
+	t.mu.Lock()
+	snap := t.snap
+	t.mu.Unlock()
+	if m, known := snap.Member(d.endpoint.ID); known && snap.HasSuccessor(m) {
+		return // The clients keep their connections for the successor.
+	}
+	if d.conns != nil {
+		t.WaitClosed(ctx, d.endpoint.Addr)
+		return
+	}
+	for _, server := range t.Barrier.Servers().Active() {
+		if server.Gossip.Addr() == d.endpoint.Addr.Addr() {
+			t.WaitClosedAt(ctx, server, d.endpoint.Addr)
+			return
+		}
+	}
+}
+
+// WaitClosed waits until an endpoint on this machine has no connections, for at most draintime.CloseTimeout.
+func (t *Tracker) WaitClosed(ctx context.Context, addr netip.AddrPort) {
+	conns := t.Host.Connections(addr)
+	for conns.IsClosing(time.Now()) {
+		if backoff.Sleep(ctx, openconns.PollInterval) != nil {
+			return
+		}
 	}
 }
 
@@ -105,10 +140,24 @@ func (t *Tracker) tryToComplete(ctx context.Context, d *drain, timeout time.Dura
 		return DrainStatus{Behind: reason}
 	}
 	t.Store.Observe(d.endpoint, regstore.AnyRevision, regstore.Drained)
-	if status.Warning != "" { // Consul's API and a request without a wait have no other place for the warning.
-		t.Logger.Warn("drain completed without some clients", "address", d.endpoint.Addr, "warning", status.Warning)
+	warning := d.warning(status)
+	if warning != "" { // Consul's API and a request without a wait have no other place for the warning.
+		t.Logger.Warn("drain completed with a warning", "address", d.endpoint.Addr, "warning", warning)
 	}
-	return DrainStatus{Drained: true, Warning: status.Warning}
+	return DrainStatus{Drained: true, Warning: warning}
+}
+
+// warning describes the clients and requests that a complete drain has not waited for, or returns "".
+func (d *drain) warning(status DrainStatus) string {
+	var warnings []string
+	if status.Warning != "" {
+		warnings = append(warnings, status.Warning)
+	}
+	hasWatchedConnections := d.conns != nil && len(status.UnconfirmedClients) > 0
+	if status.MayMissRequests && !hasWatchedConnections {
+		warnings = append(warnings, UnseenRequestsWarning)
+	}
+	return strings.Join(warnings, "; ")
 }
 
 // WaitReportedDrained waits until no client of any EDS server reports a request in flight to a draining endpoint. It
@@ -132,11 +181,16 @@ func (t *Tracker) WaitReportedDrained(ctx context.Context, endpoint probe.Key, t
 	if result.Outcome == barrier.Pending {
 		return DrainStatus{Behind: strings.Join(result.WaitingFor(), "; ")}
 	}
-	return DrainStatus{Drained: true, UnconfirmedClients: result.Unconfirmed, Warning: result.Gaps.Warning()}
+	return DrainStatus{
+		Drained:            true,
+		UnconfirmedClients: result.Unconfirmed,
+		MayMissRequests:    result.MayMissRequests,
+		Warning:            result.Gaps.Warning(),
+	}
 }
 
 func (s DrainStatus) forBarrier() barrier.Answer {
-	answer := barrier.Answer{Done: s.Drained, Unconfirmed: s.UnconfirmedClients}
+	answer := barrier.Answer{Done: s.Drained, Unconfirmed: s.UnconfirmedClients, MayMissRequests: s.MayMissRequests}
 	if !s.Drained && s.Behind != "" {
 		answer.Behind = []string{s.Behind}
 	}
@@ -171,7 +225,7 @@ func (t *Tracker) completeDrains(ctx context.Context, previous map[probe.Key]*dr
 		endpoint := probe.Key{ID: r.ID, Addr: r.Addr}
 		d := previous[endpoint]
 		if d == nil {
-			d = newDrain(ctx, endpoint)
+			d = t.newDrain(endpoint)
 			d.hasAgent = r.ViaAgent
 		}
 		current[endpoint] = d

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 	"time"
@@ -34,6 +35,38 @@ func TestServerCompletesADrainAfterItsRequestHasGivenUp(t *testing.T) {
 		time.Sleep(UnobservedGracePeriod + 3*completionInterval)
 		if !r.hasLeft() {
 			r.t.Error("the drain is not complete")
+		}
+	})
+}
+
+func TestOnlyTheServerOnTheEndpointsMachineIsAskedToWaitForItsConnections(t *testing.T) {
+	for peer, want := range map[string]int{"10.0.0.7:7946": 1, "10.0.0.8:7946": 0} {
+		withFixture(t, func(r *fixture) {
+			member := &fleet.Member{ID: uuid.UUID{2}, Gossip: netip.MustParseAddrPort(peer)}
+			r.peer.Store(&roster.Server{Member: member, State: roster.Active})
+			asked := 0
+			r.WaitClosedAt = func(_ context.Context, _ *fleet.Member, addr netip.AddrPort) {
+				asked++
+				if addr != r.key.Addr || !r.hasLeft() {
+					r.t.Errorf("it asks about %s, and the registration has ended: %v", addr, r.hasLeft())
+				}
+			}
+			done := r.leave(time.Minute)
+			r.recordFinalReceipt("")
+			if status := <-done; !status.Drained || asked != want {
+				r.t.Errorf("the server at %s was asked %d times, and the status is %+v", peer, asked, status)
+			}
+		})
+	}
+}
+
+func TestWarningOfAnotherServerAboutUnseenRequestsReachesTheApplication(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.others.Store(&DrainStatus{Drained: true, MayMissRequests: true})
+		done := r.leave(time.Minute)
+		r.recordFinalReceipt("")
+		if status := <-done; !status.Drained || status.Warning != UnseenRequestsWarning {
+			r.t.Errorf("the status is %+v", status)
 		}
 	})
 }
@@ -108,5 +141,11 @@ func TestEndpointThatWasRemovedWithoutADrainWaitsForItsClients(t *testing.T) {
 		if status := r.LocalDrainStatus(r.t.Context(), r.key); !status.Drained || len(status.UnconfirmedClients) > 0 {
 			r.t.Errorf("with a successor at the address, the status is %+v", status)
 		}
+		sameMachine := &fleet.Member{ID: uuid.UUID{2}, Gossip: netip.AddrPortFrom(r.key.Addr.Addr(), 7946)}
+		r.peer.Store(&roster.Server{Member: sameMachine, State: roster.Active})
+		r.WaitClosedAt = func(context.Context, *fleet.Member, netip.AddrPort) {
+			r.t.Error("the drain waits for the successor's connections")
+		}
+		r.WaitDrained(r.t.Context(), r.key)
 	})
 }

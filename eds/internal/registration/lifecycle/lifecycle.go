@@ -31,6 +31,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -70,12 +71,15 @@ type Options struct {
 	// Limits the requests that applications keep open.
 	HeldSlots *connlimit.Limiter
 	LocalAddr netip.Addr // This server's gossip IP address.
+	Host      hostos.OS  // Lists the connections of the endpoints on this machine.
 	// Asks the other EDS servers to connect to an endpoint.
 	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.Observation
 	Barrier  barrier.Barrier
 	// Queries the drain status at another EDS server.
 	DrainStatusAt func(ctx context.Context, server *fleet.Member, endpoint probe.Key) (DrainStatus, error)
-	Audit         func(override.AuditEvent) error // Writes an entry to the audit log.
+	// Runs Tracker.WaitClosed at another EDS server.
+	WaitClosedAt func(ctx context.Context, server *fleet.Member, addr netip.AddrPort)
+	Audit        func(override.AuditEvent) error // Writes an entry to the audit log.
 	// How long an endpoint may be unreachable before its registration ends.
 	LostAfter time.Duration
 	Logger    *slog.Logger
