@@ -1,14 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -32,10 +29,10 @@ type comparison struct {
 func (b bench) compareWithCommit(ctx context.Context, commit string, rows []row) error {
 	base, current := b, b
 	var err error
-	if current.binary, err = buildTree(ctx, "."); err != nil {
+	if current.binary, err = binaries.BuildTree(ctx, "."); err != nil {
 		return err
 	}
-	if base.binary, err = buildCommit(ctx, commit, b.dir); err != nil {
+	if base.binary, err = binaries.BuildCommit(ctx, commit, b.dir); err != nil {
 		return err
 	}
 	base.runner = current.binary // Both sides start Envoy with the same binary.
@@ -117,36 +114,4 @@ func printComparisons(w io.Writer, all []comparison) error {
 			float64(current.median)/float64(max(base.median, 1)), c.name, verdict(base, current))
 	}
 	return t.Flush()
-}
-
-// buildCommit extracts a commit into a subdirectory of dir, builds it, and returns the path of rollcall.
-func buildCommit(ctx context.Context, commit, dir string) (string, error) {
-	tree, archive := filepath.Join(dir, "base"), filepath.Join(dir, "base.tar")
-	if err := os.Mkdir(tree, 0o700); err != nil {
-		return "", err
-	}
-	if err := runCommand(ctx, "git", "archive", "--output", archive, commit); err != nil {
-		return "", err
-	}
-	if err := runCommand(ctx, "tar", "-xf", archive, "-C", tree); err != nil {
-		return "", err
-	}
-	return buildTree(ctx, tree)
-}
-
-// buildTree builds a source tree with its own Makefile and returns the path of rollcall. The working tree gets the same
-// toolchain as the base, so that the comparison does not measure a difference between Go versions.
-func buildTree(ctx context.Context, tree string) (string, error) {
-	if out, err := binaries.WithReleaseToolchain(ctx, "make", "-C", tree, "build").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("make build in %s: %w\n%s", tree, err, out)
-	}
-	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))
-}
-
-func runCommand(ctx context.Context, name string, args ...string) error {
-	cmd := exec.CommandContext(ctx, name, args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w\n%s", name, cmp.Or(args...), err, out)
-	}
-	return nil
 }

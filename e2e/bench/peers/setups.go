@@ -19,8 +19,7 @@ import (
 // failingLoadTime covers both the time before a penalty and some time with it.
 const failingLoadTime = 8 * time.Second
 
-// settleTime lets a new Envoy's load reports move to the EDS server at which it subscribes, and lets the successful requests
-// of the deployment's start leave the window on which a penalty is based.
+// settleTime lets the successful requests of the deployment's start leave the window on which a penalty is based.
 const settleTime = 12 * time.Second
 
 // allSetups returns the ways to set up rollcall. Each differs from the first in one respect.

@@ -1,0 +1,42 @@
+package binaries
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// BuildCommit extracts a commit into a subdirectory of dir, builds it, and returns the path of rollcall.
+func BuildCommit(ctx context.Context, commit, dir string) (string, error) {
+	tree, archive := filepath.Join(dir, "base"), filepath.Join(dir, "base.tar")
+	if err := os.Mkdir(tree, 0o700); err != nil {
+		return "", err
+	}
+	if err := runCommand(ctx, "git", "archive", "--output", archive, commit); err != nil {
+		return "", err
+	}
+	if err := runCommand(ctx, "tar", "-xf", archive, "-C", tree); err != nil {
+		return "", err
+	}
+	return BuildTree(ctx, tree)
+}
+
+// BuildTree builds a source tree with its own Makefile and returns the path of rollcall. The working tree gets the same
+// toolchain as the base, so that the comparison does not measure a difference between Go versions.
+func BuildTree(ctx context.Context, tree string) (string, error) {
+	if out, err := WithReleaseToolchain(ctx, "make", "-C", tree, "build").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make build in %s: %w\n%s", tree, err, out)
+	}
+	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))
+}
+
+func runCommand(ctx context.Context, name string, args ...string) error {
+	cmd := exec.CommandContext(ctx, name, args...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, cmp.Or(args...), err, out)
+	}
+	return nil
+}
