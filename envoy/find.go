@@ -2,10 +2,12 @@ package envoy
 
 import (
 	"errors"
-	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
 // Version is the Envoy version that make envoy downloads to the cache, and that the tests use.
@@ -45,8 +47,18 @@ func findBinary(explicit, packaged string) (string, error) {
 	if earlier, err := findCached(earlierVersion); err == nil {
 		return earlier, nil
 	}
-	return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): "+
-		"install the package rollcall-envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
+	return "", notFoundError(err)
+}
+
+// notFoundError says how to get an Envoy. It mentions cacheErr only if the cache is unusable, rather than empty.
+func notFoundError(cacheErr error) error {
+	const remedy = "put Envoy 1.36 to 1.40 on your PATH, or set %s or $ENVOY to its path\n" +
+		"  To install it, see https://www.envoyproxy.io/docs/envoy/latest/start/install\n" +
+		`  In a checkout, "make envoy" downloads one, and "make deb" builds the package rollcall-envoy.`
+	if errors.Is(cacheErr, fs.ErrNotExist) {
+		return opterr.Errorf("no Envoy found: "+remedy, opterr.Name("Path"))
+	}
+	return opterr.Errorf("no Envoy found, and the cache is unusable (%w): "+remedy, cacheErr, opterr.Name("Path"))
 }
 
 // lookUpBinary returns the executable at path. origin is the option or variable that gave the path, for the error

@@ -85,16 +85,22 @@ func TestEnvoyBinaryIsCachedUnderXDGCacheHomeByDefault(t *testing.T) {
 	}
 }
 
-func TestMissingEnvoyBinaryErrorListsEverySearchedLocation(t *testing.T) {
+func TestMissingEnvoyBinaryErrorHasARemedyThatNeedsNoCheckout(t *testing.T) {
 	t.Setenv("ENVOY", "")
 	t.Setenv("PATH", t.TempDir())
 	for name, cache := range map[string]string{"empty": t.TempDir(), "relative": "cache"} {
 		t.Setenv("ROLLCALL_CACHE", cache)
 		_, err := findBinary("", filepath.Join(t.TempDir(), "not-installed"))
-		for _, want := range []string{"option Path", "$ENVOY", "PATH", "cache", "make envoy", "rollcall-envoy"} {
-			if err == nil || !strings.Contains(err.Error(), want) {
+		if err == nil {
+			t.Fatalf("%s cache: an Envoy was found", name)
+		}
+		for _, want := range []string{"option Path", "$ENVOY", "on your PATH", "https://www.envoyproxy.io/", "make envoy", "rollcall-envoy"} {
+			if !strings.Contains(err.Error(), want) {
 				t.Errorf("%s cache: error %v does not mention %s", name, err, want)
 			}
+		}
+		if blamesCache := strings.Contains(err.Error(), "cache"); blamesCache != (name == "relative") {
+			t.Errorf("%s cache: got %v, want the cache mentioned only if it is unusable", name, err)
 		}
 	}
 }

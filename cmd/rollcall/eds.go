@@ -35,7 +35,7 @@ func execEDSBinary(command string) error {
 	path, err := findEDSBinary()
 	if err != nil {
 		return fmt.Errorf("the %s command needs the binary %s, which is neither next to this one nor on the PATH: "+
-			"install both with make build or go install github.com/rollcall-fleet/rollcall/cmd/...@latest",
+			"put both in the same directory, as make install does in a checkout",
 			command, edsBinary)
 	}
 	if err = syscall.Exec(path, os.Args, os.Environ()); err != nil { // #nosec G204 G702 -- it is installed with this binary
