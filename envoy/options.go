@@ -147,6 +147,8 @@ type Options struct {
 	FailureLog bool
 	// ErrorHeaders adds X-Request-Id and Cache-Control: no-store to the 5xx responses that Envoy generates itself.
 	ErrorHeaders bool
+	// ExplainNoRoute makes the 404 for a request without a route say so. It applies only with Dynamic and without HTTPS.
+	ExplainNoRoute bool
 }
 
 // MinRefreshDelay is the shortest RefreshDelay.

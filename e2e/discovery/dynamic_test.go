@@ -17,7 +17,7 @@ func TestDynamicEnvoyReachesEachServiceThatJoins(t *testing.T) {
 			h := harness.New(t)
 			server := h.AddEDS()
 			h.AddDynamicEnvoy(api)
-			h.AwaitServiceResponse("shop", http.StatusNotFound, "")
+			h.AwaitServiceResponse("shop", http.StatusNotFound, harness.NoRouteText)
 
 			first := h.AddUpstream("--service", "shop")
 			h.AwaitServiceUpstreams("shop", first)

@@ -68,7 +68,7 @@ func (g growth) run(t *testing.T) {
 	p.AwaitPathUpstreams("s0.example", "/api/x", services[0])
 	p.AwaitPathUpstreams("s0", "/x", services[0])
 	p.AwaitPathUpstreams("split.example", "/", services[0], services[1], thief)
-	p.AwaitServiceResponse("secret.example", http.StatusNotFound, "")
+	p.AwaitServiceResponse("secret.example", http.StatusNotFound, harness.NoRouteText)
 	slices.SortFunc(routes, func(a, b string) int { return strings.Compare(hostOf(a), hostOf(b)) })
 	p.AwaitConfig(clusters, routes...)
 

@@ -81,7 +81,7 @@ func TestUpdatesContinueAfterARejectedResponseThatRemovesACluster(t *testing.T) 
 	h.AddDynamicEnvoy(envoy.ADS, "--node-id", "web")
 	h.AwaitServiceUpstreams("leaves", leaves)
 	may("good, bad, late") // one response, for both changes
-	h.AwaitServiceResponse("leaves", http.StatusNotFound, "")
+	h.AwaitServiceResponse("leaves", http.StatusNotFound, harness.NoRouteText)
 	late := h.AddUpstream("--service", "late")
 	h.AwaitServiceUpstreams("late", late)
 	h.AwaitServiceUpstreams("good", good)

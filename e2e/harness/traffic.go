@@ -58,6 +58,9 @@ func (h *Fleet) AwaitServiceResponse(service string, status int, body string) {
 	h.awaitResponseTo(h.Client.WithHost(service), service, status, body)
 }
 
+// NoRouteText is the body of the 404 with which the plain listener of rollcall envoy run answers a request without a route.
+const NoRouteText = "no route for this host and path: see \"rollcall routes\"\n"
+
 func (h *Fleet) awaitResponseTo(caller *testfleet.Client, target string, status int, body string) {
 	h.T.Helper()
 	h.Eventually(fmt.Sprintf("%s responds with %d %q", target, status, body), func(ctx context.Context) error {

@@ -124,7 +124,7 @@ func TestServiceWithoutMembersKeepsItsRoutes(t *testing.T) {
 	late := h.AddUpstream("--service", "late")
 	h.AwaitServiceUpstreams("late", late) // so Envoy follows this server
 	h.AwaitServiceResponse("shop.example", http.StatusServiceUnavailable, "no healthy upstream")
-	h.AwaitServiceResponse("shop.example", http.StatusNotFound, "") // it is forgotten in the end
+	h.AwaitServiceResponse("shop.example", http.StatusNotFound, harness.NoRouteText) // it is forgotten in the end
 	h.AwaitConfig([]string{"cart", "late"}, "cart/ cart", "late/ late")
 	h.AwaitServiceUpstreams("cart", cart)
 }
@@ -165,4 +165,28 @@ func TestChangedRoutesCloseNoConnection(t *testing.T) {
 	if after := must.Get(h.ConfigDump(t.Context()))(t).Listeners(); !slices.Equal(after, before) {
 		t.Errorf("the listener was\n%s\nand is\n%s", before, after)
 	}
+}
+
+func TestRequestWithoutARouteIsToldSo(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	shop := h.AddUpstream("--service", "shop", "--route", "shop.example/api")
+	h.AwaitServiceUpstreams("shop", shop)
+	h.AwaitProxied("localhost:10000", "/", http.StatusNotFound, harness.NoRouteText)
+	h.AwaitProxied("shop.example", "/other", http.StatusNotFound, harness.NoRouteText)
+
+	// An Envoy that does not ask for the text keeps its listener, because a change would close its long connections.
+	at := harness.FreeAddresses(t)
+	at.HTTP, at.XDS = h.Addresses.HTTP, h.Addresses.XDS
+	older := harness.NewAt(t, at)
+	boot := older.BootstrapWith("--dynamic", "--eds", at.XDS, "--listen", at.Listener, "--admin", at.Admin)
+	node, _ := boot["node"].(map[string]any)
+	node["metadata"] = map[string]any{"rollcall": map[string]any{
+		"listen": []any{at.Listener}, "error_headers": true, "failure_log": true,
+	}}
+	older.AddEnvoyWithBootstrap(older.WriteYAML("envoy.yaml", boot))
+	older.AwaitProxied("shop", "/", http.StatusOK, "")
+	older.AwaitServiceResponse("localhost", http.StatusNotFound, "")
 }

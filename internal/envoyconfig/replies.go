@@ -48,6 +48,14 @@ func misdirectedReply() *hcmv3.ResponseMapper {
 	}
 }
 
+// noRouteReply explains Envoy's empty 404. It lists no service, because a load balancer may bring outsiders to the listener.
+func noRouteReply() *hcmv3.ResponseMapper {
+	return &hcmv3.ResponseMapper{
+		Filter: hasAnyFlag("NR"),
+		Body:   inlineString("no route for this host and path: see \"rollcall routes\"\n"),
+	}
+}
+
 // refusedByEnvoy matches Envoy's own 403 responses. Those of services never pass through a response mapper.
 func refusedByEnvoy() *accesslogv3.AccessLogFilter {
 	return &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{
