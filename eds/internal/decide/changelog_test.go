@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -32,6 +33,7 @@ func newLogRecorder() *logRecorder {
 			return a
 		},
 	}))}
+	n.starting = make(map[string]map[probe.Key]bool)
 	return n
 }
 
@@ -137,6 +139,40 @@ func TestEndpointsThatFailRequestsAreLogged(t *testing.T) {
 	} {
 		if log, _ := n.logChange(time.Unix(1e9, 0), registry.Service{Outliers: tt.outliers}); log != tt.want {
 			t.Errorf("with %d outliers, the log has %q, want %q", len(tt.outliers), log, tt.want)
+		}
+	}
+}
+
+func TestNewEndpointThatAnOverrideKeepsOutIsLoggedOnce(t *testing.T) {
+	const healthy, unhealthy = registry.StateHealthy, registry.StateUnhealthy
+	drain := &override.Override{State: override.Drain, Actor: "ann", Reason: "disk errors"}
+	for name, c := range map[string]struct {
+		override *override.Override
+		mode     override.Mode
+		states   []string
+		wantAt   int // The index of the state at which the line is logged, or -1.
+		cause    string
+	}{
+		"a drain":            {override: drain, states: []string{healthy, healthy, unhealthy, healthy}, cause: "drained by ann: disk errors"},
+		"a slow start":       {override: drain, states: []string{unhealthy, unhealthy, healthy, unhealthy, healthy}, wantAt: 2, cause: "drained"},
+		"an exclusion":       {override: &override.Override{State: override.Exclude}, states: []string{healthy}, cause: "excluded"},
+		"a pin":              {mode: override.Pin, states: []string{healthy, healthy}, cause: "not in the list pinned"},
+		"no override":        {states: []string{unhealthy, healthy}, wantAt: -1},
+		"it is never usable": {override: drain, states: []string{unhealthy, registry.StateDead}, wantAt: -1},
+	} {
+		n := newLogRecorder()
+		for i, state := range c.states {
+			ep := &registry.Endpoint{Source: registry.Gossip, State: state, Override: c.override}
+			ep.Addr = netip.MustParseAddrPort("10.0.0.1:80")
+			log, _ := n.logChange(time.Time{}, registry.Service{Mode: c.mode, Endpoints: []*registry.Endpoint{ep}})
+			isLogged := strings.Contains(log, "an override keeps it out of service") && strings.Contains(log, c.cause)
+			if isLogged != (i == c.wantAt) {
+				t.Errorf("%s: at state %d, the log has %q, want the line only at state %d", name, i, log, c.wantAt)
+			}
+		}
+		n.logChanges(time.Time{}, n.before, &registry.Snapshot{Knowledge: n.before.Knowledge})
+		if len(n.starting) > 0 {
+			t.Errorf("%s: the logger remembers %v after the service has gone", name, n.starting)
 		}
 	}
 }
