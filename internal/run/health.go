@@ -189,10 +189,15 @@ const (
 func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers func() int) {
 	reminders, isFirstReminder := logthrottle.NewLines(reminderInterval), true
 	start := time.Now()
+	wasAlwaysRefused := true
 	for passed := false; ctx.Err() == nil; {
 		passedBefore := passed
 		took, err := e.checkOnce(ctx, func(err error) {
 			passed = passed || err == nil
+			wasAlwaysRefused = wasAlwaysRefused && isRefusedBy(e.Address.Port(), err)
+			if wasAlwaysRefused {
+				err = closedPortError{err, cmp.Or(e.portFlag, "--port")}
+			}
 			if !passed && ctx.Err() == nil && reminders.Allow(reminderKey(err), time.Now()) {
 				e.logWaiting(err, isFirstReminder)
 				isFirstReminder = false
@@ -224,8 +229,11 @@ func (e *Endpoint) logWaiting(err error, first bool) {
 	if first {
 		level = slog.LevelInfo
 	}
-	e.Logger.Log(context.Background(), level, "waiting for the health check to pass",
-		"service", e.Service.Name, "address", e.Address, "err", err)
+	attrs := []any{"service", e.Service.Name, "address", e.Address, "err", err}
+	if closedPort, ok := errors.AsType[closedPortError](err); ok && !first {
+		attrs = append(attrs, "do", closedPort.advice())
+	}
+	e.Logger.Log(context.Background(), level, "waiting for the health check to pass", attrs...)
 }
 
 // nextCheckDelay returns the time from the end of a check, whose result was err, to the next one.

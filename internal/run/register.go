@@ -18,6 +18,7 @@ func Register(ctx context.Context, e Endpoint) error {
 	if err := e.prepare(); err != nil {
 		return err
 	}
+	e.portFlag = "--address"
 	parent := connectToParent(e.Logger)
 	defer parent.release()
 	return e.monitor(ctx, &membership{endpoint: &e, register: e.register}, parent)
