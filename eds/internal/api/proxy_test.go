@@ -122,6 +122,34 @@ func TestConsoleAndSwaggerUIWorkBehindAProxyWithAPathPrefix(t *testing.T) {
 	}
 }
 
+func TestAPIConsoleShowsItsFirstOperationsWithoutScrolling(t *testing.T) {
+	prereq.Browser(t)
+	origin, _ := newRig(t).proxied()
+	ctx, cancel := context.WithTimeout(t.Context(), browserTimeout)
+	defer cancel()
+	page, stop, err := browser.Open(ctx, browser.ResolveOnly("ops.example"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	const laptopWidth, laptopHeight = 1280, 620
+	if err := page.Do(chromedp.EmulateViewport(laptopWidth, laptopHeight), chromedp.Navigate(origin+"/fleet/api")); err != nil {
+		t.Fatal(err)
+	}
+	const third = `document.querySelectorAll('.opblock')[2]`
+	if err := page.Until(ctx, third+` !== undefined`); err != nil {
+		t.Fatal(err)
+	}
+	if bottom, err := browser.Eval[float64](page, third+`.getBoundingClientRect().bottom`); err != nil || bottom > laptopHeight {
+		t.Errorf("the third operation ends at %v pixels (%v), want at most %d", bottom, err, laptopHeight)
+	}
+	for _, step := range []string{`press('summary')`, `document.body.innerText.includes('the last write wins')`} {
+		if err := page.Until(ctx, step); err != nil {
+			t.Fatalf("the introduction does not open: %v", err)
+		}
+	}
+}
+
 // tryItOut opens an operation, executes it with its example values, and returns the
 // request's URL and the status of the answer.
 func tryItOut(ctx context.Context, page *browser.Page, operation string) (url, status string, err error) {

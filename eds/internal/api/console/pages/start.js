@@ -1,3 +1,13 @@
+// The document's introduction fills a screen, so it is folded, and the first operations are visible without scrolling.
+const foldIntroduction = () => ({
+  wrapComponents: {
+    InfoContainer: (Original, { React }) => (props) =>
+      React.createElement('details', null,
+        React.createElement('summary', null, 'Introduction: overrides, conditional writes and errors'),
+        React.createElement(Original, props)),
+  },
+});
+
 // validatorUrl null: the document is not sent to a public validator.
 window.ui = SwaggerUIBundle({
   url: 'openapi.yaml',
@@ -5,4 +15,5 @@ window.ui = SwaggerUIBundle({
   deepLinking: true,
   defaultModelsExpandDepth: -1,
   validatorUrl: null,
+  plugins: [foldIntroduction],
 });
