@@ -160,7 +160,7 @@ func (f incidents) canaryDies() {
 	})
 	f.names(bothServers, takenBack...)
 	for _, i := range bothServers {
-		f.AwaitCommandAt(i, 5, "status", "intended?", "rollcall split "+f.Service+" auto")
+		f.AwaitCommandAt(i, 5, "status", "repair nothing", "rollcall split "+f.Service+" auto")
 	}
 	f.Rollcall("split", f.Service, "auto")
 	f.AddUpstream("--az", "c") // in the place of the canary

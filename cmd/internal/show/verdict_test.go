@@ -101,7 +101,7 @@ func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 	if err := Verdict(&b, v, VerdictOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	body, footer, _ := strings.Cut(b.String(), "\nintended?")
+	body, footer, _ := strings.Cut(b.String(), "\ndismiss  ")
 	if !strings.HasPrefix(body, "problem: a.test is down\n\n  web is empty; it shut down\n    and a.test is down\n") || strings.Contains(body, retire) {
 		t.Errorf("the status is:\n%s", body)
 	}
