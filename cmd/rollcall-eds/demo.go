@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,8 @@ func newDemo() *cobra.Command {
 		Use:   "demo",
 		Short: cli.EDSCommands["demo"],
 		Long: `Starts an EDS server, three upstreams and Envoy on loopback, prints what happens, and runs
-until you press Ctrl-C. With --once it runs every step, verifies each one, and exits.
+until you press Ctrl-C. It sends a few requests a second, so that the console has something
+to show. With --once it runs every step, verifies each one, and exits.
 
 Envoy is dynamic, and the route * leads to myservice, so you can try "rollcall route" and
 "rollcall set". With --api, Envoy has a fixed route to myservice instead.
@@ -36,6 +38,7 @@ chooses another one and prints it.`,
 				return err
 			}
 			opts.Out = c.OutOrStdout()
+			opts.HasOtherServer = cli.MachineDir(c).Joined() || os.Getenv("ROLLCALL_SERVER") != ""
 			return demo.Run(c.Context(), opts)
 		},
 	}

@@ -25,6 +25,10 @@ type Options struct {
 	API       string               // Discovery transport of an Envoy with a fixed route. By default, Envoy is dynamic.
 	Addresses localfleet.Addresses // Addresses of the EDS server and Envoy. The default is their usual ports.
 	Upstreams []int                // Ports of the three upstreams. The default is 8081 to 8083.
+
+	// HasOtherServer says that commands without --server would not use the default address, as on a machine that has
+	// joined a fleet.
+	HasOtherServer bool
 }
 
 // Run runs the demo and stops every process that it started before returning. An error identifies the step that failed.
@@ -47,6 +51,8 @@ func Run(ctx context.Context, o Options) error {
 		ports:   o.Upstreams,
 		api:     o.API,
 		service: "myservice",
+
+		hasOtherServer: o.HasOtherServer,
 	}
 	d.fleet = localfleet.NewFleet(localfleet.Options{
 		Binary:    o.Binary,
@@ -109,7 +115,7 @@ func (o *Options) checkFree() error {
 	return nil
 }
 
-// demo holds the state of one run. Only the goroutine that calls Run uses it.
+// demo holds the state of one run. Only the goroutine that calls Run changes it.
 type demo struct {
 	out     io.Writer
 	started time.Time
@@ -117,6 +123,8 @@ type demo struct {
 	service string
 	api     string // Empty for a dynamic Envoy.
 	ports   []int
+
+	hasOtherServer bool // See Options.HasOtherServer.
 
 	eds       *localfleet.Process
 	upstreams []*localfleet.Upstream // Upstreams that are still running, in start order.

@@ -3,6 +3,8 @@ package demo
 import (
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -68,5 +70,29 @@ func TestTakenPortsAreNamedBeforeAnythingStarts(t *testing.T) {
 	err = Run(t.Context(), Options{Out: io.Discard, Binary: "/nonexistent", Addresses: addrs, Upstreams: []int{1, 2, 3}})
 	if err == nil || !strings.Contains(err.Error(), addrs.XDS) || strings.Contains(err.Error(), "nonexistent") {
 		t.Errorf("error is %v", err)
+	}
+}
+
+func TestSuggestedCommandHasAPathAndAServerOnlyIfItNeedsThem(t *testing.T) {
+	installed, built := filepath.Join(t.TempDir(), "rollcall"), filepath.Join(t.TempDir(), "rollcall")
+	for _, path := range []string{installed, built} {
+		if err := os.WriteFile(path, nil, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", filepath.Dir(installed))
+	for _, c := range []struct {
+		binary, api    string
+		hasOtherServer bool
+		want           string
+	}{
+		{installed, "127.0.0.1:8080", false, "rollcall hosts"},
+		{built, "127.0.0.1:8080", false, built + " hosts"},
+		{installed, "127.0.0.1:8084", false, "rollcall hosts --server 127.0.0.1:8084"},
+		{installed, "127.0.0.1:8080", true, "rollcall hosts --server 127.0.0.1:8080"},
+	} {
+		if got := hostsCommand(c.binary, c.api, c.hasOtherServer); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }

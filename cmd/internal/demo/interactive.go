@@ -3,13 +3,22 @@ package demo
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// watchInterval is how often the demo polls for endpoint changes.
-const watchInterval = 200 * time.Millisecond
+const (
+	// watchInterval is how often the demo polls for endpoint changes.
+	watchInterval = 200 * time.Millisecond
+	// backgroundRate is the number of requests per second that the demo sends while the user looks around.
+	backgroundRate = 5
+)
 
 // runInteractive suggests commands to try, and prints endpoint changes until ctx is done.
 func (d *demo) runInteractive(ctx context.Context) error {
@@ -18,6 +27,11 @@ func (d *demo) runInteractive(ctx context.Context) error {
 		return err
 	}
 	d.printSuggestions() // Print after the first read, so that the user's first change is not missed.
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	sending.Go(func() { d.sendRequests(ctx) })
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
@@ -40,30 +54,59 @@ func (d *demo) runInteractive(ctx context.Context) error {
 	}
 }
 
-// printSuggestions prints commands for the user to try. They include --server, because this machine may also have
-// joined a real fleet.
+// sendRequests sends requests through Envoy until ctx is done, because the console shows errors and latency only for the
+// last minute's requests. It discards the responses, so that the demo can run for any length of time.
+func (d *demo) sendRequests(ctx context.Context) {
+	tick := time.NewTicker(time.Second / backgroundRate)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			d.fleet.Client.Get(ctx)
+		}
+	}
+}
+
+// printSuggestions prints the console's address, and commands for the user to try.
 func (d *demo) printSuggestions() {
-	a, service := d.fleet.Addresses, d.service
-	last := d.upstreams[len(d.upstreams)-1]
-	api := "http://localhost:" + portOf(a.HTTP)
+	a, last := d.fleet.Addresses, d.upstreams[len(d.upstreams)-1]
 	fmt.Fprintf(d.out, `
-All processes run. In another terminal, try:
+Console: http://localhost:%s/
 
-  curl -v localhost:%[1]s/
-  %[6]s status --server %[10]s
-  %[6]s hosts --server %[10]s
-  curl %[2]s/edsservice/%[3]s
-  curl -X PUT -H 'Content-Type: application/json' -d '{"hosts":[]}' %[2]s/edsservice/%[3]s
-  curl -X DELETE %[2]s/edsservice/%[3]s
-  kill -9 %[4]d        # the upstream on port %[5]d
-  %[6]s upstream -p %[7]d --join %[8]s
+The demo sends %d requests a second. In another terminal, try:
+  %-22s  # each application answers with its id
+  %-22s  # crash the application on port %d
+  %-22s  # see that it gets no more requests
 
-Console: %[2]s/
-Logs: %[9]s
-Ctrl-C stops everything.
+Ctrl-C stops everything. The logs are in %s.
 
-`, portOf(a.Listener), api, service, last.PID(), last.Port, d.fleet.Binary, findSparePort(firstSparePort),
-		a.Gossip, d.fleet.Dir, a.HTTP)
+`, portOf(a.HTTP), backgroundRate, "curl localhost:"+portOf(a.Listener), fmt.Sprint("kill -9 ", last.PID()), last.Port,
+		hostsCommand(d.fleet.Binary, a.HTTP, d.hasOtherServer), d.fleet.Dir)
+}
+
+// hostsCommand returns the shortest command that lists the endpoints of the EDS server whose HTTP address is api.
+func hostsCommand(binary, api string, hasOtherServer bool) string {
+	command := shellword.Quote(binary) + " hosts"
+	if isOnPath(binary) {
+		command = filepath.Base(binary) + " hosts"
+	}
+	if hasOtherServer || api != localfleet.DefaultAddresses().HTTP {
+		command += " --server " + api
+	}
+	return command
+}
+
+// isOnPath reports whether a shell runs binary when it is given only the binary's name.
+func isOnPath(binary string) bool {
+	found, err := exec.LookPath(filepath.Base(binary))
+	if err != nil {
+		return false
+	}
+	foundInfo, foundErr := os.Stat(found)
+	info, err := os.Stat(binary)
+	return foundErr == nil && err == nil && os.SameFile(foundInfo, info)
 }
 
 // describeChanges returns one line for each difference between two states of a service.
