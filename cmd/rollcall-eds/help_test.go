@@ -1,6 +1,7 @@
 package main
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,8 +16,9 @@ func TestHelpBeginsWithWhatIsNeededFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := strings.Split(short, "\n")
-	if len(lines) < 5 || lines[2] != "Diagnose and fix problems:" || !strings.HasPrefix(lines[3], "  status ") || strings.Contains(short, "\n  keygen ") {
+	start, _, _ := strings.Cut(short, "\n\nStart:\n  demo ")
+	saysHowToStart := strings.HasPrefix(start, "rollcall is service discovery") && strings.HasSuffix(start, "Try it:\n  rollcall demo")
+	if !saysHowToStart || strings.Contains(short, "\n  keygen ") {
 		t.Errorf("it is\n%s", short)
 	}
 	for _, part := range []string{"\nRelease a version:\n  split ", "\n  eds ", "\nRun \"rollcall help all\" to list all commands"} {
@@ -69,9 +71,47 @@ func TestEveryFlagOfAnEDSServerIsInAGroupOfItsHelp(t *testing.T) {
 	}
 }
 
+func TestCommandsThatRegisterGroupTheirFlagsAndBeginWithTheRequiredOnes(t *testing.T) {
+	flagLine := regexp.MustCompile(`(?m)^ +(?:-\w, )?--([a-z0-9-]+)`)
+	flagsIn := func(text string) (names []string) {
+		for _, match := range flagLine.FindAllStringSubmatch(text, -1) {
+			names = append(names, match[1])
+		}
+		return names
+	}
+	for name, wantRequired := range map[string][]string{
+		"run": {"service", "port"}, "register": {"service", "address"}, "upstream": nil, "agent": nil,
+	} {
+		help, err := invoke(t, name, "--help")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, examplesAndGroups, _ := strings.Cut(help, "\nExamples:\n")
+		_, groups, _ := strings.Cut(examplesAndGroups, "\n\n")
+		first, _, _ := strings.Cut(groups, "\n\n")
+		var required []string
+		if strings.HasPrefix(first, "Required:\n") {
+			required = flagsIn(first)
+		}
+		if !slices.Equal(required, wantRequired) || !strings.Contains(groups, "\nGossip pool:\n") {
+			t.Errorf("rollcall %s: want groups that begin with the required flags %q, got\n%s", name, wantRequired, groups)
+		}
+
+		c, _, err := newRoot().Find([]string{name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.InitDefaultHelpFlag() // This also adds the global flags.
+		want, shown := flagsIn(c.Flags().FlagUsages()), flagsIn(groups)
+		if !slices.Equal(slices.Sorted(slices.Values(shown)), want) {
+			t.Errorf("rollcall %s shows the flags %q, want each of %q once: update groupFlags", name, shown, want)
+		}
+	}
+}
+
 func TestShortHelpListsTheEverydayCommands(t *testing.T) {
 	short, err := invoke(t, "--help")
-	for _, name := range []string{"services", "route", "set", "overrides", "invite", "console"} {
+	for _, name := range []string{"services", "route", "routes", "set", "overrides", "invite", "console"} {
 		if err != nil || !strings.Contains(short, "\n  "+name+" ") {
 			t.Errorf("%s is missing: %v\n%s", name, err, short)
 		}

@@ -11,10 +11,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 func TestFleetWorksWithDefaultFlagsAndPorts(t *testing.T) {
@@ -92,7 +95,6 @@ func TestRoutesAndSettingsWorkInTheDemo(t *testing.T) {
 	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
 	h := harness.NewAt(t, a)
 	h.AwaitLogLine(demo, "Ctrl-C stops everything")
-	harness.AssertContains(t, demo.Log(), "rollcall status", "rollcall hosts")
 	h.Rollcall("set", "myservice", "--headers", "X-Frame-Options: DENY")
 	h.Eventually("the header arrives", func(ctx context.Context) error {
 		if answer := h.Client.Get(ctx); answer.Header.Get("X-Frame-Options") != "DENY" {
@@ -107,6 +109,69 @@ func TestRoutesAndSettingsWorkInTheDemo(t *testing.T) {
 	shop.Kill()
 	if err := demo.Stop(harness.Context(t)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDemoShowsLatencyAndNoErrorsOfItsOwn(t *testing.T) {
+	harness.Parallel(t)
+	a := harness.AcquireDefaultPorts(t)
+	demo := harness.Terminal(t, t.TempDir(), "rollcall demo")
+	harness.AwaitLog(t, demo, "Ctrl-C stops everything")
+	harness.AssertContains(t, demo.Log(), "\n\nConsole: http://localhost:8080/\n", "\n  curl localhost:10000 ", "\n  kill -9 ", "\n  rollcall hosts ")
+
+	var service struct{ Callers client.Callers }
+	harness.Eventually(t, func(ctx context.Context) error {
+		if err := localfleet.NewAPI(a.HTTP).Get(ctx, "/edsservice/myservice", &service); err != nil {
+			return err
+		}
+		if service.Callers.P95Millis == 0 {
+			return fmt.Errorf("no latency is reported: %+v", service.Callers)
+		}
+		return nil
+	})
+	if service.Callers.ServerErrors > 0 {
+		t.Errorf("the console opens on errors: %+v", service.Callers)
+	}
+
+	// The figures would vanish after a minute if only the demo's start had sent requests.
+	requests := func(ctx context.Context) (string, error) {
+		return localfleet.NewAPI(a.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/stats?filter=^cluster.myservice.upstream_rq_200$", "")
+	}
+	before := must.Get(requests(harness.Context(t)))(t)
+	harness.Eventually(t, func(ctx context.Context) error {
+		now, err := requests(ctx)
+		if err == nil && now == before {
+			err = fmt.Errorf("the demo sends no more requests: %s", now)
+		}
+		return err
+	})
+	must.NoError(t, demo.Stop(harness.Context(t)))
+}
+
+func TestExamplesOfTheHelpWorkOnALaptop(t *testing.T) {
+	harness.Parallel(t)
+	prereq.Program(t, "curl", "curl")
+	harness.AcquireDefaultPorts(t)
+	home := t.TempDir()
+	_, help := harness.Rollcall(t, "--help")
+	_, examples, _ := strings.Cut(help, "Examples:\n")
+	examples, _, _ = strings.Cut(examples, "\n\n")
+	servers, requests, _ := strings.Cut(examples, "# Then")
+	_, requests, _ = strings.Cut(requests, "\n")
+
+	var started []*localfleet.Process
+	for line := range strings.Lines(servers) {
+		if line = strings.TrimSpace(line); strings.HasPrefix(line, "rollcall ") {
+			started = append(started, harness.Terminal(t, home, line))
+		}
+	}
+	if len(started) == 0 {
+		t.Fatalf("the examples start nothing:\n%s", help)
+	}
+	harness.AwaitLog(t, started[0], `msg="console is ready" url=http://127.0.0.1:8080/`+"\n")
+	docs.Output{Page: "rollcall --help", Command: requests, Text: "... Directory listing for / ... all is well ..."}.Await(t, home)
+	for _, p := range slices.Backward(started) {
+		_ = p.Stop(harness.Context(t)) // rollcall run has Python's exit code.
 	}
 }
 
@@ -152,7 +217,7 @@ func TestDemoReplacesBusyApplicationPorts(t *testing.T) {
 	harness.AwaitLog(t, demo, "Ctrl-C stops everything")
 	harness.AssertContains(t, demo.Log(),
 		"Port 8080 is in use, so the demo uses port 8084", "Console: http://localhost:8084/",
-		"Port 8082 is in use, so the demo uses port 8085", "200 from ports 8081, 8085, 8083", "upstream -p 8086")
+		"Port 8082 is in use, so the demo uses port 8085", "200 from ports 8081, 8085, 8083", "hosts --server 127.0.0.1:8084")
 	must.NoError(t, demo.Stop(harness.Context(t)))
 }
 

@@ -13,9 +13,8 @@ import (
 func Root(commands ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "rollcall",
-		Short: "A self-registering upstream fleet for Envoy",
-		Long: `Upstream servers join a gossip pool and publish what they serve. EDS servers in
-the same pool add them to every Envoy, and remove them when they stop.
+		Short: "Service discovery for Envoy and gRPC clients",
+		Long: introduction + `
 
 Every flag can also be set in the environment, for example --data-dir as
 ROLLCALL_DATA_DIR. Empty variables are ignored. The command line takes
@@ -23,12 +22,13 @@ precedence, followed by the environment, the YAML file given by --config, and
 the settings that "rollcall join" saved on this machine.
 
 ` + manualLocation,
-		Example: `  rollcall status --server 10.0.0.5
+		Example: `  # Run each of these in its own terminal:
   rollcall eds
-  rollcall upstream -p 8081
   rollcall envoy run --dynamic
-  rollcall route set '*' myservice --ahead
-  curl localhost:10000/`,
+  rollcall run --service web --port 9000 --health / -- python3 -m http.server --bind 127.0.0.1 9000
+  # Then send a request through Envoy, and check the fleet:
+  curl -H 'host: web' localhost:10000
+  rollcall status`,
 		SilenceUsage:      true,
 		SilenceErrors:     true,
 		PersistentPreRunE: prepare,

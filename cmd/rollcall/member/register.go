@@ -69,6 +69,7 @@ it, because a member cannot prove that it owns another machine's address.`,
 	flags.add(c.Flags())
 	manager.add(c.Flags())
 	cli.CheckVar(c.Flags(), &check)
+	groupFlags(c, "service", "address")
 	return c
 }
 

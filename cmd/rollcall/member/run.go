@@ -31,7 +31,7 @@ func newRun() *cobra.Command {
 	c := &cobra.Command{
 		Use:         "run [flags] -- PROGRAM [ARGUMENT]...",
 		Annotations: cli.LongRunning,
-		Short:       "Run any program as an upstream",
+		Short:       "Start your application, and register it",
 		Long: `Starts a program and registers it once its health check passes. The program must run in
 the foreground. Two failed checks in a row make it unhealthy, and one success makes it
 healthy again. EDS servers get the health from this process and do not check the program
@@ -98,6 +98,7 @@ The health check is one of:
 		"restart policy: never, or on-failure to restart the program when it exits with a non-zero code",
 		"never", restartOnFailure)
 	cli.CheckVar(fs, &check)
+	groupFlags(c, "service", "port")
 	return c
 }
 

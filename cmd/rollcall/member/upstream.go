@@ -29,7 +29,7 @@ func newUpstream() *cobra.Command {
 	c := &cobra.Command{
 		Use:         "upstream",
 		Annotations: cli.LongRunning,
-		Short:       "Run a sample upstream that registers itself",
+		Short:       "Start a sample application that registers itself",
 		Long: `Runs a sample HTTP server that registers itself in the gossip pool. It returns its UUID at
 / and reports its health at /healthz and over gRPC (grpc.health.v1). On SIGTERM it drains
 first, so no request is lost.`,
@@ -86,6 +86,7 @@ first, so no request is lost.`,
 		"time for requests in flight to finish after the drain")
 	flags.add(fs, "myservice")
 	cli.CheckVar(fs, &check)
+	groupFlags(c)
 	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: --address with port 0)"
 	return c
 }
