@@ -3,6 +3,8 @@
 # It checks the uncommitted changes, or the last commit if there are none. If the argument is a commit, it checks
 # everything since that commit. End-to-end tests run only if their own files have changed, and never if they are named
 # TestLong… or TestRelease…, so use make test-topic to run all of a topic.
+#
+# Unlike CI, it skips whatever needs root or a missing program, and lists that at its end.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/test/common.sh
@@ -39,6 +41,10 @@ packages=$(go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports
 pages=$(grep '\.md$' <<<"$files" || true)
 doc_tests=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
 
+ROLLCALL_TEST_SKIP_LOG=$(mktemp)
+export ROLLCALL_TEST_SKIP_LOG
+trap 'rm -f "$ROLLCALL_TEST_SKIP_LOG"' EXIT
+
 with_oldest_go() { scripts/with-go.sh oldest "$@"; }
 lint() {
 	with_oldest_go scripts/as-built.sh go vet "$@" &&
@@ -52,6 +58,8 @@ others=$(grep -vxF "${topics//.\//$module/}" <<<"$packages"$'\n'"$doc_tests" | s
 tests=$(grep -x "$(sed 's|^\./||; s|$|/.*_test\\.go|' <<<"$topics")" <<<"$files" | xargs -r grep -L '^//go:build' |
 	xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | grep -vE '^Test(Long|Release)[A-Z]' | paste -sd '|' || true)
 [ -z "$pages" ] || tests+="${tests:+|}Test.*CommandsAreCovered"
+[ -z "$tests" ] || scripts/fetch/envoy.sh || true # Without any Envoy, the tests say how to get one.
 [ -z "$tests" ] || ARGS="-run ^($tests)\$" scripts/test/packages.sh $(list_topics "^func ($tests)\(") || failed=1
 wait $linting || failed=1
+report_skips
 exit $failed

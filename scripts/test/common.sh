@@ -50,7 +50,26 @@ select_simulations() { # packages
 	xargs -n 1 dirname <<<"$files" | sort -u
 }
 
-# The following functions take the arguments of go test. A missing prerequisite is a failure for all of them.
+# Succeeds, and records that, if make check must test a package without the race detector.
+skips_race_detector() { # package
+	[ -n "${ROLLCALL_TEST_SKIP_LOG:-}" ] || return 1
+	if [ "$(go env CGO_ENABLED)" = 1 ] && command -v "$(go env CC | cut -d ' ' -f 1)" >/dev/null; then return 1; fi
+	printf 'the race detector needs a C compiler: install gcc\t%s\n' "$1" >>"$ROLLCALL_TEST_SKIP_LOG"
+}
+
+# Prints each reason in ROLLCALL_TEST_SKIP_LOG, with the first few tests or packages that it applies to.
+report_skips() {
+	[ -s "$ROLLCALL_TEST_SKIP_LOG" ] || return 0
+	echo "check: skipped the following, which CI will run:"
+	sort -u "$ROLLCALL_TEST_SKIP_LOG" | awk -F '\t' -v listed=3 '
+		function finish() { if (count > listed) print "    and " count - listed " more" }
+		$1 != reason { finish(); reason = $1; count = 0; print "  " reason }
+		++count <= listed { print "    " $2 }
+		END { finish() }'
+}
+
+# The following functions take the arguments of go test. A missing prerequisite is a failure for all of them, unless
+# make check has set ROLLCALL_TEST_SKIP_LOG.
 
 test_with_race() {
 	ROLLCALL_TEST_ALL=1 scripts/test/go-test.sh -race -parallel 16 -timeout 40m ${ARGS:-} "$@"

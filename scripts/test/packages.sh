@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../.."
 
 race= plain=
 for package in $(list_units "$@"); do
-	if needs_race_detector "$package"; then race+=" $package"; else plain+=" $package"; fi
+	if needs_race_detector "$package" && ! skips_race_detector "$package"; then race+=" $package"; else plain+=" $package"; fi
 done
 simulations=$(select_simulations $race)
 topics=$(go list "$@" | sed "s|^$(go list -m)|.|" | grep -xF "$(list_topics)" || true)

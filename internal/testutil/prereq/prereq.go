@@ -2,9 +2,11 @@
 //
 // A test whose prerequisite is missing is skipped with a message that says what to install, so that go test ./... passes
 // on any Linux machine. A full run, such as make test-all or CI, must not pass by skipping, so there the test fails.
+// make check skips the test, and says so at its end.
 package prereq
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,15 +23,34 @@ func IsFullRun() bool { return os.Getenv(FullRunVariable) != "" }
 // release. make test-release and make test-topic ask for that.
 func IsReleaseRun() bool { return os.Getenv("ROLLCALL_TEST_RELEASE") != "" }
 
-// Missing skips the test, or fails it in a full run. The message should say how to get what is missing.
+// SkipLogVariable is the environment variable with which make check allows a full run to skip tests. It has the path of a
+// file, which gets a line for each skipped test: the reason, a tab and the test's name.
+const SkipLogVariable = "ROLLCALL_TEST_SKIP_LOG"
+
+// Missing skips the test, or fails it in a full run that has no skip log. The message should say how to get what is missing.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	message := fmt.Sprintf(format, args...)
-	if IsFullRun() {
+	switch skipLog := os.Getenv(SkipLogVariable); {
+	case skipLog != "":
+		if err := appendLine(skipLog, message+"\t"+t.Name()); err != nil {
+			t.Fatal("record a skipped test:", err)
+		}
+		t.Skip(message)
+	case IsFullRun():
 		t.Fatal(message)
-	} else {
+	default:
 		t.Skip(message)
 	}
+}
+
+func appendLine(path, line string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600) // #nosec G304 G703 -- The test script chooses the path.
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(file, line)
+	return errors.Join(err, file.Close())
 }
 
 // Program returns the path of a program from a system package. With -short, the test is skipped even if the program is

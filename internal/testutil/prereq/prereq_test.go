@@ -2,6 +2,9 @@ package prereq_test
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,6 +23,7 @@ func (r *recorder) Fatal(args ...any)                { r.failed = fmt.Sprint(arg
 
 func TestMissingProgramSkipsAndSaysWhatToInstall(t *testing.T) {
 	t.Setenv(prereq.FullRunVariable, "")
+	t.Setenv(prereq.SkipLogVariable, "")
 	r := &recorder{TB: t}
 	prereq.Program(r, "no-such-program", "its-package")
 	if r.failed != "" || !strings.Contains(r.skipped, "install the Debian package its-package") {
@@ -29,6 +33,7 @@ func TestMissingProgramSkipsAndSaysWhatToInstall(t *testing.T) {
 
 func TestMissingProgramFailsAFullRun(t *testing.T) {
 	t.Setenv(prereq.FullRunVariable, "1")
+	t.Setenv(prereq.SkipLogVariable, "")
 	r := &recorder{TB: t}
 	prereq.Program(r, "no-such-program", "its-package")
 	if !strings.Contains(r.failed, "install the Debian package its-package") {
@@ -41,5 +46,30 @@ func TestInstalledProgramIsUsedUnlessTheRunIsShort(t *testing.T) {
 	path := prereq.Program(r, "sh", "dash")
 	if r.failed != "" || (r.skipped != "") != testing.Short() || !strings.HasSuffix(path, "/sh") {
 		t.Errorf("got the path %q, skipped with %q and failed with %q", path, r.skipped, r.failed)
+	}
+}
+
+// The package in testdata needs the race detector, and has a test whose program is missing.
+func TestScriptsOfMakeCheckPassWithoutPrerequisitesAndSayWhatTheySkipped(t *testing.T) {
+	prereq.Program(t, "bash", "bash")
+	const root = "../../.."
+	for _, script := range []string{"packages.sh", "common.sh"} { // This makes Go discard a cached result when they change.
+		if _, err := os.Stat(filepath.Join(root, "scripts/test", script)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.CommandContext(t.Context(), "bash", "-ec",
+		". scripts/test/common.sh; scripts/test/packages.sh ./internal/testutil/prereq/testdata/needy; report_skips")
+	cmd.Dir = root
+	cmd.Env = append(os.Environ(), prereq.SkipLogVariable+"="+filepath.Join(t.TempDir(), "skipped"),
+		"CC=no-such-compiler", "ARGS=", "TEST_EVENTS_DIR=")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, want := range []string{"its-package", "TestNeedsAProgram", "the race detector needs a C compiler"} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("%q is not in\n%s", want, out)
+		}
 	}
 }
