@@ -153,7 +153,7 @@ func TestRegisterEndsWhenNothingAnswersInTime(t *testing.T) {
 	harness.Parallel(t)
 	free := localfleet.LoopbackAddr(harness.FreePort(t))
 	code, out := harness.Rollcall(t, "register", "--service", "s", "--address", free, "--health", "tcp", "--start-timeout", "1s")
-	if code != 1 || !strings.Contains(out, "has not passed within 1s") || !strings.Contains(out, "check that --address") {
+	if code != 1 || !strings.Contains(out, "has not passed within 1s") || !strings.Contains(out, "the port in --address") {
 		t.Errorf("exit code %d, want 1 and why:\n%s", code, out)
 	}
 }

@@ -93,7 +93,7 @@ func TestStatusShowsAnApplicationWithTheWrongPort(t *testing.T) {
 	if code := p.ExitCode(); code != 1 {
 		t.Fatalf("rollcall run exited with code %d, want 1", code)
 	}
-	harness.AssertContains(t, p.Log(), "check that --port has the port on which the application listens")
+	harness.AssertContains(t, p.Log(), "check that the application listens on the port in --port")
 	h.AwaitOutput(5, []string{"shop: 127.0.0.1:" + wrongPort + " failed to start", "the last check failed", "refused"}, "status")
 
 	run(port, "1m")

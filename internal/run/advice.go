@@ -21,13 +21,13 @@ func IsRejection(result error) bool {
 // closedPortError is the result of a health check if the endpoint's port has refused every check so far.
 type closedPortError struct {
 	error
-	flag string // The flag that has the port.
+	flag string // The flag that sets the port.
 }
 
 func (e closedPortError) Unwrap() error { return e.error }
 
 func (e closedPortError) advice() string {
-	return "check that " + e.flag + " has the port on which the application listens"
+	return "check that the application listens on the port in " + e.flag
 }
 
 // isRefusedBy reports whether result is a refused connection to port. A check of a URL may connect to another port.
@@ -51,8 +51,8 @@ func withStartAdvice(result error, hasEverPassed bool) error {
 	case IsRejection(result) && !hasEverPassed:
 		return fmt.Errorf("%w; set --health to a path that returns 2xx, or else use --health http, "+
 			"which accepts any status below 500", result)
-	case isPortClosed && !hasEverPassed:
-		return fmt.Errorf("%w; %s, and %s", result, closedPort.advice(), waitLonger)
+	case isPortClosed:
+		return fmt.Errorf("%w; %s; %s", result, closedPort.advice(), waitLonger)
 	case errors.Is(result, errCheckTimeout):
 		return fmt.Errorf("%w; %s, or if it responds slowly, --health-timeout", result, waitLonger)
 	default:

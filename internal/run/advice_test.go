@@ -12,6 +12,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 func TestAdviceAfterAFailedStartFitsTheLastResult(t *testing.T) {
@@ -27,7 +30,6 @@ func TestAdviceAfterAFailedStartFitsTheLastResult(t *testing.T) {
 		{statusError{code: 500}, false, "--start-timeout"},
 		{syscall.ECONNREFUSED, false, "--start-timeout"},
 		{closedPortError{syscall.ECONNREFUSED, "--port"}, false, "--port, --start-timeout"},
-		{closedPortError{syscall.ECONNREFUSED, "--port"}, true, "--start-timeout"},
 		{errCheckTimeout, false, "--start-timeout, --health-timeout"},
 		{errLoopbackOnly, false, ""},
 	} {
@@ -38,17 +40,20 @@ func TestAdviceAfterAFailedStartFitsTheLastResult(t *testing.T) {
 	}
 }
 
+func refusedAt(port int) error {
+	return &net.OpError{Op: "dial", Addr: &net.TCPAddr{Port: port}, Err: syscall.ECONNREFUSED}
+}
+
 func TestPortIsDoubtedOnlyWhileItHasRefusedEveryCheck(t *testing.T) {
-	refusedAt := func(port int) error {
-		return &net.OpError{Op: "dial", Addr: &net.TCPAddr{Port: port}, Err: syscall.ECONNREFUSED}
-	}
 	for name, c := range map[string]struct {
+		flag    string
 		results []error
 		want    bool
 	}{
-		"always refused":        {[]error{refusedAt(9000), refusedAt(9000)}, true},
-		"it has answered once":  {[]error{refusedAt(9000), statusError{code: 500}, refusedAt(9000)}, false},
-		"a URL on another port": {[]error{refusedAt(9001)}, false},
+		"always refused":        {"--port", []error{refusedAt(9000), refusedAt(9000)}, true},
+		"it has answered once":  {"--port", []error{refusedAt(9000), statusError{code: 500}, refusedAt(9000)}, false},
+		"no flag sets the port": {"", []error{refusedAt(9000)}, false},
+		"a URL on another port": {"--port", []error{refusedAt(9001)}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
@@ -66,17 +71,47 @@ func TestPortIsDoubtedOnlyWhileItHasRefusedEveryCheck(t *testing.T) {
 			results := make(chan error)
 			go func() {
 				defer close(results)
-				e.runChecks(ctx, results, func() int { return 0 })
+				e.runChecks(ctx, results, func() int { return 0 }, c.flag)
 			}()
 			var last error
 			for result := range results {
 				last = result
 			}
 			for _, text := range []string{log.String(), withStartAdvice(last, false).Error()} {
-				if strings.Contains(text, "--port") != c.want {
-					t.Errorf("%s: got %q, want --port mentioned: %t", name, text, c.want)
+				if strings.Contains(text, "listens on the port in "+c.flag) != c.want {
+					t.Errorf("%s: got %q, want the port doubted: %t", name, text, c.want)
 				}
 			}
 		})
 	}
+}
+
+func TestPortThatHasWorkedIsNotDoubtedDuringASlowRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lives := []programBehavior{{lasts: time.Second, code: 1}, {sick: []span{{0, 2 * reminderInterval}}}}
+		w := &simulation{scenario: scenario{lives: lives}, began: time.Now()}
+		check := func(ctx context.Context) error {
+			if w.check(ctx) != nil {
+				return refusedAt(9000)
+			}
+			return nil
+		}
+		var log strings.Builder
+		o := &Options{Program: []string{"program"}, RestartOnFailure: true, StopTimeout: DefaultStopTimeout, Endpoint: Endpoint{
+			Address: netip.MustParseAddrPort("127.0.0.1:9000"), Logger: slog.New(slog.NewTextHandler(&log, nil)),
+			Health: Health{Check: withoutBody(check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
+			StartTimeout: DefaultStartTimeout, Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
+		}}
+		defer o.Manager.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		register := func(context.Context, fleet.Health) (registration, error) { return fakeRegistration{simulation: w}, nil }
+		s := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
+		if _, err := s.run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got := log.String(); !strings.Contains(got, `WARN msg="waiting for the health check`) || strings.Contains(got, "--port") {
+			t.Errorf("want a reminder that does not mention --port, got\n%s", got)
+		}
+	})
 }

@@ -57,7 +57,11 @@ func (a *attempt) run(ctx context.Context) exitStatus {
 	defer cancelChecks()
 	a.lastResult = errNoResultYet
 	results := make(chan error)
-	helpers.Go(func() { a.opts.runChecks(checksCtx, results, a.checkingServers) })
+	portFlag := "--port"
+	if a.wasHealthy { // An earlier attempt has proved that the port is right.
+		portFlag = ""
+	}
+	helpers.Go(func() { a.opts.runChecks(checksCtx, results, a.checkingServers, portFlag) })
 	a.drained, a.stopChecks = make(chan struct{}), cancelChecks
 	a.startDrain = func() {
 		helpers.Go(func() {

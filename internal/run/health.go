@@ -185,18 +185,18 @@ const (
 )
 
 // runChecks runs health checks until ctx is done and sends each result. servers returns the number of EDS servers that
-// also check the endpoint.
-func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers func() int) {
+// also check the endpoint. Unless portFlag is empty, the advice suggests that flag while the port has refused every check.
+func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers func() int, portFlag string) {
 	reminders, isFirstReminder := logthrottle.NewLines(reminderInterval), true
 	start := time.Now()
-	wasAlwaysRefused := true
+	isPortInDoubt := portFlag != ""
 	for passed := false; ctx.Err() == nil; {
 		passedBefore := passed
 		took, err := e.checkOnce(ctx, func(err error) {
 			passed = passed || err == nil
-			wasAlwaysRefused = wasAlwaysRefused && isRefusedBy(e.Address.Port(), err)
-			if wasAlwaysRefused {
-				err = closedPortError{err, cmp.Or(e.portFlag, "--port")}
+			isPortInDoubt = isPortInDoubt && isRefusedBy(e.Address.Port(), err)
+			if isPortInDoubt {
+				err = closedPortError{err, portFlag}
 			}
 			if !passed && ctx.Err() == nil && reminders.Allow(reminderKey(err), time.Now()) {
 				e.logWaiting(err, isFirstReminder)

@@ -18,7 +18,6 @@ func Register(ctx context.Context, e Endpoint) error {
 	if err := e.prepare(); err != nil {
 		return err
 	}
-	e.portFlag = "--address"
 	parent := connectToParent(e.Logger)
 	defer parent.release()
 	return e.monitor(ctx, &membership{endpoint: &e, register: e.register}, parent)
@@ -35,7 +34,7 @@ func (e *Endpoint) monitor(ctx context.Context, m *membership, parent *parentRun
 	results, checksDone := make(chan error), make(chan struct{})
 	go func() {
 		defer close(checksDone)
-		e.runChecks(checksCtx, results, m.checkingServers)
+		e.runChecks(checksCtx, results, m.checkingServers, "--address")
 	}()
 	defer func() {
 		cancelChecks()

@@ -62,7 +62,6 @@ type Endpoint struct {
 	isLocal bool // Whether Address belonged to this machine at startup.
 	// Whether a slow check that passes delays the next one. Only Watch sets it, whose users cannot choose the interval.
 	restsAfterSlowPass bool
-	portFlag           string // The flag that has the port of Address, for advice. The default is --port.
 }
 
 // Options configure Run. Program is required, in addition to the required fields of Endpoint.

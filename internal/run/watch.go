@@ -39,7 +39,7 @@ func Watch(
 	results := make(chan error)
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	watching.Go(func() { e.runChecks(ctx, results, beforePause) })
+	watching.Go(func() { e.runChecks(ctx, results, beforePause, "") })
 	var health healthTracker
 	var lastSummary string
 	for {

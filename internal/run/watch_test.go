@@ -25,7 +25,7 @@ func TestProgramIsSeenSoonAfterItServes(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			results := make(chan error)
-			go e.runChecks(ctx, results, func() int { return 0 })
+			go e.runChecks(ctx, results, func() int { return 0 }, "")
 			for <-results != nil {
 			}
 			if late := time.Since(begin) - starts; late > min(starts/4+minStartupInterval, maxStartupInterval) {
