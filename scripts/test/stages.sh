@@ -4,6 +4,7 @@
 # end the script with report_stages. It creates the temporary directory $work.
 
 . scripts/fetch/cache.sh
+unset ROLLCALL_TEST_SKIP_LOG # Only make check may skip a test whose prerequisite is missing.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

@@ -62,7 +62,7 @@ func TestScriptsOfMakeCheckPassWithoutPrerequisitesAndSayWhatTheySkipped(t *test
 		". scripts/test/common.sh; scripts/test/packages.sh ./internal/testutil/prereq/testdata/needy; report_skips")
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), prereq.SkipLogVariable+"="+filepath.Join(t.TempDir(), "skipped"),
-		"CC=no-such-compiler", "ARGS=", "TEST_EVENTS_DIR=")
+		"CGO_ENABLED=1", "CC=no-such-compiler", "ARGS=", "TEST_EVENTS_DIR=")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
