@@ -74,13 +74,14 @@ func (d *demo) printSuggestions() {
 	a, last := d.fleet.Addresses, d.upstreams[len(d.upstreams)-1]
 	fmt.Fprintf(d.out, `
 Console: http://localhost:%s/
+The demo sends %d requests a second. Their errors and latency appear there within half a minute.
 
-The demo sends %d requests a second. In another terminal, try:
+In another terminal, try:
   %-22s  # each application answers with its id
   %-22s  # crash the application on port %d
   %-22s  # see that it gets no more requests
 
-Ctrl-C stops everything. The logs are in %s.
+Ctrl-C stops everything. Until then, the logs are in %s.
 
 `, portOf(a.HTTP), backgroundRate, "curl localhost:"+portOf(a.Listener), fmt.Sprint("kill -9 ", last.PID()), last.Port,
 		hostsCommand(d.fleet.Binary, a.HTTP, d.hasOtherServer), d.fleet.Dir)
