@@ -61,15 +61,16 @@ build:
 
 # Installs both binaries where go install would, and downloads Envoy. A plain go install has other flags, so it would
 # compile everything again after make demo. A failed download is no error, because the user may have an Envoy or need none.
-INSTALL_DIR = $(shell dirname "$$(go list -f '{{.Target}}' ./cmd/rollcall)")
+# The recipe's shell finds the directory, because $(shell) does not see a GOBIN from make's command line.
+INSTALL_DIR = $$(dirname "$$(go list -find -f '{{.Target}}' ./cmd/rollcall)")
 
 install:
-	@echo "Installing rollcall and rollcall-eds in $(INSTALL_DIR). The first build takes a few minutes."
+	@echo "Installing rollcall and rollcall-eds in $(INSTALL_DIR). That takes seconds after make demo, and otherwise minutes."
 	@$(BUILD_ENV) go install $(BUILD_FLAGS) $(COMMANDS)
-	@scripts/fetch/envoy.sh || echo "warning: rollcall is installed, but Envoy is not: run make envoy to try again," \
-		"or put your own on your PATH (docs/reference/installation.md#install-envoy)" >&2
+	@scripts/fetch/envoy.sh || echo "warning: rollcall is installed, but the download of Envoy failed: run make envoy to try" \
+		"again, or put your own Envoy on your PATH (docs/reference/installation.md#install-envoy)" >&2
 	@dir="$(INSTALL_DIR)"; [ "$$(command -v rollcall)" -ef "$$dir/rollcall" ] || \
-		echo "Your PATH does not lead to this rollcall. In each terminal, run: export PATH=\"$$dir:\$$PATH\""
+		echo "$$dir is not on your PATH, or another rollcall comes first. In each terminal, run: export PATH=\"$$dir:\$$PATH\""
 
 # Only the Debian packages rollcall and rollcall-envoy for this machine's architecture, in dist/.
 deb:

@@ -18,10 +18,10 @@ func TestReadmeInstallReusesTheBuildAndSurvivesAFailedDownload(t *testing.T) {
 	runInCheckout(t, "make build BIN="+t.TempDir(), verbose)
 	bin := t.TempDir()
 	// The download refuses a cache with a relative path.
-	output := runInCheckout(t, readmeStarting(t, "make install")[0], verbose, "GOBIN="+bin, "ROLLCALL_CACHE=relative")
+	output := runInCheckout(t, readmeStarting(t, "make install")[0]+" GOBIN="+bin, verbose, "ROLLCALL_CACHE=relative")
 
 	assertBothBinariesWork(t, bin)
-	harness.AssertContains(t, output, "warning: rollcall is installed, but Envoy is not", `export PATH="`+bin+`:$PATH"`)
+	harness.AssertContains(t, output, "warning: rollcall is installed, but the download of Envoy failed", `export PATH="`+bin+`:$PATH"`)
 	for line := range strings.Lines(output) {
 		isPackage := !strings.Contains(line, " ")
 		isCommand := strings.HasSuffix(line, "/cmd/rollcall\n") || strings.HasSuffix(line, "/cmd/rollcall-eds\n")
