@@ -74,8 +74,8 @@ func (o *options) drainTimeoutError(progress drainProgress) error {
 	if progress.requestWaits < len(progress.waitingFor) {
 		return fmt.Errorf("drained for %s: %w: %s", o.drainTimeout, ErrNotDrained, reasons)
 	}
-	text := fmt.Sprintf("open requests or streams, such as WebSockets, used up the drain timeout of %s (%s): "+
-		"raise --drain-timeout to give them longer, or lower it to stop sooner", o.drainTimeout, reasons)
+	text := fmt.Sprintf("open connections used up the drain timeout of %s (%s): raise --drain-timeout if they carry "+
+		"open requests or streams, such as WebSockets, that need longer, or lower it to stop sooner", o.drainTimeout, reasons)
 	if o.isLibrary {
 		text = withOptionNames(text)
 	}
