@@ -33,8 +33,8 @@ const (
 // config holds the flags.
 type config struct {
 	stops.Options
-	setups, baseCommit string
-	stops, turn        int
+	setups, baseCommit, engine string
+	stops, turn                int
 }
 
 // row is one setup with one build.
@@ -47,8 +47,10 @@ type row struct {
 func main() {
 	var c config
 	flag.StringVar(&c.setups, "setups", "", "measure only the setups whose name matches this regular expression: "+
-		"upstream, run, register or http, followed by the number of EDS servers, as in run-1 or http-2")
+		"upstream, run, register, http or container, followed by the number of EDS servers, as in run-1 or http-2")
 	flag.StringVar(&c.baseCommit, "against", "", "build this commit, and let it take turns with the working tree")
+	flag.StringVar(&c.engine, "engine", "", "add the setups with containers, which run on this Docker engine, "+
+		"such as unix:///var/run/docker.sock")
 	flag.IntVar(&c.stops, "stops", 100, "stops for each setup and build")
 	flag.IntVar(&c.turn, "turn", 250, "stops in one fleet, after which the next setup or build has its turn")
 	flag.IntVar(&c.Parallel, "parallel", 4, "most applications that start and stop at the same time")
@@ -154,7 +156,11 @@ func runCommand(ctx context.Context, name string, args ...string) error {
 
 // selectSetups returns the rows of each wanted setup, one for each build.
 func (c *config) selectSetups(wanted *regexp.Regexp, builds []build) (setups [][]*row) {
-	for _, way := range stops.Ways() {
+	ways := stops.Ways()
+	if c.engine != "" {
+		ways = append(ways, stops.ContainerWay(c.engine))
+	}
+	for _, way := range ways {
 		for _, servers := range []int{1, 2} {
 			name := fmt.Sprintf("%s-%d", way.Name, servers)
 			if !wanted.MatchString(name) {

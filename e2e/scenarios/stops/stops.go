@@ -51,6 +51,11 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return Result{}, fmt.Errorf("start the fleet: %w", err)
 	}
 	defer f.close()
+	if o.Way.prepare != nil {
+		if err := o.Way.prepare(ctx, f); err != nil {
+			return Result{}, fmt.Errorf("prepare the fleet: %w", err)
+		}
+	}
 	endSlowdown, err := f.slowWorkers(o.BusyLoops)
 	if err != nil {
 		return Result{}, fmt.Errorf("slow Envoy's workers: %w", err)

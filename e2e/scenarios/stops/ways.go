@@ -19,18 +19,20 @@ import (
 
 // Way is a way to register an application, together with its orderly stop.
 type Way struct {
-	Name  string
-	start func(ctx context.Context, f *fleet, port int) (application, error)
+	Name    string
+	prepare func(ctx context.Context, f *fleet) error // Runs once for each fleet. May be nil.
+	start   func(ctx context.Context, f *fleet, port int) (application, error)
 }
 
-// Ways returns every Way. Except for `rollcall upstream`, the application dies without finishing its requests, as soon as
+// Ways returns each Way that needs no container engine.
+// Except for `rollcall upstream`, the application dies without finishing its requests, as soon as
 // it gets its stop signal, its registrar has exited or its deregistration has been answered.
 func Ways() []Way {
 	return []Way{
-		{"upstream", startUpstream},
-		{"run", startUnderRun},
-		{"register", startWithRegister},
-		{"http", startRegisteredByHTTP},
+		{Name: "upstream", start: startUpstream},
+		{Name: "run", start: startUnderRun},
+		{Name: "register", start: startWithRegister},
+		{Name: "http", start: startRegisteredByHTTP},
 	}
 }
 
