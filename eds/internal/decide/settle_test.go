@@ -44,7 +44,7 @@ func TestStartingServerBecomesReadyOnceMembersStopJoining(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			silent := tt.silent
-			s := newSettleTracker(start, tt.hasSeeds, tt.hasRemembered)
+			s := newSettleTracker(start, tt.hasSeeds, tt.hasRemembered, false)
 			pool := []*fleet.Member{{ID: uuid.New(), Liveness: fleet.Alive}}
 			s.observeMembers(start, pool)
 			for _, e := range tt.events {
