@@ -45,6 +45,7 @@ type configSubscription struct {
 	wantSource *routing.Table // The table that want was derived from. Nil if want must be recomputed.
 
 	priorServices int    // Number of services in the version that the client connected with.
+	exceedsKnown  bool   // True while a response is withheld because it has fewer services than that.
 	nackReason    string // Reason for the latest NACK. Empty if nothing is currently rejected.
 	// For delta, newly subscribed route names that the client awaits and that may not exist.
 	missingRoutes []string

@@ -100,13 +100,14 @@ func (s *stream) deltaWatchRequest() resources.WatchRequest {
 		Cooldown: s.staged.cooldown,
 	}
 	if !s.endpointsRequested {
+		change.InitialIsPrior = len(s.staged.initial) > 0
 		// Envoy does not use an updated cluster until it has received its endpoints again, so they must be sent even if
 		// the client already has them.
 		for _, name := range s.warming {
 			delete(s.staged.initial, name)
 		}
 		s.warming = nil
-		change.Initial, change.InitialIsPrior = s.staged.initial, true
+		change.Initial = s.staged.initial
 		// A wildcard client waits for a response even if there are no resources.
 		change.MustRespond = change.All && len(change.Initial) == 0
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// maxRouteDelay is the longest time for which routes to new clusters are held back while the client has not
-// acknowledged those clusters.
+// maxRouteDelay is the longest time for which routes are held back while the client has not acknowledged the clusters or
+// endpoints that it was sent.
 const maxRouteDelay = 2 * time.Second
 
 // priorsPollInterval is how often the feed checks whether Options.PriorsEnd has passed. A prior is the version that a client
@@ -26,7 +26,7 @@ const priorsPollInterval = 100 * time.Millisecond
 // whatever is new. These resources change only when services or routes do, so the single goroutine in run can notify
 // all streams. feedstreams.go has the methods for one stream.
 //
-// A snapshot passes through two stages, so that building a table never delays the decision loop. update, which the
+// A snapshot passes through two stages, so that building a table never delays the decision loop. announce, which the
 // decision loop calls, makes it newestSnapshot. run later builds table from it, and makes it tableSource. run skips the
 // snapshots that were replaced in the meantime.
 //
@@ -35,9 +35,10 @@ const priorsPollInterval = 100 * time.Millisecond
 //  1. table is stored before tableSource. If tableSource has some content, a later read of table has it too.
 //  2. table is stored before groupsVersion is incremented, so groups that were computed from an older table never count
 //     as current.
-//  3. update sets suspended itself, so that streams stop sending even while run is busy. Only run clears it, after it
-//     has stored the table of the newest snapshot. If update suspends the feed at that very moment, the flag stays clear
+//  3. announce sets suspended itself, so that streams stop sending even while run is busy. Only run clears it, after it
+//     has stored the table of the newest snapshot. If announce suspends the feed at that very moment, the flag stays clear
 //     until run takes the next snapshot. offer covers that gap, because it also asks knowledgeNow.
+//  4. newestSnapshot is stored before a client can get that snapshot's endpoints. See forgetReplacedEndpoints.
 //
 // The lock order is groups.mu, then a configSubscriber's mu, then the feed's mu.
 type configFeed struct {
@@ -47,7 +48,7 @@ type configFeed struct {
 	emptyTable   *routing.Table            // A table with the operator's settings but no services.
 	policy       func() Policy             // If nil, every client may read every service.
 	knowledgeNow func() registry.Knowledge // See Options.KnowledgeNow.
-	priorsEnd    func() time.Time          // When honoursPriors is expected to become false. It is only logged.
+	priorsEnd    func() time.Time          // When honoursPriors is expected to become false. It is only reported.
 	// While this is true, clients that know more services than this server get no response. It never becomes true again,
 	// so run has to release them only once.
 	honoursPriors func(now time.Time) bool
@@ -57,14 +58,18 @@ type configFeed struct {
 	streamAdded     latest.Signal
 	siteMarkChanged latest.Signal
 	routeDelayOver  latest.Signal
+	priorCompared   latest.Signal
 	policyChanged   latest.Signal
 
-	newestSnapshot atomic.Pointer[registry.Snapshot] // Written only by update. table may not reflect it yet.
+	newestSnapshot atomic.Pointer[registry.Snapshot] // Written only by announce. table may not reflect it yet.
 	// Written only by run. Nil until a stream has subscribed and a snapshot may be served.
 	table       atomic.Pointer[routing.Table]
 	tableSource atomic.Pointer[registry.Snapshot] // The snapshot that table was built from. Written only by run.
 	suspended   atomic.Bool                       // True while table may be outdated, and must not be sent.
 	siteMark    atomic.Pointer[string]            // The text with which Envoys answer site checks. See Server.SetSiteMark.
+
+	// True if a client that has accepted its endpoints may be waiting for the next table, even for an unchanged one.
+	isTableAwaited atomic.Bool
 
 	// These caches have their own locks.
 	filtered     filteredTables
@@ -89,6 +94,7 @@ func newConfigFeed(opts Options, honoursPriors func(time.Time) bool, onProgress 
 		pendingSnapshot: latest.New[*registry.Snapshot](),
 		streamAdded:     latest.NewSignal(),
 		routeDelayOver:  latest.NewSignal(),
+		priorCompared:   latest.NewSignal(),
 		policyChanged:   latest.NewSignal(),
 		priorsEnd:       opts.PriorsEnd,
 		honoursPriors:   honoursPriors,
@@ -108,14 +114,16 @@ func (f *configFeed) currentTable() *routing.Table {
 	return f.emptyTable
 }
 
-// update hands a snapshot to the feed. It never blocks.
-func (f *configFeed) update(snap *registry.Snapshot) {
+// announce tells the feed that its table may lag behind a snapshot, which the caller must then pass to update.
+func (f *configFeed) announce(snap *registry.Snapshot) {
 	if !snap.Knowledge.MayServe() {
 		f.suspended.Store(true)
 	}
 	f.newestSnapshot.Store(snap)
-	f.pendingSnapshot.Put(snap)
 }
+
+// update hands an announced snapshot to the feed. It never blocks.
+func (f *configFeed) update(snap *registry.Snapshot) { f.pendingSnapshot.Put(snap) }
 
 // hasNewestRoutes reports whether the table contains the routes of the newest snapshot.
 func (f *configFeed) hasNewestRoutes() bool {
@@ -142,6 +150,7 @@ func (f *configFeed) hasNewestCluster(service string) bool {
 //	The site mark changes                            rebuild the table             all, if there is something new
 //	Priors are no longer honoured                                                  all
 //	Routes have been held back for maxRouteDelay                                   all
+//	A client's prior endpoints have been compared                                  those that have prior endpoints
 //	The policy changes                               give it to every subscriber   all
 //	ackTimeout has passed since something was new                                  those that have not answered
 func (f *configFeed) run(ctx context.Context) {
@@ -176,6 +185,11 @@ func (f *configFeed) run(ctx context.Context) {
 				continue
 			}
 		case <-f.routeDelayOver:
+		case <-f.priorCompared:
+			for _, s := range f.subscribers() {
+				f.offerIfAwaitingEndpoints(s)
+			}
+			continue
 		case <-ackDeadline.C:
 			for _, s := range f.subscribers() {
 				f.offerIfOverdue(s)
@@ -220,6 +234,9 @@ func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
 		f.suspended.Store(false)
 	}
 	f.tableSource.Store(snap)
+	if f.isTableAwaited.Swap(false) {
+		f.priorCompared.Set()
+	}
 	f.onProgress()
 	return hasNews
 }

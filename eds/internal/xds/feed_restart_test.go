@@ -51,8 +51,8 @@ func TestRoutesWithheldAtStartupAreSentWhenTheStartupPeriodEnds(t *testing.T) {
 				t.Fatalf("%d of %d clients have acknowledged the route, want %d of 2", got.NumAcked, got.Total, want)
 			}
 			// The server cannot tell which other routes the clients have, so a wait for a removal has to wait too.
-			if got := s.RouteAckStatus(fleet.Route{Host: "added-after-the-backup", Prefix: "/"}); len(got.Behind) != 2-want {
-				t.Fatalf("%q may still have the removed route, want %d clients", got.Behind, 2-want)
+			if got := s.RouteAckStatus(fleet.Route{Host: "added-after-the-backup", Prefix: "/"}); got.Total-got.NumAcked != 2-want {
+				t.Fatalf("%+v may still have the removed route, want %d clients", got, 2-want)
 			}
 		}
 

@@ -329,7 +329,9 @@ func BenchmarkRouteStanding(b *testing.B) {
 	for i := range 1000 {
 		list = append(list, service("s"+string(rune('a'+i%26))+time.Duration(i).String(), hostA))
 	}
-	s.feed.update(settled(list...))
+	snap := settled(list...)
+	s.feed.announce(snap)
+	s.feed.update(snap)
 	s.feed.applySnapshot(<-s.feed.pendingSnapshot)
 	for range 1000 {
 		e := newFakeEnvoy(s)

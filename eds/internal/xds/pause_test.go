@@ -51,7 +51,7 @@ func TestClustersAreWithheldAfterAProcessPauseUntilGossipCatchesUp(t *testing.T)
 		open()
 		publishServices(s, "web")
 		synctest.Wait()
-		s.feed.update(paused())
+		s.feed.announce(paused())
 		late := open()
 		synctest.Wait()
 		if sent := late.sent(routing.ClusterURL); len(sent) > 0 {

@@ -89,6 +89,7 @@ func (a *Answer) addLagging(nodes []string) {
 func (a *Answer) add(st ledger.AckStatus) {
 	a.Acked, a.AckedClients = a.Acked && st.Acked(), max(a.AckedClients, st.NumAcked)
 	a.addLagging(st.Behind)
+	a.Reason = cmp.Or(a.Reason, st.Withheld)
 }
 
 // evaluate checks whether the clients have acknowledged the endpoint states in q. If q lists no endpoints, the answer

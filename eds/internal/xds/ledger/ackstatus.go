@@ -25,6 +25,9 @@ type AckStatus struct {
 	BehindLabels []string
 	// IsPollerBehind is true if a client that polls over REST is among those found to be behind.
 	IsPollerBehind bool
+	// Withheld is the Client.RoutesWithheld of a client that lacks a route or a setting. Behind omits such clients, because
+	// they are not at fault.
+	Withheld string
 
 	Proxyless ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
 }

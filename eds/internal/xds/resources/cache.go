@@ -27,6 +27,9 @@ type Cache struct {
 	// KnowledgeNow returns what this server may conclude at this moment, which a pause may have changed since the latest
 	// snapshot. It may be nil.
 	KnowledgeNow func() registry.Knowledge
+	// OnPriorCompared is called when endpoints that a client connected with turn out to be current, or begin to be
+	// withheld. No request follows in either case. It is called with the cache locked, and must not block.
+	OnPriorCompared func()
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
 	mu sync.Mutex
@@ -50,6 +53,8 @@ type Cache struct {
 // result of priorsEnd may change before that time.
 func NewCache(priorsEnd func() time.Time, logger *slog.Logger) *Cache {
 	return &Cache{
+		OnPriorCompared: func() {},
+
 		seq:      1,
 		entries:  make(map[string]*entry),
 		watchers: make(map[*Watcher]struct{}),
@@ -265,6 +270,7 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 	}
 	if len(upToDate) > 0 {
 		w.client.MarkCurrent(c.seq, upToDate)
+		c.OnPriorCompared()
 	}
 }
 

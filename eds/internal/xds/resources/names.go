@@ -40,6 +40,15 @@ func (l Names) Has(name string) bool {
 	return ok
 }
 
+// Without returns the names for which drop is false. It does not modify l, and allocates only if it drops a name.
+func (l Names) Without(drop func(name string) bool) Names {
+	isDropped := func(h unique.Handle[string]) bool { return drop(h.Value()) }
+	if !slices.ContainsFunc(l, isDropped) {
+		return l
+	}
+	return append(Names(nil), slices.DeleteFunc(slices.Clone(l), isDropped)...) // The second copy releases the spare room.
+}
+
 // NamesOf returns names as a sorted list, without duplicates and without the wildcard.
 func NamesOf(names []string) Names {
 	l := make(Names, 0, len(names))

@@ -1,0 +1,261 @@
+package xds
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+const startupWait = time.Minute
+
+// returningEnvoy is an envoy that connects with everything from an earlier snapshot, including the endpoints.
+type returningEnvoy struct {
+	*envoy
+	t            *testing.T
+	stream       *stream
+	earlier      *registry.Snapshot
+	table        *routing.Table
+	hasEndpoints atomic.Bool // A response with endpoints is waiting.
+}
+
+// afterStart runs a test over both protocols, at a server that honours priors for startupWait. The Envoy has requested its
+// clusters and routes, and the test decides when it requests its endpoints.
+func afterStart(t *testing.T, earlier *registry.Snapshot, test func(*testing.T, *Server, *returningEnvoy, *lines)) {
+	for _, transport := range []string{ledger.TransportDeltaADS, ledger.TransportADS} {
+		t.Run(transport, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log lines
+				end := time.Now().Add(startupWait)
+				s := New(Options{PriorsEnd: func() time.Time { return end }, Logger: log.logger()})
+				defer s.publisher.Close()
+				ctx, cancel := context.WithCancel(t.Context())
+				defer synctest.Wait()
+				defer cancel()
+				go s.feed.run(ctx)
+				e := newReturningEnvoy(t, s, transport, earlier)
+				defer s.cache.RemoveWatcher(e.stream.watcher)
+				test(t, s, e, &log)
+			})
+		})
+	}
+}
+
+func newReturningEnvoy(t *testing.T, s *Server, transport string, earlier *registry.Snapshot) *returningEnvoy {
+	table, err := routing.New(routing.Options{}).Next(earlier)
+	must(t, err)
+	account, _ := s.ledger.Open(transport, "10.0.0.1:1", time.Now())
+	e := &returningEnvoy{t: t, stream: s.newStream(account, ""), earlier: earlier, table: table}
+	e.stream.config = &configStream{configSubscriber: configSubscriber{feed: s.feed, client: account}}
+	e.envoy = &envoy{&e.stream.config.configSubscriber, make(map[string]routing.Set)}
+	if clusters := e.subscriptionFor(routing.ClusterURL); transport == ledger.TransportADS {
+		clusters.initialVersion = table.Clusters.Version
+	} else {
+		versions := make(map[string]string)
+		for _, cluster := range table.Clusters.Resources {
+			versions[cluster.Name] = cluster.Version
+		}
+		clusters.setInitialVersions(versions)
+	}
+	routes := e.subscriptionFor(routing.RoutesURL)
+	routes.typeURL = routing.RoutesURL
+	routes.setInitialVersions(map[string]string{routing.RoutesName: table.Hosts.Version})
+	s.feed.addSubscriber(e.configSubscriber)
+	e.watch(routing.ClusterURL)
+	e.watch(routing.RoutesURL)
+	return e
+}
+
+func (e *returningEnvoy) requestEndpoints() {
+	change := resources.WatchRequest{Initial: make(map[string]string), InitialIsPrior: true}
+	total := registry.Service{}
+	for _, s := range e.earlier.Services {
+		change.Add = append(change.Add, s.Name)
+		change.Initial[s.Name] = assignment.New(s.Name, assignment.WrapEndpoints(s.Endpoints), nil).Version()
+		total.Endpoints = append(total.Endpoints, s.Endpoints...)
+	}
+	if e.client.Transport == ledger.TransportADS { // Only the count in this version matters.
+		change.Initial, change.InitialIsPrior = nil, false
+		change.Prior = assignment.New("all", assignment.WrapEndpoints(total.Endpoints), nil).Version()
+	}
+	e.stream.subscribed.set(change.Add)
+	e.watchEndpoints(change)
+}
+
+func (e *returningEnvoy) watchEndpoints(change resources.WatchRequest) {
+	_, err := e.stream.watchEndpoints(change, func() { e.hasEndpoints.Store(true) })
+	must(e.t, err)
+}
+
+// acceptEndpoints acknowledges the response with endpoints, if there is one.
+func (e *returningEnvoy) acceptEndpoints() {
+	synctest.Wait()
+	if e.hasEndpoints.Swap(false) {
+		e.stream.collect(e.client.Transport == ledger.TransportADS)
+		e.stream.recordSent("nonce", true)
+		e.client.Acks.Ack("nonce")
+		e.watchEndpoints(resources.WatchRequest{})
+	}
+}
+
+// expectNewRoutes checks whether the Envoy has been sent other routes than it connected with.
+func (e *returningEnvoy) expectNewRoutes(want bool, when string) {
+	e.t.Helper()
+	synctest.Wait()
+	version := e.lastSentVersion(routing.RoutesURL)
+	if got := version != "" && version != e.table.Hosts.Version; got != want {
+		e.t.Fatalf("%s, new routes were sent: %t, want %t", when, got, want)
+	}
+}
+
+func protectedAdmin(addrs ...string) registry.Service {
+	admin := service("admin", addrs...)
+	admin.ForwardAuth = fleet.LoginRequired
+	return admin
+}
+
+var (
+	twoProtectedCopies = withAdminRoute(protectedAdmin(hostA, hostB))
+	oneOpenCopy        = withAdminRoute(service("admin", hostC))
+)
+
+func TestOpenRoutesFollowTheEndpointsThatReplaceProtectedOnes(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		s.Update(oneOpenCopy)
+		e.expectNewRoutes(false, "before the Envoy has requested its endpoints")
+		e.requestEndpoints()
+		time.Sleep(startupWait + time.Second)
+		e.expectNewRoutes(false, "before it has accepted them")
+		e.acceptEndpoints()
+		e.expectNewRoutes(true, "after it has accepted them")
+	})
+}
+
+func TestRoutesWaitTwoSecondsForEndpointsHoweverLateTheServerSettles(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		time.Sleep(2 * startupWait)
+		s.Update(oneOpenCopy)
+		time.Sleep(maxRouteDelay - time.Millisecond)
+		e.expectNewRoutes(false, "within the delay")
+		time.Sleep(time.Millisecond)
+		e.expectNewRoutes(true, "after the delay")
+	})
+}
+
+func TestRouteThatOpensAfterTheReconnectWaitsForItsEndpoints(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		s.Update(withAdminRoute(protectedAdmin(hostA))) // The routes are the same as the Envoy's.
+		synctest.Wait()
+		s.Update(oneOpenCopy)
+		time.Sleep(startupWait - time.Second)
+		e.expectNewRoutes(false, "while the Envoy keeps its endpoints")
+	})
+}
+
+func TestOutdatedOpenRoutesAreNotSentWhenTheProtectedEndpointsReturn(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		s.Update(oneOpenCopy)
+		synctest.Wait()
+
+		// The test takes the steps of Server.Update itself, so that the Envoy is faster than the feed.
+		s.feed.announce(twoProtectedCopies)
+		s.publisher.Update(twoProtectedCopies)
+		time.Sleep(time.Second)
+		e.acceptEndpoints()
+		e.expectNewRoutes(false, "before the table is rebuilt")
+		s.feed.update(twoProtectedCopies)
+		e.expectNewRoutes(false, "with the Envoy's own routes in the table")
+	})
+}
+
+func TestRoutesAreNotDelayedIfNoEndpointIsMissing(t *testing.T) {
+	stopped := registry.Service{Name: "admin", HasNoRecords: true}
+	shop := service("shop", hostB)
+	protectedShop := shop
+	protectedShop.ForwardAuth = fleet.LoginRequired
+	for name, tt := range map[string]struct{ earlier, now registry.Service }{
+		"every service runs":    {service("admin", hostA), service("admin", hostA)},
+		"a service has stopped": {service("admin"), stopped},
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterStart(t, withAdminRoute(tt.earlier, shop), func(t *testing.T, s *Server, e *returningEnvoy, log *lines) {
+				e.requestEndpoints()
+				s.Update(withAdminRoute(tt.now, protectedShop))
+				e.acceptEndpoints()
+				if synctest.Wait(); e.got[routing.ClusterURL].Version != "" {
+					e.answer(t, routing.ClusterURL, false)
+				}
+				e.expectNewRoutes(true, "without any time passing")
+				if found := log.with("withholding"); len(found) > 0 || e.client.RoutesWithheld() != "" {
+					t.Errorf("the server logs %q and reports %q", found, e.client.RoutesWithheld())
+				}
+			})
+		})
+	}
+}
+
+func TestWithheldRoutesAreExplainedAndHoldUpOnlyTheWaitsForThem(t *testing.T) {
+	shop := service("shop", hostC)
+	protectedShop := shop
+	protectedShop.ForwardAuth = fleet.LoginRequired
+	earlier := withAdminRoute(protectedAdmin(hostA, hostB), shop)
+	afterStart(t, earlier, func(t *testing.T, s *Server, e *returningEnvoy, log *lines) {
+		e.requestEndpoints()
+		s.Update(withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}, protectedShop))
+		e.acceptEndpoints()
+		e.expectNewRoutes(false, "while the endpoints of admin are missing")
+
+		waits := []ledger.AckStatus{s.ClusterAckStatus("shop"), s.RouteAckStatus(fleet.Route{Host: "shop", Prefix: "/"})}
+		for _, got := range waits {
+			if got.Acked() || len(got.Behind) > 0 || !strings.Contains(got.Withheld, "all endpoints of admin,") {
+				t.Errorf("the wait has %+v, want it to name the service admin and no Envoy", got)
+			}
+		}
+		if found := log.with("withholding updates", "type=routes"); len(found) != 1 {
+			t.Errorf("logged %q, want one line about the withheld routes", found)
+		}
+		// Without delta, the endpoints of all services are withheld together.
+		got := s.ServiceAcks("shop").StatusAt(netip.MustParseAddrPort(hostC))
+		if e.client.Transport == ledger.TransportDeltaADS && !got.Acked() {
+			t.Errorf("the wait for an endpoint of shop has %+v", got)
+		}
+
+		s.Update(withAdminRoute(protectedAdmin(hostA, hostB), protectedShop))
+		time.Sleep(time.Second) // The cache reviews its waiting clients periodically.
+		e.acceptEndpoints()
+		e.answer(t, routing.RoutesURL, false)
+		if got := s.ClusterAckStatus("shop"); !got.Acked() || e.client.RoutesWithheld() != "" {
+			t.Errorf("after admin has returned, the wait has %+v, and the server reports %q", got, e.client.RoutesWithheld())
+		}
+	})
+}
+
+func TestRoutesFollowEndpointsThatWereAcceptedBeforeAnUnchangedTableWasBuilt(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		s.Update(oneOpenCopy)
+		synctest.Wait()
+
+		twoOpenCopies := withAdminRoute(service("admin", hostA, hostC))
+		s.feed.announce(twoOpenCopies)
+		s.publisher.Update(twoOpenCopies)
+		time.Sleep(time.Second)
+		e.acceptEndpoints()
+		e.expectNewRoutes(false, "before the table is rebuilt")
+		s.feed.update(twoOpenCopies)
+		e.expectNewRoutes(true, "after that")
+	})
+}
