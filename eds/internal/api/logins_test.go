@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -258,5 +259,51 @@ func TestTheAPINeverShowsALoginAsInternal(t *testing.T) {
 	}
 	if want := []struct{ Action string }{{"revoked"}, {"created"}}; !slices.Equal(log.Audit, want) {
 		t.Errorf("the audit log has %v, want %v", log.Audit, want)
+	}
+}
+
+// startingPeers include an EDS server that has just started.
+type startingPeers struct{ fakePeers }
+
+func (startingPeers) Servers() []observed.Server {
+	return []observed.Server{{ID: otherID, Address: "10.0.0.2:7946", Reached: true, HasJustStarted: true}}
+}
+
+func TestChangesOfRoutesWarnAboutEnvoysWhoseRoutesAreWithheld(t *testing.T) {
+	const reason = "it withholds routes until it has found shop"
+	const want = "may not apply yet at Envoys that wait for their EDS server (far, near): " + reason
+	r := newLoginRig(t)
+	r.restartWith(func(o *Options) {
+		o.Clients = func() []ledger.Client {
+			return []ledger.Client{{Node: "near", RoutesWithheld: reason}, {Node: "current", CanHold: true}}
+		}
+		o.Peers = startingPeers{}
+		o.FleetClients = listingServers{clients: []client.Follower{{Node: "far", RoutesWithheld: reason}}}
+	})
+	r.assertWarning("PUT", ownFile, loginFile, want)
+	r.assertWarning("PATCH", wikiPath, loginPatch, want)
+	r.assertWarning("PATCH", wikiPath, loginPatch, want) // A repeated command changes nothing, and still has no effect.
+	r.assertWarning("PUT", "/routes/a.test", `{"service":"gate"}`, want)
+	r.assertWarning("DELETE", "/routes/a.test", "", want)
+	r.assertWarning("PATCH", "/edsservice/gate", `{"warmup":"10s"}`, "")
+}
+
+func TestRouteChangeWarnsOnlyAboutEnvoysThatTakeRoutesFromAnUnsettledServer(t *testing.T) {
+	envoys := fleetEnvoys{
+		local: func() []ledger.Envoy {
+			return ledger.Envoys([]ledger.Client{{Node: "static"}, {Node: "edge", Kinds: []ledger.TypeProgress{{Name: "routes"}}}})
+		},
+		elsewhere: func() ([]client.Follower, bool) {
+			t.Error("the other servers were asked, although none has just started")
+			return nil, true
+		},
+	}
+	changes := []overrideChange{{next: override.Override{Key: override.Key{Route: "a.test"}}}}
+	got := withheldRouteWarnings(registrytest.Unsettled(), changes, envoys, nil)
+	if len(got) != 1 || !strings.HasSuffix(got[0], "(edge): "+unsettledReason) {
+		t.Errorf("the warnings are %q", got)
+	}
+	if got := withheldRouteWarnings(registrytest.Settled(), changes, envoys, nil); len(got) > 0 {
+		t.Errorf("after settling, the warnings are %q", got)
 	}
 }

@@ -39,7 +39,7 @@ func (a *apiHandler) addWarnings(r *http.Request, opts writeOptions, result *com
 	result.warnings = slices.Concat(
 		warnings,
 		containerWarnings(after.snap, edited),
-		a.effectWarnings(r, after.snap, edited),
+		a.effectWarnings(r, after.snap, edited, changes),
 		revivalWarnings(before, after.snap, result.keys),
 		expiryWarnings(opts, changes),
 		zoneTagWarnings(edited),

@@ -92,13 +92,9 @@ func (s *statusBuilder) checkClients(in Input) {
 		case !since.IsZero() && in.Now.Sub(since) > ackTimeoutOf(e):
 			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
 			behind = append(behind, laggingClient{clientName(e), describeClient(e), because, since})
-		case e.Withheld:
+		case e.Withheld || e.RoutesWithheld != "":
 			withheld++
-			s.addNote(withheld, finding.KindClientBehind, client.Finding{
-				Name: clientName(e),
-				Text: describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
-					"so the server withholds updates for now",
-			})
+			s.addNote(withheld, finding.KindClientBehind, client.Finding{Name: clientName(e), Text: describeWithholding(e)})
 		}
 	}
 	s.Clients.Behind = len(behind) + withheld
@@ -112,6 +108,14 @@ func (s *statusBuilder) checkClients(in Input) {
 			Since:   l.since,
 		})
 	}
+}
+
+func describeWithholding(e ledger.Envoy) string {
+	if e.RoutesWithheld != "" {
+		return describeClient(e) + " waits for its EDS server: " + e.RoutesWithheld
+	}
+	return describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
+		"so the server withholds updates for now"
 }
 
 // defaultPollGap is the longest time between two polls with the default refresh delay, to which Envoy adds jitter.

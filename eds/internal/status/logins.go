@@ -32,7 +32,7 @@ func (s *statusBuilder) checkLogins(in Input) {
 	}
 	for _, svc := range in.Snapshot.ProtectedServices() {
 		if svc.ForwardAuth == fleet.LoginRequired && isServing(svc) && !inheritsLogin(table, svc.Name) {
-			s.addProblem(finding.KindLoginDown, describeMissingLogin(in.Snapshot, svc))
+			s.addMissingLogin(in, svc)
 		}
 	}
 	byLogin, publicByLogin := servicesByLogin(table), servicesByLogin(cmp.Or(table.Public, table))
@@ -70,8 +70,36 @@ func inheritsLogin(table *route.Table, service string) (inherits bool) {
 	return inherits
 }
 
-// describeMissingLogin lists the endpoints that require a login, because one among many is enough to close the service.
-func describeMissingLogin(snap *registry.Snapshot, svc *registry.Service) client.Finding {
+// addMissingLogin reports a service that requires a login and has none. It is closed only if every EDS server knows that
+// declaration, because an Envoy can move to any of them.
+func (s *statusBuilder) addMissingLogin(in Input, svc *registry.Service) {
+	var older []string
+	for _, peer := range in.Servers {
+		if peer.IgnoresRequired {
+			older = append(older, peer.Address)
+		}
+	}
+	slices.Sort(older)
+	set := "rollcall set " + shellQuote(svc.Name) + " --forward-auth "
+	f := client.Finding{
+		Service: svc.Name,
+		Text: fmt.Sprintf("%s: no login is set, but forward-auth=required is declared by %s", svc.Name,
+			joinFirst(maxListedPerKind, endpointsRequiringLogin(in.Snapshot, svc))),
+		Command:    set + "LOGIN/PATH",
+		IfIntended: set + "off",
+	}
+	if len(older) == 0 {
+		f.Text += ", so Envoy answers requests for " + svc.Name + " with 503"
+		s.addProblem(finding.KindLoginDown, f)
+		return
+	}
+	f.Text += fmt.Sprintf("; EDS servers older than 0.9.0 (%s) ignore that, so their Envoys may let everyone in",
+		joinFirst(maxListedPerKind, older))
+	s.addProblem(finding.KindUnprotected, f)
+}
+
+// endpointsRequiringLogin lists the endpoints that require a login, because one among many is enough to close the service.
+func endpointsRequiringLogin(snap *registry.Snapshot, svc *registry.Service) []string {
 	var running, ended []string
 	for _, m := range snap.Members {
 		switch {
@@ -87,14 +115,7 @@ func describeMissingLogin(snap *registry.Snapshot, svc *registry.Service) client
 		declaring = ended
 	}
 	slices.Sort(declaring)
-	set := "rollcall set " + shellQuote(svc.Name) + " --forward-auth "
-	return client.Finding{
-		Service: svc.Name,
-		Text: fmt.Sprintf("%s: no login is set, but forward-auth=required is declared by %s, so Envoy answers requests for %[1]s with 503",
-			svc.Name, joinFirst(maxListedPerKind, slices.Compact(declaring))),
-		Command:    set + "LOGIN/PATH",
-		IfIntended: set + "off",
-	}
+	return slices.Compact(declaring)
 }
 
 // servicesByLogin returns the sorted names of the services that depend on each login service. It reads the routes, because

@@ -256,6 +256,17 @@ func TestRequiredLoginThatIsNotSetIsAProblem(t *testing.T) {
 	}
 }
 
+func TestRequiredLoginIsNotReportedAsClosedBesideAServerThatIgnoresIt(t *testing.T) {
+	p := protectedPool(t)
+	p.overrides = nil
+	together(requireLoginAt(webMembers[0]), otherServerIs(observed.Server{IgnoresRequired: true}))(p)
+	p.expectOnly(finding.KindLoginDown, "")
+	p.expectOnly(finding.KindUnprotected, "older than 0.9.0 (10.0.0.6:7946) ignore that, so their Envoys may let everyone in")
+
+	protect("web", "gate/check")(p)
+	p.expectOnly(finding.KindUnprotected, "")
+}
+
 func TestWaysAroundARequiredLoginAreProblems(t *testing.T) {
 	const canary = 6
 	p := protectedPool(t)

@@ -19,9 +19,12 @@ type Server struct {
 	Offset   time.Duration // How far its clock is ahead of this server's.
 	// When it last responded. It is set only while the server is unreachable.
 	LastContact time.Time
+	// Whether it has started so recently that it may withhold updates from its Envoys.
+	HasJustStarted bool
 
 	IgnoresInternal bool // Whether it runs a release that sends the routes of internal services to every Envoy.
 	IgnoresLogins   bool // Whether it runs a release whose plain listeners serve a protected service without a login.
+	IgnoresRequired bool // Whether it runs a release that ignores forward-auth=required.
 }
 
 // ServerFlags holds the flags of one EDS server that affect what its clients receive.
