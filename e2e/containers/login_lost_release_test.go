@@ -66,6 +66,50 @@ func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfABackupWithAnOpenCopy(
 	harness.Parallel(t)
 	harness.WithoutTwin(t, "it would keep the data")
 	s := newLoginSite(t)
+	s.backUpOpenCopyAndReplaceIt()
+	defer s.callWithoutPassword()()
+
+	// An agent on another machine can need two minutes to find the restored server.
+	s.StopServer(s.server)
+	s.stopAgent()
+	s.Script(fleetServer, "rollcall restore fleet.tar.gz")
+	s.startServer()
+	harness.AwaitLog(s.T, s.server, "gossip has settled")
+	time.Sleep(130 * time.Second) // The calls must outlast the two minutes for which Envoy may keep its routes.
+	s.startAgent()
+	s.setMissingLogin("dash")
+}
+
+func TestReleasePasswordRecipeStaysClosedWhenOneOfTwoServersIsRestored(t *testing.T) {
+	harness.Parallel(t)
+	harness.WithoutTwin(t, "the test starts a second server itself")
+	const secondServer, flags = listedCaller, "--no-site-checks --route-policy routes.yaml"
+	s := newLoginSite(t)
+	second := s.AddServer("rollcall", secondServer, fleetServer, "eds-2", flags)
+	must.NoError(t, s.envoy.Stop(harness.Context(t)))
+	s.startEnvoy() // It now knows both servers.
+	s.backUpOpenCopyAndReplaceIt()
+	defer s.callWithoutPassword()()
+
+	s.StopServer(s.server)
+	s.StopServer(second)
+	s.stopAgent()
+	s.Script(fleetServer, "rollcall restore fleet.tar.gz")
+	s.startServer()
+	end := time.After(3 * time.Minute)
+	harness.AwaitLog(s.T, s.server, "gossip has settled")
+	s.Script(secondServer, "rollcall leave")
+	must.NoError(t, os.RemoveAll(s.DataDir(secondServer)))
+	s.AddServer("rollcall", secondServer, fleetServer, "eds-3", flags)
+	time.Sleep(130 * time.Second) // The calls must outlast the two minutes for which Envoy may keep its routes.
+	s.startAgent()
+	<-end
+	s.setMissingLogin("dash")
+}
+
+// backUpOpenCopyAndReplaceIt makes a backup that has an open copy of dash, and then follows the password recipe.
+func (s *loginSite) backUpOpenCopyAndReplaceIt() {
+	s.T.Helper()
 	s.startGate()
 	s.run("docker run -d --name open -p 10.0.0.5::8080 -l rollcall.service=dash my/dash")
 	s.run("rollcall route set dash.example.org dash --ahead")
@@ -80,17 +124,6 @@ func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfABackupWithAnOpenCopy(
 	s.run("docker rm -f open; docker restart gate")
 	s.awaitResponse(unlistedCaller, dashURL, "status 401")
 	s.awaitRefusal("dash")
-	defer s.callWithoutPassword()()
-
-	// An agent on another machine can need two minutes to find the restored server.
-	s.StopServer(s.server)
-	s.stopAgent()
-	s.Script(fleetServer, "rollcall restore fleet.tar.gz")
-	s.startServer()
-	harness.AwaitLog(s.T, s.server, "gossip has settled")
-	time.Sleep(130 * time.Second) // The calls must outlast the two minutes for which Envoy may keep its routes.
-	s.startAgent()
-	s.setMissingLogin("dash")
 }
 
 // startWithRouteLabel starts the application of the password recipe as the given service, with its route in a label.

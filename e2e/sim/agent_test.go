@@ -153,5 +153,9 @@ func (a *app) nameInEngine() string {
 }
 
 func (a *app) labels() map[string]string {
-	return map[string]string{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": a.version}
+	labels := map[string]string{"rollcall.service": a.service, "rollcall.health": healthPath, "rollcall.tag.version": a.version}
+	if a.forwardAuth != "" {
+		labels["rollcall.forward-auth"] = a.forwardAuth
+	}
+	return labels
 }

@@ -37,6 +37,8 @@ type slot struct {
 	app     *app   // The latest run.
 	retired []*app // Earlier runs that have deregistered but still listen.
 
+	forwardAuth string // What every run declares: fleet.LoginRequired, or nothing.
+
 	// The fields below are set only in the seeds with releases.
 	release       string   // The version of every run.
 	containerName string   // The name of every run, as with docker run --name. Empty unless the kind is inContainer.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -40,6 +41,9 @@ const (
 	maxReconnectDelay = 2 * time.Second
 )
 
+// loginFilter is the filter that a route turns on to ask a login service.
+const loginFilter = "rollcall.forward_auth"
+
 // maxApplyDelay is how long Envoy's main thread may take to apply an update.
 const maxApplyDelay = 20 * time.Millisecond
 
@@ -56,10 +60,13 @@ type envoyRun struct {
 	process  *process
 	clusters map[string]cluster           // By service.
 	drops    map[string]bool              // By service: whether its assignment tells the Envoy to fail a share of the requests.
-	routes   map[string]string            // The service for each host name.
+	routes   map[string]string            // The service for each host name, or "" if every request is refused.
+	access   map[string][]access          // By service: whom each of the routes to it admits.
 	versions map[string]map[string]string // By type and name. State-of-the-world has one version, with the name "".
 	load     map[target]*load
 	addedAt  map[target]time.Time
+
+	placeholders map[string]bool // The services whose cluster is static, and so has no endpoints.
 
 	conns      map[*server]*sharedConn
 	nextServer int // The position of the round robin, which discovery and load reports share.
@@ -70,6 +77,14 @@ type envoyRun struct {
 	// disconnectedAt is when its stream to source ended, or zero while that stream is open.
 	disconnectedAt time.Time
 }
+
+// access says which callers a route admits.
+type access int
+
+const (
+	toEveryone access = iota
+	afterLogin        // The route asks a login service.
+)
 
 // cluster holds the weight of each endpoint in an assignment. The weight is zero if the endpoint is not healthy.
 type cluster map[netip.AddrPort]uint32
@@ -90,14 +105,15 @@ func (e *envoy) routesTo(service string, addr netip.AddrPort) bool {
 func (w *world) startEnvoy(of *envoy) {
 	w.tracef("the Envoy on %s starts", of)
 	of.envoyRun = &envoyRun{
-		process:    w.newProcess(of.machine, of.machine.name),
-		clusters:   make(map[string]cluster),
-		drops:      make(map[string]bool),
-		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
-		load:       make(map[target]*load),
-		addedAt:    make(map[target]time.Time),
-		conns:      make(map[*server]*sharedConn),
-		nextServer: of.machine.dice.IntN(len(w.servers)),
+		process:      w.newProcess(of.machine, of.machine.name),
+		clusters:     make(map[string]cluster),
+		drops:        make(map[string]bool),
+		placeholders: make(map[string]bool),
+		versions:     map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
+		load:         make(map[target]*load),
+		addedAt:      make(map[target]time.Time),
+		conns:        make(map[*server]*sharedConn),
+		nextServer:   of.machine.dice.IntN(len(w.servers)),
 	}
 	e := new(*of) // The goroutines of this run must not see the next one.
 	w.spawn(func() { w.discover(e) })
@@ -106,7 +122,7 @@ func (w *world) startEnvoy(of *envoy) {
 }
 
 func (e *envoy) node() *corev3.Node {
-	metadata, _ := structpb.NewStruct(object{"rollcall": object{"panic_threshold": 0}})
+	metadata, _ := structpb.NewStruct(object{"rollcall": object{"panic_threshold": 0, "forward_auth": true}})
 	version := &corev3.BuildVersion{Version: &typev3.SemanticVersion{MajorNumber: 1, MinorNumber: 40}}
 	return &corev3.Node{
 		Id:                   e.machine.name,
@@ -289,8 +305,8 @@ func (w *world) followDelta(e *envoy, conn xdsConn) {
 		})
 	}
 	subscribe(clusterType)
-	if len(e.clusters) > 0 {
-		subscribe(endpointsType, slices.Collect(maps.Keys(e.clusters))...)
+	if names := filter(slices.Collect(maps.Keys(e.clusters)), e.takesEndpoints); len(names) > 0 {
+		subscribe(endpointsType, names...)
 	}
 	subscribe(routesType, envoyconfig.RoutesName)
 	for {
@@ -299,6 +315,7 @@ func (w *world) followDelta(e *envoy, conn xdsConn) {
 			return
 		}
 		added, removed := w.applyDelta(e, resp)
+		w.checkLogins(e)
 		if len(added)+len(removed) > 0 {
 			send(&discoveryv3.DeltaDiscoveryRequest{
 				TypeUrl: endpointsType, ResourceNamesSubscribe: added, ResourceNamesUnsubscribe: removed,
@@ -308,18 +325,30 @@ func (w *world) followDelta(e *envoy, conn xdsConn) {
 	}
 }
 
-// applyDelta returns the names of the clusters that it has added and removed. Like Envoy, it ignores the removal of
-// endpoints or routes.
+func (e *envoy) takesEndpoints(service string) bool {
+	_, hasCluster := e.clusters[service]
+	return hasCluster && !e.placeholders[service]
+}
+
+// applyDelta returns the services whose endpoints the Envoy now needs, and those that it no longer needs. Like Envoy, it
+// ignores the removal of endpoints or routes.
 func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (added, removed []string) {
 	typeURL := resp.GetTypeUrl()
 	for _, resource := range resp.GetResources() {
 		name := resource.GetName()
-		_, hasCluster := e.clusters[name]
+		tookEndpoints := e.takesEndpoints(name)
 		switch {
-		case typeURL == clusterType && !hasCluster:
+		case typeURL == clusterType && w.isPlaceholder(resource.GetResource()):
+			w.dropEndpoints(e, name)
+			e.placeholders[name] = true
+			if tookEndpoints {
+				removed = append(removed, name)
+			}
+		case typeURL == clusterType && !tookEndpoints:
 			e.clusters[name] = nil
+			delete(e.placeholders, name)
 			added = append(added, name)
-		case typeURL == endpointsType && !hasCluster:
+		case typeURL == endpointsType && !tookEndpoints:
 			continue
 		case typeURL == endpointsType:
 			w.applyAssignments(e, resource.GetResource())
@@ -332,12 +361,25 @@ func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (
 		return nil, nil
 	}
 	for _, name := range resp.GetRemovedResources() {
-		w.setClusters(e, map[string]cluster{name: nil})
+		if e.takesEndpoints(name) {
+			removed = append(removed, name)
+		}
+		w.dropEndpoints(e, name)
 		delete(e.clusters, name)
 		delete(e.versions[clusterType], name)
-		delete(e.versions[endpointsType], name)
 	}
-	return added, resp.GetRemovedResources()
+	return added, removed
+}
+
+func (w *world) isPlaceholder(resource *anypb.Any) bool {
+	var config clusterv3.Cluster
+	w.must(resource.UnmarshalTo(&config))
+	return config.GetType() == clusterv3.Cluster_STATIC
+}
+
+func (w *world) dropEndpoints(e *envoy, service string) {
+	w.setClusters(e, map[string]cluster{service: nil})
+	delete(e.versions[endpointsType], service)
 }
 
 // applyAssignments applies the assignments that share one version.
@@ -407,12 +449,23 @@ func (w *world) applyRoutes(e *envoy, resource *anypb.Any) {
 	var config routev3.RouteConfiguration
 	w.must(resource.UnmarshalTo(&config))
 	e.routes = make(map[string]string)
+	e.access = make(map[string][]access)
 	for _, host := range config.GetVirtualHosts() {
+		e.routes[host.GetName()] = ""
 		for _, route := range host.GetRoutes() {
 			if service := route.GetRoute().GetCluster(); service != "" {
 				e.routes[host.GetName()] = service
+				e.access[service] = append(e.access[service], accessOf(route))
 			}
 		}
 	}
-	w.tracef("%s gets from %s: %s is routed to %q", e, e.source.name, routedHost, e.routes[routedHost])
+	w.tracef("%s gets from %s: %s is routed to %q, and %s is open: %t", e, e.source.name, routedHost, e.routes[routedHost],
+		protectedService, slices.Contains(e.access[protectedService], toEveryone))
+}
+
+func accessOf(route *routev3.Route) access {
+	if route.GetTypedPerFilterConfig()[loginFilter] != nil {
+		return afterLogin
+	}
+	return toEveryone
 }

@@ -25,6 +25,7 @@ type operator struct {
 	machine *machine
 	// The seeds with releases have no route, and the others have no pin.
 	route, split, pin *record
+	login             *record // Nil except in the seeds with logins.
 	drains            map[target]*record
 	drainsByName      map[string]*record // By a container's NAME@MACHINE, or by a machine's name.
 	records           []*record          // All of the above.
@@ -90,7 +91,8 @@ func routeRecord() *record {
 		},
 		isApplied: func(e *envoy, service string) bool {
 			actual, exists := e.routes[routedHost]
-			return !e.isDynamic || actual == service || (!exists && service == absent)
+			isClosed := exists && actual == "" && service == protectedService
+			return !e.isDynamic || actual == service || isClosed || (!exists && service == absent)
 		},
 	}
 }

@@ -35,15 +35,15 @@ func (w *world) serverFor(a *app) *server {
 }
 
 func (w *world) registerRequest(a *app, by *registrant, method, query string) request {
+	body := object{"health": healthPath, "instance": fmt.Sprint("run-", by.number), "tags": object{"version": a.version}}
+	if a.forwardAuth != "" {
+		body["forward_auth"] = a.forwardAuth
+	}
 	return request{
 		server: w.serverFor(a),
 		method: method,
 		path:   fmt.Sprintf("/register/%s/%s%s", a.service, a.addr, query),
-		body: object{
-			"health":   healthPath,
-			"instance": fmt.Sprint("run-", by.number),
-			"tags":     object{"version": a.version},
-		},
+		body:   body,
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -53,6 +54,7 @@ func (w *world) joinPool(a *app, r *registrant, lis net.Listener) {
 	service := upstream.Service{Name: a.service, Tags: map[string]string{"version": a.version}}
 	opts := []upstream.Option{
 		upstream.WithHealthPath(healthPath),
+		upstream.WithHTTPSettings(fleet.HTTPSettings{ForwardAuth: a.forwardAuth}),
 		upstream.WithSeeds(w.gossipSeeds(nil)...),
 		upstream.WithGossip(a.machine.at(uint16(20000 + r.number))),
 		upstream.WithKeyFile(settings.Get("gossip-key-file")),

@@ -287,8 +287,11 @@ func playCrashForGood(w *world) {
 	})
 }
 
-func playFault(w *world) {
-	kinds := filter(allowedFaultKinds(), func(kind faultKind) bool { return slices.Contains(releaseFaults, kind.name) })
+func playFault(w *world) { w.playOneFault(releaseFaults) }
+
+// playOneFault plays a round that has a fault of one of the named kinds, and nothing else.
+func (w *world) playOneFault(names []string) {
+	kinds := filter(allowedFaultKinds(), func(kind faultKind) bool { return slices.Contains(names, kind.name) })
 	if len(kinds) == 0 {
 		return
 	}

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 func TestEnvoysKeepAnUnknownEndpointForTwoMinutesAfterARestore(t *testing.T) {
@@ -53,4 +56,55 @@ func (w *world) restoreWithoutNewestApp() *app {
 	w.restoreBackup()
 	w.startServer(w.servers[0])
 	return newest.app
+}
+
+// The old data has an open copy, which has stopped since. The protected copies never register again, so the Envoy keeps them
+// until the server's wait ends.
+func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
+	restore := func(w *world, _ string) { w.restoreBackup() }
+	copyBack := func(w *world, oldFiles string) { w.servers[0].dataDir = oldFiles }
+	for name, tt := range map[string]struct {
+		isOldMachineGone bool
+		// The server cannot tell that the open copy had stopped before the newer ones started.
+		remembersOpenCopy bool
+		putBack           func(w *world, oldFiles string)
+	}{
+		"a restore":                        {putBack: restore},
+		"the old copy's address times out": {putBack: restore, isOldMachineGone: true, remembersOpenCopy: true},
+		"old files":                        {putBack: copyBack, remembersOpenCopy: true},
+		"no data":                          {putBack: func(*world, string) {}},
+		"a second start after a restore": {putBack: func(w *world, _ string) {
+			w.restoreBackup()
+			w.startServer(w.servers[0])
+			w.sleep(10 * time.Second)
+			w.stopServer(w.servers[0])
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			playScenario(t, 1, []appKind{renewing, renewing}, func(w *world) {
+				s, web := w.servers[0], w.slots[0].machine
+				w.operator.login = w.operator.add(loginRecord())
+				old := w.addMachine("web-2", 12, joinclient.Upstream)
+				w.replaceCopies(old, "", renewing)
+				w.step("route", func() { w.setRecord(w.operator.route, protectedService, true) })
+				w.stopServer(s)
+				w.makeBackup()
+				oldFiles := s.dataDir // Each start continues with a copy.
+				w.startServer(s)
+				w.sleep(afterServerStart)
+				w.replaceCopies(web, fleet.LoginRequired, registeredOnce, registeredOnce)
+				if tt.isOldMachineGone {
+					w.powerOff(old)
+				}
+
+				s.process.kill()
+				w.loseDisk(s)
+				tt.putBack(w, oldFiles)
+				w.remembersOpenCopy = tt.remembersOpenCopy
+				w.startServer(s)
+				w.sleep(afterRestore + afterServerStart)
+				w.repeatLostWrites()
+			})
+		})
+	}
 }

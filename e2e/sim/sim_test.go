@@ -19,8 +19,8 @@ import (
 
 var (
 	seedFlag     = flag.Uint64("seed", 0, "run only this seed")
-	durationFlag = flag.Duration("duration", 0, "run new seeds for this long, half of it in each of the two tests")
-	seedsFlag    = flag.Int("seeds", 0, "run this many new seeds in each of the two tests, however long they take")
+	durationFlag = flag.Duration("duration", 0, "run new seeds for this long, a third of it in each of the three tests")
+	seedsFlag    = flag.Int("seeds", 0, "run this many new seeds in each of the three tests, however long they take")
 	faultsFlag   = flag.String("faults", "", "use only these kinds of fault, separated by commas")
 	strictFlag   = flag.Bool("strict", false, "fail on known violations too")
 )
@@ -58,6 +58,10 @@ func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
 	})
 }
 
+func TestProtectedEndpointsGetNoOpenRoutes(t *testing.T) {
+	runSeeds(t, logins, fixedSeeds{short: []uint64{4}, full: []uint64{1, 2, 3}, lastInReleaseRun: 12})
+}
+
 // runSeeds plays a story with the seeds that the flags ask for, or else with the fixed seeds.
 func runSeeds(t *testing.T, s story, fixed fixedSeeds) {
 	requireKnownFaults(t)
@@ -75,7 +79,7 @@ func runSeeds(t *testing.T, s story, fixed fixedSeeds) {
 			if *seedsFlag > 0 {
 				return played >= *seedsFlag
 			}
-			return time.Since(began) >= *durationFlag/2
+			return time.Since(began) >= *durationFlag/3
 		}
 		for played := 0; !isDone(played) && !(failsFast && t.Failed()); played++ {
 			runSeed(t, fixed.lastInReleaseRun+1+rand.Uint64N(1e9), total, s)

@@ -45,6 +45,7 @@ type load struct{ issued, succeeded, failed, active uint64 }
 
 func (w *world) sendRequests(e *envoy) {
 	for w.sleepUnlessDone(e.process.ctx, w.jitter.between(0, maxRequestGap)) {
+		w.checkLogins(e)
 		service := pick(w.jitter, services)
 		endpoints := e.clusters[service].healthy()
 		if len(endpoints) == 0 || w.areCallersIdle {

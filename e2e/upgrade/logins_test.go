@@ -67,6 +67,18 @@ func TestReleaseGoingBackToAnOlderServerHidesAProtectedServiceFromHTTPS(t *testi
 	awaitStatus(protected, http.StatusServiceUnavailable)
 }
 
+func TestReleaseStatusCallsARequiredLoginClosedOnlyIfEveryServerEnforcesIt(t *testing.T) {
+	harness.Parallel(t)
+	f := mixed.New(t, harness.Binary)
+	f.AddUpstream("--service", "blog", "--forward-auth", "required")
+	f.StartServer(1, harness.Release(t, "0.8.0"))
+	f.AwaitOutput(5, []string{"blog: no login is set", "may let everyone in"}, "status")
+
+	must.NoError(t, f.Servers[1].Stop(harness.Context(t)))
+	f.StartServer(1, harness.Binary)
+	f.AwaitOutput(5, []string{"Envoy answers requests for blog with 503"}, "status")
+}
+
 // Release 0.8.0 does not know "required", and its routes ask the login service with other headers.
 func TestReleaseServerUpgradeEnforcesARequiredLoginAndKeepsTheListener(t *testing.T) {
 	harness.Parallel(t)

@@ -1,0 +1,135 @@
+package routing
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/envoy"
+)
+
+const shopURL = "https://shop.example.org/"
+
+// forEachADS runs a test at a site whose Envoy uses delta ADS, and at one whose Envoy uses state of the world.
+func forEachADS(t *testing.T, test func(*loginSite, envoy.API)) {
+	harness.Parallel(t)
+	for _, api := range []envoy.API{envoy.DeltaADS, envoy.ADS} {
+		t.Run(string(api), func(t *testing.T) {
+			harness.Parallel(t)
+			harness.WithoutTwin(t, "it would keep the data")
+			s := newLoginSite(t)
+			s.AddDynamicEnvoy(api, "--tls-dir", s.LiveDir())
+			s.awaitStatus(shopURL, http.StatusOK)
+			test(s, api)
+		})
+	}
+}
+
+func TestRestoreOpensNoRouteToCopiesThatRequireALogin(t *testing.T) {
+	forEachADS(t, func(s *loginSite, _ envoy.API) {
+		const url = "https://blog.example.org/"
+		open := s.addOpenApp("blog")
+		s.Rollcall("route", "set", "blog.example.org", "blog", "--wait")
+		s.whileStopped("backup")
+		protected := []*httptest.Server{s.startProtectedApp(), s.startProtectedApp()}
+		registerProtected := func() {
+			for _, app := range protected {
+				s.register("blog", app, `,"forward_auth":"required"`)
+			}
+		}
+		registerProtected()
+		s.Request(http.StatusOK, http.MethodDelete, registrationPath("blog", open)+"?wait=acked", "")
+		open.Close()
+		s.AwaitHealthyCount("blog", 2)
+		s.awaitStatus(url, http.StatusServiceUnavailable)
+
+		s.callDuring(url, func() {
+			s.whileStopped("restore")
+			s.awaitWithheldRoutes("blog")
+			registerProtected()
+			s.Rollcall("route", "set", "new.example.org", "shop", "--wait")
+			s.awaitStatus("https://new.example.org/", http.StatusOK)
+		}, http.StatusServiceUnavailable)
+	})
+}
+
+func TestWaitForAWithheldLoginNamesTheMissingService(t *testing.T) {
+	forEachADS(t, func(s *loginSite, api envoy.API) {
+		spare := s.addOpenApp("shop")
+		s.whileStopped("backup")
+		late := s.addOpenApp("late")
+		s.AwaitHealthyCount("late", 1)
+		s.whileStopped("restore")
+		s.awaitWithheldRoutes("late")
+
+		setLogin := []string{"set", "shop", "--forward-auth", "gate/check"}
+		s.AwaitOutput(0, []string{"this change may not apply yet", "all endpoints of late"}, setLogin...)
+		code, output := harness.Rollcall(s.T, append(setLogin, "--wait-timeout", "3s", "--server", s.Addresses.HTTP)...)
+		if code == 0 || strings.Count(output, "all endpoints of late") != 2 {
+			s.T.Errorf("the wait exits with %d, want a warning and a failure that both name the service late:\n%s", code, output)
+		}
+		if api == envoy.DeltaADS { // Without delta, the endpoints of all services are withheld together.
+			s.Rollcall("drain", "shop", spare.Listener.Addr().String(), "--wait")
+		}
+
+		s.register("late", late, "")
+		s.Rollcall(append(setLogin, "--wait")...)
+		s.assertAsks(shopURL)
+	})
+}
+
+func TestStoppedServiceDelaysNoLoginAfterARestore(t *testing.T) {
+	forEachADS(t, func(s *loginSite, _ envoy.API) {
+		job := s.addOpenApp("job")
+		s.AwaitHealthyCount("job", 1)
+		s.Request(http.StatusOK, http.MethodDelete, registrationPath("job", job)+"?wait=acked", "")
+		job.Close()
+		s.whileStopped("backup")
+		s.Rollcall("route", "set", "shop.example.org", "wiki")
+		s.awaitStatus(shopURL, http.StatusUnauthorized)
+
+		s.whileStopped("restore")
+		s.awaitStatus(shopURL, http.StatusOK)
+		s.Rollcall("set", "shop", "--forward-auth", "gate/check", "--wait")
+		s.assertAsks(shopURL)
+	})
+}
+
+func (s *loginSite) addOpenApp(service string) *httptest.Server {
+	s.T.Helper()
+	app := s.serve(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	s.register(service, app, "")
+	return app
+}
+
+// whileStopped stops the EDS server, runs "backup" or "restore" on its data, and starts it again.
+func (s *loginSite) whileStopped(command string) {
+	s.T.Helper()
+	must.NoError(s.T, s.server.Stop(harness.Context(s.T)))
+	_, port, _ := net.SplitHostPort(s.Addresses.HTTP)
+	dataDir, archive := filepath.Join(s.Dir, "eds-"+port), filepath.Join(s.Dir, "fleet.tar.gz")
+	if code, output := harness.Rollcall(s.T, command, "--data-dir", dataDir, archive); code != 0 {
+		s.T.Fatalf("rollcall %s exits with %d: %s", command, code, output)
+	}
+	s.server = s.AddEDS()
+}
+
+// awaitWithheldRoutes waits until the status and the log say that the server withholds routes because of a service.
+func (s *loginSite) awaitWithheldRoutes(service string) {
+	s.T.Helper()
+	s.AwaitLogLine(s.server, "withholding updates of clusters or routes")
+	s.Eventually("the status has a note", func(ctx context.Context) error {
+		_, status, err := s.API.Do(ctx, http.MethodGet, "/status", "")
+		if err == nil && !strings.Contains(status, "until it has found all endpoints of "+service) {
+			err = fmt.Errorf("the status is %s", status)
+		}
+		return err
+	})
+}
