@@ -92,7 +92,7 @@ func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
 				oldFiles := s.dataDir // Each start continues with a copy.
 				w.startServer(s)
 				w.sleep(afterServerStart)
-				w.replaceCopies(web, fleet.LoginRequired, registeredOnce, registeredOnce)
+				w.replaceCopies(web, fleet.LoginRequired, registeredOnce, registeredOnce, registeredOnce)
 				if tt.isOldMachineGone {
 					w.powerOff(old)
 				}
