@@ -34,30 +34,42 @@ func forEachADS(t *testing.T, test func(*loginSite, envoy.API)) {
 
 func TestRestoreOpensNoRouteToCopiesThatRequireALogin(t *testing.T) {
 	forEachADS(t, func(s *loginSite, _ envoy.API) {
-		const url = "https://blog.example.org/"
-		open := s.addOpenApp("blog")
-		s.Rollcall("route", "set", "blog.example.org", "blog", "--wait")
-		s.whileStopped("backup")
-		protected := []*httptest.Server{s.startProtectedApp(), s.startProtectedApp()}
-		registerProtected := func() {
-			for _, app := range protected {
-				s.register("blog", app, `,"forward_auth":"required"`)
-			}
-		}
-		registerProtected()
-		s.Request(http.StatusOK, http.MethodDelete, registrationPath("blog", open)+"?wait=acked", "")
-		open.Close()
-		s.AwaitHealthyCount("blog", 2)
-		s.awaitStatus(url, http.StatusServiceUnavailable)
-
-		s.callDuring(url, func() {
-			s.whileStopped("restore")
-			s.awaitWithheldRoutes("blog")
-			registerProtected()
-			s.Rollcall("route", "set", "new.example.org", "shop", "--wait")
-			s.awaitStatus("https://new.example.org/", http.StatusOK)
-		}, http.StatusServiceUnavailable)
+		s.restoreOpenCopy(`,"forward_auth":"required"`, http.StatusServiceUnavailable, (*httptest.Server).Close)
 	})
+}
+
+func TestRestoreOpensNoRouteToInternalCopiesWhileTheOldCopyAnswers(t *testing.T) {
+	forEachADS(t, func(s *loginSite, _ envoy.API) {
+		s.restoreOpenCopy(`,"internal":true`, http.StatusNotFound, func(*httptest.Server) {})
+	})
+}
+
+// restoreOpenCopy backs up an open copy of a service, replaces it with two that make a declaration, and restores the backup.
+// Every request must get the status refusal. retire is called with the open copy once that has deregistered.
+func (s *loginSite) restoreOpenCopy(declaration string, refusal int, retire func(*httptest.Server)) {
+	const url = "https://blog.example.org/"
+	open := s.addOpenApp("blog")
+	s.Rollcall("route", "set", "blog.example.org", "blog", "--wait")
+	s.whileStopped("backup")
+	protected := []*httptest.Server{s.startProtectedApp(), s.startProtectedApp()}
+	registerProtected := func() {
+		for _, app := range protected {
+			s.register("blog", app, declaration)
+		}
+	}
+	registerProtected()
+	s.Request(http.StatusOK, http.MethodDelete, registrationPath("blog", open)+"?wait=acked", "")
+	retire(open)
+	s.AwaitHealthyCount("blog", 2)
+	s.awaitStatus(url, refusal)
+
+	s.callDuring(url, func() {
+		s.whileStopped("restore")
+		s.awaitWithheldRoutes("blog")
+		registerProtected()
+		s.Rollcall("route", "set", "new.example.org", "shop", "--wait")
+		s.awaitStatus("https://new.example.org/", http.StatusOK)
+	}, refusal)
 }
 
 func TestWaitForAWithheldLoginNamesTheMissingService(t *testing.T) {
