@@ -117,6 +117,7 @@ func (s *loginSite) backUpOpenCopyAndReplaceIt() {
 	s.StopServer(s.server) // This saves the registrations, so the backup is sure to have the open copy.
 	s.Script(fleetServer, "rollcall backup fleet.tar.gz")
 	s.startServer()
+	harness.AwaitLog(s.T, s.server, "gossip has settled") // Until then, a new login gets a warning.
 	s.awaitInService("dash")
 	s.follow("my/dash")
 	s.AwaitOutput(fleetServer, "echo served=$(rollcall hosts dash | grep -c ' up .* yes ').", "served=2.")
