@@ -23,13 +23,17 @@ func forEachADS(t *testing.T, test func(*loginSite, envoy.API)) {
 	for _, api := range []envoy.API{envoy.DeltaADS, envoy.ADS} {
 		t.Run(string(api), func(t *testing.T) {
 			harness.Parallel(t)
-			harness.WithoutTwin(t, "it would keep the data")
-			s := newLoginSite(t)
-			s.AddDynamicEnvoy(api, "--tls-dir", s.LiveDir())
-			s.awaitStatus(shopURL, http.StatusOK)
-			test(s, api)
+			withOnlyServer(t, api, test)
 		})
 	}
+}
+
+func withOnlyServer(t *testing.T, api envoy.API, test func(*loginSite, envoy.API)) {
+	harness.WithoutTwin(t, "it would keep the data")
+	s := newLoginSite(t)
+	s.AddDynamicEnvoy(api, "--tls-dir", s.LiveDir())
+	s.awaitStatus(shopURL, http.StatusOK)
+	test(s, api)
 }
 
 func TestRestoreOpensNoRouteToCopiesThatRequireALogin(t *testing.T) {
@@ -94,6 +98,30 @@ func TestWaitForAWithheldLoginNamesTheMissingService(t *testing.T) {
 		s.register("late", late, "")
 		s.Rollcall(append(setLogin, "--wait")...)
 		s.assertAsks(shopURL)
+	})
+}
+
+func TestProtectedCopyGetsNoRequestsWhileItsClosedRouteIsWithheld(t *testing.T) {
+	harness.Parallel(t)
+	withOnlyServer(t, envoy.DeltaADS, func(s *loginSite, _ envoy.API) {
+		s.whileStopped("backup")
+		late := s.addOpenApp("late")
+		s.AwaitHealthyCount("late", 1)
+		s.whileStopped("restore")
+		s.awaitWithheldRoutes("late")
+
+		s.callDuring(shopURL, func() {
+			s.register("shop", s.startProtectedApp(), `,"forward_auth":"required"`)
+			s.AwaitServedCount("shop", 2)
+		}, http.StatusOK)
+		s.callDuring(shopURL, func() {
+			s.register("late", late, "")
+			s.AwaitHealthyCount("shop", 2)
+			s.awaitStatus(shopURL, http.StatusServiceUnavailable)
+		}, http.StatusOK, http.StatusServiceUnavailable)
+		if n := s.unapproved.Load(); n > 0 {
+			s.T.Errorf("%d requests without the password have reached the application", n)
+		}
 	})
 }
 

@@ -108,3 +108,36 @@ func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
 		})
 	}
 }
+
+// The login service has lost an endpoint, so the restarted server withholds the routes, of which the Envoy has an open one.
+func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"they start before the server": 0, "they start during its wait": 10 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			playScenario(t, 1, []appKind{withLibrary, renewing}, func(w *world) {
+				s, open := w.servers[0], w.slots[0]
+				m := open.machine
+				w.operator.login = w.operator.add(loginRecord())
+				w.stopServer(s)
+				oldFiles := s.dataDir
+				w.startServer(s)
+				w.step("add what the old files lack", func() {
+					w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
+					w.setRecord(w.operator.route, loginService, false)
+				})
+				s.process.kill()
+				w.loseDisk(s)
+				s.dataDir = oldFiles
+				w.later(delay, func() {
+					w.endApp(open.app)
+					w.removeSlot(open)
+					protected := &slot{machine: m, kind: withLibrary, service: protectedService, forwardAuth: fleet.LoginRequired}
+					w.addSlot(protected)
+					w.startApp(protected, firstAppPort+100)
+				})
+				w.startServer(s)
+				w.sleep(2 * afterServerStart)
+				w.repeatLostWrites()
+			})
+		})
+	}
+}

@@ -271,7 +271,7 @@ func (startingPeers) Servers() []observed.Server {
 
 func TestChangesOfRoutesWarnAboutEnvoysWhoseRoutesAreWithheld(t *testing.T) {
 	const reason = "it withholds routes until it has found shop"
-	const want = "may not apply yet at Envoys that wait for their EDS server (far, near): " + reason
+	const want = "may not apply yet at far, near, whose EDS server says: " + reason
 	r := newLoginRig(t)
 	r.restartWith(func(o *Options) {
 		o.Clients = func() []ledger.Client {
@@ -300,7 +300,7 @@ func TestRouteChangeWarnsOnlyAboutEnvoysThatTakeRoutesFromAnUnsettledServer(t *t
 	}
 	changes := []overrideChange{{next: override.Override{Key: override.Key{Route: "a.test"}}}}
 	got := withheldRouteWarnings(registrytest.Unsettled(), changes, envoys, nil)
-	if len(got) != 1 || !strings.HasSuffix(got[0], "(edge): "+unsettledReason) {
+	if len(got) != 1 || !strings.HasSuffix(got[0], "at edge, whose EDS server says: "+unsettledReason) {
 		t.Errorf("the warnings are %q", got)
 	}
 	if got := withheldRouteWarnings(registrytest.Settled(), changes, envoys, nil); len(got) > 0 {

@@ -45,7 +45,7 @@ func withheldRouteWarnings(
 	delete(nodesByReason, "")
 	for _, reason := range slices.Sorted(maps.Keys(nodesByReason)) {
 		nodes := slices.Compact(slices.Sorted(slices.Values(nodesByReason[reason])))
-		warnings = append(warnings, fmt.Sprintf("this change may not apply yet at Envoys that wait for their EDS server (%s): %s",
+		warnings = append(warnings, fmt.Sprintf("this change may not apply yet at %s, whose EDS server says: %s",
 			strings.Join(sanitize.ShortList(nodes), ", "), sanitize.Clean(reason)))
 	}
 	return warnings

@@ -93,7 +93,7 @@ func (s *statusBuilder) addMissingLogin(in Input, svc *registry.Service) {
 		s.addProblem(finding.KindLoginDown, f)
 		return
 	}
-	f.Text += fmt.Sprintf("; EDS servers older than 0.9.0 (%s) ignore that, so their Envoys may let everyone in",
+	f.Text += fmt.Sprintf("; EDS servers older than 0.9.0 (%s) ignore that, so their Envoys may let everyone in; upgrade them",
 		joinFirst(maxListedPerKind, older))
 	s.addProblem(finding.KindUnprotected, f)
 }

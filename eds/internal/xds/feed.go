@@ -58,7 +58,7 @@ type configFeed struct {
 	streamAdded     latest.Signal
 	siteMarkChanged latest.Signal
 	routeDelayOver  latest.Signal
-	priorCompared   latest.Signal
+	priorsChanged   latest.Signal
 	policyChanged   latest.Signal
 
 	newestSnapshot atomic.Pointer[registry.Snapshot] // Written only by announce. table may not reflect it yet.
@@ -94,7 +94,7 @@ func newConfigFeed(opts Options, honoursPriors func(time.Time) bool, onProgress 
 		pendingSnapshot: latest.New[*registry.Snapshot](),
 		streamAdded:     latest.NewSignal(),
 		routeDelayOver:  latest.NewSignal(),
-		priorCompared:   latest.NewSignal(),
+		priorsChanged:   latest.NewSignal(),
 		policyChanged:   latest.NewSignal(),
 		priorsEnd:       opts.PriorsEnd,
 		honoursPriors:   honoursPriors,
@@ -150,7 +150,7 @@ func (f *configFeed) hasNewestCluster(service string) bool {
 //	The site mark changes                            rebuild the table             all, if there is something new
 //	Priors are no longer honoured                                                  all
 //	Routes have been held back for maxRouteDelay                                   all
-//	A client's prior endpoints have been compared                                  those that have prior endpoints
+//	Prior endpoints were compared, or table caught up                              those that have prior endpoints
 //	The policy changes                               give it to every subscriber   all
 //	ackTimeout has passed since something was new                                  those that have not answered
 func (f *configFeed) run(ctx context.Context) {
@@ -185,7 +185,7 @@ func (f *configFeed) run(ctx context.Context) {
 				continue
 			}
 		case <-f.routeDelayOver:
-		case <-f.priorCompared:
+		case <-f.priorsChanged:
 			for _, s := range f.subscribers() {
 				f.offerIfAwaitingEndpoints(s)
 			}
@@ -235,7 +235,7 @@ func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
 	}
 	f.tableSource.Store(snap)
 	if f.isTableAwaited.Swap(false) {
-		f.priorCompared.Set()
+		f.priorsChanged.Set()
 	}
 	f.onProgress()
 	return hasNews

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -15,6 +16,9 @@ import (
 // Routes reflect what the endpoints that this server knows declare. The endpoints that a client connected with may be
 // others, and may have declared "internal" or a login. So a client that reconnects gets a changed route only once it has
 // accepted this server's endpoints of the route's services. Only package resources decides when those are sent.
+//
+// The reverse holds for endpoints that are restricted now, because the client's old routes may be open. Those endpoints
+// follow their closed routes (see resources/routesfirst.go).
 
 // priorEndpoints tracks which of the endpoints that a client connected with it may still use.
 type priorEndpoints struct {
@@ -22,8 +26,46 @@ type priorEndpoints struct {
 	isListed  bool // The client has sent its first request for endpoints, which lists its services.
 	// The listed services whose endpoints it has neither replaced nor dropped. Other streams may share the slice.
 	services resources.Names
+	watcher  *resources.Watcher // The stream's watcher. Nil until isListed.
 	// When routes stop waiting for a client that is slow to list or accept its endpoints. Zero if none has had to wait.
 	waitEnd time.Time
+}
+
+// oldRoutes tracks whether a client may still use the routes that it connected with. Its methods take no lock, because the
+// cache calls them.
+type oldRoutes struct {
+	areUnknown atomic.Bool // The client has stated a version of its routes, which has been neither matched nor replaced.
+	// Until this time, a client that connected with clusters may be about to state one. It may be nil.
+	expectedBy atomic.Pointer[time.Time]
+}
+
+func (r *oldRoutes) mayBeInUse() bool {
+	expectedBy := r.expectedBy.Load()
+	return (expectedBy != nil && time.Now().Before(*expectedBy)) || r.areUnknown.Load()
+}
+
+func (r *oldRoutes) end() {
+	r.areUnknown.Store(false)
+	r.expectedBy.Store(nil)
+}
+
+// noteFirstRequest records what the client connected with, for one type. The caller must hold mu.
+func (s *configSubscriber) noteFirstRequest(sub *configSubscription) {
+	hasVersion := sub.initialVersion != "" || len(sub.accepted.Resources) > 0
+	s.prior.hasConfig = s.prior.hasConfig || hasVersion
+	switch {
+	case sub.typeURL == routing.RoutesURL:
+		s.oldRoutes.areUnknown.Store(hasVersion)
+		s.oldRoutes.expectedBy.Store(nil)
+	case hasVersion && s.subscriptionFor(routing.RoutesURL).watchCount == 0:
+		s.oldRoutes.expectedBy.Store(new(time.Now().Add(maxRouteDelay)))
+	}
+}
+
+// sendsRoutesFirst reports whether the endpoints of a service wait for its closed routes, which must then not wait in turn.
+// The caller must hold mu.
+func (s *configSubscriber) sendsRoutesFirst(table *routing.Table, service string) bool {
+	return s.prior.isListed && table.IsClosed(service) && slices.Contains(s.prior.watcher.Withholding().AfterRoutes, service)
 }
 
 // isAggregated reports whether the stream can carry both routes and endpoints. Separate streams cannot be ordered,
@@ -34,10 +76,10 @@ func (s *configSubscriber) isAggregated() bool {
 
 // setPriorEndpoints records the services whose endpoints the client connected with. The ledger must already have the
 // client's subscriptions to them.
-func (s *configSubscriber) setPriorEndpoints(services resources.Names) {
+func (s *configSubscriber) setPriorEndpoints(watcher *resources.Watcher, services resources.Names) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.prior = priorEndpoints{isListed: true, services: services}
+	s.prior = priorEndpoints{isListed: true, services: services, watcher: watcher}
 	s.servicesAtConnect = services
 	s.feed.noteProgress()
 	s.feed.offer(s)
@@ -60,10 +102,10 @@ func (s *configSubscriber) forgetReplacedEndpoints() {
 // The first row that matches applies:
 //
 //	The client                                 may have prior endpoints of   The wait ends
-//	has requested endpoints                    those in s.prior.services     maxRouteDelay after the priors
+//	has requested endpoints                    those in s.prior.services     maxRouteDelay after PriorsEnd
 //	connected with nothing, or without ADS     no service
-//	has clusters that this server knows        all but the placeholders      maxRouteDelay after the priors
-//	has not said what it has                   any service                   after maxRouteDelay, or with the priors
+//	has clusters that this server knows        all but the placeholders      maxRouteDelay after PriorsEnd
+//	has not said what it has                   any service                   after maxRouteDelay, or at PriorsEnd if that is sooner
 //
 // Envoy may request its routes before its endpoints, and a client without such clusters never requests any. The caller
 // must hold mu.
@@ -96,17 +138,18 @@ func (s *configSubscriber) isWithinRouteDelay(now time.Time) bool {
 // missingServices returns the services that this server has yet to find the client's endpoints of. Without delta, one count
 // covers all services, so the best guess is those without any known endpoint. The caller must hold mu.
 func (s *configSubscriber) missingServices(table *routing.Table) []string {
-	if !s.client.Acks.IsWithheld() { // The endpoints are on their way.
+	if !s.prior.isListed || !s.client.Acks.IsWithheld() {
 		return nil
 	}
-	if s.client.Transport == ledger.TransportADS {
-		unknown := s.prior.services.Without(func(service string) bool {
-			cluster := table.Clusters.Find(service)
-			return cluster != nil && !routing.IsPlaceholder(cluster)
-		})
-		if len(unknown) > 0 {
-			return unknown.Strings()
-		}
+	if s.client.Transport == ledger.TransportDeltaADS {
+		return s.prior.watcher.Withholding().Missing
+	}
+	unknown := s.prior.services.Without(func(service string) bool {
+		cluster := table.Clusters.Find(service)
+		return cluster != nil && !routing.IsPlaceholder(cluster)
+	})
+	if len(unknown) > 0 {
+		return unknown.Strings()
 	}
 	return s.prior.services.Strings()
 }

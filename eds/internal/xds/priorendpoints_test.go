@@ -259,3 +259,15 @@ func TestRoutesFollowEndpointsThatWereAcceptedBeforeAnUnchangedTableWasBuilt(t *
 		e.expectNewRoutes(true, "after that")
 	})
 }
+
+func TestServiceThatBecomesInternalLosesItsPublicRouteAtOnceIfTheRoutesWereCurrent(t *testing.T) {
+	afterStart(t, oneOpenCopy, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		s.Update(oneOpenCopy)
+		e.acceptEndpoints()
+		e.expectNewRoutes(false, "while nothing has changed")
+		e.setPublic()
+		s.Update(withAdminRoute(internalAdmin()))
+		e.expectNewRoutes(true, "once the service is internal")
+	})
+}

@@ -107,6 +107,8 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 		switch {
 		case served != wantServed || isAboutToBeRemoved:
 			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+mismatchReason
+		case !st.Acked() && st.Withheld != "":
+			a.Acked, a.Reason = false, cmp.Or(a.Reason, st.Withheld)
 		case !st.Acked():
 			a.Acked = false
 			a.addLagging(st.Behind)

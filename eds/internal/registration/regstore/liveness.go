@@ -43,7 +43,7 @@ const (
 	renewedHere    // Another server calls the registration overdue or lost, but its renewals arrive here.
 	servedHere     // Another server calls the registration lost, but this server gives traffic to its endpoint.
 	agentLockedOut // A gossip key was removed, and the agent has not proved that it has another.
-	agentNeverCame // No agent has confirmed a container from this server's disk. See restored.go and ownmachine.go.
+	agentNeverCame // No agent has confirmed a container from this server's disk. See restored.go and awaitagents.go.
 )
 
 // liveness is everything that an Observation can change.

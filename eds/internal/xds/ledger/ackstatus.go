@@ -25,8 +25,8 @@ type AckStatus struct {
 	BehindLabels []string
 	// IsPollerBehind is true if a client that polls over REST is among those found to be behind.
 	IsPollerBehind bool
-	// Withheld is the Client.RoutesWithheld of a client that lacks a route or a setting. Behind omits such clients, because
-	// they are not at fault.
+	// Withheld is the Client.RoutesWithheld of a client that lacks a route or a setting. In the status of a route or a
+	// cluster, Behind omits such clients, because they are not at fault.
 	Withheld string
 
 	Proxyless ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
@@ -184,6 +184,7 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 		Proxyless:    s.proxyless,
 
 		IsPollerBehind: t.isPollerBehind,
+		Withheld:       t.withheld,
 	}
 }
 
@@ -192,6 +193,7 @@ type tally struct {
 	total, behind  int
 	nodes, labels  []string // The first maxBehind readers that are behind.
 	isPollerBehind bool
+	withheld       string // See AckStatus.Withheld.
 }
 
 func (t *tally) addBehind(node, host string) {
@@ -222,6 +224,7 @@ func (s ServiceAcks) countSubscribers(t *tally, addr netip.AddrPort, seq uint64)
 // countUnrouted adds the unrouted clients that countSubscribers has not found to be behind.
 func (s ServiceAcks) countUnrouted(t *tally, addr netip.AddrPort, seq uint64) {
 	for _, c := range s.unrouted {
+		t.withheld = cmp.Or(t.withheld, c.account.RoutesWithheld())
 		switch {
 		case !c.subscribed:
 			t.total++

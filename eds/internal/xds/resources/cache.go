@@ -27,8 +27,8 @@ type Cache struct {
 	// KnowledgeNow returns what this server may conclude at this moment, which a pause may have changed since the latest
 	// snapshot. It may be nil.
 	KnowledgeNow func() registry.Knowledge
-	// OnPriorCompared is called when endpoints that a client connected with turn out to be current, or begin to be
-	// withheld. No request follows in either case. It is called with the cache locked, and must not block.
+	// OnPriorCompared is called when endpoints that a client connected with turn out to be current, or what is
+	// withheld changes. No request follows in either case. It is called with the cache locked, and must not block.
 	OnPriorCompared func()
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
@@ -229,6 +229,7 @@ func (c *Cache) notifyIfDue(w *Watcher) {
 		return
 	}
 	c.compareInitial(w, now)
+	c.updateWithheld(w)
 	// Withheld names stay stale, so equal lengths mean that there is nothing to send. If a response is already queued,
 	// it answers this watch, which is then closed without another notification.
 	hasNothingToSend := !w.mustRespond && len(w.stale) == len(w.withheld)
@@ -260,13 +261,13 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 			// Building the client's part would take too long while the cache is locked.
 		case w.isUpToDate(version, c.current(name).Assignment):
 			delete(w.stale, name)
+			c.noteUpToDate(w, name)
 			upToDate = append(upToDate, ledger.Item{Name: name, Version: version})
 		}
 	}
 	w.initial, w.withheld = nil, nil
 	if len(withheld) > 0 {
 		w.withheld = withheld
-		c.addWaiting(w)
 	}
 	if len(upToDate) > 0 {
 		w.client.MarkCurrent(c.seq, upToDate)
@@ -309,6 +310,7 @@ func (c *Cache) Collect(w *Watcher, full bool) Push {
 func (c *Cache) takeStale(w *Watcher, full bool) Push {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.updateWithheld(w) // More may have become stale since the notification.
 	names := make([]string, 0, len(w.stale))
 	for name := range w.stale {
 		if _, withheld := w.withheld[name]; !withheld {
