@@ -55,6 +55,9 @@ func (s *loginSite) restoreOpenCopy(declaration string, refusal int, retire func
 	open := s.addOpenApp("blog")
 	s.Rollcall("route", "set", "blog.example.org", "blog", "--wait")
 	s.whileStopped("backup")
+	// An Envoy that reconnects with more routes than the server has would keep them for 30 s.
+	s.AwaitLogLine(s.server, "client connected")
+	s.Rollcall("route", "set", "blog.example.org", "blog", "--wait")
 	protected := []*httptest.Server{s.startProtectedApp(), s.startProtectedApp()}
 	registerProtected := func() {
 		for _, app := range protected {
@@ -80,8 +83,7 @@ func TestWaitForAWithheldLoginNamesTheMissingService(t *testing.T) {
 	forEachADS(t, func(s *loginSite, api envoy.API) {
 		spare := s.addOpenApp("shop")
 		s.whileStopped("backup")
-		late := s.addOpenApp("late")
-		s.AwaitHealthyCount("late", 1)
+		registerAgain := s.addLateService()
 		s.whileStopped("restore")
 		s.awaitWithheldRoutes("late")
 
@@ -95,7 +97,7 @@ func TestWaitForAWithheldLoginNamesTheMissingService(t *testing.T) {
 			s.Rollcall("drain", "shop", spare.Listener.Addr().String(), "--wait")
 		}
 
-		s.register("late", late, "")
+		registerAgain()
 		s.Rollcall(append(setLogin, "--wait")...)
 		s.assertAsks(shopURL)
 	})
@@ -105,8 +107,7 @@ func TestProtectedCopyGetsNoRequestsWhileItsClosedRouteIsWithheld(t *testing.T) 
 	harness.Parallel(t)
 	withOnlyServer(t, envoy.DeltaADS, func(s *loginSite, _ envoy.API) {
 		s.whileStopped("backup")
-		late := s.addOpenApp("late")
-		s.AwaitHealthyCount("late", 1)
+		registerAgain := s.addLateService()
 		s.whileStopped("restore")
 		s.awaitWithheldRoutes("late")
 
@@ -115,7 +116,7 @@ func TestProtectedCopyGetsNoRequestsWhileItsClosedRouteIsWithheld(t *testing.T) 
 			s.AwaitServedCount("shop", 2)
 		}, http.StatusOK)
 		s.callDuring(shopURL, func() {
-			s.register("late", late, "")
+			registerAgain()
 			s.AwaitHealthyCount("shop", 2)
 			s.awaitStatus(shopURL, http.StatusServiceUnavailable)
 		}, http.StatusOK, http.StatusServiceUnavailable)
@@ -147,6 +148,17 @@ func (s *loginSite) addOpenApp(service string) *httptest.Server {
 	app := s.serve(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	s.register(service, app, "")
 	return app
+}
+
+// addLateService starts the service late, and waits until Envoy has its route. It returns a function that repeats the
+// registration.
+func (s *loginSite) addLateService() (register func()) {
+	s.T.Helper()
+	app := s.serve(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	register = func() { s.register("late", app, `,"routes":["late.example.org"]`) }
+	register()
+	s.awaitStatus("https://late.example.org/", http.StatusOK)
+	return register
 }
 
 // whileStopped stops the EDS server, runs "backup" or "restore" on its data, and starts it again.
