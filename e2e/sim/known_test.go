@@ -22,7 +22,29 @@ var knownViolations = []knownViolation{{
 	name:       "a server that was cut off during a reboot has vouched for the machine's old containers",
 	invariants: []*invariant{requestsReachTheirService},
 	matches:    followsRebootBehindPartition,
+}, {
+	name:       "a restored server has reported a machine as down because the endpoints in the backup have been replaced",
+	invariants: []*invariant{statusIsTrue},
+	matches:    followsRestoreOfReplacedCopies,
+}, {
+	name:       "a server that has lost its data just after a restore has started with another gossip key than the members",
+	invariants: []*invariant{healthyEndpointsStay},
+	matches:    followsLossJustAfterRestore,
 }}
+
+// followsRestoreOfReplacedCopies reports whether the problem is about a machine in the seeds with logins, whose copies never
+// return to the ports that they had in the backup.
+func followsRestoreOfReplacedCopies(w *world, v violation) bool {
+	return w.operator.login != nil && w.round.has("restore") && v.problem.Kind == "machine"
+}
+
+// followsLossJustAfterRestore reports whether the only server has lost its data soon after a restore had changed the gossip
+// key, and the application needs that key.
+func followsLossJustAfterRestore(w *world, v violation) bool {
+	needsGossipKey := !v.app.kind.usesHTTP()
+	hasLostAll := w.round.has("lost-disk") && len(w.servers) == 1
+	return w.hasCA && needsGossipKey && hasLostAll && w.round.diskLostAt.Sub(w.restoredAt) < afterServerStart
+}
 
 // followsDelayedRenewal reports whether the application may have lost its address to a request that its crashed
 // predecessor sent during a partition. A server recognizes a delayed renewal only if its instance has deregistered, which a
