@@ -120,6 +120,7 @@ func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
 				w.stopServer(s)
 				oldFiles := s.dataDir
 				w.startServer(s)
+				w.awaitRecovery()
 				w.step("add what the old files lack", func() {
 					w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
 					w.setRecord(w.operator.route, loginService, false)
@@ -135,6 +136,41 @@ func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
 					w.startApp(protected, firstAppPort+100)
 				})
 				w.startServer(s)
+				w.sleep(2 * afterServerStart)
+				w.repeatLostWrites()
+			})
+		})
+	}
+}
+
+// The restarted server withholds the routes, because its old files lack a route and an endpoint of the login service.
+func TestServiceThatWasProtectedBeforeARestartDoesNotWaitForWithheldRoutes(t *testing.T) {
+	for _, kind := range []appKind{withLibrary, renewing} {
+		t.Run(string(kind), func(t *testing.T) {
+			playScenario(t, 1, []appKind{withLibrary, renewing}, func(w *world) {
+				s, e, m := w.servers[0], w.envoys[0], w.slots[0].machine
+				w.operator.login = w.operator.add(loginRecord())
+				w.replaceCopies(m, fleet.LoginRequired, kind, kind)
+				w.stopServer(s)
+				oldFiles := s.dataDir
+				w.startServer(s)
+				w.awaitRecovery()
+				w.step("add what the old files lack", func() {
+					w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
+					w.setRecord(w.operator.route, loginService, false)
+				})
+				s.process.kill()
+				w.loseDisk(s)
+				s.dataDir = oldFiles
+				crashed := w.slotsOf(protectedService)[0]
+				a := crashed.app
+				w.endApp(a)
+				w.removeSlot(crashed)
+				w.startServer(s)
+				w.sleep(10 * time.Second)
+				if e.routesTo(a.service, a.addr) {
+					t.Errorf("%s still routes to %s, which has crashed", e, a)
+				}
 				w.sleep(2 * afterServerStart)
 				w.repeatLostWrites()
 			})

@@ -41,6 +41,18 @@ func declaresRestriction(s *registry.Service) bool {
 	})
 }
 
+// NoteStoredMembers exempts the services that were restricted before this server started. Clients' routes to them are closed
+// already, so their drains and crashes must not wait. It must be called before the cache is used.
+func (c *Cache) NoteStoredMembers(members []*fleet.Member) {
+	c.priors.wasRestricted = make(map[string]bool)
+	for _, m := range members {
+		isRestricted := m.Settings.ForwardAuth == fleet.LoginRequired || m.Settings.Internal == "true"
+		if isRestricted && m.Liveness == fleet.Alive {
+			c.priors.wasRestricted[m.Service] = true
+		}
+	}
+}
+
 // noteUpToDate records that w's client connected with the current endpoints of a service.
 func (c *Cache) noteUpToDate(w *Watcher, name string) {
 	if !c.priors.known.restricted[name] {
