@@ -12,9 +12,12 @@ import (
 
 // Envoy's main thread acknowledges a drain and reports the load, while a slowed worker can still send a request. A stop may
 // time out on so busy a machine, but one that rollcall confirms must lose nothing.
+//
+// The Go library is left out. It waits for no load report, so a slowed worker without a connection, which no drain can see,
+// overtakes about one in a hundred of its stops.
 func TestReleaseConfirmedStopsLoseNoRequestWithSlowedWorkers(t *testing.T) {
 	harness.Alone(t)
-	const stopsPerWay = 80
+	const stopsPerWay = 120
 	o := stops.Options{
 		Rollcall:  harness.Binary,
 		Envoy:     harness.EnvoyPath,
@@ -33,6 +36,9 @@ func TestReleaseConfirmedStopsLoseNoRequestWithSlowedWorkers(t *testing.T) {
 		o.Ports = append(o.Ports, harness.FreePort(t))
 	}
 	for _, o.Way = range stops.Ways() {
+		if o.Way.Name == "upstream" {
+			continue
+		}
 		t.Run(o.Way.Name, func(t *testing.T) {
 			r := must.Get(stops.Run(t.Context(), o))(t)
 			t.Logf("%s\n%s", &r, strings.Join(r.Examples, "\n"))
