@@ -16,7 +16,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
@@ -41,13 +40,7 @@ func (app *keepAliveApp) connect(t *testing.T) net.Conn {
 	return conn
 }
 
-func registerKeepAliveApp(h *harness.Fleet, app *keepAliveApp, flags ...string) *localfleet.Process {
-	args := []string{"register", "--service", h.Service, "--address", app.addr, "--health", "tcp",
-		"--join", h.Addresses.Gossip, "--fleet", h.Pool}
-	return h.StartRollcall(h.T.TempDir(), append(args, flags...)...)
-}
-
-// The connection stands for that of a worker thread that lags, which load reports do not show either.
+// The test's idle connection imitates a lagging worker thread, because load reports show neither of them.
 func TestStopWaitsASecondForAnOpenConnectionAndThenSucceeds(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t)
@@ -58,7 +51,7 @@ func TestStopWaitsASecondForAnOpenConnectionAndThenSucceeds(t *testing.T) {
 
 	for way, register := range map[string]func(*keepAliveApp) (stop func()){
 		"rollcall register": func(app *keepAliveApp) func() {
-			registrar := registerKeepAliveApp(p.Fleet, app)
+			registrar := registerAddress(p.Fleet, app.addr)
 			return func() {
 				must.NoError(t, registrar.Signal(syscall.SIGTERM))
 				if log := harness.AwaitExit(t, registrar, 0); strings.Contains(log, "drain incomplete") {
@@ -98,7 +91,7 @@ func TestDrainTimeoutGivesTheAddressOfAConnectionThatMayBeAnotherPrograms(t *tes
 	h := harness.New(t)
 	h.AddEDS()
 	app := startKeepAliveApp(t)
-	registrar := registerKeepAliveApp(h, app, "--drain-timeout", "8s")
+	registrar := registerAddress(h, app.addr, "--drain-timeout", "8s")
 	h.AwaitServedCount(h.Service, 1)
 	h.AddDynamicEnvoy(envoy.DeltaADS)
 	h.AwaitMetric(fmt.Sprintf("rollcall_load_reporters{service=%q}", h.Service), 1)

@@ -13,11 +13,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
+// registerAddress starts `rollcall register` for an address, without waiting for it.
+func registerAddress(h *harness.Fleet, addr string, flags ...string) *localfleet.Process {
+	h.T.Helper()
+	args := []string{"register", "--service", h.Service, "--address", addr, "--health", "tcp",
+		"--join", h.Addresses.Gossip, "--fleet", h.Pool}
+	return h.StartRollcall(h.T.TempDir(), append(args, flags...)...)
+}
+
 // startRegistrar starts `rollcall register` for an application, and waits until Envoy has the endpoint on its behalf.
 func startRegistrar(h *harness.Fleet, app *localfleet.Upstream, drainTimeout string) *localfleet.Process {
 	h.T.Helper()
-	p := h.StartRollcall(h.T.TempDir(), "register", "--service", h.Service, "--address", localfleet.LoopbackAddr(app.Port),
-		"--health", "tcp", "--drain-timeout", drainTimeout, "--join", h.Addresses.Gossip, "--fleet", h.Pool)
+	p := registerAddress(h, localfleet.LoopbackAddr(app.Port), "--drain-timeout", drainTimeout)
 	harness.AwaitLog(h.T, p, "endpoint in service")
 	return p
 }

@@ -109,7 +109,23 @@ func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
 	}
 }
 
-// The login service has lost an endpoint, so the restarted server withholds the routes, of which the Envoy has an open one.
+// crashWithOldFiles kills a server, and leaves it with files that lack a route and an endpoint of the login service on m.
+// The server therefore withholds the routes at its next start.
+func (w *world) crashWithOldFiles(s *server, m *machine) {
+	w.stopServer(s)
+	oldFiles := s.dataDir
+	w.startServer(s)
+	w.awaitRecovery()
+	w.step("add what the old files lack", func() {
+		w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
+		w.setRecord(w.operator.route, loginService, false)
+	})
+	s.process.kill()
+	w.loseDisk(s)
+	s.dataDir = oldFiles
+}
+
+// The Envoy keeps its open route to the service while the restarted server withholds the routes.
 func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"they start before the server": 0, "they start during its wait": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -117,17 +133,7 @@ func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
 				s, open := w.servers[0], w.slots[0]
 				m := open.machine
 				w.operator.login = w.operator.add(loginRecord())
-				w.stopServer(s)
-				oldFiles := s.dataDir
-				w.startServer(s)
-				w.awaitRecovery()
-				w.step("add what the old files lack", func() {
-					w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
-					w.setRecord(w.operator.route, loginService, false)
-				})
-				s.process.kill()
-				w.loseDisk(s)
-				s.dataDir = oldFiles
+				w.crashWithOldFiles(s, m)
 				w.later(delay, func() {
 					w.endApp(open.app)
 					w.removeSlot(open)
@@ -143,7 +149,6 @@ func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
 	}
 }
 
-// The restarted server withholds the routes, because its old files lack a route and an endpoint of the login service.
 func TestServiceThatWasProtectedBeforeARestartDoesNotWaitForWithheldRoutes(t *testing.T) {
 	for _, kind := range []appKind{withLibrary, renewing} {
 		t.Run(string(kind), func(t *testing.T) {
@@ -151,17 +156,7 @@ func TestServiceThatWasProtectedBeforeARestartDoesNotWaitForWithheldRoutes(t *te
 				s, e, m := w.servers[0], w.envoys[0], w.slots[0].machine
 				w.operator.login = w.operator.add(loginRecord())
 				w.replaceCopies(m, fleet.LoginRequired, kind, kind)
-				w.stopServer(s)
-				oldFiles := s.dataDir
-				w.startServer(s)
-				w.awaitRecovery()
-				w.step("add what the old files lack", func() {
-					w.addSlot(&slot{machine: m, kind: registeredOnce, service: loginService})
-					w.setRecord(w.operator.route, loginService, false)
-				})
-				s.process.kill()
-				w.loseDisk(s)
-				s.dataDir = oldFiles
+				w.crashWithOldFiles(s, m)
 				crashed := w.slotsOf(protectedService)[0]
 				a := crashed.app
 				w.endApp(a)

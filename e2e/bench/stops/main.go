@@ -11,7 +11,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
@@ -118,7 +117,7 @@ func (c *config) prepare(ctx context.Context) (builds []build, err error) {
 		return nil, err
 	}
 	c.App = filepath.Join(c.Dir, "app")
-	if err := runCommand(ctx, "go", "build", "-o", c.App, "./e2e/bench/peers/app"); err != nil {
+	if err := binaries.RunCommand(ctx, "go", "build", "-o", c.App, "./e2e/bench/peers/app"); err != nil {
 		return nil, err
 	}
 	current, err := binaries.Build(ctx, c.Dir)
@@ -126,7 +125,7 @@ func (c *config) prepare(ctx context.Context) (builds []build, err error) {
 		return nil, err
 	}
 	if filepath.Dir(current) != c.Dir { // Without a copy, a later make build would change the binaries in mid-run.
-		if err := runCommand(ctx, "cp", current, current+"-eds", c.Dir); err != nil {
+		if err := binaries.RunCommand(ctx, "cp", current, current+"-eds", c.Dir); err != nil {
 			return nil, err
 		}
 	}
@@ -145,13 +144,6 @@ func (c *config) prepare(ctx context.Context) (builds []build, err error) {
 		c.Ports = append(c.Ports, port)
 	}
 	return append(builds, build{"current", filepath.Join(c.Dir, "rollcall")}), nil
-}
-
-func runCommand(ctx context.Context, name string, args ...string) error {
-	if out, err := exec.CommandContext(ctx, name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", name, err, out)
-	}
-	return nil
 }
 
 // selectSetups returns the rows of each wanted setup, one for each build.

@@ -15,10 +15,10 @@ func BuildCommit(ctx context.Context, commit, dir string) (string, error) {
 	if err := os.Mkdir(tree, 0o700); err != nil {
 		return "", err
 	}
-	if err := runCommand(ctx, "git", "archive", "--output", archive, commit); err != nil {
+	if err := RunCommand(ctx, "git", "archive", "--output", archive, commit); err != nil {
 		return "", err
 	}
-	if err := runCommand(ctx, "tar", "-xf", archive, "-C", tree); err != nil {
+	if err := RunCommand(ctx, "tar", "-xf", archive, "-C", tree); err != nil {
 		return "", err
 	}
 	return BuildTree(ctx, tree)
@@ -33,7 +33,8 @@ func BuildTree(ctx context.Context, tree string) (string, error) {
 	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))
 }
 
-func runCommand(ctx context.Context, name string, args ...string) error {
+// RunCommand runs a build step. If it fails, the error includes its output.
+func RunCommand(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s %s: %w\n%s", name, cmp.Or(args...), err, out)
