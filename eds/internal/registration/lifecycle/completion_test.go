@@ -48,7 +48,7 @@ func TestOnlyTheServerOnTheEndpointsMachineIsAskedToWaitForItsConnections(t *tes
 			r.WaitClosedAt = func(_ context.Context, _ *fleet.Member, addr netip.AddrPort) {
 				asked++
 				if addr != r.key.Addr || !r.hasLeft() {
-					r.t.Errorf("it asks about %s, and the registration has ended: %v", addr, r.hasLeft())
+					r.t.Errorf("the query is about %s, and the registration was removed: %v", addr, r.hasLeft())
 				}
 			}
 			done := r.leave(time.Minute)
