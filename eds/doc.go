@@ -20,8 +20,9 @@
 //     proposalForMember (eds/internal/registry/proposal.go), and step 3 repeats. If many endpoints time out at once, the
 //     guard overrules that proposal (eds/internal/registry/guard.go).
 //  5. An operator overrides. An HTTP request drains an endpoint or changes its weight, for example
-//     (eds/internal/api/hosts.go). The server stores that as an override (eds/internal/override/write.go). The registry
-//     applies it on top of its observations (eds/internal/registry/overrides.go), and step 3 repeats.
+//     (eds/internal/api/hosts.go). The server checks the write and stores it as an override
+//     (eds/internal/api/commit/commit.go), and warns of what may surprise (eds/internal/api/warn/warn.go). The registry
+//     applies the override on top of its observations (eds/internal/registry/overrides.go), and step 3 repeats.
 //  6. The status explains an outage. It finds symptoms in the Snapshot and in the Envoys' reports
 //     (eds/internal/status/find.go), and adds the cause of each (eds/internal/status/explain.go).
 //

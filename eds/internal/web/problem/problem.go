@@ -26,6 +26,22 @@ func Errorf(status int, format string, args ...any) *Problem {
 	}}
 }
 
+// BadRequestf returns a Problem with status 400. Like Conflictf and Unavailablef, it is for packages that reject requests,
+// but must not import net/http.
+func BadRequestf(format string, args ...any) *Problem {
+	return Errorf(http.StatusBadRequest, format, args...)
+}
+
+// Conflictf returns a Problem with status 409.
+func Conflictf(format string, args ...any) *Problem {
+	return Errorf(http.StatusConflict, format, args...)
+}
+
+// Unavailablef returns a Problem with status 503.
+func Unavailablef(format string, args ...any) *Problem {
+	return Errorf(http.StatusServiceUnavailable, format, args...)
+}
+
 // Respond sends a problem document with the given HTTP status and detail.
 func Respond(w http.ResponseWriter, status int, detail string) { Errorf(status, "%s", detail).Write(w) }
 
