@@ -7,8 +7,8 @@ import "time"
 // answer).
 //
 // Its observations are also unreliable just after an isolation ends, and after the process resumes from a pause. It
-// then removes no endpoint for silence until each endpoint has had time to answer a probe, and distrusts gossip until
-// gossip has had time to recover.
+// then removes no endpoint for silence until each endpoint has had time to answer a probe, and none on the evidence of
+// gossip alone until gossip has had time to recover. These are its two grace periods.
 func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	wasIsolated := r.isolated
 	r.isolated = isIsolated(in, services)
@@ -16,7 +16,7 @@ func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	// server counts as isolated. A probe that was lost just before the recovery could then remove a healthy endpoint.
 	anyAnswered, anyTimedOut := surveyLastProbes(services)
 	if r.onlyTimeouts && anyAnswered {
-		r.distrustSilence(in.Now)
+		r.startSilenceGrace(in.Now)
 	}
 	r.onlyTimeouts = anyTimedOut
 
@@ -27,16 +27,16 @@ func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	if since.IsZero() {
 		return
 	}
-	r.distrustSilence(since)
-	if t := since.Add(gossipRecoveryTime); t.After(r.distrustGossipUntil) {
-		r.distrustGossipUntil = t
+	r.startSilenceGrace(since)
+	if t := since.Add(gossipRecoveryTime); t.After(r.gossipGraceUntil) {
+		r.gossipGraceUntil = t
 	}
 }
 
-// distrustSilence keeps timeouts from removing any endpoint for one round of probes after since.
-func (r *Registry) distrustSilence(since time.Time) {
-	if t := since.Add(r.opts.ProbeRound); t.After(r.distrustSilenceUntil) {
-		r.distrustSilenceUntil = t
+// startSilenceGrace keeps timeouts from removing any endpoint for one round of probes after since.
+func (r *Registry) startSilenceGrace(since time.Time) {
+	if t := since.Add(r.opts.ProbeRound); t.After(r.silenceGraceUntil) {
+		r.silenceGraceUntil = t
 	}
 }
 
