@@ -65,7 +65,7 @@ func compareVersions(a, b version) int {
 	}
 	// A check update counts as a statement only if the parts are merged afterwards. Otherwise it would make all the
 	// other contents of its version win too, although they may be outdated.
-	if a.sharesPartsWith(b) {
+	if a.canMergePartsWith(b) {
 		a.Stated = a.lastStatement()
 		b.Stated = b.lastStatement()
 	}

@@ -8,22 +8,28 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// A request to Consul's API changes only a part of a registration, such as the status of one check or the maintenance
-// mode, and its server copies the rest from a version that may be outdated. Each part is therefore a last-writer-wins
-// register of its own. conflict.go still chooses one of two versions, which provides the ID and the State, and the
-// winner then takes over each part for which the loser has a later value.
+// This file merges concurrent changes to different parts of one registration. A part is something that a request to
+// Consul's API changes separately, such as the status of one check or the maintenance mode.
 //
-// The store knows only the names and stamps of the parts. Their values are in the Lease, which Options.Combine can edit.
+// For example, an operator turns on maintenance at server A while the application updates a check at server B. Each server
+// writes a whole record, and copies the other part from its outdated version. If the later record simply won, one change
+// would be lost. Each part is therefore a last-writer-wins register of its own. conflict.go still chooses the winner of two
+// versions, which provides the ID and the State. mergeParts then copies each part for which the loser has a later value.
+//
+// A request states a part if it gives the part's value, whether or not that value is new. The store knows only the names
+// and stamps of the parts. Their values are in the Lease, which Options.Combine can edit.
 
 // Part says when one part of a registration's contents got its value.
 type Part struct {
-	// The last request that stated the value. A request that repeats the value advances it in place, as it does History.
+	// The time of the last request that stated the value. A request that only repeats the value updates this stamp without
+	// creating a new version of the record. See History.
 	Stated replica.Stamp `json:"Stated"`
-	// When a server last changed the value because of an observation. It decides only between values with the same
-	// statement, so an observation loses against every request that its server has missed.
+	// When a server last changed the value by itself, because of what it observed. It only breaks a tie in Stated, so an
+	// observation never outranks a request that its server had not received yet.
 	Observed replica.Stamp `json:"Observed,omitzero"`
 }
 
+// compare returns a positive number if p has the later value, and a negative one if o has.
 func (p Part) compare(o Part) int {
 	return cmp.Or(p.Stated.Compare(o.Stated), p.Observed.Compare(o.Observed))
 }
@@ -35,17 +41,17 @@ const maxParts = 256
 // contents of base. It must be deterministic and must not call the Store.
 type CombineFunc func(base, other Registration, parts []string) (Request, error)
 
-// partsAfter returns the stamps of the parts once req has been applied to prev, which may be nil. stamp is the time of
-// the request.
+// partsAfter returns the stamps of the parts once req has been applied to prev, which may be nil. The parts that req states
+// get stamp, the time of the request. The others keep their stamps from prev, unless req begins another registration.
 func (req Request) partsAfter(prev *entry, stamp replica.Stamp) map[string]Part {
 	if len(req.Parts) == 0 {
 		return nil
 	}
-	continues := prev.isRegistered() && prev.name() == req.name() && prev.member.Service == req.Member.Service
+	isSameRegistration := prev.isRegistered() && prev.name() == req.name() && prev.member.Service == req.Member.Service
 	parts := make(map[string]Part, len(req.Parts))
 	for name, isStated := range req.Parts {
 		part := Part{Stated: stamp}
-		if continues {
+		if isSameRegistration {
 			part = cmp.Or(prev.Parts[name], Part{Stated: prev.Stated}) // An earlier release stamps only the whole record.
 		}
 		if isStated && stamp.Compare(part.Stated) > 0 {
@@ -76,9 +82,10 @@ func (h History) lastStatement() replica.Stamp {
 	return last
 }
 
-// sharesPartsWith reports whether the versions can be combined part by part, because one registrar has made both under
-// the same name. Their IDs may differ, since a check update revives a refused registration with a new ID.
-func (v version) sharesPartsWith(other version) bool {
+// canMergePartsWith reports whether the versions can be merged part by part. They can if the same caller has registered both,
+// for the same service and under the same name. Their IDs may differ, because a check update gives a new ID to a
+// registration that had ended when its port refused connections.
+func (v version) canMergePartsWith(other version) bool {
 	if len(v.Parts) == 0 || len(other.Parts) == 0 {
 		return false
 	}
@@ -87,16 +94,18 @@ func (v version) sharesPartsWith(other version) bool {
 
 // laterPartsOf returns the names of the parts that v, the winner of a conflict, should take over from loser.
 //
-// A server that has missed both a deregistration and the next registration applies requests for the new registration to
-// its copy of the old one. A deregistered version therefore takes over parts too, and passes on those that were stated
-// after the winner claimed the address. Otherwise the result would depend on the order in which the servers sync.
+// A tombstone takes over parts and passes them on too. Suppose that an application deregisters and registers again, and
+// server B misses both. B then applies a check update for the new registration to its copy of the old one. If the
+// deregistration reaches B first, the tombstone must keep that update, or the result would depend on the order in which the
+// servers sync. It passes on only the parts that were stated after the winner claimed the address, because the others
+// belong to the old registration.
 func (v version) laterPartsOf(loser version) (names []string) {
-	if !v.sharesPartsWith(loser) {
+	if !v.canMergePartsWith(loser) {
 		return nil
 	}
 	for name, part := range loser.Parts {
-		belongsToOldRun := loser.isDeleted() && part.Stated.Compare(v.Claimed) <= 0
-		if part.compare(v.Parts[name]) > 0 && !belongsToOldRun {
+		belongsToOldRegistration := loser.isDeleted() && part.Stated.Compare(v.Claimed) <= 0
+		if part.compare(v.Parts[name]) > 0 && !belongsToOldRegistration {
 			names = append(names, name)
 		}
 	}
@@ -104,7 +113,8 @@ func (v version) laterPartsOf(loser version) (names []string) {
 }
 
 // mergeParts updates the current entry, which has just won against loser, with the parts for which loser has later
-// values. If that changes the contents, the result is a new version. The caller holds mu.
+// values. If that changes the contents, it writes and replicates a new version. Otherwise it only saves the later stamps. The
+// caller holds mu.
 func (s *Store) mergeParts(now time.Time, loser version) {
 	e := s.entries.Get(loser.Addr)
 	later := version{e.Registration, e.member.Service}.laterPartsOf(loser)
@@ -131,7 +141,7 @@ func (s *Store) mergeParts(now time.Time, loser version) {
 	}
 }
 
-// latestParts returns the later stamps from a and b for each of the given parts.
+// latestParts returns, for each key of names, the later of its stamps in a and b.
 func latestParts(names map[string]bool, a, b map[string]Part) map[string]Part {
 	parts := make(map[string]Part, len(names))
 	for name := range names {
