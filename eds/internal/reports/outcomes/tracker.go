@@ -1,6 +1,9 @@
 // Package outcomes adds up what the callers of each service got, as `rollcall envoy run` reports it, and decides whether
 // too many get errors or no answer. Latency is shown but never judged, and nothing here affects traffic.
 //
+// Time is divided into intervals of 10 seconds. Reports are added to the open interval. When it closes, each service is
+// judged by its last minute (window.go) and by its last 15 minutes (lasting.go), and the result is kept in a Record.
+//
 // Every EDS server receives every Envoy's reports, so each has the figures of the whole fleet. They must never be added
 // across servers. A service takes a limited amount of memory, however many Envoys report on it.
 package outcomes
@@ -28,23 +31,24 @@ type Options struct {
 type Tracker struct {
 	opts Options
 
-	mu              sync.Mutex
+	mu              sync.Mutex // Guards the fields below.
 	services        map[string]*service
-	saved           map[string]Record // The map is replaced, never modified.
-	closedIntervals int
+	saved           map[string]Record // The last argument of Options.Save. The map is replaced, never modified.
+	closedIntervals int               // How many intervals have closed since the server started.
 }
 
+// service is what a Tracker knows about the requests to one service.
 type service struct {
-	recentIntervals // Summed over all Envoys.
-	suspects        suspects
-	history         errorHistory
-	hadTotalOutage  bool   // Whether history includes a total outage that was reported as a problem.
-	heldIntervals   int    // How many intervals have closed during the active hold.
-	total           counts // All closed intervals since the server started.
-	record          Record
+	recentIntervals              // The last minute and the open interval, summed over all Envoys.
+	suspects        suspects     // The last minute of each Envoy that leaves requests unanswered.
+	history         errorHistory // The last 15 minutes, in which to find errors that are too rare for one minute.
+	total           counts       // All closed intervals since the server started.
+	record          Record       // The conclusions, which are saved.
 
-	pin         pinState // As of the last closed interval.
-	hasLeftPage bool     // Whether a maintenance page ended in the last closed interval.
+	hadTotalOutage bool     // Whether history includes a total outage that was reported as a problem.
+	holdIntervals  int      // How many intervals have closed since requests began to wait for an endpoint.
+	pin            pinState // The service's pin when the last interval closed.
+	hasLeftPage    bool     // Whether a maintenance page ended in the last closed interval.
 }
 
 func newService(record Record) *service { return &service{record: record, suspects: make(suspects)} }
@@ -91,14 +95,9 @@ func (t *Tracker) CloseInterval(now time.Time) map[string]client.Callers {
 		if s.open.counts != (counts{}) {
 			figures[name] = s.open.view()
 		}
-		s.total.add(s.open.counts)
 		svc, _ := snap.Find(name)
-		s.trackPin(now, &svc)
-		s.history.addInterval(s.open.judged().counts)
-		s.closeInterval()
-		s.suspects.closeInterval()
-		s.trackHold(&svc)
-		s.judge(now, t.closedIntervals, t.opts.MaxFailed)
+		s.startNextInterval(now, &svc)
+		s.updateRecord(now, t.closedIntervals, t.opts.MaxFailed)
 		if s.record != (Record{}) {
 			records[name] = s.record
 		}
@@ -110,29 +109,41 @@ func (t *Tracker) CloseInterval(now time.Time) map[string]client.Callers {
 	return figures
 }
 
-// trackHold marks the intervals of a hold that has ended without an endpoint. All of its requests fail at that moment,
-// which would otherwise pass for a short burst and delay the problem.
-func (s *service) trackHold(svc *registry.Service) {
+// startNextInterval closes the open interval, and adds it to the service's totals and history. svc is the service as the
+// latest Snapshot has it.
+func (s *service) startNextInterval(now time.Time, svc *registry.Service) {
+	s.total.add(s.open.counts)
+	s.trackPin(now, svc)
+	s.history.addInterval(s.open.judged().counts)
+	s.closeInterval()
+	s.suspects.closeInterval()
+	s.markFailedHold(svc)
+}
+
+// markFailedHold counts the intervals of a hold as failing if the hold has ended without an endpoint. During a hold, Envoy lets
+// requests wait for the service's next endpoint. If none comes, they all fail in one interval, which would look like a short
+// burst of errors and delay the problem.
+func (s *service) markFailedHold(svc *registry.Service) {
 	if svc.RequestHold.IsActive() {
-		s.heldIntervals++
+		s.holdIntervals++
 		return
 	}
-	if s.heldIntervals == 0 {
+	if s.holdIntervals == 0 {
 		return
 	}
 	if served, _ := svc.Count(); served == 0 {
-		held := s.window().latest(min(s.heldIntervals+1, windowIntervals)) // The hold ended in the latest interval.
+		held := s.window().latest(min(s.holdIntervals+1, windowIntervals)) // The hold ended in the latest interval.
 		for i := range held {
-			held[i].wasHeldInVain = held[i].responses == 0
+			held[i].hadFailedHold = held[i].responses == 0
 		}
 	}
-	s.heldIntervals = 0
+	s.holdIntervals = 0
 }
 
-// judge updates the record, after the given number of intervals since the server started.
-func (s *service) judge(now time.Time, intervals int, maxFailed float64) {
-	// A total outage has a clear end, and is then forgotten. Otherwise, the service's usual few errors would prolong the
-	// problem for ever, and a short restart would raise it again.
+// updateRecord decides whether the service has a problem. intervals is how many have closed since the server started.
+func (s *service) updateRecord(now time.Time, intervals int, maxFailed float64) {
+	// When a total outage ends, its errors are cleared from the history. If they stayed, the service's usual few errors would
+	// keep the problem open for ever, and a short restart would raise it again.
 	if s.hadTotalOutage && !s.history.isMostlyFailing() {
 		clear(s.history[:])
 		s.hadTotalOutage = false
@@ -145,8 +156,8 @@ func (s *service) judge(now time.Time, intervals int, maxFailed float64) {
 	}
 }
 
-// dropServices forgets the services that no longer exist, and those whose figures include another's requests. The caller
-// must hold mu.
+// dropServices forgets the services that no longer exist, and those whose statistics Envoy mixes with those of another
+// service (see findAmbiguousNames). The caller must hold mu.
 func (t *Tracker) dropServices(snap *registry.Snapshot) {
 	ambiguous := findAmbiguousNames(snap)
 	maps.DeleteFunc(t.services, func(name string, _ *service) bool {

@@ -34,8 +34,8 @@ type interval struct {
 	counts
 	// The names of the Envoys that reported server errors, and of those that reported unanswered requests.
 	withErrors, withUnanswered []string
-	// Whether it has no responses because of a hold that then expired. Its errors are counted in a later interval.
-	wasHeldInVain bool
+	// Whether it has no responses because its requests waited for an endpoint that never came. See markFailedHold.
+	hadFailedHold bool
 	// The server errors that are shown but not judged, because they belong to a maintenance page.
 	excusedErrors uint64
 }
@@ -95,7 +95,7 @@ func (w window) countIntervals(matches func(counts) bool) (n int) {
 
 func (w window) countFailingIntervals(share float64) (n int) {
 	for i := range w {
-		if w[i].wasHeldInVain || w[i].failsAtLeast(share) {
+		if w[i].hadFailedHold || w[i].failsAtLeast(share) {
 			n++
 		}
 	}
