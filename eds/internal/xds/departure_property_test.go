@@ -146,7 +146,7 @@ func (v *simulatedClient) reply() {
 func (v *simulatedClient) poll() {
 	for begin := time.Now(); time.Since(begin) < ms(v.Lifetime); time.Sleep(ms(v.PollInterval)) {
 		req := &discoveryv3.DiscoveryRequest{Node: &corev3.Node{Id: "envoy-1", Locality: v.locality()}, ResourceNames: []string{"web"}, VersionInfo: v.version}
-		c, _ := v.server.ledger.Poll(restV3.poller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
+		c, _ := v.server.ledger.Poll(restV3.identifyPoller(req, fmt.Sprintf("%p", v)), "peer", time.Now())
 		p, _ := v.server.handlePoll(context.Background(), c, req, ms(v.LongPoll))
 		if (v.Answer == rejects && v.version != "") || p.Version == v.version {
 			continue
