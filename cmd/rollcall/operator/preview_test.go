@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -51,6 +52,34 @@ func TestLastEndpointIsTakenOutOnlyWithYesInAScript(t *testing.T) {
 		step{"drain web 1f0cf --yes", 0, "0 of 2 endpoints of the service are served\n"},
 		step{"exclude web 1f0cf", 0, "0 of 2"}, // nothing is left to lose
 	)
+}
+
+func TestRefusedChangeDoesNotWarnAsIfItHadHappened(t *testing.T) {
+	const outage = "warning: web is left with no endpoint in service"
+	r := newTestAPI(t)
+	r.mustRun("drain", "web", "1f0c0")
+	file := r.writeFile("services: {web: {hosts: {'127.0.0.1:8082': {state: drain}}}}")
+	for _, line := range []string{"drain web 1f0cf", "exclude web 1f0cf", "drain --zone z1", "apply -f " + file} {
+		var stderr bytes.Buffer
+		root := newRoot()
+		root.SetOut(io.Discard)
+		root.SetErr(&stderr)
+		root.SetArgs(strings.Fields(line))
+		err := root.ExecuteContext(t.Context())
+		if cli.ExitCode(err) != cli.ExitUsage || stderr.String() != "rollcall: this change has warnings, which --dry-run shows\n" {
+			t.Errorf("%s: %v, after %q; want a refusal that only mentions the warnings", line, err, stderr.String())
+		}
+		if _, warnings := r.typeLine(line + " --dry-run"); !strings.Contains(warnings, outage) {
+			t.Errorf("%s --dry-run warns of %q, want %q", line, warnings, outage)
+		}
+	}
+	asked, _ := runAtTerminal(t, "n\n", "drain", "web", "1f0cf")
+	if !strings.Contains(asked, "if you continue, the following will apply:\nrollcall: "+outage) {
+		t.Errorf("a person is asked %q, want the warning as a consequence of continuing", asked)
+	}
+	if _, warnings := r.typeLine("drain web 1f0cf --yes"); strings.Count(warnings, outage) != 1 {
+		t.Errorf("the confirmed drain warns of %q, want %q once", warnings, outage)
+	}
 }
 
 // Another operator drains the other endpoint after the dry run.
