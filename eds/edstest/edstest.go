@@ -72,6 +72,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+	runUntilCleanup(t, store.Run)
 	logger := slog.New(slog.DiscardHandler)
 	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	discovery := xds.New(xds.Options{Ledger: clients, Loads: reports, Logger: logger})

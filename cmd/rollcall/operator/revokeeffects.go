@@ -56,7 +56,7 @@ func (s revocationSurvey) warnings(m client.Machine) (warnings []string) {
 
 // drainedPartOf returns what o keeps out of service by the address or name of m, and false if there is nothing.
 func drainedPartOf(m client.Machine, o client.Override) (string, bool) {
-	if o.State != client.Drain && o.State != client.Exclude {
+	if !takesOut(o.State) {
 		return "", false
 	}
 	if addr, err := netip.ParseAddrPort(o.Host); err == nil {

@@ -25,6 +25,7 @@ type waitFlags struct {
 	// Extra time to wait after the ACKs, for requests in flight.
 	linger     time.Duration
 	waitResult *client.Waited // The outcome of waiting, or nil if the write did not wait.
+	drains     []writtenDrain // These must still be active after lingering.
 }
 
 const defaultWaitTimeout = draintime.DefaultWait
@@ -37,7 +38,7 @@ func (w *waitFlags) add(c *cobra.Command) {
 		0, "how long to wait for acknowledgements, at most 10m; implies --wait "+
 			"(default 10s)")
 	fs.DurationVar(&w.linger, "linger", 0, "extra time to wait after the acknowledgements, so that requests in flight "+
-		"can finish; implies --wait")
+		"can finish; fails if a drain ends meanwhile; implies --wait")
 	for _, name := range []string{"wait-timeout", "linger"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
@@ -71,13 +72,15 @@ func (f *overrideFlags) withClient(
 		if err != nil || f.waitResult == nil {
 			return err
 		}
-		return f.finishWait(ctx, out)
+		if err := f.reportWait(out); err != nil {
+			return err
+		}
+		return f.lingerAndVerify(ctx, c)
 	})
 }
 
-// finishWait reports the outcome of waiting for ACKs, and then sleeps for --linger so that requests in flight can
-// finish.
-func (f *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
+// reportWait reports the outcome of waiting for ACKs.
+func (f *overrideFlags) reportWait(out io.Writer) error {
 	if !f.waitResult.Acked {
 		behind := cmp.Or(strings.Join(f.waitResult.Behind, "; "), "the timeout was too short to confirm it")
 		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the change is active, but not every Envoy has "+
@@ -90,15 +93,5 @@ func (f *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
 	case f.waitResult.ConnectedOnly:
 		text = "acknowledged by every connected Envoy"
 	}
-	if err := f.printDone(out, text); err != nil {
-		return err
-	}
-	timer := time.NewTimer(f.linger)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return f.printDone(out, text)
 }
