@@ -21,6 +21,10 @@ setups)
 	# It needs root, ip and nft.
 	scripts/as-built.sh go run ./e2e/bench/peers -setups "$@"
 	;;
+stalls)
+	# It needs root, ip and nft.
+	scripts/as-built.sh go run ./e2e/bench/peers -stalls "$@"
+	;;
 stops)
 	# With BASE, it builds that commit too, and the two builds take turns.
 	scripts/as-built.sh go run ./e2e/bench/stops ${BASE:+-against "$BASE"} "$@"
@@ -44,7 +48,7 @@ idle)
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
-	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, stops, fanout, gossip, agents or idle" >&2
+	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, stalls, stops, fanout, gossip, agents or idle" >&2
 	exit 2
 	;;
 esac

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -32,8 +33,8 @@ const (
 	slowWork   = 60 * normalWork
 )
 
-// endpoint is one instance of the application. Endpoints 0 and 1 share machine 1, endpoints 2 and 3 share machine 2, and
-// endpoint 4 has machine 3 to itself.
+// endpoint is one instance of the application. The endpoints are assigned to machines 1 to 3 in turn, so the first
+// three have a machine each, and the first of five shares its machine with one other.
 type endpoint struct {
 	machine int
 	ip      string
@@ -57,8 +58,9 @@ type deployment struct {
 	hosts     []string          // The hosts for which the proxy terminates TLS. Empty if it serves plain HTTP.
 	trusted   *x509.CertPool    // Verifies the certificates of the hosts.
 
-	isReloadable bool                // The proxy is started with whatever it needs to reload.
-	proxy        *localfleet.Process // The proxy, or the wrapper that runs it.
+	callerTimeout time.Duration       // A request of the load that takes longer is lost.
+	isReloadable  bool                // The proxy is started with whatever it needs to reload.
+	proxy         *localfleet.Process // The proxy, or the wrapper that runs it.
 }
 
 // newDeployment creates the machines. The caller must call close.
@@ -74,7 +76,7 @@ func newDeployment(ctx context.Context, tools tools, s stack) (*deployment, erro
 	d := &deployment{stack: s, tools: tools, dir: dir, network: network}
 	d.client = testfleet.NewClientVia(proxyAddr, true, network.Dialer(proxyMachine)).WithHost(service)
 	for i := range numEndpoints {
-		machine := 1 + i/2
+		machine := 1 + i%(numMachines-1)
 		d.endpoints = append(d.endpoints,
 			&endpoint{machine: machine, ip: network.Addr(machine), port: 9000 + i, work: normalWork})
 	}
@@ -96,9 +98,8 @@ func (d *deployment) close() error {
 // startAll starts the stack and its endpoints as a row requires, and waits until all of them answer through the proxy.
 func (d *deployment) startAll(ctx context.Context, r row) error {
 	d.isReloadable = r.reloads
-	if r.hasOneCopy {
-		d.endpoints = d.endpoints[:1]
-	}
+	d.endpoints = d.endpoints[:cmp.Or(r.copies, d.stack.copies, numEndpoints)]
+	d.callerTimeout = cmp.Or(r.callerTimeout, defaultCallerTimeout)
 	if r.httpsHosts > 0 {
 		if err := d.useHTTPS(r.httpsHosts); err != nil {
 			return err

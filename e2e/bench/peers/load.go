@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	requestsPerSecond = 200
-	callerTimeout     = 3 * time.Second // A request that takes longer is lost.
+	requestsPerSecond    = 200
+	defaultCallerTimeout = 3 * time.Second
 )
 
 // load sends POST requests on a fixed schedule, however many are unanswered. localfleet.Load is not suitable, because it

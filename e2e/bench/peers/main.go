@@ -3,7 +3,8 @@
 // namespaces of its own. The results are Markdown tables. docs/internals/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
-// with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go).
+// with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go), and with
+// -stalls it measures how soon the status reports a hung endpoint (stalls.go).
 package main
 
 import (
@@ -24,7 +25,7 @@ import (
 )
 
 // trialTimeout limits one trial, including the start of its deployment.
-const trialTimeout = 2 * time.Minute
+const trialTimeout = 5 * time.Minute
 
 // comparison is what one run measures and prints.
 type comparison struct {
@@ -35,18 +36,23 @@ type comparison struct {
 
 func main() {
 	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more; "+
-		"the throughput gets three times as many rounds")
+		"the hangs get two more, and the throughput gets three times as many rounds")
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
-		"crash, rolling, only-copy, hang, slow, machine, reload, upload, download, throughput, https-1, https-200")
+		"hang-of-five, hang-of-two, crash, rolling, only-copy, slow, machine, reload, upload, download, throughput, https-1, https-200")
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
-		"rollcall, envoy, rollcall-full-scan, rollcall-tcp, traefik, traefik-p2c, caddy, caddy-least, haproxy, "+
+		"rollcall, envoy, rollcall-full-scan, traefik, traefik-p2c, caddy, caddy-least, haproxy, "+
 		"haproxy-least")
-	comparesSetups := flag.Bool("setups", false, "compare setups of rollcall instead, with the rows crash, hang, slow and "+
-		"failing, and the stacks dynamic, two-servers, own-routes, static, weights and tcp")
+	comparesSetups := flag.Bool("setups", false, "compare setups of rollcall instead, with the rows hang-of-five, "+
+		"hang-of-two, crash, slow and failing, and the stacks dynamic, two-servers, own-routes, static, weights and tcp")
+	timesStalls := flag.Bool("stalls", false, "measure how soon the status reports a hung endpoint instead, with the rows "+
+		"impatient and patient, and the stacks 2, 3 and 5")
 	flag.Parse()
 	c := comparison{allRows(), allStacks(), printTable}
-	if *comparesSetups {
+	switch {
+	case *comparesSetups:
 		c = comparison{setupRows(), allSetups(), printSetups}
+	case *timesStalls:
+		c = comparison{stallRows(), stallStacks(), printStalls}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, c, *trials, *rowPattern, *stackPattern)

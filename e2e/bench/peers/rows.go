@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
@@ -22,18 +21,23 @@ const (
 	slowLoadTime = 3 * time.Second
 )
 
+// trial runs a scenario once on a new deployment, and adds what it has measured to results.
+type trial func(ctx context.Context, d *deployment, results samples) error
+
 // row is a scenario. It has either a trial, which fills one or two columns of the main table, or workloads, each of
 // which gets a table of its own.
 type row struct {
-	name            string   // The name for -rows.
-	once            bool     // One trial is enough, because it already covers many requests or many restarts.
-	slowEndpoint    bool     // The first endpoint is 60 times slower than the others.
-	failingEndpoint bool     // The first endpoint passes its health check, but fails every request of the load.
-	httpsHosts      int      // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
-	onlyStacks      []string // If set, only these stacks are measured.
-	reloads         bool     // The proxy is started with whatever it needs to reload.
-	hasOneCopy      bool     // The service has a single endpoint.
-	trial           func(ctx context.Context, d *deployment, results samples) error
+	name            string        // The name for -rows.
+	once            bool          // One trial is enough, because it already covers many requests or many restarts.
+	slowEndpoint    bool          // The first endpoint is 60 times slower than the others.
+	failingEndpoint bool          // The first endpoint passes its health check, but fails every request of the load.
+	httpsHosts      int           // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
+	onlyStacks      []string      // If set, only these stacks are measured.
+	reloads         bool          // The proxy is started with whatever it needs to reload.
+	copies          int           // The number of endpoints, if it is not the stack's.
+	extraTrials     int           // The row gets this many trials more than -trials says.
+	callerTimeout   time.Duration // Zero means defaultCallerTimeout.
+	trial           trial
 	workloads       []workload
 
 	// If set, the next stack's trial starts after this time, because a trial is idle for most of its duration.
@@ -45,7 +49,7 @@ func (r row) trialCount(requested int) int {
 	if r.once {
 		return 1
 	}
-	return requested
+	return requested + r.extraTrials
 }
 
 func allRows() []row {
@@ -53,11 +57,10 @@ func allRows() []row {
 	transferStacks := []string{"rollcall", "traefik"}
 	httpsStacks := []string{"rollcall", "traefik", "caddy"}
 	defaultStacks := []string{"rollcall", "traefik", "caddy", "haproxy"}
-	return []row{
+	return slices.Concat(hangRows(), []row{
 		{name: "crash", trial: crashAndRestart},
 		{name: "rolling", once: true, trial: restartInTurn},
-		{name: "only-copy", hasOneCopy: true, onlyStacks: defaultStacks, trial: restartOnlyCopy},
-		{name: "hang", trial: hangEndpoint},
+		{name: "only-copy", copies: 1, callerTimeout: patientCallerTimeout, onlyStacks: defaultStacks, trial: restartOnlyCopy},
 		{name: "slow", once: true, slowEndpoint: true, trial: measureSlowShare},
 		{name: "machine", trial: loseMachine},
 		{name: "reload", reloads: true, trial: reloadRepeatedly},
@@ -66,7 +69,7 @@ func allRows() []row {
 		{name: "throughput", workloads: []workload{http1()}},
 		{name: "https-1", httpsHosts: 1, onlyStacks: httpsStacks, workloads: []workload{http1(), http2()}},
 		{name: "https-200", httpsHosts: manyHosts, onlyStacks: httpsStacks, workloads: []workload{http1(), http2()}},
-	}
+	})
 }
 
 // underLoad runs a scenario while the load is sent, and returns the answers. The scenario begins at a random moment, so
@@ -76,11 +79,7 @@ func underLoad(ctx context.Context, d *deployment, scenario func(*load) error) (
 	if d.isReloadable { // A reload can close an open connection or refuse a new one, so the load needs both.
 		clients = append(clients, clientWithoutKeepAlive(d))
 	}
-	timeout := callerTimeout
-	if d.hasOneCopy() {
-		timeout = patientCallerTimeout
-	}
-	l := startLoad(ctx, clients, timeout)
+	l := startLoad(ctx, clients, d.callerTimeout)
 	defer l.stop()
 	delay := 200*time.Millisecond + rand.N(time.Second) // #nosec G404 -- This is only jitter.
 	if err := backoff.Sleep(ctx, delay); err != nil {
@@ -155,42 +154,28 @@ func restartInTurn(ctx context.Context, d *deployment, results samples) error {
 	return err
 }
 
-// hangEndpoint pauses an application with SIGSTOP. Its kernel still accepts connections. If rollcall checks only that,
-// it never removes the endpoint, so in the comparison of stacks the load continues until its status reports the problem.
-func hangEndpoint(ctx context.Context, d *deployment, results samples) error {
-	var hungAt time.Time
-	answers, err := underLoad(ctx, d, func(*load) error {
-		if err := d.signalApp(ctx, d.endpoints[0], syscall.SIGSTOP); err != nil {
-			return err
-		}
-		hungAt = time.Now()
-		if r, isRollcall := d.stack.driver.(rollcall); isRollcall && r.health == "tcp" {
-			if err := awaitStallReport(ctx, d); err != nil {
-				return err
-			}
-			results.add(columnStallReport, time.Since(hungAt).Seconds())
-		}
-		return backoff.Sleep(ctx, time.Until(hungAt.Add(faultTime)))
-	})
-	if err == nil {
-		isLater := func(a localfleet.Answer) bool { return a.Sent.After(hungAt.Add(faultTime)) }
-		results.add(columnHang, countLost(slices.DeleteFunc(answers, isLater)))
+// hangRows returns the rows in which one endpoint hangs. They get more trials, because the README repeats their results.
+func hangRows() []row {
+	return []row{
+		{name: "hang-of-five", extraTrials: 2, trial: hangEndpoint(columnHangOfFive)},
+		{name: "hang-of-two", extraTrials: 2, copies: 2, trial: hangEndpoint(columnHangOfTwo)},
 	}
-	return err
 }
 
-func awaitStallReport(ctx context.Context, d *deployment) error {
-	api := d.api(localfleet.DefaultAddresses().HTTP)
-	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		var status client.Status
-		if err := api.Get(ctx, "/status", &status); err != nil {
-			return err
+// hangEndpoint returns a trial that pauses an application with SIGSTOP. Its kernel still accepts connections.
+func hangEndpoint(c column) trial {
+	return func(ctx context.Context, d *deployment, results samples) error {
+		answers, err := underLoad(ctx, d, func(*load) error {
+			if err := d.signalApp(ctx, d.endpoints[0], syscall.SIGSTOP); err != nil {
+				return err
+			}
+			return backoff.Sleep(ctx, faultTime)
+		})
+		if err == nil {
+			results.add(c, countLost(answers))
 		}
-		if !slices.ContainsFunc(status.Problems, func(f client.Finding) bool { return f.Kind == "stalled" }) {
-			return fmt.Errorf("the status does not report the hung endpoint: %+v", status.Problems)
-		}
-		return nil
-	})
+		return err
+	}
 }
 
 // measureSlowShare measures the share of the requests that the slow endpoint answers.

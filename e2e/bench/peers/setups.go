@@ -39,12 +39,11 @@ func allSetups() []stack {
 }
 
 func setupRows() []row {
-	return []row{
+	return slices.Concat(hangRows(), []row{
 		{name: "crash", trial: crashAndRestart},
-		{name: "hang", trial: hangEndpoint},
 		{name: "slow", slowEndpoint: true, trial: measureSlowShare},
 		{name: "failing", failingEndpoint: true, overlapsAfter: failingLoadTime, trial: measureFailingShare},
-	}
+	})
 }
 
 // setup is a variation of the stack rollcall.
@@ -81,7 +80,7 @@ func (s setup) start(ctx context.Context, d *deployment) (err error) {
 }
 
 func (s setup) startEndpoint(_ context.Context, d *deployment, e *endpoint) error {
-	if s.hasUnequalWeights && e == d.endpoints[numEndpoints-1] {
+	if s.hasUnequalWeights && e == d.endpoints[len(d.endpoints)-1] {
 		return s.runApp(d, e, "--weight", "2")
 	}
 	return s.runApp(d, e)
@@ -124,7 +123,7 @@ func measureFailingShare(ctx context.Context, d *deployment, results samples) er
 	if err := backoff.Sleep(ctx, settleTime); err != nil {
 		return err
 	}
-	l := startLoad(ctx, []*testfleet.Client{d.client}, callerTimeout)
+	l := startLoad(ctx, []*testfleet.Client{d.client}, d.callerTimeout)
 	defer l.stop()
 	if err := backoff.Sleep(ctx, failingLoadTime); err != nil {
 		return err
@@ -136,21 +135,5 @@ func measureFailingShare(ctx context.Context, d *deployment, results samples) er
 
 // printSetups prints a Markdown table with a line for each setup.
 func printSetups(w io.Writer, results []stackResult) error {
-	columns := []column{columnCrash, columnHang, columnSlow, columnFailing}
-	var b strings.Builder
-	b.WriteString("| Setup |")
-	for _, c := range columns {
-		heading, _ := c.describe()
-		fmt.Fprintf(&b, " %s |", heading)
-	}
-	fmt.Fprintf(&b, "\n|%s\n", strings.Repeat("---|", 1+len(columns)))
-	for _, r := range results {
-		cells := []string{r.title}
-		for _, c := range columns {
-			cells = append(cells, r.samples.cell(c))
-		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	return printColumns(w, "Setup", results, columnCrash, columnHangOfFive, columnHangOfTwo, columnSlow, columnFailing)
 }

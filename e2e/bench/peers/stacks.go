@@ -20,6 +20,7 @@ type stack struct {
 	programs      []string
 	driver        driver
 	onlyRow       string // If set, the stack is measured in this row only.
+	copies        int    // The number of endpoints. Zero means numEndpoints.
 }
 
 func (s stack) isMeasuredIn(r row) bool {
@@ -45,17 +46,21 @@ type driver interface {
 func allStacks() []stack {
 	const consul = "Consul + Traefik"
 	ours, theirs := []string{"rollcall", "envoy"}, []string{"consul", "traefik"}
+	line := func(name, title, policy string, programs []string, d driver) stack {
+		return stack{name: name, title: title, policy: policy, programs: programs, driver: d}
+	}
+	envoy := line("envoy", "Envoy, hand-written", "round robin", []string{"envoy"}, bareEnvoy{})
+	envoy.onlyRow = "throughput"
 	return []stack{
-		{"rollcall", "rollcall", "`adaptive` (default)", ours, rollcall{health: "/"}, ""},
-		{"envoy", "Envoy, hand-written", "round robin", []string{"envoy"}, bareEnvoy{}, "throughput"},
-		{"rollcall-full-scan", "rollcall", "`full_scan`", ours, rollcall{health: "/", policy: "full_scan"}, ""},
-		{"rollcall-tcp", "rollcall with `--health tcp`", "`adaptive` (default)", ours, rollcall{health: "tcp"}, "hang"},
-		{"traefik", consul, "`wrr` (default)", theirs, consulTraefik{strategy: "wrr"}, ""},
-		{"traefik-p2c", consul, "`p2c`", theirs, consulTraefik{strategy: "p2c"}, ""},
-		{"caddy", "Caddy", "`random` (default)", []string{"caddy"}, caddy{policy: "random"}, ""},
-		{"caddy-least", "Caddy", "`least_conn`", []string{"caddy"}, caddy{policy: "least_conn"}, ""},
-		{"haproxy", "HAProxy", "`roundrobin` (default)", []string{"haproxy"}, haproxy{balance: "roundrobin"}, ""},
-		{"haproxy-least", "HAProxy", "`leastconn`", []string{"haproxy"}, haproxy{balance: "leastconn"}, ""},
+		line("rollcall", "rollcall", "`adaptive` (default)", ours, rollcall{health: "/"}),
+		envoy,
+		line("rollcall-full-scan", "rollcall", "`full_scan`", ours, rollcall{health: "/", policy: "full_scan"}),
+		line("traefik", consul, "`wrr` (default)", theirs, consulTraefik{strategy: "wrr"}),
+		line("traefik-p2c", consul, "`p2c`", theirs, consulTraefik{strategy: "p2c"}),
+		line("caddy", "Caddy", "`random` (default)", []string{"caddy"}, caddy{policy: "random"}),
+		line("caddy-least", "Caddy", "`least_conn`", []string{"caddy"}, caddy{policy: "least_conn"}),
+		line("haproxy", "HAProxy", "`roundrobin` (default)", []string{"haproxy"}, haproxy{balance: "roundrobin"}),
+		line("haproxy-least", "HAProxy", "`leastconn`", []string{"haproxy"}, haproxy{balance: "leastconn"}),
 	}
 }
 

@@ -14,7 +14,8 @@ const (
 	columnStart column = iota
 	columnCrash
 	columnRolling
-	columnHang
+	columnHangOfFive
+	columnHangOfTwo
 	columnSlow
 	columnFailing
 	columnMachine
@@ -23,7 +24,9 @@ const (
 	columnLongestWait
 	columnUpload
 	columnDownload
-	columnStallReport // Only one stack has this figure, so it is printed below the table.
+	columnStallReport
+	columnPatientStallReport
+	numColumns
 )
 
 // describe returns the heading of a column, and the format of its values.
@@ -35,14 +38,16 @@ func (c column) describe() (heading, format string) {
 		return "Lost to `kill -9`", "%.0f"
 	case columnRolling:
 		return "Lost in a rolling restart", "%.0f"
-	case columnHang:
-		return "Lost to a hang", "%.0f"
+	case columnHangOfFive:
+		return "Lost to a hang of one of five", "%.0f"
+	case columnHangOfTwo:
+		return "Lost to a hang of one of two", "%.0f"
 	case columnSlow:
 		return "Share of a slow endpoint", "%.1f%%"
 	case columnFailing:
 		return "Share of a failing endpoint", "%.1f%%"
 	case columnMachine:
-		return "Lost with a machine", "%.0f"
+		return "Lost when a machine fails", "%.0f"
 	case columnReload:
 		return "Lost in ten reloads", "%.0f"
 	case columnOnlyCopy:
@@ -53,8 +58,10 @@ func (c column) describe() (heading, format string) {
 		return "HTTPS upload", "%.1f MB/s"
 	case columnDownload:
 		return "HTTPS download", "%.1f MB/s"
+	case columnStallReport:
+		return fmt.Sprintf("Callers wait %.0f s", defaultCallerTimeout.Seconds()), "%.0f s"
 	default:
-		return "Hang reported after", "%.0f s"
+		return fmt.Sprintf("Callers wait %.0f s", stalledCallerTimeout.Seconds()), "%.0f s"
 	}
 }
 
@@ -101,7 +108,7 @@ func printTable(w io.Writer, results []stackResult) error {
 	}
 	var columns []column
 	headings := []string{"Stack", "Policy"}
-	for c := range columnStallReport {
+	for c := range numColumns {
 		if slices.ContainsFunc(results, func(r stackResult) bool { return len(r.samples[c]) > 0 }) {
 			heading, _ := c.describe()
 			columns, headings = append(columns, c), append(headings, heading)
@@ -124,9 +131,25 @@ func printTable(w io.Writer, results []stackResult) error {
 			fmt.Fprintf(&b, "\n%s: rollcall reaches %.2f of Traefik's speed.\n", heading, median(ours[c])/median(theirs[c]))
 		}
 	}
-	if cell := byName["rollcall-tcp"].cell(columnStallReport); cell != "" {
-		fmt.Fprintf(&b, "\nWith `--health tcp`, the hung endpoint stays in service, and `rollcall status` reports it "+
-			"after %s.\n", cell)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// printColumns prints a Markdown table with the given columns. The first cell of each line is the stack's title.
+func printColumns(w io.Writer, firstHeading string, results []stackResult, columns ...column) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "| %s |", firstHeading)
+	for _, c := range columns {
+		heading, _ := c.describe()
+		fmt.Fprintf(&b, " %s |", heading)
+	}
+	fmt.Fprintf(&b, "\n|%s\n", strings.Repeat("---|", 1+len(columns)))
+	for _, r := range results {
+		cells := []string{r.title}
+		for _, c := range columns {
+			cells = append(cells, r.samples.cell(c))
+		}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

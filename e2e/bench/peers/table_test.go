@@ -9,11 +9,11 @@ func TestTableShowsTheMedianAndTheWorstTrialOfWhatWasMeasured(t *testing.T) {
 	stacks := allStacks()
 	var out strings.Builder
 	err := printTable(&out, []stackResult{
-		{stacks[0], samples{columnHang: {9, 14, 7}, columnUpload: {95, 90, 96}}},
+		{stacks[0], samples{columnHangOfFive: {9, 14, 7}, columnUpload: {95, 90, 96}}},
 		{stacks[1], samples{columnUpload: {100, 100, 100}}},
 		{stacks[2], samples{}},
 	})
-	want := "| Stack | Policy | Lost to a hang | HTTPS upload |\n" +
+	want := "| Stack | Policy | Lost to a hang of one of five | HTTPS upload |\n" +
 		"|---|---|---|---|\n" +
 		"| rollcall | `adaptive` (default) | 9 (14) | 95.0 MB/s (90.0 MB/s) |\n" +
 		"| Envoy, hand-written | round robin |  | 100.0 MB/s |\n"
@@ -37,10 +37,12 @@ func TestTableComparesTransferSpeedsWithTraefik(t *testing.T) {
 
 func TestTableOfSetupsHasAColumnForEachFault(t *testing.T) {
 	var out strings.Builder
-	err := printSetups(&out, []stackResult{{allSetups()[0], samples{columnStart: {90}, columnHang: {9, 4, 7}, columnFailing: {5}}}})
-	want := "| Setup | Lost to `kill -9` | Lost to a hang | Share of a slow endpoint | Share of a failing endpoint |\n" +
-		"|---|---|---|---|---|\n" +
-		"| A dynamic Envoy |  | 7 (9) |  | 5.0% |\n"
+	measured := samples{columnStart: {90}, columnHangOfFive: {9, 4, 7}, columnHangOfTwo: {15}, columnFailing: {5}}
+	err := printSetups(&out, []stackResult{{allSetups()[0], measured}})
+	want := "| Setup | Lost to `kill -9` | Lost to a hang of one of five | Lost to a hang of one of two | " +
+		"Share of a slow endpoint | Share of a failing endpoint |\n" +
+		"|---|---|---|---|---|---|\n" +
+		"| A dynamic Envoy |  | 7 (9) | 15 |  | 5.0% |\n"
 	if err != nil || out.String() != want {
 		t.Errorf("got error %v and table\n%s\nwant\n%s", err, &out, want)
 	}
