@@ -5,42 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
+	"net/http/httptest"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
-
-	"sigs.k8s.io/yaml"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // ownBootstrap is the sample of a user's own bootstrap, with the fleet's addresses.
 func ownBootstrap(h *harness.Fleet) harness.Bootstrap {
 	h.T.Helper()
-	return sampleBootstrap(h, "envoy/own.yaml")
-}
-
-// sampleBootstrap is a sample file with the fleet's addresses and service.
-func sampleBootstrap(h *harness.Fleet, path string) harness.Bootstrap {
-	h.T.Helper()
-	text := strings.ReplaceAll(string(harness.ReadFile(h.T, path)), "myservice", h.Service)
-	for well, here := range map[string]string{
-		localfleet.DefaultAddresses().Admin: h.Addresses.Admin, localfleet.DefaultAddresses().Listener: h.Addresses.Listener, localfleet.DefaultAddresses().XDS: h.Addresses.XDS,
-	} {
-		from, to := strings.Split(well, ":")[1], strings.Split(here, ":")[1]
-		if strings.Count(text, "port_value: "+from+"}") != 1 {
-			h.T.Fatalf("the sample has port %s not once", from)
-		}
-		text = strings.Replace(text, "port_value: "+from+"}", "port_value: "+to+"}", 1)
-	}
-	var boot harness.Bootstrap
-	if err := yaml.Unmarshal([]byte(text), &boot); err != nil {
-		h.T.Fatal(err)
-	}
-	return boot
+	return h.SampleBootstrap("envoy/own.yaml")
 }
 
 // growClusters adds copies of the first cluster until there are n, in addition to the one for the EDS
@@ -93,4 +76,47 @@ func TestAnOwnEnvoyNoticesAnEDSServerThatHangs(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// A POST is lost if it is sent just as the application closes an idle connection, so Envoy must close it first.
+func TestAnOwnEnvoyClosesIdleConnectionsAsSoonAsAGeneratedOne(t *testing.T) {
+	harness.Parallel(t)
+	closed := make(chan struct{}, 1)
+	app := httptest.NewUnstartedServer(http.HandlerFunc(harness.Echo))
+	app.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateClosed {
+			select {
+			case closed <- struct{}{}:
+			default:
+			}
+		}
+	}
+	app.Start()
+	t.Cleanup(app.Close)
+	h := harness.New(t)
+	h.AddEDS()
+	// A listed endpoint has no health check, so only Envoy connects to it.
+	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/"+h.Service, localfleet.HostList(app.Listener.Addr().(*net.TCPAddr).Port))
+	own := ownBootstrap(h)
+	h.AddEnvoyWithBootstrap(h.WriteYAML("own.yaml", own))
+	h.AwaitResponse(http.StatusOK, "plain")
+	select {
+	case <-closed:
+	case <-time.After(harness.Timeout):
+		t.Error("Envoy keeps the idle connection open")
+	}
+	if got, want := idleTimeoutOf(t, own), idleTimeoutOf(t, h.Bootstrap(envoy.GRPC)); got != want {
+		t.Errorf("the sample's idle timeout is %s, and that of a generated bootstrap is %s", got, want)
+	}
+}
+
+// idleTimeoutOf returns the timeout for unused connections to the service's endpoints.
+func idleTimeoutOf(t *testing.T, b harness.Bootstrap) time.Duration {
+	t.Helper()
+	options := fmt.Sprint(b.Cluster(localfleet.Backend)["typed_extension_protocol_options"])
+	found := regexp.MustCompile(`idle_timeout:([0-9.]+s)`).FindStringSubmatch(options)
+	if found == nil {
+		t.Fatalf("the cluster has no idle timeout: %s", options)
+	}
+	return must.Get(time.ParseDuration(found[1]))(t)
 }

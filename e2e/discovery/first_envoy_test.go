@@ -23,7 +23,7 @@ func TestStaticRoutesRetryOnlyUnprocessedRequestsAtAnotherEndpoint(t *testing.T)
 			if sample == "generated" {
 				h.AddEnvoy(envoy.GRPC)
 			} else {
-				h.AddEnvoyWithBootstrap(h.WriteYAML(sample, sampleBootstrap(h, "envoy/"+sample)))
+				h.AddEnvoyWithBootstrap(h.WriteYAML(sample, h.SampleBootstrap("envoy/"+sample)))
 			}
 			cluster := localfleet.Backend
 			if sample == "own-routes.yaml" {

@@ -3,11 +3,13 @@ package harness
 import (
 	"os/exec"
 	"slices"
+	"strings"
 
 	"sigs.k8s.io/yaml"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // Bootstrap is a parsed Envoy bootstrap that a test can edit.
@@ -31,6 +33,28 @@ func (h *Fleet) BootstrapWith(args ...string) Bootstrap {
 	out := must.Get(exec.CommandContext(h.T.Context(), Binary, args...).Output())(h.T)
 	var boot Bootstrap
 	must.NoError(h.T, yaml.Unmarshal(out, &boot))
+	return boot
+}
+
+// SampleBootstrap returns a sample file with the fleet's addresses and service. edits are pairs of a text that the file
+// has once, and its replacement.
+func (h *Fleet) SampleBootstrap(path string, edits ...string) Bootstrap {
+	h.T.Helper()
+	port := func(addr string) string { return "port_value: " + strings.Split(addr, ":")[1] + "}" }
+	defaults := localfleet.DefaultAddresses()
+	edits = append([]string{
+		port(defaults.Admin), port(h.Addresses.Admin),
+		port(defaults.Listener), port(h.Addresses.Listener),
+		port(defaults.XDS), port(h.Addresses.XDS),
+	}, edits...)
+	text := strings.ReplaceAll(string(ReadFile(h.T, path)), "myservice", h.Service)
+	for edit := range slices.Chunk(edits, 2) {
+		if n := strings.Count(text, edit[0]); n != 1 {
+			h.T.Fatalf("%s has %q %d times, want once", path, edit[0], n)
+		}
+	}
+	var boot Bootstrap
+	must.NoError(h.T, yaml.Unmarshal([]byte(strings.NewReplacer(edits...).Replace(text)), &boot))
 	return boot
 }
 
