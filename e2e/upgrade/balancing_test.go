@@ -1,0 +1,70 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// The upgrade changes every cluster and every route, because 0.9.0 has three draws and 50 host selections.
+func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) {
+	harness.Parallel(t)
+	old := harness.Release(t, "0.9.0")
+	f := mixed.New(t, old)
+	f.StartServer(1, old)
+	for range 2 {
+		f.StartEchoUpstream(0)
+	}
+	f.AwaitServedCount(f.Service, 2)
+
+	dynamic, ownRoutes, forwarding := f.ForExtraEnvoy(f.At[0]), f.ForExtraEnvoy(f.At[1]), f.ForExtraEnvoy(f.At[0])
+	dynamic.EnvoyRunner, forwarding.EnvoyRunner = old, old
+	dynamic.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
+	ownRoutes.AddEnvoyWithBootstrap(ownRoutes.WriteYAML("own-routes.yaml", ownRoutes.SampleBootstrap("envoy/own-routes.yaml",
+		"host_selection_retry_max_attempts: 500", "host_selection_retry_max_attempts: 50",
+		"stat_prefix: http", "stat_prefix: http\n          upgrade_configs: [{upgrade_type: websocket}]")))
+	tcpPort := localfleet.LoopbackAddr(harness.FreePort(t))
+	forwarding.AddDynamicEnvoy(envoy.DeltaADS, "--tcp", tcpPort+"="+f.Service)
+	forwarding.Addresses.Listener = tcpPort
+
+	proxies := map[string]*harness.Fleet{"dynamic": dynamic, "own routes": ownRoutes, "tcp": forwarding}
+	streams := make(map[string]harness.WebSocket)
+	for name, proxy := range proxies {
+		proxy.AwaitProxied(f.Service, "/", http.StatusOK, "plain")
+		streams[name] = proxy.OpenWebSocket(f.Service)
+	}
+
+	for i, server := range f.Servers {
+		must.NoError(t, server.Stop(harness.Context(t)))
+		f.StartServer(i, harness.Binary)
+	}
+	awaitInConfig(dynamic, `"choice_count": 5`)
+	awaitInConfig(ownRoutes, `"choice_count": 5`)
+	awaitInConfig(forwarding, `"host_selection_retry_max_attempts": "500"`)
+	for name, proxy := range proxies {
+		proxy.AwaitProxied(f.Service, "/", http.StatusOK, "plain")
+		if err := streams[name].Ping(); err != nil {
+			t.Errorf("the stream through the Envoy %q has closed: %v", name, err)
+		}
+	}
+}
+
+func awaitInConfig(proxy *harness.Fleet, text string) {
+	proxy.T.Helper()
+	admin := localfleet.NewAPI(proxy.Addresses.Admin)
+	proxy.Eventually("Envoy's configuration has "+text, func(ctx context.Context) error {
+		dump, err := admin.Expect(ctx, http.StatusOK, http.MethodGet, "/config_dump", "")
+		if err == nil && !strings.Contains(dump, text) {
+			err = errors.New("it does not")
+		}
+		return err
+	})
+}
