@@ -21,7 +21,6 @@ const (
 // skips requests while many are in flight, which would hide most of what a hung endpoint costs. Here the number in
 // flight is limited only by the rate and the timeout.
 type load struct {
-	timeout time.Duration
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
@@ -32,12 +31,12 @@ type load struct {
 // startLoad starts the load, which the given clients send in turn. The caller must call stop.
 func startLoad(ctx context.Context, clients []*testfleet.Client, timeout time.Duration) *load {
 	sending, cancel := context.WithCancel(ctx)
-	l := &load{timeout: timeout, cancel: cancel}
+	l := &load{cancel: cancel}
 	l.running.Go(func() {
 		const interval = time.Second / requestsPerSecond
 		sent := 0
 		for due := time.Now(); backoff.Sleep(sending, time.Until(due)) == nil; due = due.Add(interval) {
-			client := clients[sent%len(clients)].WithPath("/work").WithPost()
+			client := clients[sent%len(clients)].WithPath("/work").WithPost().WithTimeout(timeout)
 			sent++
 			l.running.Go(func() { l.send(ctx, client) })
 		}
@@ -46,8 +45,6 @@ func startLoad(ctx context.Context, clients []*testfleet.Client, timeout time.Du
 }
 
 func (l *load) send(ctx context.Context, client *testfleet.Client) {
-	ctx, cancel := context.WithTimeout(ctx, l.timeout)
-	defer cancel()
 	answer := client.Get(ctx)
 	l.mu.Lock()
 	defer l.mu.Unlock()
