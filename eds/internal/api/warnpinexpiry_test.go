@@ -31,7 +31,7 @@ func TestPinWithAnExpiryGetsAWarningIfNoEndpointWouldBeInServiceAfterwards(t *te
 		want                    string
 	}{
 		"an endpoint is healthy":    {fleet.Healthy, "", "", "?expires_in=1h", ""},
-		"none is healthy":           {fleet.Unhealthy, "", "", "?expires_in=1h", "the pin of myservice expires in 1h, " + outage + ":"},
+		"none is healthy":           {fleet.Unhealthy, "", "", "?expires_in=1h", "the pin of myservice expires in 1h, " + outage + ": bring one"},
 		"the pin is permanent":      {fleet.Unhealthy, "", "", "", ""},
 		"a drain is permanent":      {fleet.Healthy, hostsOfService + "8082", drainPatch, "?expires_in=1h", drained},
 		"a drain outlasts the pin":  {fleet.Healthy, hostsOfService + "8082", `{"state":"drain","expires_in":"2h"}`, "?expires_in=1h", drained},
@@ -47,6 +47,11 @@ func TestPinWithAnExpiryGetsAWarningIfNoEndpointWouldBeInServiceAfterwards(t *te
 			r.assertWarning("PUT", pin+tt.query, list, tt.want)
 		})
 	}
+	t.Run("the pinned address is drained", func(t *testing.T) {
+		r := newPinRig(t, fleet.Unhealthy)
+		r.must(http.StatusOK, "PATCH", hostsOfService+"8081", drainPatch)
+		r.assertWarning("PUT", pin+"?expires_in=1h", list, "the pin serves none yet either")
+	})
 	t.Run("in a file", func(t *testing.T) {
 		until := time.Now().Add(time.Hour).UTC()
 		file := `{"services":{"myservice":{"pin":{"hosts":["127.0.0.1:8081"],"until":"` + until.Format(time.RFC3339) + `"}}}}`
