@@ -174,8 +174,10 @@ func TestReleaseManualUpdatesMachinesInTurn(t *testing.T) {
 	harness.AssertNoneLost(t, loads)
 
 	// Docker invents the names. The lines about waiting depend on the machine's speed, and so does whether the settling
-	// time starts again, which repeats its line.
+	// time starts again, which repeats its line. The short watch may end before the first load report.
 	normalise := func(text string) string {
+		text = regexp.MustCompile(`\w+: 0 of \d+ requests? failed \(other endpoints: 0 of \d+\)|no Envoy has reported .*`).
+			ReplaceAllString(text, "COUNTS")
 		text = regexp.MustCompile(`(?m)^.*\] waiting.*\n`).ReplaceAllString(strings.TrimSpace(text)+"\n", "")
 		text = strings.Join(slices.Compact(strings.Split(text, "\n")), "\n")
 		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")

@@ -35,6 +35,9 @@ func startTable(t *testing.T) *endpointTable {
 func TestStatusOfAnEjectedContainerSaysThatItsRequestsFail(t *testing.T) {
 	for answer, want := range map[string]ContainerStatus{
 		`{"cause":"other","failing":"all fail"}`: {Reason: "ejected", Failing: "all fail"},
+		`{"cause":"other","counters":{"source":"a"}}`: {
+			Reason: "ejected", Counters: map[string]agentproto.RequestCounters{"shop": {Source: "a"}},
+		},
 		// Servers of other versions may omit the field, or send fields that this agent does not know.
 		`{"cause":"other","unknown":1}`: {Reason: "ejected"},
 	} {

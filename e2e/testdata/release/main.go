@@ -8,8 +8,8 @@
 //
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
-// if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz. Otherwise it is 404
-// for /missing.
+// if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz, and with "warm"
+// for all requests in the first 6 s. Otherwise it is 404 for /missing.
 package main
 
 import (
@@ -39,7 +39,7 @@ func main() {
 	case "check":
 		return
 	}
-	id := uuid.NewString()
+	id, started := uuid.NewString(), time.Now()
 	var requests atomic.Int64
 	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -47,7 +47,8 @@ func main() {
 			time.Sleep(delay)
 			w.Header().Set("X-Release", os.Args[1])
 			isUnlucky := os.Args[1] == "flaky" && r.URL.Path != "/healthz" && requests.Add(1)%5 != 0
-			if os.Args[1] == "fail" || isUnlucky || r.URL.Path == "/broken" {
+			isWarmingUp := os.Args[1] == "warm" && time.Since(started) < 6*time.Second
+			if os.Args[1] == "fail" || isUnlucky || isWarmingUp || r.URL.Path == "/broken" {
 				w.WriteHeader(http.StatusInternalServerError)
 			} else if r.URL.Path == "/missing" {
 				w.WriteHeader(http.StatusNotFound)

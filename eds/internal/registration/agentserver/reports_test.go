@@ -206,10 +206,14 @@ func TestAgentLearnsWhichClientsLackItsOwnEndpoint(t *testing.T) {
 		r.hear(a, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		synctest.Wait()
-		if got, want := ask(machine), (agentproto.Rollout{Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"}}); !reflect.DeepEqual(got, want) {
+		want := agentproto.Rollout{
+			Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"},
+			Counters: &agentproto.RequestCounters{Source: r.ServerID.String()},
+		}
+		if got := ask(machine); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
-		if got := ask(machine.Next()); got.Served || got.Clients > 0 {
+		if got := ask(machine.Next()); got.Served || got.Clients > 0 || got.Counters != nil {
 			t.Errorf("the agent of another machine learns %+v", got)
 		}
 	})

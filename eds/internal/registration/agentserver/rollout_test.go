@@ -6,10 +6,12 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -17,6 +19,39 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
+
+func noRequests(string, time.Time) map[netip.AddrPort]loadstats.Completed { return nil }
+
+func TestAgentGetsRequestCountersOnlyForARegisteredEndpoint(t *testing.T) {
+	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true}
+	ep.Addr = address
+	s := New(Options{
+		ServerID:          uuid.UUID{1},
+		FailsMostRequests: func(string, probe.Key) bool { return false },
+		Completed: func(service string, _ time.Time) map[netip.AddrPort]loadstats.Completed {
+			if service != "shop" {
+				t.Errorf("the servers were made to exchange the counts of %s", service)
+			}
+			return map[netip.AddrPort]loadstats.Completed{
+				address:                               {Total: loadstats.Requests{Done: 7, Failed: 4}},
+				netip.AddrPortFrom(address.Addr(), 1): {Total: loadstats.Requests{Done: 10, Failed: 1}},
+				netip.AddrPortFrom(address.Addr(), 2): {Total: loadstats.Requests{Done: 20, Failed: 2}},
+			}
+		},
+	})
+	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
+	want := agentproto.RequestCounters{
+		Source:   s.ServerID.String(),
+		Endpoint: agentproto.Requests{Done: 7, Failed: 4},
+		Others:   agentproto.Requests{Done: 30, Failed: 3},
+	}
+	if got := s.decisionAbout("shop", address).Counters; got == nil || *got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if got := s.decisionAbout("cart", address).Counters; got != nil {
+		t.Errorf("for another service, got %+v", got)
+	}
+}
 
 func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 	all, most := "all requests to "+address.String()+" fail", "most requests to "+address.String()+" fail"
@@ -33,7 +68,7 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 	} {
 		ep := &registry.Endpoint{State: tt.state, Served: tt.served}
 		ep.Addr = address
-		s := New(Options{FailsMostRequests: func(service string, key probe.Key) bool {
+		s := New(Options{Completed: noRequests, FailsMostRequests: func(service string, key probe.Key) bool {
 			return tt.failsMost && service == "shop" && key == ep.Key()
 		}})
 		s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
@@ -46,7 +81,7 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 func TestPenaltyForAStreakDoesNotFailARollout(t *testing.T) {
 	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true, Penalized: true}
 	ep.Addr = address
-	s := New(Options{FailsMostRequests: func(string, probe.Key) bool { return false }})
+	s := New(Options{Completed: noRequests, FailsMostRequests: func(string, probe.Key) bool { return false }})
 	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 	if got := s.decisionAbout("shop", address); got.Failing != "" || !got.Served {
 		t.Errorf("got %+v, want an endpoint in service without a verdict", got)
