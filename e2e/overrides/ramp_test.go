@@ -1,10 +1,13 @@
 package overrides
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -70,5 +73,30 @@ func TestRampOfAFailingVersionIsRolledBack(t *testing.T) {
 	h.AwaitOutput(5, []string{"problem: " + h.Service + ": version=2 no longer gets traffic: its ramp was rolled back ", "→ rollcall hosts " + h.Service}, "status")
 	if failed := h.AssertShare(300, 0, 0); failed > 0 {
 		t.Errorf("%.1f %% of the requests fail after that", failed)
+	}
+}
+
+// The Envoy reports to the second server, so the first knows of it and of its requests only from there.
+func TestBothServersSayThatARampHasHadNoRequestUntilItGetsOne(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.NewPair(t)
+	p.AddUpstream("--tag", "version=1")
+	canary := p.AddUpstream("--tag", "version=2")
+	p.AwaitServed(p.Service, 2)
+	proxy, _ := p.AddEnvoyAt(1)
+	p.Rollcall("split", p.Service, "version=2", "--ramp", "5%/1s,100%")
+	for i := range p.Servers {
+		p.AwaitCommandAt(i, 0, "hosts "+p.Service, "step 2 of 2; Envoys have reported no request to its group since counting began")
+		p.AwaitCommandAt(i, 0, "status", "all is well", "Envoys have reported no request to version=2 since counting began")
+	}
+
+	proxy.AssertShare(1, 100, 0, canary)
+	for i := range p.Servers {
+		p.Eventually("the note is gone", harness.Paced(func(context.Context) error {
+			if output := p.AwaitCommandAt(i, 0, "status") + p.AwaitCommandAt(i, 0, "hosts "+p.Service); strings.Contains(output, "no request to") {
+				return errors.New(output)
+			}
+			return nil
+		}))
 	}
 }

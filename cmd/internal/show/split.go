@@ -79,6 +79,9 @@ func Ramp(now time.Time, r client.Ramp) string {
 	if r.Waiting != "" {
 		text += "; waiting for a healthy endpoint to roll back to, because " + r.Waiting
 	}
+	if !r.UntestedSince.IsZero() {
+		text += "; Envoys have reported no request to its group since counting began " + age(now, r.UntestedSince) + " ago"
+	}
 	return client.Printable(text)
 }
 

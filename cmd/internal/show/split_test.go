@@ -22,6 +22,14 @@ func TestRampSaysThatItHasFinishedOrWhyItWaits(t *testing.T) {
 	}
 }
 
+func TestRampSaysSinceWhenItsGroupHasHadNoRequest(t *testing.T) {
+	const want = "step 2 of 2; Envoys have reported no request to its group since counting began 25s ago"
+	now := time.Now()
+	if got := Ramp(now, client.Ramp{State: "done", Step: 2, Of: 2, UntestedSince: now.Add(-25 * time.Second)}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestFinishedRampIsListedAsFinishedAndMissesNoShare(t *testing.T) {
 	var table strings.Builder
 	o := client.Override{Service: "web", Split: &client.Split{Tag: "version", Shares: map[string]float64{"2": 100}}, Finished: true}

@@ -187,6 +187,19 @@ func TestRampThatWaitsToRollBackSaysWhy(t *testing.T) {
 	}
 }
 
+func TestRampWithoutARequestIsOnlyANote(t *testing.T) {
+	const want = "shop: Envoys have reported no request to version=2 since counting began 1m0s ago; " +
+		"make sure that it works before you stop the other endpoints"
+	in := Input{Now: now, Snapshot: settled(), Ramps: []override.Ramp{{Override: *splitOfShop("2", split.Whole).Override}}}
+	if s := Evaluate(in); len(s.Notes) > 0 {
+		t.Errorf("after a request, the notes are %+v", s.Notes)
+	}
+	in.UntestedRamps = map[string]time.Time{"shop": now.Add(-time.Minute)}
+	if s := Evaluate(in); len(s.Problems) > 0 || len(s.Notes) != 1 || s.Notes[0].Text != want {
+		t.Errorf("the problems are %+v, and the notes %+v", s.Problems, s.Notes)
+	}
+}
+
 func TestNoteSaysThatAnOverrideHasOutlivedItsPurpose(t *testing.T) {
 	drainOf := func(addr string) override.Override {
 		return override.Override{Key: override.Key{Service: "shop", Endpoint: addr}, State: override.Drain, Actor: "ann"}

@@ -54,6 +54,12 @@ func TestServicePageHasOneBannerForASplit(t *testing.T) {
 	openSplitShop(t, automatic, problems, failing, down, canary).awaitTexts(".trouble b", "one is down | attempts fail")
 }
 
+func TestServicePageSaysThatARampHasHadNoRequest(t *testing.T) {
+	t.Parallel()
+	untested := object{"state": "done", "step": 2, "of": 2, "untested_since": "2020-01-02T03:04:05Z"}
+	openSplitShop(t, untested, nil, shopHost("10.0.0.8", "3")).shows("step 2 of 2 · no request reported since counting began")
+}
+
 func TestServicePageSaysThatARampHasNothingToRollBackTo(t *testing.T) {
 	t.Parallel()
 	waiting := object{"state": "running", "step": 1, "of": 2, "waiting": "9 of 20 requests failed"}
