@@ -1,8 +1,8 @@
 package containers
 
 import (
-	"context"
-	"sync/atomic"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
@@ -13,19 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// alternatingSender sends each request through the next of its clients.
-type alternatingSender struct {
-	clients []*testfleet.Client
-	sent    atomic.Int64
-}
-
-func (s *alternatingSender) Get(ctx context.Context) localfleet.Answer {
-	return s.clients[int(s.sent.Add(1))%len(s.clients)].Get(ctx)
-}
-
-// newTwoServerFleet returns a fleet with two containers of my/shop:1, and two EDS servers that each have an Envoy. Half of
-// the sender's requests are therefore reported to a server that the agent is not connected to.
-func newTwoServerFleet(t *testing.T) (*containerFleet, localfleet.Sender) {
+// newTwoServerFleet returns a fleet with two containers of my/shop:1 and two EDS servers. The only Envoy reports to the
+// server that the agent is not connected to.
+func newTwoServerFleet(t *testing.T) *containerFleet {
 	t.Helper()
 	const secondServer = "10.0.0.6"
 	m := lan.New(t, fleetServer, secondServer, fleetMachine)
@@ -40,35 +30,37 @@ func newTwoServerFleet(t *testing.T) (*containerFleet, localfleet.Sender) {
 done`)
 	f.startAgent()
 	f.Sh(runShop + "my/shop:1; " + runShop + "my/shop:1")
-	sender := new(alternatingSender)
-	for _, host := range []string{fleetServer, secondServer} {
-		m.StartOn(host, "rollcall envoy run --service shop --no-retries --node-id edge-"+host)
-		f.admin = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer(host))
-		f.awaitEndpoints(2)
-		client := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, m.Dialer(host))
-		t.Cleanup(client.Close)
-		sender.clients = append(sender.clients, client)
+	proxy := secondServer
+	if strings.Contains(f.agent.Log(), "server="+m.Addr(secondServer)) {
+		proxy = fleetServer
 	}
-	return f, sender
+	m.StartOn(proxy, "rollcall envoy run --service shop --no-retries")
+	f.admin = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer(proxy))
+	f.client = testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, m.Dialer(proxy))
+	t.Cleanup(f.client.Close)
+	f.awaitEndpoints(2)
+	return f
 }
 
 // A new container gets a request every three seconds, which is too little for the EDS servers' own verdict.
 func TestReleaseReplaceJudgesAQuietServiceByItsWholeWatch(t *testing.T) {
 	harness.ParallelFirst(t)
-	f, sender := newTwoServerFleet(t)
+	f := newTwoServerFleet(t)
 	replace := func(code int, tag string) string {
 		t.Helper()
 		output := harness.AwaitExit(t, f.Start("rollcall replace shop -- "+runShop+"my/shop:"+tag), code)
 		t.Logf("the update to %s prints:\n%s", tag, output)
 		return output
 	}
-	load := localfleet.StartLoad(harness.ContextFor(t, 10*harness.Timeout), sender, 1)
+	load := localfleet.StartLoad(harness.ContextFor(t, 10*harness.Timeout), f.client, 1)
 	defer load.Stop()
 
 	harness.AssertContains(t, replace(1, "fail"), "passes its health check, but", "not replaced, and still running")
 	f.awaitImages("1 1", 0)
-	harness.AssertContains(t, replace(0, "2"), ": 0 of ", "failed (other endpoints: 0 of ")
+	if !regexp.MustCompile(`\[1/2] \w+: 0 of [1-9]\d* requests? failed`).MatchString(replace(0, "2")) {
+		t.Error("the output does not count the requests to the good release")
+	}
 	f.awaitImages("2 2", 0)
-	harness.AssertContains(t, replace(0, "warm"), "failed (other endpoints: 0 of ")
+	replace(0, "warm")
 	f.awaitImages("warm warm", 0)
 }

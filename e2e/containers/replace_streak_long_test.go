@@ -16,7 +16,7 @@ import (
 )
 
 // The service is sticky, so all requests for the failing URL reach the new container, which gets no others.
-func TestReleaseReplaceKeepsAContainerWhoseOnlyCallerRepeatsAFailingURL(t *testing.T) {
+func TestReleaseReplaceIgnoresAPenaltyForOneCallerWhoRepeatsAFailingURL(t *testing.T) {
 	harness.Parallel(t)
 	const runSticky = runShop + "--label rollcall.sticky=true "
 	f := newContainerFleet(t, "docker")

@@ -58,10 +58,9 @@ func (r *Ramps) nextGroupTest(test groupTest, s registry.Service, ramp override.
 		return test
 	}
 	completed := r.Completed(ramp.Service, now)
-	// The recent counts cover several seconds, so no request falls between two passes, and they need no baseline.
+	// Reports are by address, so a request to an earlier process in the last few seconds counts too.
 	hasRequest := slices.ContainsFunc(s.Endpoints, func(ep *registry.Endpoint) bool {
-		n := completed[ep.Addr]
-		return ramp.Split.GroupOfEndpoint(&ep.Endpoint) == 0 && n.Recent.Done+n.Active > 0
+		return ramp.Split.GroupOfEndpoint(&ep.Endpoint) == 0 && completed[ep.Addr].IsInUse
 	})
 	switch {
 	case hasRequest:

@@ -23,7 +23,7 @@ func startQuietRamp(t *testing.T) *quietRamp {
 	r.ramps.IsReported = func(string) bool { return r.isReported }
 	r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
 		return map[netip.AddrPort]loadstats.Completed{
-			netip.MustParseAddrPort("10.0.0.1:80"): {Recent: loadstats.Requests{Done: 1}},
+			netip.MustParseAddrPort("10.0.0.1:80"): {IsInUse: true},
 			netip.MustParseAddrPort("10.0.0.2:80"): r.toGroup,
 		}
 	}
@@ -65,8 +65,7 @@ func TestUntestedRampIsNoLongerReported(t *testing.T) {
 		// For how long the ramp has been untested when the change was made at 10 s, undone at 20 s, and it is now 30 s.
 		wantLater time.Duration
 	}{
-		"after a request":               {func(r *quietRamp) { r.toGroup.Recent.Done = 1 }, 0},
-		"with a request in flight":      {func(r *quietRamp) { r.toGroup.Active = 1 }, 0},
+		"after a request":               {func(r *quietRamp) { r.toGroup.IsInUse = true }, 0},
 		"while no Envoy reports":        {func(r *quietRamp) { r.isReported = false }, 10 * time.Second},
 		"while a server is cut off":     {func(r *quietRamp) { r.alone = true }, 10 * time.Second},
 		"while the old version is down": {func(r *quietRamp) { old(r).State = registry.StateDead }, 30 * time.Second},
