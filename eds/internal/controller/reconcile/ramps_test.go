@@ -74,6 +74,7 @@ func startRamp(t *testing.T) *rampFixture {
 			r.ended = loadstats.Completed{Recent: loadstats.Requests{Done: 100, Failed: r.failed}, Total: r.ended.Total.Plus(loadstats.Requests{Done: 100, Failed: r.failed})}
 			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.1:80"): {Recent: loadstats.Requests{Done: 100}, Total: loadstats.Requests{Done: r.ended.Total.Done}}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
 		},
+		IsReported:     func(string) bool { return true },
 		PeersReachable: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
 	})
 	return r
