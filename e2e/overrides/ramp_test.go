@@ -85,18 +85,24 @@ func TestBothServersSayThatARampHasHadNoRequestUntilItGetsOne(t *testing.T) {
 	p.AwaitServed(p.Service, 2)
 	proxy, _ := p.AddEnvoyAt(1)
 	p.Rollcall("split", p.Service, "version=2", "--ramp", "5%/1s,100%")
-	for i := range p.Servers {
-		p.AwaitCommandAt(i, 0, "hosts "+p.Service, "step 2 of 2; Envoys have reported no request to its group since counting began")
-		p.AwaitCommandAt(i, 0, "status", "all is well", "Envoys have reported no request to version=2 since counting began")
-	}
-
-	proxy.AssertShare(1, 100, 0, canary)
-	for i := range p.Servers {
-		p.Eventually("the note is gone", harness.Paced(func(context.Context) error {
-			if output := p.AwaitCommandAt(i, 0, "status") + p.AwaitCommandAt(i, 0, "hosts "+p.Service); strings.Contains(output, "no request to") {
-				return errors.New(output)
+	awaitNote := func(isWanted bool) {
+		t.Helper()
+		for i := range p.Servers {
+			for command, note := range map[string]string{
+				"hosts " + p.Service: "step 2 of 2; Envoys have reported no request to its group since counting began",
+				"status":             "Envoys have reported no request to version=2 since counting began",
+			} {
+				p.Eventually(fmt.Sprint("the note is shown: ", isWanted), harness.Paced(func(context.Context) error {
+					output := p.AwaitCommandAt(i, 0, command) // A problem would change the exit code of the status.
+					if unwrapped := strings.Join(strings.Fields(output), " "); strings.Contains(unwrapped, note) != isWanted {
+						return errors.New(output)
+					}
+					return nil
+				}))
 			}
-			return nil
-		}))
+		}
 	}
+	awaitNote(true)
+	proxy.AssertShare(1, 100, 0, canary)
+	awaitNote(false)
 }
