@@ -125,7 +125,10 @@ func (f *loadedFleet) awaitAllIsWell() {
 
 // allowsProblems reports whether the stage may cause the problems in this output of rollcall status.
 func (s stage) allowsProblems(status string) bool {
-	return s.turnsOff != nil || (s.holdsRequests && onlyProblemIsHold.MatchString(status))
+	if s.turnsOff != nil {
+		return !strings.Contains(status, "rollcall dismiss envoy") // An Envoy that has shut down is not dead.
+	}
+	return s.holdsRequests && onlyProblemIsHold.MatchString(status)
 }
 
 var onlyProblemIsHold = regexp.MustCompile(`(?m)^problem: shop\S* is down\n\n  shop: .*; requests will wait for up to `)
