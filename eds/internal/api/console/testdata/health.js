@@ -46,6 +46,14 @@ const tests = {
     const failing = new Map([['shop', { requests: 15, server_errors: 15 }]])
     is(describe(healthOfSite(statusWith(), { host: 'shop.example.org', services: ['shop'], state: 'up' }, failing)), 'held Errors')
   },
+  'a problem marks the services and sites that it affects': (is) => {
+    const login = statusWith({ kind: 'login_down', service: 'gate', affects: { services: ['shop'] } })
+    const site = { host: 'shop.example.org', services: ['shop'], state: 'up' }
+    is(describe(healthOfService(login, 'shop', { served: 2, of: 2 })), 'bad Failing')
+    is(describe(healthOfService(login, 'cart', { served: 2, of: 2 })), 'good Healthy')
+    is(describe(healthOfSite(login, site)), 'bad Failing')
+    is(describe(healthOfSite(statusWith({ kind: 'address_down', affects: { sites: [site.host] } }), site)), 'held Partly down')
+  },
   'a restarted process replaces its predecessor': (is) => {
     const members = [member('eds', 7946, 'alive'), member('eds', 7946, 'dead', 2), member('agent', 1, 'left'), member('agent', 2, 'alive')]
     is(describeMachines([joined('eds')], { members }), 'web-1, good Healthy, server good Running, agent good Running')
