@@ -21,3 +21,23 @@ func TestPublicAddressIdentifiesAMachineUnlessItIsShared(t *testing.T) {
 		t.Errorf("the shared address belongs to %q", name)
 	}
 }
+
+func TestMachineHasDepartedUnlessAnotherHadTakenItsAddress(t *testing.T) {
+	addr, at := netip.MustParseAddr("10.0.0.5"), time.Now()
+	earlier, later := at.Add(-time.Hour), at.Add(time.Hour)
+	for name, tt := range map[string]struct {
+		machines []Machine
+		want     bool
+	}{
+		"no machine has the address":        {nil, false},
+		"it is in the fleet":                {[]Machine{{Address: addr}}, false},
+		"it has left before":                {[]Machine{{Address: addr, LeftAt: earlier}}, true},
+		"it was revoked and then replaced":  {[]Machine{{Address: addr}, {Address: addr, RevokedAt: later}}, true},
+		"only its predecessor was revoked":  {[]Machine{{Address: addr, RevokedAt: earlier}, {Address: addr}}, false},
+		"a revoked machine only claimed it": {[]Machine{{Addresses: []netip.Addr{addr}, RevokedAt: later}}, false},
+	} {
+		if got := newRoster(tt.machines).HasDeparted(addr, at); got != tt.want {
+			t.Errorf("%s: HasDeparted returned %v", name, got)
+		}
+	}
+}

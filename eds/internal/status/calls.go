@@ -18,8 +18,8 @@ func (s *statusBuilder) checkCalls(in Input) {
 		f := dismissible(finding.KindCallsDown, client.Finding{
 			Name:  a.Name,
 			Since: a.CallsOutage.Since,
-			Text: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name (see %s); %s",
-				a.Name, a.IP, finding.Runbook(finding.KindCallsDown), runOnHint(a.Name)),
+			Text: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name (see %s); run this on %[1]s",
+				a.Name, a.IP, finding.Runbook(finding.KindCallsDown)),
 			Command: "journalctl -u 'rollcall-calls*'",
 		})
 		if a.CallsOutage.Overdue {

@@ -115,7 +115,6 @@ func incidents() map[string]incident {
 		newLog  = "; run `docker logs new` on m1, or the same with podman"
 		hosts   = "rollcall hosts shop"
 		history = "rollcall history shop"
-		check   = "rollcall agent --check"
 	)
 	return map[string]incident{
 		"a stop":  {state: registry.StateLeft, explanation: stopped, command: history},
@@ -135,7 +134,8 @@ func incidents() map[string]incident {
 		},
 		"a crash and a refused container": {
 			state: registry.StateDead, change: withUnserved("shop", "invalid label", true),
-			explanation: crashed + "; container new on machine m1 is not served: invalid label; run this on m1", command: check,
+			explanation: crashed + "; container new on machine m1 is not served: invalid label; run `rollcall agent --check` on m1",
+			command:     hosts,
 		},
 		"another service's refused container": {
 			state: registry.StateLeft, change: withUnserved("cart", "invalid label", true),
@@ -156,8 +156,9 @@ func incidents() map[string]incident {
 		},
 		"a stopped agent": {
 			state: registry.StateDead, change: withoutAgent,
-			explanation: crashed + "; no agent responds on machine m1, so no container there can be registered; run this on m1",
-			command:     "journalctl -u rollcall-agent",
+			explanation: crashed + "; no agent responds on machine m1, so no container there can be registered; " +
+				"run `journalctl -u rollcall-agent` on m1",
+			command: hosts,
 		},
 		"a crash of an application that sets the tag container itself": {
 			state: registry.StateDead,

@@ -103,6 +103,7 @@ type addressOutage struct {
 // checkSiteAddresses reports each address that is down once, however many hosts it serves.
 func (s *statusBuilder) checkSiteAddresses(in Input) {
 	hosts := make(map[netip.Addr][]string)
+	servedBefore := make(map[netip.Addr][]string) // The hosts whose checks have passed at the address.
 	earliest := make(map[netip.Addr]addressOutage)
 	for _, site := range in.Sites {
 		for _, a := range site.Addresses {
@@ -111,22 +112,28 @@ func (s *statusBuilder) checkSiteAddresses(in Input) {
 				continue
 			}
 			hosts[a.Address] = append(hosts[a.Address], site.Host)
+			if !slices.Contains(site.StrayAddresses, a.Address) {
+				servedBefore[a.Address] = append(servedBefore[a.Address], site.Host)
+			}
 			if first, known := earliest[a.Address]; !known || a.Since.Before(first.Since) {
 				earliest[a.Address] = addressOutage{a, site}
 			}
 		}
 	}
 	for _, ip := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
-		s.addProblem(finding.KindAddressDown, s.describeDownAddress(in, earliest[ip], hosts[ip]))
+		f := s.describeDownAddress(in, earliest[ip], hosts[ip])
+		f.Affects = affectedSites(servedBefore[ip])
+		s.addProblem(finding.KindAddressDown, f)
 	}
 }
 
 func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, hosts []string) client.Finding {
 	ip := outage.Address
+	mainAddr := cmp.Or(outage.site.MainAddresses[ip], ip)
 	f := dismissible(finding.KindAddressDown, client.Finding{
 		Name:    ip.String(),
 		Since:   outage.Since,
-		Because: s.causes.keyForIP(cmp.Or(outage.site.MainAddresses[ip], ip)),
+		Because: cmp.Or(s.causes.keyForIP(mainAddr), keyForDeadEnvoyAt(in, mainAddr)),
 	})
 	place := ip.String()
 	if outage.Machine != "" {
@@ -139,7 +146,7 @@ func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, host
 	case isDispensable(ip, hosts, in.Sites):
 		f.Text += "; no check there has ever passed, so repair it or take it out of DNS"
 	default:
-		f.Text += "; check its Envoy, its firewall and the DNS record"
+		f.Text += generalAddressAdvice
 	}
 	return f
 }

@@ -49,3 +49,38 @@ func TestConnectionIsReportedAsTimedOutOnlyIfTheClientStoppedResponding(t *testi
 		})
 	}
 }
+
+func TestClientHasDiedOnlyIfItClosedTheConnectionWithoutAGoodbye(t *testing.T) {
+	hangUp := func(client net.Conn, _ *livenessConn) { _ = client.Close() }
+	for name, c := range map[string]struct {
+		frames  []byte // The types of the client's last frames.
+		silence time.Duration
+		end     func(client net.Conn, server *livenessConn)
+		want    bool
+	}{
+		"it is killed":                        {[]byte{frameData}, 0, hangUp, true},
+		"it resets its streams and exits":     {[]byte{frameData, frameReset, framePing}, 0, hangUp, false},
+		"it sent a message after a reset":     {[]byte{frameReset, frameData}, 0, hangUp, true},
+		"it is killed long after a reset":     {[]byte{frameReset}, time.Minute, hangUp, true},
+		"the server closes the connection":    {nil, 0, func(_ net.Conn, s *livenessConn) { _ = s.Close() }, false},
+		"a write fails before the last reads": {nil, 0, func(_ net.Conn, s *livenessConn) { s.recordError(syscall.EPIPE) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client, raw := net.Pipe()
+				defer client.Close()
+				server := newLivenessConn(raw)
+				go func() { _, _ = server.Read(make([]byte, 1)) }()
+				for _, frameType := range c.frames {
+					server.onFrame(frameType)
+				}
+				time.Sleep(c.silence)
+				c.end(client, server)
+				synctest.Wait()
+				if got := server.hasDied(time.Now()); got != c.want {
+					t.Errorf("hasDied returned %v", got)
+				}
+			})
+		})
+	}
+}

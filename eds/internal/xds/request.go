@@ -173,14 +173,15 @@ func (f wireField) bytes() []byte {
 
 var errNotUTF8 = errors.New("not valid UTF-8")
 
-// User agent names of gRPC clients.
+// The user agent names that the server tells apart.
 const (
-	userAgentGRPC = "gRPC" // The common prefix of "gRPC Go", "gRPC C-core linux Python" and the others.
-	userAgentJava = "gRPC Java"
+	userAgentEnvoy = "envoy"
+	userAgentGRPC  = "gRPC" // The common prefix of "gRPC Go", "gRPC C-core linux Python" and the others.
+	userAgentJava  = "gRPC Java"
 )
 
-// readNode decodes a node's ID, its locality, rollcall's settings in its metadata and, for gRPC clients, its user
-// agent. It adds them to mergeInto, which may be nil.
+// readNode decodes a node's ID, its locality, rollcall's settings in its metadata, and its user agent if that is a
+// known one. It adds them to mergeInto, which may be nil.
 func readNode(b []byte, mergeInto *corev3.Node) (*corev3.Node, error) {
 	n := mergeInto
 	if n == nil {
@@ -198,6 +199,8 @@ func readNode(b []byte, mergeInto *corev3.Node) (*corev3.Node, error) {
 				return nil, errNotUTF8
 			}
 			n.Id = sanitize.Clip(string(f.bytes()), maxNameLen)
+		case f.num == fieldNodeUserAgent && string(f.bytes()) == userAgentEnvoy:
+			n.UserAgentName = userAgentEnvoy
 		case f.num == fieldNodeUserAgent && string(f.bytes()) == userAgentJava:
 			n.UserAgentName = userAgentJava
 		case f.num == fieldNodeUserAgent && bytes.HasPrefix(f.bytes(), []byte(userAgentGRPC)):

@@ -168,7 +168,7 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 	defer s.removeStream(st)
 	s.logger.Debug("stream opened", "transport", transport, "peer", address)
 	err = handle(st)
-	s.recordIfTimedOut(ctx, st)
+	s.recordIfLost(ctx, st)
 	if st.isGRPC {
 		s.closeLoadStream(address)
 	}
