@@ -2,6 +2,7 @@ package joinserver
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -20,20 +21,14 @@ func (r *Roster) MachineAt(addr netip.Addr) (name string, main netip.Addr) {
 	return name, main
 }
 
+// teardownPeriod is how long the processes of a machine may keep running after it has departed.
+const teardownPeriod = 10 * time.Minute
+
 // HasDeparted reports whether the machine that had an address at the given time has left the fleet or was revoked. It ignores
 // the addresses that machines report themselves, with which one could hide the failure of another.
 func (r *Roster) HasDeparted(addr netip.Addr, at time.Time) bool {
-	var isInUse, wasVacated bool
-	for _, m := range r.byAddress[addr] {
-		switch {
-		case m.Address != addr:
-		case m.isInFleet():
-			isInUse = true
-		case m.RevokedAt.After(at), m.LeftAt.After(at):
-			return true
-		default:
-			wasVacated = true
-		}
-	}
-	return wasVacated && !isInUse
+	earliest := at.Add(-teardownPeriod)
+	return slices.ContainsFunc(r.byAddress[addr], func(m *Machine) bool {
+		return m.Address == addr && (m.RevokedAt.After(earliest) || m.LeftAt.After(earliest))
+	})
 }

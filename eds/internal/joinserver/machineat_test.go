@@ -29,12 +29,13 @@ func TestMachineHasDepartedUnlessAnotherHadTakenItsAddress(t *testing.T) {
 		machines []Machine
 		want     bool
 	}{
-		"no machine has the address":        {nil, false},
-		"it is in the fleet":                {[]Machine{{Address: addr}}, false},
-		"it has left before":                {[]Machine{{Address: addr, LeftAt: earlier}}, true},
-		"it was revoked and then replaced":  {[]Machine{{Address: addr}, {Address: addr, RevokedAt: later}}, true},
-		"only its predecessor was revoked":  {[]Machine{{Address: addr, RevokedAt: earlier}, {Address: addr}}, false},
-		"a revoked machine only claimed it": {[]Machine{{Addresses: []netip.Addr{addr}, RevokedAt: later}}, false},
+		"no machine has the address":                     {nil, false},
+		"it is in the fleet":                             {[]Machine{{Address: addr}}, false},
+		"it has just left":                               {[]Machine{{Address: addr, LeftAt: at.Add(-time.Minute)}}, true},
+		"a host that never joined has taken its address": {[]Machine{{Address: addr, LeftAt: earlier}}, false},
+		"it was revoked and then replaced":               {[]Machine{{Address: addr}, {Address: addr, RevokedAt: later}}, true},
+		"only its predecessor was revoked":               {[]Machine{{Address: addr, RevokedAt: earlier}, {Address: addr}}, false},
+		"a revoked machine only claimed it":              {[]Machine{{Addresses: []netip.Addr{addr}, RevokedAt: later}}, false},
 	} {
 		if got := newRoster(tt.machines).HasDeparted(addr, at); got != tt.want {
 			t.Errorf("%s: HasDeparted returned %v", name, got)

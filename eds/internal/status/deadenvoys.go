@@ -15,7 +15,7 @@ import (
 const envoyLogCommand = "journalctl -u rollcall-envoy"
 
 // checkDeadEnvoys reports each dead Envoy once. It must run after checkReportedEnvoys, whose finding says more about an Envoy
-// that has died in a crash loop.
+// that has died in a crash loop. An outage of its machine is never the cause, because a machine that is down closes no connection.
 func (s *statusBuilder) checkDeadEnvoys(in Input) {
 	if len(in.DeadEnvoys) == 0 {
 		return
@@ -26,10 +26,9 @@ func (s *statusBuilder) checkDeadEnvoys(in Input) {
 	}
 	for _, d := range in.DeadEnvoys {
 		f := dismissible(finding.KindEnvoyFailing, client.Finding{
-			Name:    d.Name(),
-			Since:   d.Since,
-			Because: s.causes.keyForIP(d.Addr),
-			Text:    describeDeadEnvoy(in, d),
+			Name:  d.Name(),
+			Since: d.Since,
+			Text:  describeDeadEnvoy(in, d),
 		})
 		if !isReported[f.Dismiss] {
 			isReported[f.Dismiss] = true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -58,8 +59,12 @@ func TestDeadEnvoyIsTheCauseOfItsMachinesFailingAddress(t *testing.T) {
 	site.MainAddresses = map[netip.Addr]netip.Addr{site.Addresses[0].Address: edgeAddr}
 	in := inputWithSites(site)
 	in.DeadEnvoys = deadEdge(in.Now, observed.Supervision{Listener: edgeListener})
+	in.Snapshot = settled(service("shop", // The machine's endpoints are down too, which explains neither problem.
+		endpoint("10.0.0.1:80", registry.StateHealthy, true),
+		endpoint("10.0.0.7:80", registry.StateDead, false),
+		endpoint("10.0.0.7:81", registry.StateDead, false)))
 	problems := Evaluate(in).Problems
-	if len(problems) != 2 || problems[1].Because != "envoy edge@10.0.0.7:443" {
+	if len(problems) != 2 || problems[0].Because != "" || problems[1].Because != "envoy edge@10.0.0.7:443" {
 		t.Errorf("the problems are %+v", problems)
 	}
 }
@@ -78,6 +83,7 @@ func TestFailingAddressAffectsOnlyTheSitesThatHaveWorkedThere(t *testing.T) {
 func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 	const connected = "; its Envoy is connected, so check its firewall, Envoy's settings and the DNS record"
 	const notConnected = "; its Envoy is not connected; run `journalctl -u rollcall-envoy` on web-1"
+	const unknown = generalAddressAdvice + "; run `journalctl -u rollcall-envoy` on web-1"
 	envoyOn := func(host string, isEdge bool) []ledger.Envoy {
 		return []ledger.Envoy{{Client: ledger.Client{Node: "edge", Host: host, IsEdge: isEdge}}}
 	}
@@ -89,9 +95,9 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 		"the other server has it":         {elsewhere: envoyOn("web-1", true), want: connected},
 		"only another machine has one":    {elsewhere: envoyOn("web-2", true), want: notConnected},
 		"only the Envoy for calls is up":  {elsewhere: envoyOn("web-1", false), want: notConnected},
-		"an earlier release may have it":  {elsewhere: envoyOn("web-2", true), isOld: true, want: generalAddressAdvice},
+		"an earlier release may have it":  {elsewhere: envoyOn("web-2", true), isOld: true, want: unknown},
 		"an earlier release has no Envoy": {isOld: true, want: notConnected},
-		"the other server is silent":      {isSilent: true, want: generalAddressAdvice},
+		"the other server is silent":      {isSilent: true, want: unknown},
 		"no machine has the address":      {hasNoMachine: true, want: generalAddressAdvice},
 	} {
 		t.Run(name, func(t *testing.T) {

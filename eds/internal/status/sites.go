@@ -133,7 +133,7 @@ func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, host
 	f := dismissible(finding.KindAddressDown, client.Finding{
 		Name:    ip.String(),
 		Since:   outage.Since,
-		Because: cmp.Or(s.causes.keyForIP(mainAddr), keyForDeadEnvoyAt(in, mainAddr)),
+		Because: cmp.Or(keyForDeadEnvoyAt(in, mainAddr), s.causes.keyForIP(mainAddr)),
 	})
 	place := ip.String()
 	if outage.Machine != "" {
