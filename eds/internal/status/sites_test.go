@@ -56,7 +56,7 @@ func TestDownSiteNamesTheCommandThatEndsIt(t *testing.T) {
 func TestSitesLastAddressIsNeverToLeaveDNS(t *testing.T) {
 	site := siteSince("a.test", client.SiteDegraded, time.Now())
 	site.StrayAddresses = []netip.Addr{site.Addresses[0].Address}
-	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "check its Envoy, its firewall and the DNS record")
+	requireOnlySiteFinding(t, Evaluate(inputWithSites(site)).Problems, "its Envoy is not connected")
 }
 
 func TestDismissedAddressIsReportedForAHostThatFailsLater(t *testing.T) {
