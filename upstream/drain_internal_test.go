@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
@@ -35,7 +36,7 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				lost, other, l := uuid.New(), uuid.New(), newReceiptLedger()
+				lost, other, l := uuid.New(), uuid.New(), newReceiptLedger(gossip.LAN)
 				since := time.Now()
 				members := []*fleet.Member{
 					{ID: lost, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: since},
@@ -72,7 +73,7 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 
 func TestDrainTimeoutBlamesEnvoysOnlyIfOneHasNotConfirmed(t *testing.T) {
 	for behind, blamesEnvoy := range map[string]bool{"requests in flight": false, "envoy-7": true, "": true} {
-		l, servers := newReceiptLedger(), []uuid.UUID{uuid.New(), uuid.New()}
+		l, servers := newReceiptLedger(gossip.LAN), []uuid.UUID{uuid.New(), uuid.New()}
 		l.record(fleet.Receipt{Server: servers[0], State: fleet.ReceiptPending, Revision: 1, Behind: "requests in flight"})
 		l.record(fleet.Receipt{Server: servers[1], State: fleet.ReceiptPending, Revision: 1, Behind: behind})
 		o := options{isLibrary: true}
@@ -98,7 +99,7 @@ func TestDrainWaitsForAllConnectionsOnlyIfEveryServerWithClientsHasReleasedThem(
 		"a server of 0.9.0":         {[]fleet.Receipt{released, olderServer}, false, 0},
 		"no clients":                {[]fleet.Receipt{noClients}, false, 0},
 	} {
-		l := newReceiptLedger()
+		l := newReceiptLedger(gossip.LAN)
 		var members []*fleet.Member
 		for _, r := range tt.receipts {
 			r.Server, r.State = uuid.New(), fleet.ReceiptGone

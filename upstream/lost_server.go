@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
 // maxClientSamples is how many client counts are kept for each EDS server.
@@ -117,8 +118,14 @@ func (l *receiptLedger) missingClients(s serverSet, countClients func(fleet.Rece
 	return max(missing, 0)
 }
 
-// maxDetectionDelay is how long gossip may take to detect a crash.
-const maxDetectionDelay = 10 * time.Second
+// maxDetectionDelay returns how long gossip may take to detect a crash. With the WAN profile that takes five times as
+// long: typically 20 s in a pool of 100 members, and 36 s in a pool of 10,000.
+func maxDetectionDelay(profile gossip.Profile) time.Duration {
+	if parsed, _ := gossip.ParseProfile(string(profile)); parsed == gossip.WAN { // The pool rejects an invalid name.
+		return 50 * time.Second
+	}
+	return 10 * time.Second
+}
 
 // estimateCrashTime returns the latest time at which a lost server can have crashed. Gossip detects a crash only
 // seconds later, and by then the server's clients may already have moved and would be counted twice. Two things show
@@ -136,7 +143,7 @@ func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Tim
 			continue
 		}
 		firstSampleAt := otherSamples[0].at
-		isTooEarly := firstSampleAt.Before(lost.since.Add(-maxDetectionDelay))
+		isTooEarly := firstSampleAt.Before(lost.since.Add(-l.detectionDelay))
 		startedTogether := firstSampleAt.Sub(lostSamples[0].at) < time.Second
 		if isTooEarly || startedTogether {
 			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
 // The first of two EDS servers is lost as the drain begins. The fields first and second are the numbers of Envoys that
@@ -34,7 +35,7 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
+				l, a, b := newReceiptLedger(gossip.LAN), uuid.New(), uuid.New()
 				note := func(server uuid.UUID, state fleet.ReceiptState, revision uint64, clients int) {
 					l.record(fleet.Receipt{Server: server, State: state, Revision: revision, Clients: clients})
 				}
@@ -77,7 +78,7 @@ func TestDrainWaitsForEnvoysOnlySoonAfterAnEDSServerHasCrashed(t *testing.T) {
 			after *= time.Second
 			t.Run(fmt.Sprintf("%v, restarted %t", after, back), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					l, crash := newReceiptLedger(), time.Now()
+					l, crash := newReceiptLedger(gossip.LAN), time.Now()
 					crashed := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: crash, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")}
 					members := []*fleet.Member{crashed, {ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.MustParseAddrPort("10.0.0.2:7946")}}
 					if back {
@@ -116,7 +117,7 @@ func TestDrainDoesNotWaitForGRPCClientsThatDoNotFailOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
+				l, a, b := newReceiptLedger(gossip.LAN), uuid.New(), uuid.New()
 				l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 3, Programs: 2, Behind: "caller at 10.0.0.7, caller at 10.0.0.8"})
 				l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1})
 				began := time.Now()
@@ -144,26 +145,28 @@ func TestDrainDoesNotWaitForGRPCClientsThatDoNotFailOver(t *testing.T) {
 
 // All clients were connected to the first of two EDS servers, and fail over before gossip detects its crash.
 func TestDrainDoesNotDoubleCountClientsThatMoveToAnIdleServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
-		two := fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2, Programs: 1, Behind: "caller at 10.0.0.7"}
-		l.record(two)
-		time.Sleep(time.Minute)
-		two.Server = b
-		l.record(two)
-		time.Sleep(2 * time.Second)
-		began := time.Now()
-		members := []*fleet.Member{
-			{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
-			{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive},
-		}
-		time.Sleep(fastFailoverTime)
-		two.State, two.Revision = fleet.ReceiptGone, 2
-		l.record(two)
-		if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
-			t.Errorf("the drain waits for %q with the error %v, although both clients have acknowledged it", st.waitingFor, st.unaccounted)
-		}
-	})
+	for profile, detectedAfter := range map[gossip.Profile]time.Duration{gossip.LAN: 2 * time.Second, gossip.WAN: 25 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l, a, b := newReceiptLedger(profile), uuid.New(), uuid.New()
+			two := fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2, Programs: 1, Behind: "caller at 10.0.0.7"}
+			l.record(two)
+			time.Sleep(time.Minute)
+			two.Server = b
+			l.record(two)
+			time.Sleep(detectedAfter)
+			began := time.Now()
+			members := []*fleet.Member{
+				{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
+				{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive},
+			}
+			time.Sleep(fastFailoverTime)
+			two.State, two.Revision = fleet.ReceiptGone, 2
+			l.record(two)
+			if st := l.progress(members, 2, began); len(st.waitingFor) > 0 || st.unaccounted != nil {
+				t.Errorf("with %s, the drain waits for %q with the error %v, although both clients have acknowledged it", profile, st.waitingFor, st.unaccounted)
+			}
+		})
+	}
 }
 
 func TestServersThatWereLostLongAgoAreForgotten(t *testing.T) {
@@ -190,7 +193,7 @@ func TestDrainDoesNotDoubleCountTheEnvoyOfARestartedServer(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := newReceiptLedger()
+				l := newReceiptLedger(gossip.LAN)
 				last := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Gossip: netip.MustParseAddrPort("127.0.0.1:7946"), Liveness: fleet.Alive}
 				members := []*fleet.Member{last}
 				l.record(fleet.Receipt{Server: last.ID, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
@@ -216,7 +219,7 @@ func TestDrainDoesNotDoubleCountTheEnvoyOfARestartedServer(t *testing.T) {
 // the Envoys that have failed over.
 func TestDrainUsesTheClientCountsFromBeforeAServerDied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, a, b := newReceiptLedger(), uuid.New(), uuid.New()
+		l, a, b := newReceiptLedger(gossip.LAN), uuid.New(), uuid.New()
 		l.record(fleet.Receipt{Server: a, State: fleet.ReceiptServing, Revision: 1, Clients: 2})
 		l.record(fleet.Receipt{Server: b, State: fleet.ReceiptServing, Revision: 1, Clients: 1})
 		members := []*fleet.Member{
@@ -238,7 +241,7 @@ func TestDrainUsesTheClientCountsFromBeforeAServerDied(t *testing.T) {
 }
 
 func TestReceiptsFromUnknownServersAreLimited(t *testing.T) {
-	l, server := newReceiptLedger(), uuid.New()
+	l, server := newReceiptLedger(gossip.LAN), uuid.New()
 	members := []*fleet.Member{{ID: server, Role: fleet.RoleEDS, Liveness: fleet.Alive}}
 	for i := range 10_000 {
 		r := fleet.Receipt{Server: uuid.New(), State: fleet.ReceiptServing, Revision: 1}
