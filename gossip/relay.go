@@ -46,7 +46,7 @@ func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.M
 	found := make(chan struct{}, len(relays))
 	for _, relay := range relays {
 		asking.Go(func() {
-			if p.sendAndAwaitEcho(ctx, relay, message.RelayRequest, m.ID[:]) {
+			if p.sendAndAwaitEcho(ctx, relay, message.RelayRequest, m.ID[:], challengeRetryDelays) {
 				found <- struct{}{}
 				cancel()
 			}

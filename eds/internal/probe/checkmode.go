@@ -69,6 +69,9 @@ func (w *watcher) interval() time.Duration {
 }
 
 func (w *watcher) timeout() time.Duration {
+	if w.mode() == modeMemberStream { // A shorter timeout could expire before Options.Stream returns ErrNoStream.
+		return max(w.target.Timeout, w.loop.opts.Timeout)
+	}
 	if w.target.Timeout > 0 {
 		return w.target.Timeout
 	}

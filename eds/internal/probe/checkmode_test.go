@@ -157,6 +157,23 @@ func TestGossipMemberThatDoesNotSupportHealthStreamsIsNotProbed(t *testing.T) {
 	})
 }
 
+func TestUnansweredStreamOfferIsNoTimeoutEvenIfChecksHaveAShortOne(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+		synctest.Wait()
+		s.p.opts.Stream = func(context.Context, Target) (Stream, error) {
+			time.Sleep(250 * time.Millisecond)
+			return nil, ErrNoStream
+		}
+		useWrapper(&s.targets[0])
+		s.targets[0].Timeout = 100 * time.Millisecond
+		s.watch(s.targets...)
+		s.pass(10 * time.Minute)
+		if e := s.evidence(0); e != (Evidence{NoStream: true}) {
+			t.Errorf("the evidence is %+v, want only NoStream", e)
+		}
+	})
+}
+
 // A dead member can no longer report whether it supports streams.
 func TestGossipMemberThatDiesBeforeItsHealthStreamOpensIsMarkedDead(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
