@@ -9,7 +9,8 @@
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
 // if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz, and with "warm"
-// for all requests in the first 6 s. Otherwise it is 404 for /missing.
+// for all requests in the first 6 s. Otherwise it is 404 for /missing. For 15 s after the file /stall was written,
+// requests for /healthz get no response.
 package main
 
 import (
@@ -43,6 +44,10 @@ func main() {
 	var requests atomic.Int64
 	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/healthz" && isStalled() {
+				<-r.Context().Done()
+				return
+			}
 			delay, _ := time.ParseDuration(r.URL.Path[1:])
 			time.Sleep(delay)
 			w.Header().Set("X-Release", os.Args[1])
@@ -56,4 +61,9 @@ func main() {
 			_, _ = io.WriteString(w, id)
 		})}
 	log.Fatal(server.ListenAndServe())
+}
+
+func isStalled() bool {
+	file, err := os.Stat("/stall")
+	return err == nil && time.Since(file.ModTime()) < 15*time.Second
 }

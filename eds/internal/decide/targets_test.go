@@ -189,6 +189,16 @@ func TestProberLearnsOfAVanishedMachineOnlyForAHealthyEndpoint(t *testing.T) {
 	}
 }
 
+func TestProberLearnsThatAContainerHangsOrIsPaused(t *testing.T) {
+	for health, want := range map[fleet.Health]bool{fleet.Healthy: false, fleet.Hanging: true, fleet.Unhealthy: true} {
+		m := container("pay-1", 1, checkedByTCP)
+		m.Endpoint.Health = health
+		if got := targetOf(m, healthcheck.Turn{}).ReportedDown; got != want {
+			t.Errorf("with the health %s, ReportedDown is %t", health, got)
+		}
+	}
+}
+
 func TestManualEndpointsAreProbedOnRequestWithTheirServicesProtocol(t *testing.T) {
 	overrides := probedList(2)
 	overrides[0].Endpoints[1].Probe = false

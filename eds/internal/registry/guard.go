@@ -68,17 +68,15 @@ func newSilenceState(inService bool) *silenceState {
 // updateHanging handles an endpoint whose serving port times out while its gossip port answers. If another endpoint of
 // the service answers, that proves that this one hangs, and it is removed. Otherwise a firewall may be dropping packets
 // to all of their ports, so the endpoint stays as it is. If the service has no usable endpoint at all, a recently
-// removed endpoint returns to service.
-func (s *silenceState) updateHanging(now time.Time, others reachability) {
+// removed endpoint returns to service. An endpoint that is recovering is never removed, because the evidence against it
+// is outdated.
+func (s *silenceState) updateHanging(now time.Time, others reachability, isRecovering bool) {
 	s.failsRequests = false // The rules below replace the guard's.
-	switch others {
-	case someAnswering:
-		s.contradicted = false
+	switch {
+	case others == someAnswering && !isRecovering:
 		s.release(now)
-		return
-	case noneUsable:
+	case others == noneUsable:
 		s.hold(now)
-	case noneAnswering:
 	}
 	s.contradicted = s.held
 }

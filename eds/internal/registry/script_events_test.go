@@ -35,6 +35,7 @@ var probeEvents = map[string]func(*probe.Evidence){
 	"late":         func(e *probe.Evidence) { e.TimedOut = true },
 	"failing":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Failing, false },
 	"silent":       func(e *probe.Evidence) { e.Verdict, e.Unconfirmed = probe.Silent, false },
+	"stalled":      func(e *probe.Evidence) { e.Verdict, e.TimedOut, e.PredatesRecovery = probe.Silent, true, true },
 	"vanished":     func(e *probe.Evidence) { e.Verdict, e.Unconfirmed, e.TimedOut = probe.Silent, true, true },
 	"hanging":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Hanging, false },
 	"refused":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Refused, false },
@@ -215,6 +216,7 @@ func (s *script) probes(names []string, keyOf func(string) probe.Key, change fun
 	for _, name := range names {
 		e := s.in.Evidence[keyOf(name)]
 		was := e.Verdict
+		e.PredatesRecovery = false
 		change(&e)
 		e.Probed = !e.NoStream || e.Verdict != probe.Unknown
 		e.Responded = e.Responded || e.Verdict == probe.Good || e.Verdict == probe.Failing

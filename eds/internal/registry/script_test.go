@@ -31,6 +31,7 @@ import (
 //	HOSTS good | answer  a probe passes, and good also verifies the member's ID
 //	HOSTS alone          the port accepts connections, but the wrapper has exited
 //	HOSTS late           one probe times out, which does not change the verdict
+//	HOSTS stalled        they are silent, from probes that began while they reported that they hang
 //	HOSTS vanished       the machine stops answering, but timeouts have not confirmed that yet
 //	HOSTS unable         they do not accept health streams
 //	HOSTS untried        their probe results are deleted

@@ -1,0 +1,71 @@
+package probe
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+)
+
+// hangContainer watches one container until it is silent while its agent reports a hang. It returns its target for the
+// time after that report.
+func hangContainer(t *testing.T, s *testbed) Target {
+	t.Helper()
+	target := s.targets[0]
+	target.Gossip, target.ThirdParty, target.Registered, target.Interval = netip.AddrPort{}, true, true, time.Minute
+	hanging := target
+	hanging.ReportedDown = true
+	s.do(0, "hang")
+	s.watch(hanging)
+	s.pass(10 * time.Second)
+	if e := s.evidence(0); e.Verdict != Silent || !e.PredatesRecovery {
+		t.Fatalf("during the hang, the evidence is %+v", e)
+	}
+	return target
+}
+
+func TestReportedRecoveryIsCheckedAtOnce(t *testing.T) {
+	for action, want := range map[string]Verdict{"thaw": Good, "die": Dead} {
+		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+			recovered := hangContainer(t, s)
+			s.do(0, action)
+			s.watch(recovered)
+			s.pass(DefaultTimeout)
+			if e := s.evidence(0); e.Verdict != want || e.PredatesRecovery {
+				t.Errorf("after %s, the evidence is %+v, want %s", action, e, want)
+			}
+		})
+	}
+}
+
+func TestSilenceCountsAgainWhenAProbeAfterTheReportedRecoveryTimesOut(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+		s.watch(hangContainer(t, s))
+		s.pass(DefaultTimeout - timerResolution)
+		if e := s.evidence(0); !e.PredatesRecovery {
+			t.Errorf("before the probe has timed out, the evidence is %+v", e)
+		}
+		s.pass(2 * timerResolution)
+		for range 100 {
+			if e := s.evidence(0); e.Verdict != Silent || e.PredatesRecovery {
+				t.Fatalf("after the probe has timed out, the evidence is %+v", e)
+			}
+			s.pass(time.Second)
+		}
+	})
+}
+
+func TestDistantEndpointReturnsAfterItWasSilent(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+		s.do(0, "syn/400ms")
+		s.do(0, "slow/400ms")
+		s.watch(s.targets...)
+		s.pass(10 * time.Second)
+		s.want(0, Good)
+		s.do(0, "dark")
+		s.pass(time.Minute)
+		s.want(0, Silent)
+		s.do(0, "light")
+		s.pass(2 * redialPatience)
+		s.want(0, Good)
+	})
+}

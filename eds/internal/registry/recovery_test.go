@@ -1,0 +1,43 @@
+package registry
+
+import "testing"
+
+// The agent or registrar reports a recovery before this server has probed again. The endpoint z of another service
+// keeps answering, because a server that reaches no endpoint removes none.
+func TestTimeoutsFromBeforeAReportedRecoveryRemoveNothing(t *testing.T) {
+	const hang = `
+		z of other
+		all good
+		1s a stuck and a stalled`
+	for name, lines := range map[string]string{
+		"the only copy recovers": "a join" + hang + `
+			keep a
+			15s a healthy
+			16s a good
+			want a healthy`,
+		"two copies recover one after the other": "a b join" + hang + ` and b stuck and b stalled
+			keep a b
+			15s a b healthy
+			16s a good
+			17s b good
+			want held none`,
+		"a removed copy returns only when a probe passes": "a b join" + hang + `
+			want served b z
+			15s a healthy
+			want served b z
+			16s a good
+			want served a b z`,
+		"a later probe times out": "a join" + hang + `
+			15s a healthy
+			want served a z
+			16s a silent
+			want served z
+			want a silent`,
+		"the copy dies": "a join" + hang + `
+			15s a healthy
+			16s a dead
+			want served z`,
+	} {
+		t.Run(name, func(t *testing.T) { play(t, lines) })
+	}
+}
