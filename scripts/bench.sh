@@ -29,6 +29,9 @@ stops)
 	# With BASE, it builds that commit too, and the two builds take turns.
 	scripts/as-built.sh go run ./e2e/bench/stops ${BASE:+-against "$BASE"} "$@"
 	;;
+members)
+	scripts/as-built.sh go run ./e2e/bench/members "$@"
+	;;
 fanout)
 	go run ./eds/internal/bench/fanout "$@"
 	go test ./eds/internal/xds/resources -run XXX -bench MergeToBytes -benchtime 300x
@@ -48,7 +51,7 @@ idle)
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
-	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, stalls, stops, fanout, gossip, agents or idle" >&2
+	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, stalls, stops, members, fanout, gossip, agents or idle" >&2
 	exit 2
 	;;
 esac
