@@ -68,9 +68,13 @@ func (w *watcher) interval() time.Duration {
 	return w.loop.opts.Interval
 }
 
+// firstStreamTimeout is the shortest timeout for opening the first stream to a member. It allows for the offer over UDP,
+// whose silence says nothing about the endpoint, and for the three round trips of a distant member's handshake.
+const firstStreamTimeout = 1500 * time.Millisecond
+
 func (w *watcher) timeout() time.Duration {
-	if w.mode() == modeMemberStream { // A shorter timeout could expire before Options.Stream returns ErrNoStream.
-		return max(w.target.Timeout, w.loop.opts.Timeout)
+	if w.mode() == modeMemberStream && !w.probed {
+		return max(w.target.Timeout, firstStreamTimeout)
 	}
 	if w.target.Timeout > 0 {
 		return w.target.Timeout

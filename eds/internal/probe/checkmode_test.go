@@ -174,6 +174,33 @@ func TestUnansweredStreamOfferIsNoTimeoutEvenIfChecksHaveAShortOne(t *testing.T)
 	})
 }
 
+func TestFirstStreamToADistantMemberCausesNoTimeout(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+		useWrapper(&s.targets[0])
+		s.gossip(0).set(func(h *host) { h.synDelay = func() time.Duration { return 1200 * time.Millisecond } })
+		s.watch(s.targets...)
+		s.pass(10 * time.Second)
+		s.want(0, Good)
+		s.net.mu.Lock()
+		defer s.net.mu.Unlock()
+		if n := s.probes[outcomeTimeout]; n > 0 {
+			t.Errorf("%d probes timed out, want none", n)
+		}
+	})
+}
+
+func TestShortTimeoutAppliesOnceTheStreamIsOpen(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+		useWrapper(&s.targets[0])
+		s.targets[0].Timeout = 100 * time.Millisecond
+		s.watch(s.targets...)
+		s.pass(10 * time.Second)
+		s.do(0, "halt")
+		s.pass(1400 * time.Millisecond)
+		s.want(0, Silent)
+	})
+}
+
 // A dead member can no longer report whether it supports streams.
 func TestGossipMemberThatDiesBeforeItsHealthStreamOpensIsMarkedDead(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {

@@ -24,10 +24,11 @@ func hangContainer(t *testing.T, s *testbed) Target {
 }
 
 func TestReportedRecoveryIsCheckedAtOnce(t *testing.T) {
-	for action, want := range map[string]Verdict{"thaw": Good, "die": Dead} {
+	for action, want := range map[string]Verdict{"status/200": Good, "die": Dead, "status/500": Silent} {
 		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 			recovered := hangContainer(t, s)
 			s.do(0, action)
+			s.do(0, "thaw")
 			s.watch(recovered)
 			s.pass(DefaultTimeout)
 			if e := s.evidence(0); e.Verdict != want || e.PredatesRecovery {
