@@ -36,9 +36,10 @@ type linkTable struct {
 	link.Identity
 
 	mu         sync.Mutex
-	handshakes []handshake              // Handshakes in progress, oldest first.
-	open       map[uuid.UUID]*link.Conn // Established links by server ID. Nil after close.
-	capable    map[uuid.UUID]bool       // Members that are known to accept links.
+	handshakes []handshake                 // Handshakes in progress, oldest first.
+	open       map[uuid.UUID]*link.Conn    // Established links by server ID. Nil after close.
+	capable    map[uuid.UUID]bool          // Members that are known to accept links.
+	offers     map[uuid.UUID]chan struct{} // Pending offers by member. See startOffer.
 }
 
 type handshake struct {
@@ -48,7 +49,12 @@ type handshake struct {
 }
 
 func newLinkTable(i link.Identity) *linkTable {
-	return &linkTable{Identity: i, open: make(map[uuid.UUID]*link.Conn), capable: make(map[uuid.UUID]bool)}
+	return &linkTable{
+		Identity: i,
+		open:     make(map[uuid.UUID]*link.Conn),
+		capable:  make(map[uuid.UUID]bool),
+		offers:   make(map[uuid.UUID]chan struct{}),
+	}
 }
 
 // isCapable reports whether the member has confirmed that it accepts links.

@@ -177,7 +177,7 @@ func TestUnansweredStreamOfferIsNoTimeoutEvenIfChecksHaveAShortOne(t *testing.T)
 func TestFirstStreamToADistantMemberCausesNoTimeout(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		useWrapper(&s.targets[0])
-		s.gossip(0).set(func(h *host) { h.synDelay = func() time.Duration { return 1200 * time.Millisecond } })
+		s.gossip(0).set(func(h *host) { h.synDelay = func() time.Duration { return 600 * time.Millisecond } }) // One way.
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		s.want(0, Good)

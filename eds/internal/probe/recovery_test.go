@@ -57,7 +57,7 @@ func TestSilenceCountsAgainWhenAProbeAfterTheReportedRecoveryTimesOut(t *testing
 
 func TestDistantEndpointReturnsAfterItWasSilent(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		s.do(0, "syn/400ms")
+		s.do(0, "syn/200ms") // One way.
 		s.do(0, "slow/400ms")
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
