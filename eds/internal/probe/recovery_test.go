@@ -1,8 +1,10 @@
 package probe
 
 import (
+	"context"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -53,6 +55,27 @@ func TestSilenceCountsAgainWhenAProbeAfterTheReportedRecoveryTimesOut(t *testing
 			s.pass(time.Second)
 		}
 	})
+}
+
+func TestOnlyAnEndpointThatAcceptsConnectionsBeginsToHang(t *testing.T) {
+	for fault, want := range map[string]bool{"hang": true, "dark": false} {
+		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
+			synctest.Wait()
+			s.p.opts.ReachedByPeer = func(context.Context, Target) bool { return false }
+			target := s.targets[0]
+			target.Gossip, target.ThirdParty, target.Registered = netip.AddrPort{}, true, true
+			s.watch(target)
+			s.do(0, fault)
+			s.pass(3 * time.Second)
+			if e := s.evidence(0); e.Verdict != Silent || e.BeginsToHang != want {
+				t.Errorf("soon after %s, the evidence is %+v", fault, e)
+			}
+			s.pass(5 * time.Second)
+			if e := s.evidence(0); e.Verdict != Silent || e.BeginsToHang {
+				t.Errorf("long after %s, the evidence is %+v", fault, e)
+			}
+		})
+	}
 }
 
 func TestDistantEndpointReturnsAfterItWasSilent(t *testing.T) {

@@ -41,3 +41,29 @@ func TestTimeoutsFromBeforeAReportedRecoveryRemoveNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) { play(t, lines) })
 	}
 }
+
+func TestContainerHangsEvenIfTheServerNoticesBeforeItsAgent(t *testing.T) {
+	const container = `
+		a join and a watched and z of other
+		all good`
+	for name, lines := range map[string]string{
+		"the only copy is kept": container + `
+			keep a
+			1s a slowing
+			2s a stuck`,
+		"another copy takes over at once": container + `
+			b join and b good
+			1s a slowing
+			want served b z`,
+		"the agent never reports a hang": container + `
+			1s a slowing
+			30s a silent
+			want served z`,
+		"the agent is lost": container + `
+			1s a slowing
+			2s a lost
+			want served z`,
+	} {
+		t.Run(name, func(t *testing.T) { play(t, lines) })
+	}
+}

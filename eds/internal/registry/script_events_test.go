@@ -17,6 +17,7 @@ import (
 var gossipEvents = map[string]func(*fleet.Member){
 	"join":      func(m *fleet.Member) { m.Liveness, m.Endpoint.Health = fleet.Alive, fleet.Healthy },
 	"behalf":    func(m *fleet.Member) { m.Probe.OnBehalf = true },
+	"watched":   func(m *fleet.Member) { m.Registered = fleet.Registered{By: "agent", Watched: true} },
 	"draining":  func(m *fleet.Member) { m.Endpoint.Health = fleet.Draining },
 	"healthy":   func(m *fleet.Member) { m.Endpoint.Health = fleet.Healthy },
 	"unhealthy": func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy },
@@ -36,6 +37,7 @@ var probeEvents = map[string]func(*probe.Evidence){
 	"failing":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Failing, false },
 	"silent":       func(e *probe.Evidence) { e.Verdict, e.Unconfirmed = probe.Silent, false },
 	"stalled":      func(e *probe.Evidence) { e.Verdict, e.TimedOut, e.PredatesRecovery = probe.Silent, true, true },
+	"slowing":      func(e *probe.Evidence) { e.Verdict, e.TimedOut, e.BeginsToHang = probe.Silent, true, true },
 	"vanished":     func(e *probe.Evidence) { e.Verdict, e.Unconfirmed, e.TimedOut = probe.Silent, true, true },
 	"hanging":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Hanging, false },
 	"refused":      func(e *probe.Evidence) { e.Verdict, e.TimedOut = probe.Refused, false },
@@ -216,7 +218,7 @@ func (s *script) probes(names []string, keyOf func(string) probe.Key, change fun
 	for _, name := range names {
 		e := s.in.Evidence[keyOf(name)]
 		was := e.Verdict
-		e.PredatesRecovery = false
+		e.BeginsToHang, e.PredatesRecovery = false, false
 		change(&e)
 		e.Probed = !e.NoStream || e.Verdict != probe.Unknown
 		e.Responded = e.Responded || e.Verdict == probe.Good || e.Verdict == probe.Failing

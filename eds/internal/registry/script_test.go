@@ -26,11 +26,13 @@ import (
 //
 //	HOSTS join | left | lost | forgotten            gossip adds them, sees them leave, declares them dead, or drops them
 //	HOSTS draining | healthy | unhealthy | stuck    they report their own health (stuck means hanging)
+//	HOSTS watched        an agent watches them
 //	HOSTS behalf         a registrar or a wrapper registers them
 //	HOSTS failing | silent | hanging | refused | dead | contradicted | replaced    probes reach that probe.Verdict
 //	HOSTS good | answer  a probe passes, and good also verifies the member's ID
 //	HOSTS alone          the port accepts connections, but the wrapper has exited
 //	HOSTS late           one probe times out, which does not change the verdict
+//	HOSTS slowing        they have just become silent, although their machine answers
 //	HOSTS stalled        they are silent, from probes that began while they reported that they hang
 //	HOSTS vanished       the machine stops answering, but timeouts have not confirmed that yet
 //	HOSTS unable         they do not accept health streams
