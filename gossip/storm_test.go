@@ -24,17 +24,18 @@ func TestOnlyALongSeriesOfRefutationsInALargePoolIsAStorm(t *testing.T) {
 		gaps              []time.Duration // The time before each refutation.
 		warnings, withWAN int
 	}{
-		"a storm":                {LAN, minStormMembers, storm, 1, 1},
-		"a storm despite wan":    {WAN, minStormMembers, storm, 1, 0},
-		"a storm with a lull":    {LAN, minStormMembers, slices.Concat(storm, series(time.Minute, 1), storm), 1, 1},
-		"two storms":             {LAN, minStormMembers, slices.Concat(storm, series(time.Hour, 1), storm), 2, 2},
-		"a small pool":           {LAN, minStormMembers - 1, storm, 0, 0},
-		"a burst":                {LAN, minStormMembers, series(100*time.Millisecond, 250), 0, 0},
-		"occasional refutations": {LAN, minStormMembers, series(15*time.Second, 100), 0, 0},
+		"a storm":                        {LAN, minStormMembers, storm, 1, 1},
+		"a storm despite wan":            {WAN, minStormMembers, storm, 1, 0},
+		"a storm with a lull":            {LAN, minStormMembers, slices.Concat(storm, series(time.Minute, 1), storm), 1, 1},
+		"two storms":                     {LAN, minStormMembers, slices.Concat(storm, series(time.Hour, 1), storm), 2, 2},
+		"a small pool":                   {LAN, minStormMembers - 1, storm, 0, 0},
+		"a burst":                        {LAN, minStormMembers, series(100*time.Millisecond, 250), 0, 0},
+		"occasional refutations":         {LAN, minStormMembers, series(time.Minute, 100), 0, 0},
+		"a storm that delays the member": {LAN, minStormMembers, series(20*time.Second, 3), 1, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			logs := newLogRecorder(slog.LevelWarn)
-			d := stormDetector{log: logs.logger(), profile: tt.profile, countOthers: func() int { return tt.members - 1 }}
+			d := stormDetector{log: logs.logger(), profile: tt.profile, countMembers: func(time.Time) int { return tt.members }}
 			for _, gap := range tt.gaps {
 				time.Sleep(gap)
 				d.onRefuted()
