@@ -156,8 +156,8 @@ func TestDrainDoesNotDoubleCountClientsThatMoveToAnIdleServer(t *testing.T) {
 			time.Sleep(detectedAfter)
 			began := time.Now()
 			members := []*fleet.Member{
-				{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began},
-				{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive},
+				{ID: a, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: began, Gossip: netip.MustParseAddrPort("10.0.0.1:7946")},
+				{ID: b, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.MustParseAddrPort("10.0.0.2:7946")},
 			}
 			time.Sleep(fastFailoverTime)
 			two.State, two.Revision = fleet.ReceiptGone, 2

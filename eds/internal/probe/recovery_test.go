@@ -80,8 +80,8 @@ func TestOnlyAnEndpointThatAcceptsConnectionsBeginsToHang(t *testing.T) {
 
 func TestDistantEndpointReturnsAfterItWasSilent(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		s.do(0, "syn/200ms") // One way.
-		s.do(0, "slow/400ms")
+		s.do(0, "syn/195ms") // One way. A round trip of exactly 400 ms would coincide with the redials.
+		s.do(0, "slow/390ms")
 		s.watch(s.targets...)
 		s.pass(10 * time.Second)
 		s.want(0, Good)
@@ -89,7 +89,8 @@ func TestDistantEndpointReturnsAfterItWasSilent(t *testing.T) {
 		s.pass(time.Minute)
 		s.want(0, Silent)
 		s.do(0, "light")
-		s.pass(2 * redialPatience)
+		s.do(0, "deaf") // The answers to pings arrive too late.
+		s.pass(4 * time.Second)
 		s.want(0, Good)
 	})
 }
