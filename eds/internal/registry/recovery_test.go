@@ -55,6 +55,11 @@ func TestContainerHangsEvenIfTheServerNoticesBeforeItsAgent(t *testing.T) {
 			b join and b good
 			1s a slowing
 			want served b z`,
+		"the guard keeps most of a service": container + `
+			b c d e join and b c d e watched and b c d e good
+			keep a b c d e
+			1s a b c d slowing
+			5s a b c d silent`,
 		"the agent never reports a hang": container + `
 			1s a slowing
 			30s a silent
