@@ -203,7 +203,18 @@ func (w *world) deregister(a *app) bool {
 	// The DELETE of an instance that has never registered leaves a crashed predecessor's endpoint in service, so the
 	// sample code warns of it (examples/programs/README.md).
 	if answer.Acked && answer.Warning == "" && a.isDeregistered {
-		w.drainWasConfirmed(a, w.useOf(a))
+		u := w.useOf(a)
+		u.inFlight = slices.DeleteFunc(u.inFlight, func(e *envoy) bool { return w.hasHadFixedGrace(a, e, answer.sentAt) })
+		w.drainWasConfirmed(a, u)
 	}
 	return true
+}
+
+// hasHadFixedGrace reports whether the manual allows a deregistration to cut off an Envoy's requests. For 7 s after that Envoy
+// has reconnected, they get a fixed 5 s, unless an EDS server can see the application's connections (docs/reference/traffic.md).
+func (w *world) hasHadFixedGrace(a *app, e *envoy, drainedAt time.Time) bool {
+	const affectedTime, grace = 7 * time.Second, 5 * time.Second
+	hasJustReconnected := e.connectedAt.Before(drainedAt) && drainedAt.Sub(e.connectedAt) < affectedTime
+	hasLocalServer := slices.ContainsFunc(w.servers, func(s *server) bool { return s.machine == a.machine })
+	return hasJustReconnected && !hasLocalServer && time.Since(drainedAt) >= grace
 }
