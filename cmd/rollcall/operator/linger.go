@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // writtenDrain is a drain or an exclusion that the command has set, for either one endpoint or a selector.
@@ -30,16 +31,14 @@ func (w *waitFlags) recordDrain(change client.Change, result client.HostOverride
 
 func takesOut(state client.State) bool { return state == client.Drain || state == client.Exclude }
 
-// lingerAndVerify sleeps for --linger so that requests in flight can finish. It fails if one of the command's drains has ended
-// by then, because the script would go on to stop a process that gets requests again.
+// lingerAndVerify sleeps for --linger so that requests in flight can finish. It fails if one of the command's drains is no
+// longer active by then, because the script would go on to stop a process that gets requests again.
 func (f *overrideFlags) lingerAndVerify(ctx context.Context, c *client.Client) error {
 	if f.linger == 0 {
 		return nil
 	}
-	select {
-	case <-time.After(f.linger):
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := backoff.Sleep(ctx, f.linger); err != nil {
+		return err
 	}
 	for _, drain := range f.drains {
 		hasEnded, err := drain.hasEnded(ctx, c)
