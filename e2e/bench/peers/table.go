@@ -107,22 +107,15 @@ func printTable(w io.Writer, results []stackResult) error {
 		return nil
 	}
 	var columns []column
-	headings := []string{"Stack", "Policy"}
 	for c := range numColumns {
 		if slices.ContainsFunc(results, func(r stackResult) bool { return len(r.samples[c]) > 0 }) {
-			heading, _ := c.describe()
-			columns, headings = append(columns, c), append(headings, heading)
+			columns = append(columns, c)
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "| %s |\n|%s\n", strings.Join(headings, " | "), strings.Repeat("---|", len(headings)))
+	writeTable(&b, []string{"Stack", "Policy"}, func(s stack) []string { return []string{s.title, s.policy} }, results, columns)
 	byName := make(map[string]samples)
 	for _, r := range results {
-		cells := []string{r.title, r.policy}
-		for _, c := range columns {
-			cells = append(cells, r.samples.cell(c))
-		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
 		byName[r.name] = r.samples
 	}
 	for _, c := range []column{columnUpload, columnDownload} {
@@ -138,19 +131,25 @@ func printTable(w io.Writer, results []stackResult) error {
 // printColumns prints a Markdown table with the given columns. The first cell of each line is the stack's title.
 func printColumns(w io.Writer, firstHeading string, results []stackResult, columns ...column) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| %s |", firstHeading)
+	writeTable(&b, []string{firstHeading}, func(s stack) []string { return []string{s.title} }, results, columns)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// writeTable writes a Markdown table with a line for each result. A line begins with the stack's labels, one for each of
+// labelHeadings, and continues with the measured columns.
+func writeTable(b *strings.Builder, labelHeadings []string, labelsOf func(stack) []string, results []stackResult, columns []column) {
+	headings := slices.Clone(labelHeadings)
 	for _, c := range columns {
 		heading, _ := c.describe()
-		fmt.Fprintf(&b, " %s |", heading)
+		headings = append(headings, heading)
 	}
-	fmt.Fprintf(&b, "\n|%s\n", strings.Repeat("---|", 1+len(columns)))
+	fmt.Fprintf(b, "| %s |\n|%s\n", strings.Join(headings, " | "), strings.Repeat("---|", len(headings)))
 	for _, r := range results {
-		cells := []string{r.title}
+		cells := labelsOf(r.stack)
 		for _, c := range columns {
 			cells = append(cells, r.samples.cell(c))
 		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+		fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
