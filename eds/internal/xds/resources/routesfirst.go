@@ -36,9 +36,7 @@ func (w *Watcher) Withholding() Withholding {
 // declaresRestriction reports whether the endpoints of a service declare that not everyone may call them, and no operator has
 // overruled that.
 func declaresRestriction(s *registry.Service) bool {
-	return (s.IsInternal() || s.RequiresLogin()) && slices.ContainsFunc(s.Declarations, func(d registry.Declaration) bool {
-		return d.Value == fleet.LoginRequired || (d.Setting == "internal" && d.Value != "")
-	})
+	return registry.IsRestricted(s.HTTPSettings) && registry.IsRestricted(s.DeclaredSettings())
 }
 
 // NoteStoredMembers exempts the services that were restricted before this server started. Clients' routes to them are closed
@@ -46,8 +44,7 @@ func declaresRestriction(s *registry.Service) bool {
 func (c *Cache) NoteStoredMembers(members []*fleet.Member) {
 	c.priors.wasRestricted = make(map[string]bool)
 	for _, m := range members {
-		isRestricted := m.Settings.ForwardAuth == fleet.LoginRequired || m.Settings.Internal == "true"
-		if isRestricted && m.Liveness == fleet.Alive {
+		if registry.IsRestricted(m.Settings) && m.Liveness == fleet.Alive {
 			c.priors.wasRestricted[m.Service] = true
 		}
 	}
