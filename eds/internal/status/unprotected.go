@@ -41,20 +41,16 @@ func (s *statusBuilder) checkUnprotected(in Input) {
 // checkTakenRoutes reports the routes that a protected service's endpoints declare, but that a service without a login has
 // taken, as after a rename. No write has warned about that, unlike about an operator's route.
 func (s *statusBuilder) checkTakenRoutes(snap *registry.Snapshot, protected []string) {
-	if snap.Routes == nil {
-		return
-	}
 	reported := make(map[[2]string]bool)
 	for _, m := range snap.Members {
 		if _, isProtected := slices.BinarySearch(protected, m.Service); !isProtected {
 			continue
 		}
 		for _, claimed := range m.Routes {
-			i, found := slices.BinarySearchFunc(snap.Routes.Rules, claimed, route.Rule.Compare)
-			if !found {
+			rule := snap.RouteTable().RuleFor(claimed)
+			if rule == nil {
 				continue
 			}
-			rule := &snap.Routes.Rules[i]
 			pair := [2]string{m.Service, rule.To[0].Service}
 			if rule.Source == route.Operator || rule.Settings.RequiresLogin() || reported[pair] {
 				continue
