@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -18,7 +19,7 @@ import (
 
 // lostLoginWarnings compares the Snapshots before and after any write, and lists the hosts and services that lose their
 // login. The list is never truncated, because each entry is a way in.
-func lostLoginWarnings(before, after *registry.Snapshot) (warnings []string) {
+func lostLoginWarnings(before, after *registry.Snapshot, peers []observed.Server) (warnings []string) {
 	protected := before.ProtectedServices()
 	if len(protected) == 0 {
 		return nil
@@ -35,8 +36,7 @@ func lostLoginWarnings(before, after *registry.Snapshot) (warnings []string) {
 	for _, s := range protected {
 		now, _ := after.Find(s.Name)
 		if now.ForwardAuth == fleet.LoginRequired && s.ForwardAuth != fleet.LoginRequired {
-			warnings = append(warnings, fmt.Sprintf("%s declares forward-auth=required, so its requests get 503 without a login; "+
-				"to let everyone in, remove that label or flag", s.Name))
+			warnings = append(warnings, requiredLoginWarning(s.Name, peers))
 		}
 		// A service that is not running may have no route now, and claim one when it starts.
 		if !now.RequiresLogin() && opened[s.Name] == nil {
@@ -45,6 +45,16 @@ func lostLoginWarnings(before, after *registry.Snapshot) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// requiredLoginWarning says what callers get once a service that requires a login has none.
+func requiredLoginWarning(service string, peers []observed.Server) string {
+	if older := observed.IgnoringRequired(peers); len(older) > 0 {
+		return fmt.Sprintf("%s declares forward-auth=required, but EDS servers older than 0.9.0 (%s) ignore that, so their "+
+			"Envoys may let everyone in; upgrade them", service, strings.Join(sanitize.ShortList(older), ", "))
+	}
+	return fmt.Sprintf("%s declares forward-auth=required, so its requests get 503 without a login; "+
+		"to let everyone in, remove that label or flag", service)
 }
 
 // findOpenedRoutes adds the routes whose requests need a login before, and reach a service without one after. It follows

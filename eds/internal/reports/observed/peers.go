@@ -1,6 +1,7 @@
 package observed
 
 import (
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -25,6 +26,18 @@ type Server struct {
 	IgnoresInternal bool // Whether it runs a release that sends the routes of internal services to every Envoy.
 	IgnoresLogins   bool // Whether it runs a release whose plain listeners serve a protected service without a login.
 	IgnoresRequired bool // Whether it runs a release that ignores forward-auth=required.
+}
+
+// IgnoringRequired returns the sorted addresses of the servers that ignore forward-auth=required. A service without a login is
+// closed only if there is none, because an Envoy can move to any server.
+func IgnoringRequired(servers []Server) (addrs []string) {
+	for _, s := range servers {
+		if s.IgnoresRequired {
+			addrs = append(addrs, s.Address)
+		}
+	}
+	slices.Sort(addrs)
+	return addrs
 }
 
 // ServerFlags holds the flags of one EDS server that affect what its clients receive.
