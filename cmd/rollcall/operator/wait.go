@@ -62,7 +62,7 @@ func (f *overrideFlags) withClient(
 		case f.waitTimeout < 0 || f.linger < 0:
 			return cli.Usage(errors.New("--wait-timeout and --linger need a duration above 0, such as 5s"))
 		case f.dryRun && f.effectiveWait() > 0:
-			return cli.Usage(errors.New("--dry-run changes nothing, so it cannot be combined with --wait"))
+			return cli.Usage(errors.New("--dry-run changes nothing, so it cannot be combined with --wait, --wait-timeout or --linger"))
 		}
 		err := run(ctx, c, out, args)
 		if err == nil && f.replaced != nil {

@@ -16,6 +16,7 @@ func TestChangeIsWaitedFor(t *testing.T) {
 		step{"drain web 1f0c0 --wait -o json", 0, `"acked": true`},
 		step{"undrain web 1f0c0 --wait-timeout 2s", 0, "acknowledged by every Envoy\n"},
 		step{"drain web 1f0c0 --wait --dry-run", cli.ExitUsage, "cannot be combined with --wait"},
+		step{"drain web 1f0c0 --linger 5s --dry-run", cli.ExitUsage, "--linger"},
 		step{"drain web 1f0c0 --wait-timeout 11m", cli.ExitUsage, "at most 10m"},
 		step{"drain web 1f0c0 --linger -1s", cli.ExitUsage, "--linger"},
 	)
