@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 )
 
 // checkOverrides counts the active overrides (operators' instructions, such as drains and pins), and adds notes about
-// those that expire soon or never. A finished ramp gets no note, because it has no effect.
+// those that expire soon or never. A finished ramp gets no note, because it has no effect. A ramp that is still taking its
+// steps gets none about its missing expiry, because nobody has forgotten it yet.
 func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
 	permanentNotes, expiringNotes := 0, 0
@@ -25,7 +27,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			s.Overrides.WithoutEnd++ // These are meant to be permanent too, so they get no note.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
-			if o.Finished {
+			if o.Finished || isAdvancingRamp(o, in.Ramps) {
 				continue
 			}
 			permanentNotes++
@@ -58,6 +60,13 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			})
 		}
 	}
+}
+
+// isAdvancingRamp reports whether o is a ramp that has steps left, and is neither paused nor rolled back.
+func isAdvancingRamp(o override.Override, ramps []override.Ramp) bool {
+	return slices.ContainsFunc(ramps, func(r override.Ramp) bool {
+		return r.Key == o.Key && r.Rollback == nil && !r.Course.Paused && r.Position.Step < len(r.Split.Ramp.Steps)-1
+	})
 }
 
 // addWaitingRamp reports a ramp that would be rolled back if a healthy endpoint could take over. At the last step, that

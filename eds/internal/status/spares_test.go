@@ -200,6 +200,29 @@ func TestRampWithoutARequestIsOnlyANote(t *testing.T) {
 	}
 }
 
+func TestRampGetsTheNoteAboutItsExpiryOnlyOnceItHasStopped(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ramp     override.Ramp
+		wantNote bool
+	}{
+		"it is advancing":        {override.Ramp{}, false},
+		"it is at its last step": {override.Ramp{Position: split.Position{Step: 1}}, true},
+		"it is paused":           {override.Ramp{Course: split.Course{Paused: true}}, true},
+		"it was rolled back":     {override.Ramp{Rollback: &override.Override{Actor: "ann"}}, true},
+	} {
+		ramp := tt.ramp
+		ramp.Override = *splitOfShop("2", split.Whole).Override
+		ramp.Owner = "" // An override from a file never gets the note.
+		ramp.Split.Ramp = &split.Ramp{Steps: make([]split.Step, 2)}
+		in := Input{Now: now, Snapshot: settled(), Overrides: []override.Override{ramp.Override}, Ramps: []override.Ramp{ramp}}
+		notes := Evaluate(in).Notes
+		isAboutExpiry := func(f client.Finding) bool { return strings.Contains(f.Text, "split of shop has no expiry") }
+		if slices.ContainsFunc(notes, isAboutExpiry) != tt.wantNote {
+			t.Errorf("%s: the notes are %+v", name, notes)
+		}
+	}
+}
+
 func TestNoteSaysThatAnOverrideHasOutlivedItsPurpose(t *testing.T) {
 	drainOf := func(addr string) override.Override {
 		return override.Override{Key: override.Key{Service: "shop", Endpoint: addr}, State: override.Drain, Actor: "ann"}
