@@ -15,8 +15,8 @@ type Profile string
 
 // The available profiles. None of them declares a live member dead at 30% packet loss.
 const (
-	LAN  Profile = "lan"  // For one data centre. This is the default.
-	WAN  Profile = "wan"  // For round trips of up to a few hundred milliseconds, or expensive bandwidth.
+	LAN  Profile = "lan"  // The default. Members are served at round trips of up to 400 ms.
+	WAN  Profile = "wan"  // Slower timers, for many upstreams on each CPU core, or expensive bandwidth.
 	Fast Profile = "fast" // For one rack or one machine.
 )
 
@@ -46,7 +46,8 @@ func (p Profile) Config() *memberlist.Config {
 }
 
 // lanConfig detects a crash in about half the time of memberlist's default LAN configuration, with no false deaths
-// under 30% packet loss or CPU starvation.
+// under 30% packet loss. On a machine with many members and too little CPU time, these timers can sustain a gossip storm
+// (see storm.go).
 func lanConfig() *memberlist.Config {
 	// The defaults set QueueCheckInterval. If it is zero, memberlist spins on a core.
 	c := memberlist.DefaultLANConfig()
