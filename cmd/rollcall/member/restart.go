@@ -29,9 +29,9 @@ must be in service on every Envoy too.
 If a restart fails or an EDS server rejects the application, the command stops so that the
 remaining services keep running, and prints how to continue.
 
-The command looks only at health checks, and not at requests, so it also spreads a release
-that passes its check but fails every request. To have such a release rolled back, use a
-ramp instead (see "rollcall split --help").
+The command checks only the application's health, and not its requests, so it also spreads a
+release that passes its check but fails every request. To have such a release rolled back,
+use a ramp instead (see "rollcall split --help").
 
 The command does not look at other machines. Run it on one machine at a time, while another
 machine serves.
