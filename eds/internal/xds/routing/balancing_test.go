@@ -20,9 +20,9 @@ func TestDefaultBalancingPolicyAppliesOnlyToServicesWithoutAPolicy(t *testing.T)
 	}
 
 	config := cluster("default").GetLeastRequestLbConfig()
-	if cluster("default").GetLbPolicy() != clusterv3.Cluster_LEAST_REQUEST || config.GetChoiceCount().GetValue() != 5 ||
+	if cluster("default").GetLbPolicy() != clusterv3.Cluster_LEAST_REQUEST || config.GetChoiceCount().GetValue() != 3 ||
 		config.GetActiveRequestBias() == nil || config.GetActiveRequestBias().GetDefaultValue() != 0 {
-		t.Errorf("the default cluster is %v, want LEAST_REQUEST with 5 choices and a bias of 0", cluster("default"))
+		t.Errorf("the default cluster is %v, want LEAST_REQUEST with 3 choices and a bias of 0", cluster("default"))
 	}
 	if c := cluster("least"); c.GetLbPolicy() != clusterv3.Cluster_LEAST_REQUEST || c.GetLbConfig() != nil {
 		t.Errorf("least_request must keep Envoy's own settings, but the cluster is %v", c)
