@@ -50,13 +50,14 @@ func findBinary(explicit, packaged string) (string, error) {
 	return "", notFoundError(err)
 }
 
-// notFoundError says how to get an Envoy. It mentions cacheErr only if the cache is unusable, rather than empty.
+// notFoundError says how to get an Envoy. It always wraps cacheErr, because callers test for fs.ErrNotExist, but mentions
+// it only if the cache is unusable, rather than empty.
 func notFoundError(cacheErr error) error {
 	const remedy = "put Envoy 1.36 to 1.40 on your PATH, or set %s or $ENVOY to its path\n" +
 		"  To install it, see https://www.envoyproxy.io/docs/envoy/latest/start/install\n" +
 		`  In a checkout, "make envoy" downloads one, and "make deb" builds the package rollcall-envoy.`
 	if errors.Is(cacheErr, fs.ErrNotExist) {
-		return opterr.Errorf("no Envoy found: "+remedy, opterr.Name("Path"))
+		return opterr.WithHiddenCause(cacheErr, "no Envoy found: "+remedy, opterr.Name("Path"))
 	}
 	return opterr.Errorf("no Envoy found, and the cache is unusable (%w): "+remedy, cacheErr, opterr.Name("Path"))
 }

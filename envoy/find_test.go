@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -102,6 +103,15 @@ func TestMissingEnvoyBinaryErrorHasARemedyThatNeedsNoCheckout(t *testing.T) {
 		if blamesCache := strings.Contains(err.Error(), "cache"); blamesCache != (name == "relative") {
 			t.Errorf("%s cache: got %v, want the cache mentioned only if it is unusable", name, err)
 		}
+	}
+}
+
+func TestMissingEnvoyBinaryErrorIsErrNotExist(t *testing.T) {
+	t.Setenv("ENVOY", "")
+	t.Setenv("PATH", t.TempDir())
+	t.Setenv("ROLLCALL_CACHE", t.TempDir())
+	if _, err := findBinary("", filepath.Join(t.TempDir(), "not-installed")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, want an error that wraps os.ErrNotExist", err)
 	}
 }
 

@@ -29,6 +29,11 @@ type Error struct {
 // Errorf is like fmt.Errorf, but Rename can later replace the arguments of type Name.
 func Errorf(format string, args ...any) error { return newError(format, args) }
 
+// WithHiddenCause is like Errorf, but also wraps a cause that the message leaves out.
+func WithHiddenCause(cause error, format string, args ...any) error {
+	return hiddenCauseError{newError(format, args), cause}
+}
+
 func newError(format string, args []any) *Error {
 	return &Error{format, args, fmt.Errorf(format, args...)}
 }
@@ -101,19 +106,14 @@ func findOptionErrors(err error) (all []*Error) {
 func ListenError(option any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return hiddenCauseError{
-			newError("%s %s is in use by another process: stop that process, or choose another address",
-				[]any{option, addr}), err,
-		}
+		return WithHiddenCause(err, "%s %s is in use by another process: stop that process, or choose another address", option, addr)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return hiddenCauseError{
-			newError("%s %s is not an address of this machine: choose one that it has", []any{option, addr}), err,
-		}
+		return WithHiddenCause(err, "%s %s is not an address of this machine: choose one that it has", option, addr)
 	case errors.Is(err, syscall.EACCES) && addr.Port() < 1024:
-		return hiddenCauseError{newError("%s %s needs permission to use ports below 1024: "+
+		return WithHiddenCause(err, "%s %s needs permission to use ports below 1024: "+
 			"set AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit, "+
 			"pass --sysctl net.ipv4.ip_unprivileged_port_start=0 to a container, run as root, or choose another port",
-			[]any{option, addr}), err}
+			option, addr)
 	default:
 		return Errorf("listen at %s %s: %w", option, addr, err)
 	}
