@@ -41,7 +41,11 @@ These still run the old version:
 $old
 To restart them one after the other: rollcall rolling-restart rollcall-eds rollcall-agent 'rollcall@*'
 END
-previous_version=${2:-} # Only dpkg passes it.
+# dpkg passes the previous version. rpm passes the number of versions, and lists the previous one until its files are removed.
+case ${1:-} in
+[2-9]) previous_version=$(rpm -q --queryformat '%{VERSION}\n' rollcall | sort -V | head -n 1) ;;
+*) previous_version=${2:-} ;;
+esac
 # An Envoy that was started by 0.4.0 or earlier has no socket for reloads.
 advise_on_envoy() {
 	systemctl is-active --quiet "$1.service" || return 0
