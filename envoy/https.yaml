@@ -45,6 +45,7 @@ node:
   id: envoy
   metadata:
     rollcall:
+      more_draws: true
       panic_threshold: 0
       # The EDS servers leave out the routes that outside callers may not use.
       public: true

@@ -28,6 +28,9 @@ func TestNodeMetadataOmitsTheTCPServiceListIfItIsTooLarge(t *testing.T) {
 		if listed := len(settings["tcp"].GetListValue().GetValues()); listed != wantListed || settings["listen"] == nil {
 			t.Errorf("with %d services, the settings are %v", services, settings)
 		}
+		if hasMoreDraws := settings["more_draws"].GetBoolValue(); hasMoreDraws != (wantListed > 0) {
+			t.Errorf("with %d services, more_draws is %t, but it is safe only together with the list", services, hasMoreDraws)
+		}
 	}
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The upgrade changes every cluster and every route, because 0.9.0 has three draws and 50 host selections.
+// The upgrade changes every route, because 0.9.0 has 50 host selections. It changes the clusters only of an Envoy that asks for
+// more draws, which 0.9.0 ignores.
 func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) {
 	harness.Parallel(t)
 	old := harness.Release(t, "0.9.0")
@@ -29,13 +30,16 @@ func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) 
 	dynamic.EnvoyRunner, forwarding.EnvoyRunner = old, old
 	dynamic.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
 	ownRoutes.AddEnvoyWithBootstrap(ownRoutes.WriteYAML("own-routes.yaml", ownRoutes.SampleBootstrap("envoy/own-routes.yaml",
+		", more_draws: true", "",
 		"host_selection_retry_max_attempts: 500", "host_selection_retry_max_attempts: 50",
 		"stat_prefix: http", "stat_prefix: http\n          upgrade_configs: [{upgrade_type: websocket}]")))
 	tcpPort := localfleet.LoopbackAddr(harness.FreePort(t))
 	forwarding.AddDynamicEnvoy(envoy.DeltaADS, "--tcp", tcpPort+"="+f.Service)
 	forwarding.Addresses.Listener = tcpPort
+	current := f.ForExtraEnvoy(f.At[0])
+	current.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
 
-	proxies := map[string]*harness.Fleet{"dynamic": dynamic, "own routes": ownRoutes, "tcp": forwarding}
+	proxies := map[string]*harness.Fleet{"dynamic": dynamic, "own routes": ownRoutes, "tcp": forwarding, "current": current}
 	streams := make(map[string]harness.WebSocket)
 	for name, proxy := range proxies {
 		proxy.AwaitProxied(f.Service, "/", http.StatusOK, "plain")
@@ -46,9 +50,11 @@ func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) 
 		must.NoError(t, server.Stop(harness.Context(t)))
 		f.StartServer(i, harness.Binary)
 	}
-	awaitInConfig(dynamic, `"choice_count": 5`)
-	awaitInConfig(ownRoutes, `"choice_count": 5`)
-	awaitInConfig(forwarding, `"host_selection_retry_max_attempts": "500"`)
+	awaitInConfig(current, `"choice_count": 5`)
+	for _, proxy := range []*harness.Fleet{dynamic, forwarding} {
+		awaitInConfig(proxy, `"host_selection_retry_max_attempts": "500"`)
+		awaitInConfig(proxy, `"choice_count": 3`)
+	}
 	for name, proxy := range proxies {
 		proxy.AwaitProxied(f.Service, "/", http.StatusOK, "plain")
 		if err := streams[name].Ping(); err != nil {

@@ -49,6 +49,7 @@ node:
     rollcall:
       listen:
       - 0.0.0.0:10000
+      more_draws: true
       panic_threshold: 0
 overload_manager:
   resource_monitors:

@@ -2,7 +2,7 @@ package override
 
 // The load balancing policies that an operator can set for a service.
 const (
-	// PolicyAdaptive sends each request to the least busy of five random endpoints. Unlike PolicyLeastRequest, it
+	// PolicyAdaptive sends each request to the least busy of a few random endpoints. Unlike PolicyLeastRequest, it
 	// follows unequal weights exactly, and does not favour an endpoint that fails its requests at once.
 	PolicyAdaptive = "adaptive"
 	// PolicyFullScan is like PolicyAdaptive, but compares all endpoints.

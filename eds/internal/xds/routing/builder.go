@@ -33,10 +33,11 @@ func (bld *builder) encode(message proto.Message) []byte {
 
 // fillResourceSets derives the exported resource sets of a table from its services and hosts.
 func fillResourceSets(t *Table) *Table {
-	var clusters, hosts []*Resource
+	var clusters, moreDraws, hosts []*Resource
 	for _, s := range t.services {
 		if s.cluster != nil {
 			clusters = append(clusters, s.cluster)
+			moreDraws = append(moreDraws, s.cluster.withDraws(true))
 		}
 	}
 	for _, h := range t.hosts {
@@ -48,7 +49,7 @@ func fillResourceSets(t *Table) *Table {
 			hosts = append(hosts, h.resource)
 		}
 	}
-	t.Clusters, t.Hosts = SetOf(clusters), SetOf(hosts)
+	t.Clusters, t.moreDraws, t.Hosts = SetOf(clusters), SetOf(moreDraws), SetOf(hosts)
 	t.Routes = RoutesOf(t.Hosts)
 	return t
 }

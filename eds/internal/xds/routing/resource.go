@@ -42,6 +42,8 @@ type Resource struct {
 	delta mem.Buffer
 	sotw  mem.Buffer
 	host  []byte // The encoded message of a virtual host, for which delta and sotw are nil.
+
+	moreDraws *Resource // The same cluster for an Envoy with Abilities.MoreDraws. Nil unless its policy is adaptive.
 }
 
 // Delta returns the resource encoded as a "resources" field of a DeltaDiscoveryResponse.

@@ -21,7 +21,7 @@ func TestEnablingRequestQueueingChangesTheClusterOnlyForEnvoysThatSupportIt(t *t
 	held.RequestHold.Length = time.Second
 	set.Hold = "30s"
 	changed := func(canHold bool) (names []string) {
-		for _, r := range build().ClustersFor(nil, canHold).Resources {
+		for _, r := range build().ClustersFor(Abilities{CanHold: canHold}).Resources {
 			if !before.Clusters.Has(r) {
 				names = append(names, r.Name)
 			}
