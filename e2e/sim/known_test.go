@@ -23,20 +23,10 @@ var knownViolations = []knownViolation{{
 	invariants: []*invariant{requestsReachTheirService},
 	matches:    followsRebootBehindPartition,
 }, {
-	name:       "a restored server has reported a machine as down because the endpoints in the backup have been replaced",
-	invariants: []*invariant{statusIsTrue},
-	matches:    followsRestoreOfReplacedCopies,
-}, {
 	name:       "a server that has lost its data just after a restore has started with another gossip key than the members",
 	invariants: []*invariant{healthyEndpointsStay},
 	matches:    followsLossJustAfterRestore,
 }}
-
-// followsRestoreOfReplacedCopies reports whether the problem is about a machine in the seeds with logins, whose copies never
-// return to the ports that they had in the backup.
-func followsRestoreOfReplacedCopies(w *world, v violation) bool {
-	return w.operator.login != nil && w.round.has("restore") && v.problem.Kind == "machine"
-}
 
 // followsLossJustAfterRestore reports whether the only server has lost its data soon after a restore had changed the gossip
 // key, and the application needs that key.

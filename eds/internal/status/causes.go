@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -68,7 +69,7 @@ func findCauses(snap *registry.Snapshot) causeIndex {
 	addCauses(&c, snap, upCounts, zoneOf, func(zone fleet.Locality) causeKey {
 		return causeKey{kind: finding.KindZoneDown, name: zoneaware.NameOf(zone)}
 	})
-	addCauses(&c, snap, upCounts, machineOf, func(machine machineID) causeKey {
+	addCauses(&c, snap, upCounts, groupByMachine(snap), func(machine machineID) causeKey {
 		return causeKey{kind: finding.KindMachineDown, name: machine.String()}
 	})
 	addCauses(&c, snap, upCounts, versionOf, func(v serviceVersion) causeKey {
@@ -107,6 +108,19 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 		return machineID{name: name}
 	}
 	return machineID{ip: e.Addr.Addr()}
+}
+
+// groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. That endpoint may be a
+// container, which addCauses would compare only with the group of its machine's name.
+func groupByMachine(snap *registry.Snapshot) func(string, *registry.Endpoint) machineID {
+	working := observed.WorkingMachines(snap)
+	return func(service string, e *registry.Endpoint) machineID {
+		machine := machineOf(service, e)
+		if working[machine.ip] {
+			return machineID{}
+		}
+		return machine
+	}
 }
 
 // addCauses groups the down endpoints that have no cause yet by the value of groupBy, and records the groups that

@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 func drainOf(service, addr string) []override.Override {
@@ -50,6 +51,15 @@ func TestDrainedEndpointDoesNotMakeUpForAnotherOnItsMachine(t *testing.T) {
 func TestMachineWithAHealthyDrainedEndpointIsNotReportedAsDown(t *testing.T) {
 	p := poolOf(t, "api", "cart", "web")
 	p.overrides = drainOf("api", "10.0.0.2:80")
+	p.expectProblem(time.Minute, "")
+	p.setVerdict("cart", probe.Dead, 2)
+	p.setVerdict("web", probe.Dead, 2)
+	p.expectProblem(time.Second, "part", "1 of 3 endpoints went down")
+}
+
+func TestMachineWithAHealthyContainerIsNotReportedAsDown(t *testing.T) {
+	p := poolOf(t, "api", "cart", "web")
+	p.updateMember(1, func(m *fleet.Member) { m.Endpoint.Tags = map[string]string{agentproto.TagMachine: "web-2"} })
 	p.expectProblem(time.Minute, "")
 	p.setVerdict("cart", probe.Dead, 2)
 	p.setVerdict("web", probe.Dead, 2)
