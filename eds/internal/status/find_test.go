@@ -284,3 +284,14 @@ func withRegistration() *registry.Snapshot {
 	snap.Members = []*fleet.Member{{Role: fleet.RoleUpstream, Liveness: fleet.Alive, Service: "shop", Registered: fleet.Registered{By: "shop"}}}
 	return &snap
 }
+
+func TestEmptyServiceIsNoOutageWhileEnvoysKeepTheirEndpoints(t *testing.T) {
+	snap := settled(service("web", endpoint("10.0.0.1:80", registry.StateDead, false)))
+	in := Input{Now: now, Snapshot: snap, Envoys: []ledger.Envoy{envoySubscribedTo("edge", "web")}}
+	check(t, "problems once settled", Evaluate(in).Problems, "empty")
+
+	snap.Knowledge = registry.Conditions{}.Knowledge()
+	s := Evaluate(in)
+	check(t, "problems before", s.Problems, "unsettled")
+	check(t, "notes before", s.Notes, "unready")
+}
