@@ -35,7 +35,7 @@ func newDecisionLoop(
 			// Every reachable endpoint answers within two probe intervals, plus a margin.
 			ProbeRound:  max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
 			PriorStates: base.priorStates,
-			// Only the first start after a restore reads the backup's states, even if the restore is still unconfirmed later.
+			// A restart after the wait for the restore reads this server's own states, even if the restore is still unconfirmed.
 			IsRestored:    stores.registrations.IsRestored(),
 			Near:          base.zoneScope,
 			Policy:        base.opts.LBPolicy,
