@@ -46,9 +46,25 @@ func TestFeatureFlagsNeverEvictOtherKeysFromSizeLimitedNodeMetadata(t *testing.T
 		}
 		settings := metadata.GetFields()["rollcall"].GetStructValue().GetFields()
 		for key := range plain.nodeMetadata().GetFields()["rollcall"].GetStructValue().GetFields() {
-			if settings[key] == nil {
+			// An Envoy without more_draws loses no feature, so that key comes last.
+			if settings[key] == nil && key != envoyconfig.NodeMoreDraws {
 				t.Errorf("with %d services, the features displace %s", len(o.TCP), key)
 			}
+		}
+	}
+}
+
+func TestMoreDrawsNeverEvictsTheOptionalSettings(t *testing.T) {
+	o := Options{API: DeltaADS, Dynamic: true}
+	for i := range 400 {
+		o.TCP = append(o.TCP, tcpTo(fmt.Sprint("shard-", i), fmt.Sprint("127.0.0.1:", 20000+i))...)
+		b := builder{Options: o.withDefaults()}
+		settings := b.nodeMetadata().GetFields()["rollcall"].GetStructValue().AsMap()
+		delete(settings, envoyconfig.NodeMoreDraws)
+		before := len(settings)
+		envoyconfig.AddIfFits(settings, b.optionalNodeSettings())
+		if len(settings) != before {
+			t.Errorf("with %d services, the optional settings would fit without more_draws", len(o.TCP))
 		}
 	}
 }
