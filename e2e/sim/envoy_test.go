@@ -122,7 +122,7 @@ func (w *world) startEnvoy(of *envoy) {
 }
 
 func (e *envoy) node() *corev3.Node {
-	metadata, _ := structpb.NewStruct(object{"rollcall": object{"panic_threshold": 0, "forward_auth": true}})
+	metadata, _ := structpb.NewStruct(object{"rollcall": object{"panic_threshold": 0, "forward_auth": true, "more_draws": true}})
 	version := &corev3.BuildVersion{Version: &typev3.SemanticVersion{MajorNumber: 1, MinorNumber: 40}}
 	return &corev3.Node{
 		Id:                   e.machine.name,

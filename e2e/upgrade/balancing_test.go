@@ -37,7 +37,9 @@ func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) 
 	forwarding.AddDynamicEnvoy(envoy.DeltaADS, "--tcp", tcpPort+"="+f.Service)
 	forwarding.Addresses.Listener = tcpPort
 	current := f.ForExtraEnvoy(f.At[0])
-	current.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
+	// Unlike `rollcall envoy run`, a saved bootstrap asks for no listener that 0.9.0 lacks.
+	current.AddEnvoyWithBootstrap(current.WriteYAML("current.yaml",
+		current.BootstrapWith("--dynamic", "--eds", f.At[0].XDS, "--eds", f.At[1].XDS)))
 
 	proxies := map[string]*harness.Fleet{"dynamic": dynamic, "own routes": ownRoutes, "tcp": forwarding, "current": current}
 	streams := make(map[string]harness.WebSocket)
@@ -59,6 +61,10 @@ func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) 
 		proxy.AwaitProxied(f.Service, "/", http.StatusOK, "plain")
 		if err := streams[name].Ping(); err != nil {
 			t.Errorf("the stream through the Envoy %q has closed: %v", name, err)
+		}
+		stats := must.Get(localfleet.NewAPI(proxy.Addresses.Admin).Expect(t.Context(), http.StatusOK, http.MethodGet, "/stats", ""))(t)
+		if !strings.Contains(stats, "listener_manager.listener_modified: 0\n") {
+			t.Errorf("the listener of the Envoy %q has changed, so its streams will close after the drain time", name)
 		}
 	}
 }
