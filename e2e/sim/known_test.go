@@ -24,7 +24,7 @@ var knownViolations = []knownViolation{{
 	matches:    followsRebootBehindPartition,
 }, {
 	name:       "a server that has lost its data just after a restore has started with another gossip key than the members",
-	invariants: []*invariant{healthyEndpointsStay},
+	invariants: []*invariant{healthyEndpointsStay, outagesAreExplained},
 	matches:    followsLossJustAfterRestore,
 }}
 

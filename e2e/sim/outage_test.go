@@ -44,7 +44,7 @@ func (w *world) findUnexplainedOutage(service string, values map[*record]string)
 	}
 	unexplained := func(format string, args ...any) *violation {
 		symptom := fmt.Sprintf("%s fails requests for %s although %s is healthy, ", failing[0], service, healthy[0])
-		return &violation{invariant: outagesAreExplained, envoy: failing[0], text: symptom + fmt.Sprintf(format, args...)}
+		return &violation{invariant: outagesAreExplained, envoy: failing[0], app: healthy[0], text: symptom + fmt.Sprintf(format, args...)}
 	}
 	c := w.canaryIn(values, service)
 	if c != nil && c.progress.isBack() && c.progress.isAutomatic() && !c.rollbackHadTarget {
