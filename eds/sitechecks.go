@@ -82,7 +82,11 @@ func (s *siteChecks) ownState() sitecheck.ServerState {
 		identity = fmt.Sprintf("%x", joined.Authority.SigningKey().Public())
 		lastDeparture = joined.Store.Roster().LastDeparture()
 	}
-	return sitecheck.ServerState{Mark: sitecheck.Mark(identity, lastDeparture), HasEnvoy: s.discovery.HasPublicEnvoy()}
+	return sitecheck.ServerState{
+		Mark:          sitecheck.Mark(identity, lastDeparture),
+		HasEnvoy:      s.discovery.HasPublicEnvoy(),
+		WithholdsMark: s.discovery.WithholdsSiteMark(),
+	}
 }
 
 func (s *siteChecks) servers() sitecheck.Servers {

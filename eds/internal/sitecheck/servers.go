@@ -14,6 +14,8 @@ const markGrace = 20 * time.Second
 type ServerState struct {
 	Mark     string `json:"mark"`            // The mark that the server sends to its Envoys.
 	HasEnvoy bool   `json:"envoy,omitempty"` // An HTTPS Envoy gets its routes from the server.
+	// The server withholds routes from an HTTPS Envoy, which therefore works but may answer with an earlier mark.
+	WithholdsMark bool `json:"withholds_mark,omitempty"`
 }
 
 // Servers describes all EDS servers of the fleet.

@@ -32,8 +32,8 @@ func (w *Watcher) visit(ctx context.Context, host string, r *Record) round {
 
 func (w *Watcher) check(ctx context.Context, host string, ip netip.Addr) Result {
 	mark, result := w.opts.Call(ctx, host, ip)
-	if result.Outcome == Passed && !w.isValidMark(mark) {
-		return Result{Outcome: Failed, Reason: "the Envoy there does not get its routes from this fleet"}
+	if result.Outcome == Passed {
+		return w.judgeMark(mark)
 	}
 	return result
 }

@@ -60,6 +60,7 @@ type Watcher struct {
 	inProgress map[string]bool
 	routes     routeIndex
 	marks      validMarks
+	isMarkLate bool // A server withholds its mark from an Envoy.
 	hasEnvoy   bool
 	suspension string // Why nothing is checked or reported, or "".
 }
@@ -120,6 +121,7 @@ func (w *Watcher) save() {
 func (w *Watcher) refresh(now time.Time) (mayCheck bool) {
 	servers, snap := w.opts.Servers(), w.opts.Snapshot()
 	w.marks.update(now, servers.States)
+	w.isMarkLate = slices.ContainsFunc(servers.States, func(s ServerState) bool { return s.WithholdsMark })
 	w.hasEnvoy = slices.ContainsFunc(servers.States, func(s ServerState) bool { return s.HasEnvoy })
 	switch {
 	case w.opts.IsOff:
@@ -239,9 +241,16 @@ func (w *Watcher) endRound(now time.Time, host string, found round) {
 	}
 }
 
-func (w *Watcher) isValidMark(mark string) bool {
+// judgeMark returns the result of a check that an Envoy has answered with mark.
+func (w *Watcher) judgeMark(mark string) Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, isValid := w.marks[mark]
-	return isValid
+	switch _, isValid := w.marks[mark]; {
+	case isValid:
+		return Result{Outcome: Passed}
+	case w.isMarkLate:
+		return Result{Outcome: Inconclusive, Reason: "the Envoy there may be waiting for its routes"}
+	default:
+		return Result{Outcome: Failed, Reason: "the Envoy there does not get its routes from this fleet"}
+	}
 }

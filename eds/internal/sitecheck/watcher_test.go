@@ -149,6 +149,13 @@ func TestRoutineEventsRaiseNoAlarm(t *testing.T) {
 			w.servers.States = []sitecheck.ServerState{{Mark: "2"}, {Mark: "1", HasEnvoy: true}}
 			w.marks[second] = "1"
 		}}, client.SiteUp},
+		"a restored server withholds the new mark": {steps{func(w *world) {
+			w.servers.States[0].Mark, w.servers.States[0].WithholdsMark = "2", true
+			w.marks[first], w.marks[second] = "1", "1"
+			w.expectQuiet(2 * time.Minute)
+			w.servers.States[0].WithholdsMark = false
+			clear(w.marks)
+		}}, client.SiteUp},
 		"an Envoy gets the new mark late": {steps{func(w *world) {
 			w.servers.States[0].Mark = "2"
 			w.marks[second] = "1"

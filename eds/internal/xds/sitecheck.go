@@ -14,6 +14,19 @@ func (s *Server) HasPublicEnvoy() bool {
 	return len(s.feed.publicStreams) > 0
 }
 
+// WithholdsSiteMark reports whether this server withholds changed routes, which carry the mark, from an Envoy with outside
+// callers.
+func (s *Server) WithholdsSiteMark() bool {
+	s.feed.mu.Lock()
+	defer s.feed.mu.Unlock()
+	for subscriber := range s.feed.publicStreams {
+		if subscriber.client.RoutesWithheld() != "" {
+			return true
+		}
+	}
+	return false
+}
+
 func (f *configFeed) addPublicSubscriber(s *configSubscriber) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -29,3 +29,23 @@ func TestRoutesStayAcknowledgedWhenEnvoyDisconnectsAfterADomainVerificationToken
 		}
 	})
 }
+
+func TestSiteMarkIsWithheldOnlyWhileTheRoutesOfAPublicEnvoyAre(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		e.requestEndpoints()
+		s.Update(oneOpenCopy)
+		e.expectNewRoutes(false, "while an endpoint is missing")
+		if s.WithholdsSiteMark() {
+			t.Error("the mark is withheld although no Envoy has outside callers")
+		}
+		s.feed.addPublicSubscriber(e.configSubscriber)
+		if !s.WithholdsSiteMark() {
+			t.Error("the mark is not withheld together with the routes")
+		}
+		time.Sleep(startupWait + 5*time.Second)
+		e.expectNewRoutes(true, "after the wait")
+		if s.WithholdsSiteMark() {
+			t.Error("the mark is still withheld after the wait")
+		}
+	})
+}
