@@ -50,9 +50,7 @@ func (s *Store) loadStartWait() {
 		}
 		s.start.sessions[agent] = make(map[probe.Key]int64)
 		for e := range session.registrations {
-			if !s.start.isAfterRestore || e.isActive() {
-				s.start.sessions[agent][probe.Key{ID: e.ID, Addr: e.Addr}] = e.Session
-			}
+			s.start.sessions[agent][probe.Key{ID: e.ID, Addr: e.Addr}] = e.Session
 		}
 	}
 	if len(s.unconfirmedSamples()) > 0 {
