@@ -122,6 +122,27 @@ func TestConfigChangeStaysUnacknowledgedWhileADisconnectedEnvoyMayReconnect(t *t
 	}
 }
 
+// A login changes only the routes, so the Envoy's clusters stay current.
+func TestNewLoginStaysUnacknowledgedWhileADisconnectedEnvoyMayReconnect(t *testing.T) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
+		s.Update(oneOpenCopy)
+		e := open()
+		e.answer(t, routing.ClusterURL, false)
+		e.answer(t, routing.RoutesURL, false)
+		time.Sleep(time.Second)
+		s.ledger.Close(e.client, true, time.Now())
+		s.feed.removeSubscriber(e.configSubscriber)
+		s.Update(withAdminRoute(protectedAdmin(hostC)))
+		synctest.Wait()
+		route := s.RouteAckStatus(fleet.Route{Host: "admin.example.org", Prefix: "/"})
+		for _, st := range []ledger.AckStatus{route, s.ClusterAckStatus("admin")} {
+			if st.NumAcked != 0 || st.Total != 1 {
+				t.Errorf("%d of %d have acknowledged, want 0 of 1", st.NumAcked, st.Total)
+			}
+		}
+	})
+}
+
 // A server that has just started closes streams without a response, to redirect their Envoys.
 func TestConfigStaysUnacknowledgedWhenEnvoyDisconnectsBeforeAnyResponse(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {

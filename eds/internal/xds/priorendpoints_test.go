@@ -141,6 +141,39 @@ func TestOpenRoutesFollowTheEndpointsThatReplaceProtectedOnes(t *testing.T) {
 	})
 }
 
+// Without delta, the server then never learns which clusters the Envoy connected with.
+func TestOpenRoutesWaitForTheEndpointsOfAnEnvoyThatRejectsItsClusters(t *testing.T) {
+	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		s.Update(withAdminRoute(service("admin", hostC), service("shop", hostB)))
+		e.answer(t, routing.ClusterURL, true)
+		e.expectNewRoutes(false, "before the Envoy has requested its endpoints")
+		e.requestEndpoints()
+		time.Sleep(startupWait + time.Second)
+		e.acceptEndpoints()
+		e.expectNewRoutes(true, "after it has accepted them")
+	})
+}
+
+func TestPlaceholderDoesNotReplaceTheClusterOfAnEnvoyThatHasYetToRequestItsEndpoints(t *testing.T) {
+	afterStart(t, oneOpenCopy, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		hasPlaceholder := func() bool {
+			synctest.Wait()
+			return routing.IsPlaceholder(e.got[routing.ClusterURL].Find("admin"))
+		}
+		s.Update(withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}))
+		if hasPlaceholder() {
+			t.Fatal("the placeholder was sent before the Envoy could list its endpoints")
+		}
+		e.requestEndpoints()
+		if time.Sleep(startupWait - time.Second); hasPlaceholder() {
+			t.Fatal("the placeholder was sent while the server may still find the endpoints")
+		}
+		if time.Sleep(time.Second + maxRouteDelay); !hasPlaceholder() {
+			t.Error("the placeholder was not sent after the wait")
+		}
+	})
+}
+
 func TestRoutesWaitTwoSecondsForEndpointsHoweverLateTheServerSettles(t *testing.T) {
 	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
 		e.requestEndpoints()
