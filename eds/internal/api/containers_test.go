@@ -64,3 +64,13 @@ func TestOverrideForAnUnknownContainerGetsOneWarningAndIsListedAsUnmatched(t *te
 		})
 	}
 }
+
+// A script stops the container when the wait ends, so the wait must cover the container's address.
+func TestDrainOfAContainerWaitsUntilClientsHaveRemovedItsAddress(t *testing.T) {
+	r := newRig(t)
+	r.runContainers("blue", "green")
+	r.must(http.StatusOK, http.MethodPatch, "/edsservice/web/hosts/green@m1?wait=acked", `{"state": "drain"}`)
+	if q := r.ackQueries[0]; portsOf(q.NotServed) != "2" || len(q.Served) > 0 {
+		t.Errorf("the drain waits for %+v, want only the removal of port 2", q)
+	}
+}

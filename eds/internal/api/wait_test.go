@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 func TestEndpointChangeCanWaitForXDSClientsToAckIt(t *testing.T) {
@@ -135,6 +136,23 @@ func TestDrainingByUUIDWaitsOnlyForTheSelectedProcessToBeRemoved(t *testing.T) {
 	if r.ackQueries[0].Process != memberID || r.ackQueries[1].Process != uuid.Nil {
 		t.Errorf("the writes wait for the processes %s and %s, want the member's UUID and the nil UUID",
 			r.ackQueries[0].Process, r.ackQueries[1].Process)
+	}
+}
+
+// Clients may still have the address of a process that the server has forgotten since the write.
+func TestDrainingByUUIDWaitsForTheAddressOfAProcessThatHasDisappeared(t *testing.T) {
+	r := newRigWithThreeEndpoints(t)
+	r.registry.waited = func() {
+		if active, _ := r.store.Active(); len(active) > 0 {
+			r.registry.members = slices.DeleteFunc(r.registry.members, func(m *fleet.Member) bool { return m.ID == memberID })
+		}
+	}
+	r.must(200, "PATCH", hostByID+"?wait=acked", `{"state":"drain"}`)
+	if _, isKnown := r.registry.Snapshot().Member(memberID); isKnown {
+		t.Fatal("the server still knows the process")
+	}
+	if q := r.ackQueries[0]; portsOf(q.NotServed) != "8081" || len(q.Served) > 0 {
+		t.Errorf("the drain waits for %+v, want only the removal of port 8081", q)
 	}
 }
 
