@@ -20,3 +20,12 @@ func TestEnvoyWithoutListenersOrUpdatesGetsANote(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvoyWhoseRoutesAreWithheldGetsANoteWithTheReason(t *testing.T) {
+	const reason = "it has yet to find all endpoints of admin"
+	in := Input{Envoys: ledger.Envoys([]ledger.Client{{Node: "another"}, {Node: "edge", RoutesWithheld: reason}})}
+	severity, f := severityOf(in, finding.KindClientBehind)
+	if severity != "note" || !strings.HasPrefix(f.Text, "Envoy edge ") || !strings.Contains(f.Text, reason) {
+		t.Errorf("the finding is a %q with the text %q, want a note about the Envoy edge with the reason", severity, f.Text)
+	}
+}
