@@ -195,3 +195,23 @@ func TestDrainOfAnotherProgramNamesMachinesWithRequestsThatNoReportHas(t *testin
 		}
 	})
 }
+
+// The drain of a registration takes any text in its final receipt for a list of machines, and would go on waiting for them.
+func TestFinalReceiptOfARegistrationListsNothingOnceReportsConfirmAllMachines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		requests := inFlight{unsure: []netip.Addr{netip.MustParseAddr("10.0.0.7")}}
+		told := make(chan fleet.Receipt, 10)
+		d := newDenialFixtureWith(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r; return nil }, &requests)
+		m := drained(backend(9000))
+		m.Probe.OnBehalf, m.Registered.By = true, "alice"
+		d.members(&m)
+		if r := <-told; r.State != fleet.ReceiptGone || r.Behind != string(fleet.MachinesOf(requests.unsure)) {
+			t.Errorf("the first receipt is %+v, want it to list the unconfirmed machine", r)
+		}
+		synctest.Wait()
+		requests.cleared.Store(true)
+		if r := <-told; r.State != fleet.ReceiptGone || r.Behind != "" {
+			t.Errorf("the second receipt is %+v, want it to list nothing", r)
+		}
+	})
+}
