@@ -2,7 +2,10 @@ package operator
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -35,6 +38,21 @@ services:
 routes:
   web.test: web
 `
+
+func TestResponseWithoutAPlanSuggestsThatTheServerIsWrong(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"you": {"name": "ann"}}`)
+	}))
+	defer other.Close()
+	path := newTestAPI(t).writeFile(fleetFile)
+	for _, command := range []string{"diff", "apply"} {
+		got := rollcall(t.Context(), command, "-f", path, "--server", other.URL)
+		if got.code != cli.ExitFailed || !errors.Is(got.err, errNoPlan) {
+			t.Errorf("%s exits with %d and the error %v, want %q", command, got.code, got.err, errNoPlan)
+		}
+	}
+}
 
 func TestApplyMakesTheOverridesThoseOfTheFile(t *testing.T) {
 	r := newTestAPI(t)
