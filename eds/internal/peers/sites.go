@@ -21,7 +21,10 @@ func (p *Peers) SiteStates() (others sitecheck.Servers) {
 		case other == nil, !other.polled:
 			others.HasUnknown = true
 		case other.siteState != nil:
-			others.States = append(others.States, *other.siteState)
+			state := *other.siteState
+			// A server withholds routes only briefly, and a lost one could never say that it has stopped.
+			state.WithholdsMark = state.WithholdsMark && other.Reached
+			others.States = append(others.States, state)
 		case !other.sampledAt.IsZero(): // It has responded, without that state.
 			others.HasOlder = true
 		}

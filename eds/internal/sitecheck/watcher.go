@@ -53,16 +53,16 @@ type Watcher struct {
 	opts     Options
 	requests *rate.Limiter
 
-	mu         sync.Mutex
-	records    map[string]*Record
-	isUnsaved  bool
-	lastRound  map[string]time.Time // When each host's last round began.
-	inProgress map[string]bool
-	routes     routeIndex
-	marks      validMarks
-	isMarkLate bool // A server withholds its mark from an Envoy.
-	hasEnvoy   bool
-	suspension string // Why nothing is checked or reported, or "".
+	mu             sync.Mutex
+	records        map[string]*Record
+	isUnsaved      bool
+	lastRound      map[string]time.Time // When each host's last round began.
+	inProgress     map[string]bool
+	routes         routeIndex
+	marks          validMarks
+	isMarkWithheld bool // A server withholds its mark from an Envoy.
+	hasEnvoy       bool
+	suspension     string // Why nothing is checked or reported, or "".
 }
 
 // New returns a Watcher, which checks nothing until Run is called.
@@ -121,7 +121,7 @@ func (w *Watcher) save() {
 func (w *Watcher) refresh(now time.Time) (mayCheck bool) {
 	servers, snap := w.opts.Servers(), w.opts.Snapshot()
 	w.marks.update(now, servers.States)
-	w.isMarkLate = slices.ContainsFunc(servers.States, func(s ServerState) bool { return s.WithholdsMark })
+	w.isMarkWithheld = slices.ContainsFunc(servers.States, func(s ServerState) bool { return s.WithholdsMark })
 	w.hasEnvoy = slices.ContainsFunc(servers.States, func(s ServerState) bool { return s.HasEnvoy })
 	switch {
 	case w.opts.IsOff:
@@ -248,7 +248,7 @@ func (w *Watcher) judgeMark(mark string) Result {
 	switch _, isValid := w.marks[mark]; {
 	case isValid:
 		return Result{Outcome: Passed}
-	case w.isMarkLate:
+	case w.isMarkWithheld:
 		return Result{Outcome: Inconclusive, Reason: "the Envoy there may be waiting for its routes"}
 	default:
 		return Result{Outcome: Failed, Reason: "the Envoy there does not get its routes from this fleet"}
