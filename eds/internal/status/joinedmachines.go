@@ -59,7 +59,7 @@ func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachin
 			Text: "this server started with an empty database and cannot reach another EDS server that has the data, so " +
 				"routes, logins, other overrides and revocations may have been lost; it does not renew machines that it " +
 				"does not know, or accept changes from operators' machines, until such a server answers; if none will, " +
-				"restore a backup, or repeat the revocations and dismiss this, both on the server's own machine",
+				"restore a backup; without one, repeat the revocations and dismiss this, both on the server's own machine",
 			Command: "rollcall machines",
 		}))
 	}
