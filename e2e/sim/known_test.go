@@ -31,7 +31,7 @@ var knownViolations = []knownViolation{{
 // followsLossJustAfterRestore reports whether the only server has lost its data soon after a restore had changed the gossip
 // key, and the application needs that key.
 func followsLossJustAfterRestore(w *world, v violation) bool {
-	needsGossipKey := !v.app.kind.usesHTTP()
+	needsGossipKey := v.app != nil && !v.app.kind.usesHTTP()
 	hasLostAll := w.round.has("lost-disk") && len(w.servers) == 1
 	return w.hasCA && needsGossipKey && hasLostAll && w.round.diskLostAt.Sub(w.restoredAt) < afterServerStart
 }

@@ -44,7 +44,7 @@ func (w *world) findUnexplainedOutage(service string, values map[*record]string)
 	}
 	unexplained := func(format string, args ...any) *violation {
 		symptom := fmt.Sprintf("%s fails requests for %s although %s is healthy, ", failing[0], service, healthy[0])
-		return &violation{invariant: outagesAreExplained, envoy: failing[0], app: healthy[0], text: symptom + fmt.Sprintf(format, args...)}
+		return &violation{invariant: outagesAreExplained, envoy: failing[0], text: symptom + fmt.Sprintf(format, args...)}
 	}
 	c := w.canaryIn(values, service)
 	if c != nil && c.progress.isBack() && c.progress.isAutomatic() && !c.rollbackHadTarget {
@@ -52,7 +52,10 @@ func (w *world) findUnexplainedOutage(service string, values map[*record]string)
 	}
 	causes := w.causesOfOutage(service, values)
 	if len(causes) == 0 {
-		return unexplained("and no override orders that")
+		v := unexplained("and no override orders that")
+		// An application that uses HTTP depends on less than a member does, so its absence is the harder one to explain.
+		v.app = healthy[max(0, slices.IndexFunc(healthy, func(a *app) bool { return a.kind.usesHTTP() }))]
+		return v
 	}
 	for _, s := range w.servers {
 		var verdict client.Verdict
