@@ -59,6 +59,7 @@ func TestMoreDrawsNeverEvictsTheOptionalSettings(t *testing.T) {
 	for i := range 400 {
 		o.TCP = append(o.TCP, tcpTo(fmt.Sprint("shard-", i), fmt.Sprint("127.0.0.1:", 20000+i))...)
 		b := builder{Options: o.withDefaults()}
+		b.FailureLog = true
 		settings := b.nodeMetadata().GetFields()["rollcall"].GetStructValue().AsMap()
 		delete(settings, envoyconfig.NodeMoreDraws)
 		before := len(settings)
