@@ -158,6 +158,8 @@ func TestPlaceholderDoesNotReplaceTheClusterOfAnEnvoyThatHasYetToRequestItsEndpo
 	afterStart(t, oneOpenCopy, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
 		hasPlaceholder := func() bool {
 			synctest.Wait()
+			e.mu.Lock()
+			defer e.mu.Unlock()
 			return routing.IsPlaceholder(e.got[routing.ClusterURL].Find("admin"))
 		}
 		s.Update(withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}))
