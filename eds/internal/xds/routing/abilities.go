@@ -15,6 +15,9 @@ func (t *Table) ClustersFor(a Abilities) Set {
 	if a.MoreDraws {
 		shared = t.moreDraws
 	}
+	if !a.CanHold && len(a.TCPServices) == 0 {
+		return shared
+	}
 	var clusters []*Resource // Nil until a cluster differs from the shared one.
 	for _, s := range t.services {
 		own := t.ownCluster(s, a)
