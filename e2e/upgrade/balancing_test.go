@@ -62,8 +62,7 @@ func TestReleaseServerUpgradeChangesTheBalancingAndClosesNoStream(t *testing.T) 
 		if err := streams[name].Ping(); err != nil {
 			t.Errorf("the stream through the Envoy %q has closed: %v", name, err)
 		}
-		stats := must.Get(localfleet.NewAPI(proxy.Addresses.Admin).Expect(t.Context(), http.StatusOK, http.MethodGet, "/stats", ""))(t)
-		if !strings.Contains(stats, "listener_manager.listener_modified: 0\n") {
+		if must.Get(proxy.Admin.ListenerChanges(t.Context()))(t) != 0 {
 			t.Errorf("the listener of the Envoy %q has changed, so its streams will close after the drain time", name)
 		}
 	}

@@ -96,6 +96,11 @@ func (a *Admin) ReopenedReportStreams(ctx context.Context) (int, error) {
 	return a.readStat(ctx, "load_reporter.retries")
 }
 
+// ListenerChanges returns how often Envoy has replaced one of its listeners.
+func (a *Admin) ListenerChanges(ctx context.Context) (int, error) {
+	return a.readStat(ctx, "listener_manager.listener_modified")
+}
+
 // readStat returns the value of one of Envoy's counters or gauges.
 func (a *Admin) readStat(ctx context.Context, name string) (int, error) {
 	path := "/stats?format=json&filter=" + url.QueryEscape("^"+regexp.QuoteMeta(name)+"$")
