@@ -110,8 +110,8 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 	return machineID{ip: e.Addr.Addr()}
 }
 
-// groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. That endpoint may be a
-// container, which addCauses would compare only with the group of its machine's name.
+// groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. Containers are grouped by
+// machine name and other endpoints by IP address, so a healthy container would otherwise not show that its machine is up.
 func groupByMachine(snap *registry.Snapshot) func(string, *registry.Endpoint) machineID {
 	working := observed.WorkingMachines(snap)
 	return func(service string, e *registry.Endpoint) machineID {

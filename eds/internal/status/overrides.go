@@ -15,8 +15,8 @@ import (
 )
 
 // checkOverrides counts the active overrides (operators' instructions, such as drains and pins), and adds notes about
-// those that expire soon or never. A finished ramp gets no note, because it has no effect. A ramp that is still taking its
-// steps gets none about its missing expiry, because nobody has forgotten it yet.
+// those that expire soon or never. A finished ramp gets no note, because it has no effect. A ramp that is still advancing
+// gets no note about its missing expiry, because that note is a reminder of overrides that may have been forgotten.
 func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
 	permanentNotes, expiringNotes := 0, 0
