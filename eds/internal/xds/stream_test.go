@@ -114,9 +114,10 @@ func TestNACKIsNotAnsweredWithTheSameContent(t *testing.T) {
 func TestSlowStreamSkipsToTheLatestVersionWithoutDelayingOtherStreams(t *testing.T) {
 	t.Parallel()
 	onEachStream(t, func(t *testing.T, s *runningServer, c subscriber) {
-		quick := openEDS(t, s.conn) // Both streams share one connection.
 		s.Update(settled(largeService(1_500, 1), service("web", hostA)))
 		c.subscribe("crowd") // This client does not read, and the assignment exceeds its flow control window.
+		s.eventually(t, "sent", func(c ledger.Client) bool { return len(c.Services) == 1 && c.Services[0].Sent != "" })
+		quick := openEDS(t, s.conn) // Both streams share one connection.
 		quick.subscribe("web")
 		quick.ack(next(t, quick, "1", "web: "+hostA))
 		for i := range 5 {
