@@ -62,6 +62,7 @@ func (w *randomWalk) reconnect(delta bool) {
 	w.envoy = newFakeEnvoy(w.s)
 	for _, typeURL := range walkedTypes {
 		has, i := before.subscriptionFor(typeURL).accepted, w.subscriptionFor(typeURL)
+		w.mu.Lock()
 		i.selection.typeURL = typeURL
 		versions := map[string]string{routing.RoutesName: has.Version}
 		if typeURL == routing.ClusterURL {
@@ -75,6 +76,7 @@ func (w *randomWalk) reconnect(delta bool) {
 		} else {
 			i.initialVersion = has.Version
 		}
+		w.mu.Unlock()
 		w.watch(typeURL)
 	}
 }
