@@ -42,9 +42,10 @@ type fixedSeeds struct {
 func TestFleetKeepsItsPromises(t *testing.T) {
 	const seedThatBrokeAnInvariant = 18
 	const seedWithReportsAtAnotherServer = 7
+	const seedWithAMoveAfterAFailedReload = 157734310
 	runSeeds(t, faultRounds, fixedSeeds{
 		short:            []uint64{1, 2, 3},
-		full:             []uint64{4, 5, 6, seedWithReportsAtAnotherServer, seedThatBrokeAnInvariant},
+		full:             []uint64{4, 5, 6, seedWithReportsAtAnotherServer, seedThatBrokeAnInvariant, seedWithAMoveAfterAFailedReload},
 		lastInReleaseRun: 24,
 	})
 }

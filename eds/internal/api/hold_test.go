@@ -139,3 +139,35 @@ func TestOldInstanceCannotDeregisterItsReplacementEvenIfLongPollingIsUnavailable
 		t.Errorf("after the old instance has deregistered, the endpoint is %s, want healthy", health)
 	}
 }
+
+func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
+	for silence, wantWarning := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		r, db := newRig(t), databasetest.New(t)
+		synctest.Test(t, func(t *testing.T) {
+			store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: r.opts.Logger})
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.opts.Registrations = store
+			r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: store})
+			addr := netip.MustParseAddrPort("127.0.0.1:9000")
+			for _, instance := range []string{"old", "new"} {
+				member := fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: addr, Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeNone}}
+				req := regstore.Request{Member: member, By: fleet.Registered{By: "127.0.0.1"}, Instance: instance}
+				if _, _, err := store.Put(req); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(silence)
+
+			w := httptest.NewRecorder()
+			req := httptest.NewRequest(http.MethodDelete, registerPath+"?wait=acked", strings.NewReader(`{"instance":"old"}`))
+			req.RemoteAddr = "127.0.0.1:5000"
+			New(r.opts).ServeHTTP(w, req)
+			hasWarning := strings.Contains(w.Body.String(), "the endpoint was not drained")
+			if w.Code != http.StatusOK || hasWarning != wantWarning {
+				t.Errorf("after the owner was silent for %v, the response is %d %s", silence, w.Code, w.Body)
+			}
+		})
+	}
+}

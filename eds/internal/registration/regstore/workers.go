@@ -123,7 +123,7 @@ func (r Registration) workersAfterTakeover(instance string, now time.Time) (work
 //	is not listed, so nothing records its requests              no
 //	keeps a request open to this server                         no
 //	has closed its open request, and has sent none since        yes
-//	claimed the address at another server, so it may be there   no
+//	may be renewing at another server                           no
 //	has sent nothing while the worker renewed for a whole TTL   yes
 //	is any other                                                no
 func (s *Store) hasOutlivedHolder(now time.Time, r Registration, instance string) bool {
@@ -132,20 +132,52 @@ func (s *Store) hasOutlivedHolder(now time.Time, r Registration, instance string
 		return false
 	}
 	holder, isListed := r.findWorker(r.Instance)
-	ttl := s.leaseTerms().TTL
-	_, hasPeers := s.opts.ClockLead()
-	// A server has a new ID after a restart. If it is the only one, a live holder has returned to it within a TTL.
-	usesThisServer := r.Claimed.Server == s.opts.Self || (!hasPeers && now.Sub(s.createdAt) > ttl)
+	terms := s.leaseTerms()
+	// A renewal at a server that has not written the latest version creates a new one. So if this server's version has
+	// lasted for two renewal intervals, the holder is not renewing anywhere else.
+	versionAge := now.Sub(time.UnixMilli(r.Stamp.Wall))
+	hasReceivedAllRenewals := r.Stamp.Server == s.opts.Self && versionAge >= 2*terms.RenewEvery
+	mayRenewElsewhere := r.Claimed.Server != s.opts.Self && !hasReceivedAllRenewals
 	switch {
 	case !isListed, s.isConnected(instanceKey{r.Addr, r.Instance}):
 		return false
 	case holder.Seen.IsZero():
 		return true
-	case !usesThisServer:
+	case mayRenewElsewhere:
 		return false
 	default:
-		return worker.Seen.Sub(holder.Seen) > ttl
+		return worker.Seen.Sub(holder.Seen) > terms.TTL
 	}
+}
+
+// shareOpenRequest tells the other servers that the holder of e keeps a request open here, if they receive a worker's
+// renewals and would otherwise presume the holder dead. The caller holds mu.
+func (s *Store) shareOpenRequest(now time.Time, e *entry) {
+	isOpenHere := e.hasWorker(e.Instance) && s.isConnected(instanceKey{e.Addr, e.Instance})
+	if !isOpenHere || s.writerOf(e) == thisServer {
+		return
+	}
+	r := e.Registration
+	r.Workers = r.workersAfterRenewal(r.Instance, now)
+	_ = s.write(now, r, writeOptions{replicate: true})
+}
+
+// IsHolderSilent reports whether instances have shared addr, and this server has had no sign of life from the holder for
+// a TTL. The holder may be dead, renew at another server, or never renew.
+func (s *Store) IsHolderSilent(addr netip.AddrPort) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries.Get(addr)
+	if e == nil {
+		return false
+	}
+	holder, isListed := e.findWorker(e.Instance)
+	return isListed && !s.isAlive(time.Now(), addr, holder)
+}
+
+// isAlive reports whether this server has evidence that a worker at addr is running. The caller holds mu.
+func (s *Store) isAlive(now time.Time, addr netip.AddrPort, w Worker) bool {
+	return s.isConnected(instanceKey{addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
 }
 
 // handOver returns r with a live worker in place of its holder, which has deregistered. It reports false if there is
@@ -155,8 +187,7 @@ func (s *Store) handOver(now time.Time, r Registration, service string) (Registr
 		return r, false
 	}
 	for _, w := range slices.Backward(r.Workers) {
-		alive := s.isConnected(instanceKey{r.Addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
-		if alive && !r.hasEnded(service, w.Instance, r.Claimed) {
+		if s.isAlive(now, r.Addr, w) && !r.hasEnded(service, w.Instance, r.Claimed) {
 			r.Instance = w.Instance
 			r.Workers = r.workersAfterRenewal(w.Instance, now) // Other servers cannot see its open request.
 			return r, true

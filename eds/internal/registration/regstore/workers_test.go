@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
@@ -185,13 +186,53 @@ func TestSilentHolderMayRegisterAgain(t *testing.T) {
 
 func TestHolderWithARequestOpenToAnotherServerKeepsTheAddress(t *testing.T) {
 	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
-		b.opts.ClockLead = func() (time.Duration, bool) { return 0, true }
-		put(t, a, newRequest("shop", "alice", "old"))
+		id := put(t, a, newRequest("shop", "alice", "old"))
 		defer holdOpen(t, a, "new")()
 		send()
-		renewFor(t, b, time.Minute, "old")
+		for range 8 {
+			time.Sleep(5 * time.Second)
+			renewFor(t, b, minRenewInterval, "old")
+			send()
+			a.Renew(probe.Key{ID: id, Addr: addr}) // The open request has a heartbeat every 15 s.
+			send()
+		}
 		endInstance(t, b, "old", Kept)
 	})
+}
+
+func TestHolderThatRenewsAtAnotherServerKeepsTheAddress(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		put(t, a, newRequest("shop", "alice", "old"))
+		put(t, a, newRequest("shop", "alice", "new"))
+		send()
+		for range 6 {
+			renewFor(t, b, minRenewInterval, "old")
+			send()
+			put(t, a, newRequest("shop", "alice", "new"))
+			send()
+		}
+		endInstance(t, b, "old", Kept)
+		if b.IsHolderSilent(addr) {
+			t.Error("the holder counts as silent, although it has just renewed")
+		}
+	})
+}
+
+func TestServerThatAWorkerHasMovedToNoticesASilentHolder(t *testing.T) {
+	// The second server does not know when the holder last renewed at the first, so it has to wait for the next renewals.
+	for sinceMove, want := range map[time.Duration]Outcome{0: Kept, 20 * time.Second: Kept, 30 * time.Second: Ended} {
+		withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+			put(t, a, newRequest("shop", "alice", "old"))
+			put(t, a, newRequest("shop", "alice", "crashed"))
+			renewFor(t, a, time.Minute, "old")
+			send()
+			renewFor(t, b, sinceMove, "old")
+			endInstance(t, b, "old", want)
+			if want == Kept && !b.IsHolderSilent(addr) {
+				t.Errorf("%v after the move, the crashed holder counts as alive", sinceMove)
+			}
+		})
+	}
 }
 
 func TestWorkerThatHasTakenOverIsNotSilentToAnotherServer(t *testing.T) {
