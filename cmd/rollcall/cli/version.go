@@ -11,7 +11,7 @@ import (
 )
 
 // release is the version of this source tree, and the newest heading of CHANGELOG.md. scripts/package/number.sh reads this line.
-const release = "0.10.0"
+const release = "0.11.0"
 
 // These are set by the linker (see make build). If they are empty, release and Go's build information are used. The
 // commit ends in "-dirty" if the checkout had uncommitted changes.
