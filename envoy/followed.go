@@ -3,7 +3,6 @@ package envoy
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -23,7 +22,7 @@ type Followed struct {
 	// REST.
 	Servers string
 	// Certificate is the path of a Secret named "certificate" with the client certificate that Envoy presents to the
-	// EDS servers. The certificates that it presents to HTTPS callers are in separate files: see the type Certificate.
+	// EDS servers. The certificates that it presents to HTTPS callers come from HTTPS.SecretsSocket instead.
 	Certificate string
 	// CA is the path of a Secret named "ca" with the EDS servers' CAs and the names to expect in their certificates.
 	CA string
@@ -50,23 +49,6 @@ func Listeners(o Options) ([]byte, error) {
 		resources = append(resources, l)
 	}
 	return b.encodeDiscoveryResponse(resources...)
-}
-
-// CertificateFile returns the content of a watched file for one certificate that Envoy presents to HTTPS callers. Write
-// it to path, and set the Followed field of that Certificate to the same path. The argument chain is the PEM data
-// itself, whereas the argument key is the path of the private key's file. Existing connections are not affected when
-// the file changes.
-//
-// The file tells Envoy to reload the certificate when the file's own directory changes, so that directory should
-// contain nothing else. By default Envoy would watch the private key, and would load a renewed one before the matching
-// chain has been written.
-func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
-	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret,
-		Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
-			CertificateChain: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: chain}},
-			PrivateKey:       fileSource(key),
-			WatchedDirectory: &corev3.WatchedDirectory{Path: filepath.Dir(path)},
-		}}})
 }
 
 // encodeDiscoveryResponse encodes resources in the format of the files that Envoy watches.

@@ -99,7 +99,7 @@ func (r Checker) OpenHealthStream(ctx context.Context, t probe.Target) (probe.St
 	if err != nil {
 		return nil, err
 	}
-	l, err := r.pool.LinkPromptly(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
+	l, err := r.pool.Link(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 	switch {
 	case errors.Is(err, gossip.ErrNoLink):
 		release()
@@ -144,7 +144,7 @@ func (r Checker) OpenOptionalStream(ctx context.Context, m *fleet.Member) (membe
 	if err != nil {
 		return nil, err
 	}
-	l, err := r.pool.LinkPromptly(ctx, m)
+	l, err := r.pool.Link(ctx, m)
 	if err != nil {
 		release()
 		return nil, err
