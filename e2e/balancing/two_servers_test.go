@@ -44,7 +44,10 @@ func awaitReportsOfBoth(views [2]*balancedService) {
 
 func TestRampIsRolledBackOnFailuresThatAreDividedBetweenTwoServers(t *testing.T) {
 	harness.Parallel(t)
-	p := harness.NewPair(t)
+	assertDividedFailuresRollBackARamp(harness.NewPair(t))
+}
+
+func assertDividedFailuresRollBackARamp(p *harness.Pair) {
 	views := addEnvoyAtEachServer(p)
 	canary := views[0].addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`)[0]
 	awaitReportsOfBoth(views)

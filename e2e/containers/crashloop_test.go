@@ -9,18 +9,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
-func TestReleaseOlderServerIgnoresAContainersCrashLoopAndANewOneReportsIt(t *testing.T) {
+func TestReleaseCrashLoopsAndMistakesOfContainersAreReportedByServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
-	f := mixed.New(t, harness.Release(t, "0.5.0"))
-	agent := f.StartAgent(harness.Binary)
-	machine := agent.Name + "/"
-	agent.Engine.AddCrashLoop(f.Service, "broken")
-	// This container's refusal travels in the same report as the loop.
-	app := f.AddUnregisteredApp()
-	agent.Engine.Add(f.Service, app, "rollcall.weight", "heavy")
-	harness.AwaitFinding(t, f.APIs[0], "container", machine+"app-"+strconv.Itoa(app.Port), true)
+	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
+		f := mixed.New(t, first)
+		agent := f.StartAgent(second)
+		refused, mistyped := f.AddUnregisteredApp(), f.AddUnregisteredApp()
+		agent.Engine.AddCrashLoop("cart", "broken")
+		agent.Engine.Add(f.Service, refused, "rollcall.weight", "heavy")
+		agent.Engine.Add(f.Service, mistyped, "rollcall.hold", "30")
+		awaitFindingsAt := func(server int) {
+			t.Helper()
+			harness.AwaitFinding(t, f.APIs[server], "crash_loop", agent.Name+"/broken", true)
+			harness.AwaitFinding(t, f.APIs[server], "container", agent.Name+"/app-"+strconv.Itoa(refused.Port), true)
+			harness.AwaitFinding(t, f.APIs[server], "label", agent.Name+"/app-"+strconv.Itoa(mistyped.Port), true)
+		}
+		awaitFindingsAt(0)
 
-	f.StartServer(1, harness.Binary)
-	must.NoError(t, f.Servers[0].Stop(harness.Context(t)))
-	harness.AwaitFinding(t, f.APIs[1], "crash_loop", machine+"broken", true)
+		f.StartServer(1, second)
+		must.NoError(t, f.Servers[0].Stop(harness.Context(t)))
+		awaitFindingsAt(1)
+	})
 }

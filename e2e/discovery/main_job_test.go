@@ -73,11 +73,11 @@ func TestMainJobWithEachKindOfEnvoy(t *testing.T) {
 	}
 }
 
-// Users have copied the sample of 0.4.0, whose clusters each have a stream and fail over one by one.
+// Users have copied an earlier sample, whose clusters each have a stream and fail over one by one.
 func TestWaitCoversEveryClusterOfAnEnvoyWithoutADS(t *testing.T) {
 	harness.Parallel(t)
 	f := newJobFleet(t, 24)
-	f.runEnvoy(f.adaptSample("e2e/discovery/testdata/own-0.4.0.yaml"))
+	f.runEnvoy(f.adaptSample("e2e/discovery/testdata/without-ads.yaml"))
 	f.awaitAllClusters()
 	time.Sleep(2500 * time.Millisecond) // The servers exchange their counts within 250 ms, which no API shows.
 	f.loseServerAndDrainFirst()

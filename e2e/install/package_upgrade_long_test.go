@@ -12,23 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// fromEachRelease runs a test for each of [harness.MixedReleases].
-func fromEachRelease(t *testing.T, test func(t *testing.T, version string)) {
-	for _, version := range harness.MixedReleases() {
-		t.Run("from "+version, func(t *testing.T) {
-			harness.Parallel(t)
-			test(t, version)
-		})
-	}
-}
-
 func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 	harness.Parallel(t)
-	fromEachRelease(t, upgradeEditedInstallation)
-}
-
-func upgradeEditedInstallation(t *testing.T, version string) {
-	oldDeb := releaseDeb(t, version)
+	oldDeb := lastReleaseDeb(t)
 	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	m, sh := bootEmptyMachine(t)
 	copyPackages(t, m, "/root")
@@ -71,14 +57,10 @@ func upgradeEditedInstallation(t *testing.T, version string) {
 }
 
 // TestReleaseLoadedFleetIsUpgradedAndDowngradedWithoutLoss follows the manual's steps on two machines that were set up with
-// an earlier release. Each has an EDS server, an Envoy, a container and an application under rollcall run.
+// the last release. Each has an EDS server, an Envoy, a container and an application under rollcall run.
 func TestReleaseLoadedFleetIsUpgradedAndDowngradedWithoutLoss(t *testing.T) {
 	harness.Parallel(t)
-	fromEachRelease(t, upgradeAndDowngradeLoadedFleet)
-}
-
-func upgradeAndDowngradeLoadedFleet(t *testing.T, version string) {
-	oldDeb := releaseDeb(t, version)
+	oldDeb := lastReleaseDeb(t)
 	first, second := rentTwoMachines(t)
 	machines := []*rentedMachine{first, second}
 
@@ -87,7 +69,6 @@ func upgradeAndDowngradeLoadedFleet(t *testing.T, version string) {
 		m.sh("dpkg -i old/*.deb; dpkg-deb -x rollcall-envoy_*.deb envoy; cp envoy/usr/libexec/rollcall/envoy /usr/local/bin")
 	}
 	first.sh("echo 'ip: 10.0.0.5' >>/etc/rollcall/eds.yaml; systemctl enable --quiet --now rollcall-eds")
-	first.awaitSuccess("rollcall machines") // The unit of 0.2.0 is ready before its own machine has joined.
 	invitation := first.sh("rollcall invite --role eds --from 10.0.0.6 --yes")
 	second.sh("rollcall join 10.0.0.5 " + invitation[strings.LastIndex(invitation, " ")+1:])
 	for _, m := range machines {
@@ -99,18 +80,16 @@ docker run -d -p %[1]s::8080 -l rollcall.service=shop -l rollcall.health=/ my/sh
 	}
 	second.awaitSuccess("rollcall route set shop.example.org shop --wait")
 	first.sh("rollcall merge legacy 10.0.0.9:80 --reason 'not migrated'; rollcall invite")
+	first.sh("rollcall set shop --request-timeout 2m --wait")
 
 	// The containers' endpoints are registrations, which keep their UUIDs.
-	records := `rollcall export --server $HOST
+	const records = `rollcall export --server $HOST
 rollcall audit --server $HOST -o json | grep -c '"legacy"'
 rollcall machines --server $HOST -o json | grep '"name"' | sort
 rollcall hosts shop --server $HOST -o json | python3 -c 'import json, sys
 print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] if "registered" in h])'
+[ $HOST != 10.0.0.5 ] || rollcall invitations --server $HOST -o json | grep '"id"'
 `
-	if version != "0.2.0" { // That release has no service settings, and cannot list invitations.
-		first.sh("rollcall set shop --request-timeout 2m --wait")
-		records += `[ $HOST != 10.0.0.5 ] || rollcall invitations --server $HOST -o json | grep '"id"'`
-	}
 	recordsOf := func(m *rentedMachine) string { return m.sh("HOST=" + m.host + "\n" + records) }
 	stored := make(map[*rentedMachine]string)
 	awaitHealth := func() {
@@ -129,13 +108,10 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 		}
 	}
 	assertNoFailures := make(map[*rentedMachine]func())
-	moveCallersTo := func(m *rentedMachine) {
+	for _, m := range machines {
 		caller := m.plainCaller()
 		m.awaitInstances(caller, 4, time.Now())
 		assertNoFailures[m] = m.startLoadFrom(caller)
-	}
-	for _, m := range machines {
-		moveCallersTo(m)
 	}
 	awaitHealth()
 	for _, m := range machines {
@@ -143,11 +119,10 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 		t.Logf("%s has these records:\n%s", m.host, stored[m])
 	}
 
-	needsRestart := harness.CompareVersions(version, "0.9.0") < 0 // Earlier units do not allow pidfd_getfd.
 	for _, m := range machines {
 		said := m.sh("dpkg --refuse-confold --refuse-confdef -i rollcall_*.deb; systemctl restart rollcall-eds")
-		if strings.Contains(said, "systemctl restart rollcall-envoy") != needsRestart {
-			t.Errorf("the upgrade gives the wrong advice about restarting Envoy:\n%s", said)
+		if strings.Contains(said, "systemctl restart rollcall-envoy") {
+			t.Errorf("the upgrade advises restarting Envoy, although a reload is enough:\n%s", said)
 		}
 		assertNothingLost()
 	}
@@ -155,15 +130,8 @@ print([(h["id"], h["port"], h["served"]) for h in json.load(sys.stdin)["hosts"] 
 		m.sh("systemctl restart rollcall-agent; rollcall rolling-restart rollcall@shop")
 		assertNothingLost()
 	}
-	canReload := harness.CompareVersions(version, "0.5.0") >= 0
 	for _, m := range machines {
-		if canReload {
-			m.sh("systemctl reload rollcall-envoy")
-		} else {
-			assertNoFailures[m]()
-			m.sh("systemctl restart rollcall-envoy")
-			moveCallersTo(m)
-		}
+		m.sh("systemctl reload rollcall-envoy")
 		assertNothingLost()
 	}
 

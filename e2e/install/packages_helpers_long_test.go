@@ -44,10 +44,10 @@ func runIn(t *testing.T, dir string, command ...string) {
 	}
 }
 
-// releaseDeb returns the path of the package rollcall of an earlier release.
-func releaseDeb(t *testing.T, version string) string {
+// lastReleaseDeb returns the path of the package rollcall of the last release.
+func lastReleaseDeb(t *testing.T) string {
 	t.Helper()
-	return must.Get(harness.Fixtures.ReleaseDeb(t.Context(), version))(t)
+	return must.Get(harness.Fixtures.LastReleaseDeb(t.Context()))(t)
 }
 
 // copyPackages copies the packages rollcall and rollcall-envoy to a directory of the machine.

@@ -15,9 +15,9 @@ func signalEnvoy(unit, signal string) string {
 		until [ $(show NRestarts) != $before ] && [ $(show SubState) = running ]; do sleep 0.2; done`
 }
 
-func TestReleaseUnitRestartsATerminatedEnvoyThatThePreviousReleaseStarted(t *testing.T) {
+func TestReleaseUnitRestartsATerminatedEnvoyThatTheLastReleaseStarted(t *testing.T) {
 	harness.Parallel(t)
-	oldDeb := releaseDeb(t, previousRelease)
+	oldDeb := lastReleaseDeb(t)
 	envoyDeb(t) // Other tests wait while this one has a machine, so everything is built first.
 	m, sh := bootEmptyMachine(t)
 	copyPackages(t, m, "/root")

@@ -1,2 +1,2 @@
-// Package upgrade tests fleets in which the current build works alongside earlier releases.
+// Package upgrade tests fleets in which the current build works alongside the last release.
 package upgrade

@@ -34,7 +34,7 @@ func startStatusApp(t *testing.T) (port int, status *atomic.Int32) {
 }
 
 // The agent is connected to the first server, so the second learns of the result by replication.
-func TestLastResultOfAContainerPassesThroughOlderServers(t *testing.T) {
+func TestLastResultOfAContainerReachesServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
 	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
 		f := mixed.New(t, first)
@@ -47,25 +47,20 @@ func TestLastResultOfAContainerPassesThroughOlderServers(t *testing.T) {
 		f.AwaitServed(f.Service, 1)
 
 		status.Store(http.StatusBadGateway)
-		for i, binary := range []string{first, second} {
-			want := "unhealthy"
-			if binary == harness.Binary {
-				want = "unhealthy (last check: status 502 Bad Gateway)"
-			}
-			f.Eventually("the server gives the cause", harness.Responds(f.APIs[i], "/edsservice/"+f.Service, want))
+		const want = "unhealthy (last check: status 502 Bad Gateway)"
+		for _, api := range f.APIs {
+			f.Eventually("the server gives the cause", harness.Responds(api, "/edsservice/"+f.Service, want))
 		}
 		status.Store(http.StatusOK)
 		f.AwaitServed(f.Service, 1)
 	})
 }
 
-func TestReleaseLastResultOfASignedMemberIsShownAndDisturbsNoOlderServer(t *testing.T) {
+func TestReleaseLastResultOfASignedMemberIsShownByServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
-	for version, want := range map[string]string{
-		"current": "it reports that it is unhealthy (last check: status 429 Too Many Requests)",
-		"0.5.0":   "it reports that it is unhealthy",
-	} {
-		t.Run(version, func(t *testing.T) {
+	const want = "it reports that it is unhealthy (last check: status 429 Too Many Requests)"
+	for name, server := range map[string]string{"the current build": harness.Binary, "the last release": harness.LastRelease(t)} {
+		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
 			h, dir := harness.New(t), t.TempDir()
 			var public bytes.Buffer
@@ -73,9 +68,7 @@ func TestReleaseLastResultOfASignedMemberIsShownAndDisturbsNoOlderServer(t *test
 			keygen.Stderr = &public
 			must.NoError(t, os.WriteFile(filepath.Join(dir, "private"), must.Get(keygen.Output())(t), 0o600))
 			must.NoError(t, os.WriteFile(filepath.Join(dir, "public"), public.Bytes(), 0o600))
-			if version != "current" {
-				h.Binary = harness.Release(t, version)
-			}
+			h.Binary = server
 			h.AddEDS("--service-keys", filepath.Join(dir, "public"))
 			h.Binary = harness.Binary
 			port, status := startStatusApp(t)

@@ -70,12 +70,11 @@ func (s *sharedAddress) assertNoEnvoyHasIt() {
 	}
 }
 
-// The current version lists the owner of a shared address among its workers, and 0.6.0 does not.
-func TestReleaseInstancesShareAnAddressAlongsideAServerThatDoesNotListTheOwner(t *testing.T) {
+func TestReleaseInstancesShareAnAddressAtServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
 	const current, earlier = 0, 1
 	f := mixed.New(t, harness.Binary)
-	f.StartServer(earlier, harness.Release(t, "0.6.0"))
+	f.StartServer(earlier, harness.LastRelease(t))
 	s := &sharedAddress{Fleet: f, app: f.AddUnregisteredApp()}
 	s.hold(current, "run-0")
 	f.StartEnvoys(mixed.Endpoint{Upstream: s.app})

@@ -17,7 +17,7 @@ func TestReleaseServerWithoutNotificationsIsNotedAlongsideAnOlderServer(t *testi
 	const note = ": this server sends no notifications"
 	path := filepath.Join(t.TempDir(), "notify.yaml")
 	must.NoError(t, os.WriteFile(path, []byte("webhook: "+harness.NewWebhook(t).URL), 0o600))
-	release := harness.Release(t, "0.7.0")
+	release := harness.LastRelease(t)
 	h := harness.New(t)
 	h.Binary = release
 	p := h.PairWith(harness.FreeAddresses(t), "--notify", path)

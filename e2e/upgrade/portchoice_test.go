@@ -11,18 +11,17 @@ import (
 )
 
 // An agent says who chose a container's port. It is connected to the first server, so the second learns that by replication.
-// A pin stays away from a copy that got its port by chance only if both the agent and the deciding server know of the field.
-func TestReleasePortChoicePassesThroughOlderServers(t *testing.T) {
+// A pin stays away from a copy that got its port by chance only if that field reaches the deciding server.
+func TestReleasePortChoiceReachesServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
-	older, current := harness.Release(t, "0.7.0"), harness.Binary
+	older, current := harness.LastRelease(t), harness.Binary
 	for name, tt := range map[string]struct {
 		agent   string
 		servers [2]string
-		served  [2]int
 	}{
-		"older first server":  {current, [2]string{older, current}, [2]int{1, 0}},
-		"older second server": {current, [2]string{current, older}, [2]int{0, 1}},
-		"older agent":         {older, [2]string{current, current}, [2]int{1, 1}},
+		"older first server":  {current, [2]string{older, current}},
+		"older second server": {current, [2]string{current, older}},
+		"older agent":         {older, [2]string{current, current}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
@@ -39,9 +38,9 @@ func TestReleasePortChoicePassesThroughOlderServers(t *testing.T) {
 			f.AwaitServed(f.Service, 0)
 
 			agent.Engine.AddOnRandomPort(f.Service, "by-chance", app)
-			for i, api := range f.APIs {
+			for _, api := range f.APIs {
 				f.Eventually("the server has the copy", harness.Responds(api, "/edsservice/"+f.Service, "by-chance"))
-				f.Eventually("the server has decided", harness.HasServedCount(api, f.Service, tt.served[i]))
+				f.Eventually("the server has decided", harness.HasServedCount(api, f.Service, 0))
 			}
 		})
 	}

@@ -41,58 +41,76 @@ func awaitSettings(f *mixed.Fleet, i int, want map[string]string) {
 	})
 }
 
-// Release 0.4.0 knows "internal" and "sticky", but not "headers" or "compress".
-func TestReleaseNewSettingsNeitherGetLostAtAnOlderServerNorHoldBackOldOnes(t *testing.T) {
-	harness.Parallel(t)
-	release := harness.Release(t, "0.4.0")
-	f := mixed.New(t, harness.Binary)
-	f.StartServer(1, release)
-	f.JoinByGossip(harness.Binary)
-	f.AwaitServed(f.Service, 1)
-	f.Rollcall("route", "set", "example.org", f.Service)
-	at := harness.FreeAddresses(t)
-	at.HTTP, at.XDS = f.At[1].HTTP, f.At[1].XDS
-	behindSecond := harness.NewAt(t, at)
-	behindSecond.AddDynamicEnvoy(envoy.DeltaADS)
-
-	set := "set " + f.Service + " --wait --wait-timeout "
-	for range 2 { // The repetition changes nothing, and must not succeed either.
-		f.AwaitCommandAt(0, 5, set+"1s --sticky --compress --headers X-Site:Shop", "it has not received the override")
+// addDynamicEnvoys starts an Envoy with routes for each server, which is connected only to that server. The i-th
+// runner is the rollcall that starts the i-th Envoy.
+func addDynamicEnvoys(f *mixed.Fleet, runners ...string) (proxies []*harness.Fleet) {
+	f.T.Helper()
+	for i, server := range f.At {
+		proxy := f.ForExtraEnvoy(server)
+		proxy.EnvoyRunner = runners[i]
+		proxy.AddDynamicEnvoy(envoy.DeltaADS)
+		proxies = append(proxies, proxy)
 	}
-	awaitSettings(f, 1, map[string]string{"sticky": "true"})
-
-	replaceSecondServer(f, harness.Binary)
-	f.AwaitSameOverrides(2)
-	f.AwaitCommandAt(0, 0, set+"10s --compress")
-	// The command cannot wait for the Envoy, which may not have reconnected to the upgraded server yet.
-	f.Eventually("the Envoy sends the header after the upgrade", func(ctx context.Context) error {
-		resp, err := behindSecond.Proxy(ctx, http.MethodGet, "example.org", "/")
-		if err == nil && resp.Header.Get("X-Site") != "Shop" {
-			return fmt.Errorf("the header is %q", resp.Header.Get("X-Site"))
-		}
-		return err
-	})
-
-	replaceSecondServer(f, release)
-	f.AwaitCommandAt(0, 0, set+"10s --internal")
-	awaitSettings(f, 1, map[string]string{"internal": "true", "sticky": "true"})
-	f.RequestAt(f.APIs[1], http.MethodPatch, "/edsservice/"+f.Service, `{"sticky":null}`)
-	want := map[string]string{"internal": "true", "sticky": "false", "compress": "true", "headers": "X-Site: Shop"}
-	awaitSettings(f, 0, want)
-
-	replaceSecondServer(f, harness.Binary)
-	awaitSettings(f, 1, want)
-	f.AwaitSameOverrides(2)
-	f.AwaitVerdictAt("all is well", 0, 1)
+	return proxies
 }
 
-func TestReleaseOlderServerPassesOnTheNewSettingsOfAContainer(t *testing.T) {
-	harness.Parallel(t)
-	f := mixed.New(t, harness.Release(t, "0.4.0"))
-	agent := f.StartAgent(harness.Binary)
-	agent.Engine.Add(f.Service, f.AddUnregisteredApp(), "rollcall.headers", "X-Site: Shop", "rollcall.sticky", "true")
-	awaitSettings(f, 0, map[string]string{"sticky": "true"})
+// awaitSiteHeader waits until each Envoy responds to requests for the host with this value of X-Site.
+func awaitSiteHeader(proxies []*harness.Fleet, host, want string) {
+	for _, proxy := range proxies {
+		proxy.T.Helper()
+		proxy.Eventually("the Envoy sends the header for "+host, func(ctx context.Context) error {
+			resp, err := proxy.Proxy(ctx, http.MethodGet, host, "/")
+			if err == nil && resp.Header.Get("X-Site") != want {
+				return fmt.Errorf("the header is %q, want %q", resp.Header.Get("X-Site"), want)
+			}
+			return err
+		})
+	}
+}
 
-	f.StartServer(1, harness.Binary)
-	awaitSettings(f, 1, map[string]string{"sticky": "true", "headers": "X-Site: Shop"})
+// The last release sends routes and settings in a kind of message of their own, and marks the records that have settings.
+func TestSettingsAndRoutesReplicateBetweenServersOfTwoVersions(t *testing.T) {
+	harness.Parallel(t)
+	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
+		f := mixed.New(t, first)
+		f.JoinByGossip(first)
+		f.AwaitServedCount(f.Service, 1)
+		set := "set " + f.Service + " "
+
+		// The second server receives these records by anti-entropy when it joins.
+		f.AwaitCommandAt(0, 0, "route set first.test "+f.Service)
+		f.AwaitCommandAt(0, 0, set+"--sticky --compress --hold 60s --headers X-Site:First")
+		f.StartServer(1, second)
+		awaitSettings(f, 1, map[string]string{"sticky": "true", "compress": "true", "hold": "1m0s"})
+		proxies := addDynamicEnvoys(f, second, first)
+		awaitSiteHeader(proxies, "first.test", "First")
+
+		// It then changes some of those settings, and must keep the others.
+		f.AwaitCommandAt(1, 0, "route set *.second.test "+f.Service+" --wait")
+		f.AwaitCommandAt(1, 0, set+"--sticky=auto --internal --lb-policy full_scan --headers X-Site:Second --wait")
+		want := map[string]string{"sticky": "false", "compress": "true", "hold": "1m0s", "internal": "true"}
+		awaitSettings(f, 0, want)
+		awaitSiteHeader(proxies, "www.second.test", "Second")
+		f.AwaitSameOverrides(3)
+		// The last release reports a server that does not say that it hides internal services.
+		f.AwaitVerdictAt("all is well", 0, 1)
+
+		replaceSecondServer(f, first)
+		awaitSettings(f, 1, want)
+		f.AwaitSameOverrides(3)
+	})
+}
+
+func TestReleaseSettingsOfAContainerReachServersOfTwoVersions(t *testing.T) {
+	harness.Parallel(t)
+	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
+		f := mixed.New(t, first)
+		f.StartAgent(second).Engine.Add(f.Service, f.AddUnregisteredApp(),
+			"rollcall.headers", "X-Site: Shop", "rollcall.sticky", "true", "rollcall.hold", "30s")
+		want := map[string]string{"headers": "X-Site: Shop", "sticky": "true", "hold": "30s"}
+		awaitSettings(f, 0, want)
+
+		f.StartServer(1, second)
+		awaitSettings(f, 1, want)
+	})
 }

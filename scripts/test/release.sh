@@ -15,7 +15,7 @@ stage_e2e() {
 	# A test that calls one of these functions does more in a release run than in make test-all, so it runs again.
 	extended=$(awk -F '[ (]' '
 		/^func / { name = $2 }
-		/(IsReleaseRun|Combinations|ForEachEnvoy|InBothOrders|MixedReleases|fromEachRelease)\(/ && name ~ /^Test/ { print name }
+		/(IsReleaseRun|Combinations|ForEachEnvoy)\(/ && name ~ /^Test/ { print name }
 	' e2e/*/*_test.go | sort -u | paste -sd '|')
 	tests="(TestRelease[A-Z].*|$extended)"
 	ROLLCALL_TEST_RELEASE=1 test_topics -run "^$tests\$" $(list_topics "^func $tests\(")

@@ -24,10 +24,9 @@ func BuildCommit(ctx context.Context, commit, dir string) (string, error) {
 	return BuildTree(ctx, tree)
 }
 
-// BuildTree builds a source tree with its own Makefile and returns the path of rollcall. The working tree gets the same
-// toolchain as the base, so that the comparison does not measure a difference between Go versions.
+// BuildTree builds a source tree with its own Makefile and returns the path of rollcall.
 func BuildTree(ctx context.Context, tree string) (string, error) {
-	if out, err := WithReleaseToolchain(ctx, "make", "-C", tree, "build").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "make", "-C", tree, "build").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("make build in %s: %w\n%s", tree, err, out)
 	}
 	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))

@@ -22,7 +22,6 @@ import (
 type FakeEngine struct {
 	Socket string
 	docker *fakedocker.Engine
-	server *httptest.Server
 }
 
 // StartFakeEngine starts an engine without containers.
@@ -34,7 +33,6 @@ func StartFakeEngine(t *testing.T) *FakeEngine {
 		Listener: must.Get(net.Listen("unix", e.Socket))(t),
 		Config:   &http.Server{Handler: e.docker, ReadHeaderTimeout: harness.Timeout},
 	}
-	e.server = server
 	server.Start()
 	t.Cleanup(func() {
 		server.CloseClientConnections()
@@ -75,12 +73,6 @@ func (e *FakeEngine) AddOnRandomPort(service, name string, app *localfleet.Upstr
 func (e *FakeEngine) Remove(id string) {
 	e.docker.Remove(id)
 	e.docker.Publish("container", "die", id, nil)
-}
-
-// RestartWithout ends the event stream as a restart of the engine does. The container is stopped afterwards.
-func (e *FakeEngine) RestartWithout(id string) {
-	e.docker.Set(id, fakedocker.Object{"State.Status": "exited", "State.Pid": 0})
-	e.server.CloseClientConnections()
 }
 
 // AddCrashLoop reports a container that has been restarted three times, and has just crashed again.

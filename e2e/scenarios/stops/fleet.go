@@ -22,7 +22,7 @@ import (
 const WorkerNiceness = 7
 
 // settleTime is how long a new fleet idles. A drain does not rely on the load reports of an Envoy that has just connected,
-// and with two servers of 0.9.0 that lasts up to this long. No event marks the end.
+// and with two servers that can last several seconds. No event marks the end.
 const settleTime = 12 * time.Second
 
 // fleet has some EDS servers, an Envoy that knows them all, and one upstream that stays.

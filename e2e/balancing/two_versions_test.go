@@ -15,18 +15,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// withPeerThatSharesNoCounts runs a test with a current server and one of 0.8.0, in both orders. That release neither
-// shares its counts of requests nor ends the report stream of an Envoy that subscribes elsewhere.
-func withPeerThatSharesNoCounts(t *testing.T, test func(*mixed.Fleet)) {
-	old := harness.Release(t, "0.8.0")
-	for name, servers := range map[string][2]string{"0.8.0 first": {old, harness.Binary}, "0.8.0 second": {harness.Binary, old}} {
-		t.Run(name, func(t *testing.T) {
-			harness.Parallel(t)
-			f := mixed.New(t, servers[0])
-			f.StartServer(1, servers[1])
-			test(f)
-		})
-	}
+// withServersOfTwoVersions runs a test with a current server and one of the last release, in both orders.
+func withServersOfTwoVersions(t *testing.T, test func(*mixed.Fleet)) {
+	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
+		f := mixed.New(t, first)
+		f.StartServer(1, second)
+		test(f)
+	})
 }
 
 // weightInEnvoy returns the weight that Envoy gives an endpoint.
@@ -42,9 +37,9 @@ func (s *balancedService) weightInEnvoy(e *testEndpoint) int {
 	return must.Get(strconv.Atoi(found[1]))(s.T)
 }
 
-func TestReleaseFailingEndpointLosesWeightAndDrainCompletesWithAnOlderPeer(t *testing.T) {
+func TestReleaseFailingEndpointLosesWeightAndDrainCompletesWithServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
-	withPeerThatSharesNoCounts(t, func(f *mixed.Fleet) {
+	withServersOfTwoVersions(t, func(f *mixed.Fleet) {
 		f.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
 		shop := newBalancedService(f.Fleet, "shop")
 		endpoints := shop.addEndpoints(0, untagged(2)...)
@@ -70,9 +65,14 @@ func TestReleaseFailingEndpointLosesWeightAndDrainCompletesWithAnOlderPeer(t *te
 	})
 }
 
-func TestReleaseHealthyRampCompletesWithAnOlderPeer(t *testing.T) {
+func TestReleaseServersOfTwoVersionsAddUpTheFailuresOfARamp(t *testing.T) {
 	harness.Parallel(t)
-	withPeerThatSharesNoCounts(t, func(f *mixed.Fleet) {
+	withServersOfTwoVersions(t, func(f *mixed.Fleet) { assertDividedFailuresRollBackARamp(f.Pair) })
+}
+
+func TestReleaseHealthyRampCompletesWithServersOfTwoVersions(t *testing.T) {
+	harness.Parallel(t)
+	withServersOfTwoVersions(t, func(f *mixed.Fleet) {
 		views := addEnvoyAtEachServer(f.Pair)
 		views[0].addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`)
 		for _, s := range views {
