@@ -1,9 +1,10 @@
-"""Records and checks the files of a machine that `rollcall init` has set up with automatic HTTPS."""
+"""Records and checks the files of a machine on which the packages of a release serve HTTPS."""
 
 import json
 import re
 import shutil
 import time
+from functools import partial
 from pathlib import Path
 
 from .fleet import Fleet
@@ -23,7 +24,8 @@ DIRECTORIES = {
     "/var/lib/rollcall": "data",
 }
 ENABLED_UNITS = Path("/etc/systemd/system/multi-user.target.wants")  # A recording has copies of them in units/.
-ENVOY_UNITS = {"rollcall-envoy", "rollcall-calls"}
+# The flags that let a unit's command validate its files on a machine without Envoy and without a container engine.
+CHECK_FLAGS = {"envoy": ["--envoy", "/bin/true"], "agent": ["--containers", "none"], "run": []}
 ACME_PORT = 14000  # The copy gets a free port in its place, so the check reaches no CA.
 
 
@@ -36,7 +38,7 @@ def record(run: Run, release: str) -> None:
     for unit in ENABLED_UNITS.glob("rollcall*"):
         shutil.copy(unit, directory / "units")
     found = records(Fleet(run, directory, {"http": 8080}))
-    if not found["certificates"]:
+    if "certificates" in found and not found["certificates"]:
         raise RecordingError("the fleet has no site certificate: add a route, and wait for its certificate")
     now = int(time.time())
     # The EDS server contacts the members that it remembers, so the copy gets free ports in place of theirs too.
@@ -47,17 +49,25 @@ def record(run: Run, release: str) -> None:
 
 
 def records(fleet: Fleet) -> Records:
-    certificates = fleet.get("/certificates")["certificates"]
-    return {
-        "certificates": by((without(certificate, "envoys") for certificate in certificates), "host"),
+    routes = [route for route in fleet.get("/routes")["routes"] if route["source"] != "name"]
+    dead_envoys = [problem for problem in fleet.get("/status")["problems"] if problem.get("kind") == "envoy"]
+    found = {
         "machines": by(fleet.get("/machines")["machines"], "key"),
-        "setup": {"fleet": fleet.get("/setup")},
+        "routes": by((without(route, "since", "clients", "certificate") for route in routes), "host", "prefix"),
+        "dead Envoys": {problem["name"]: {"since": problem["since"]} for problem in dead_envoys},
     }
+    # Releases from before `rollcall init` have no automatic HTTPS, and so neither of these routes.
+    if (certificates := fleet.get("/certificates").get("certificates")) is not None:
+        found["certificates"] = by((without(certificate, "envoys") for certificate in certificates), "host")
+        found["setup"] = {"fleet": fleet.get("/setup")}
+    return found
 
 
 def check_all(run: Run) -> None:
-    for recorded in sorted(INSTALLATIONS.iterdir()):
-        check(run, recorded)
+    """Checks the installations at the same time, because each mostly waits for its server to become ready."""
+    threads = [run.background(f"installation-{its.name}", partial(check, run, its)) for its in INSTALLATIONS.iterdir()]
+    for thread in threads:
+        thread.join()
 
 
 def check(run: Run, recorded: Path) -> None:
@@ -79,23 +89,28 @@ def check(run: Run, recorded: Path) -> None:
     if not run.holds(started, f"{name}: the EDS server does not start: {last(run.log(fleet.log_name))}"):
         return
     # The copy keeps the dates of the site certificates, which last for a century. A release may choose when to renew.
-    certificates = json.loads((recorded / "manifest.json").read_text())["records"]["certificates"]
-    manifest["records"]["certificates"] = {host: without(c, "next_order") for host, c in certificates.items()}
-    until(lambda: records(fleet)["certificates"])
-    differences = list(within(manifest["records"], records(fleet)))
-    run.holds(not differences, f"{name}: {'; '.join(differences)}")
-    for unit in sorted(copy.glob("units/rollcall-*.service")):
-        if unit.stem in ENVOY_UNITS:
-            check_envoy_unit(fleet, unit)
+    certificates = json.loads((recorded / "manifest.json").read_text())["records"].get("certificates", {})
+    for host, certificate in certificates.items():
+        manifest["records"]["certificates"][host] = without(certificate, "next_order")
+    if recorded.name == "0.2.0":  # The first renewal replaces the certificate that this release gave an EDS server.
+        (own_machine,) = (machine for machine in manifest["records"]["machines"].values() if machine["role"] == "eds")
+        del own_machine["until"]
+    is_whole = until(lambda: not list(within(manifest["records"], records(fleet))))
+    run.holds(is_whole, f"{name}: {'; '.join(within(manifest['records'], records(fleet)))}")
+    for unit in sorted(copy.glob("units/*.service")):
+        check_unit(fleet, unit)
     fleet.server.terminate()
 
 
-def check_envoy_unit(fleet: Fleet, unit: Path) -> None:
+def check_unit(fleet: Fleet, unit: Path) -> None:
     """A reload after an upgrade gives the new binary the old unit's arguments, and the old configuration file."""
     text = with_paths_in(fleet.directory, unit.read_text()).replace("\\\n", " ")
-    (arguments,) = re.findall(r"(?m)^ExecStart=/usr/bin/rollcall (envoy run .*)", text)
-    r = fleet.rollcall("eds-1", *arguments.split(), "--check", "--envoy", "/bin/true")
-    fleet.run.holds(r.returncode == 0, f"{fleet.directory.name}: {unit.name} does not start: {last(r.stderr)}")
+    text = text.replace("%i", unit.stem.partition("@")[2])
+    for line in re.findall(r"(?m)^ExecStart=/usr/bin/rollcall (.*)", text):
+        command, *arguments = line.split()
+        if command in CHECK_FLAGS:
+            r = fleet.rollcall("eds-1", command, *arguments, "--check", *CHECK_FLAGS[command])
+            fleet.run.holds(r.returncode == 0, f"{fleet.directory.name}: {unit.name} does not start: {last(r.stderr)}")
 
 
 def with_paths_in(copy: Path, text: str) -> str:
