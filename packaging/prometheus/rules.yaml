@@ -58,6 +58,14 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallloginbypassed
+      - alert: RollcallServerTooOld
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="too_old"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallservertooold
       - alert: RollcallSecondFleet
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="refounded"})

@@ -31,7 +31,7 @@ func TestStatusResponseIncludesUserIdentityServerIdentityAndCurrentProblems(t *t
 			t.Errorf("%s lacks %s", w.Body, want)
 		}
 	}
-	if got := r.must(200, "GET", "/status", "").body; !strings.Contains(got, `{"kind":"silent","text":"EDS server 10.0.0.3:7946 does not respond: it is down, cut off from the network, or running an older version"`) ||
+	if got := r.must(200, "GET", "/status", "").body; !strings.Contains(got, `{"kind":"silent","text":"EDS server 10.0.0.3:7946 does not respond: it is down or cut off from the network"`) ||
 		!strings.Contains(got, `{"kind":"refusing","text":"Envoy envoy-1 rejected an update and is still using its previous configuration: weight is 0"`) {
 		t.Errorf("the status is %s, want the unreachable EDS server and the NACK as problems", got)
 	}

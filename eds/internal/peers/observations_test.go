@@ -35,7 +35,7 @@ func TestOtherServersSayWhatTheirClientsReport(t *testing.T) {
 	}
 }
 
-func TestQueryWithoutWatchedServicesDiffersFromAnOlderRelease(t *testing.T) {
+func TestQueryHasTheFieldWatchedEvenIfItIsEmpty(t *testing.T) {
 	for _, watched := range [][]string{nil, {}, {"web"}} {
 		p := newPair()
 		var got []string
@@ -65,7 +65,7 @@ func TestWhatOtherServersSayIsBounded(t *testing.T) {
 	}
 }
 
-func TestOnlyAReadyServerThatSharesCountsMayGetRedirectedReports(t *testing.T) {
+func TestOnlyAReadyServerThatIsNotTooOldMayGetRedirectedReports(t *testing.T) {
 	for state, want := range map[string]int{
 		`"settled":true,"counts":true`:  1,
 		`"settled":false,"counts":true`: 0,
