@@ -100,7 +100,8 @@ type Request struct {
 	KeysVersion int64 `json:"keys_since,omitempty"`
 	// In a renewal, this says that the machine is about to delete its credentials. The response has no secrets.
 	Leaving bool `json:"leaving,omitempty"`
-	// The machine keeps its copy of Response.Authority if a renewal lacks that field. Earlier releases delete it.
+	// The machine keeps its copy of Response.Authority if a renewal lacks that field. A server refuses the EDS role
+	// without this, because the machine would lose its copy.
 	KeepsAuthority bool `json:"keeps_authority,omitempty"`
 }
 
@@ -119,7 +120,7 @@ type Response struct {
 	EDSPublic []string `json:"eds_public,omitempty"`
 	Keys      *Keys    `json:"keys,omitempty"` // The gossip keys, for roles that get them.
 	// For the EDS role: the CA secrets that are needed to admit machines. A renewal has them only if it comes from
-	// another EDS server or from an earlier release.
+	// another EDS server.
 	Authority []byte `json:"authority,omitempty"`
 	// For another EDS server: the revoked machines, which must not get Keys, and the machines that have the same name
 	// or address as a revoked one.

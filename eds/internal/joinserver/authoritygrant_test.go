@@ -2,29 +2,51 @@ package joinserver
 
 import (
 	"crypto/x509"
+	"encoding/pem"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-func TestUpgradedMachineCannotFetchTheCAKeyAtAnyServer(t *testing.T) {
+func TestNoRoleGetsTheCAKeyAtRenewal(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
+	for _, role := range joinclient.Roles {
+		m := newMachine(t)
+		joined, refusal := m.join(s, s.invite(Invitation{Role: role}))
+		if refusal != "" || (joined.Authority != nil) != (role == EDS) {
+			t.Fatalf("%s joins: CA's key %t, refusal %q", role, joined.Authority != nil, refusal)
+		}
+		if isMarked := m.isMarked(); isMarked != (role == EDS) {
+			t.Errorf("%s: the certificate is marked: %t", role, isMarked)
+		}
+		m.removeMark(s)
+		for _, keepsAuthority := range []bool{false, true} {
+			r, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{KeepsAuthority: keepsAuthority})
+			wantRefusal := role == EDS && !keepsAuthority
+			if r.Authority != nil || strings.HasPrefix(refusal, "403") != wantRefusal {
+				t.Errorf("%s renews with KeepsAuthority %t: CA's key %t, refusal %q", role, keepsAuthority, r.Authority != nil, refusal)
+			}
+		}
+	}
+}
+
+func TestUnmarkedCertificateIsReplacedAtItsFirstRenewal(t *testing.T) {
+	s := serve(t, databasetest.New(t), 1, nil)
 	m := newMachine(t)
 	m.join(s, s.invite(Invitation{Role: joinclient.EDS}))
-	if r, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{}); r.Authority == nil {
-		t.Fatalf("a machine of an earlier release would delete its copy of the CA's key: %s", refusal)
-	}
+	m.removeMark(s)
 	for _, step := range []struct {
 		name     string
 		csr      string
 		wantCert bool
 	}{
-		{"the first renewal after the upgrade", "", true},
+		{"the first renewal", "", true},
 		{"the next renewal", "", false},
 		{"the renewal of the certificate", m.csr(), true},
 	} {
@@ -32,12 +54,35 @@ func TestUpgradedMachineCannotFetchTheCAKeyAtAnyServer(t *testing.T) {
 		if refusal != "" || r.Authority != nil || (r.Certificate != "") != step.wantCert {
 			t.Errorf("%s: CA's key %t, certificate %t, refusal %q", step.name, r.Authority != nil, r.Certificate != "", refusal)
 		}
-		for _, at := range []*server{s, other} {
-			if _, refusal := m.ask(at, joinclient.RenewPath, joinclient.Request{}); !strings.HasPrefix(refusal, "403") {
-				t.Errorf("after %s, a request in the earlier format gets %q, want status 403", step.name, refusal)
-			}
+		if !m.isMarked() {
+			t.Errorf("after %s, the certificate is not marked", step.name)
 		}
 	}
+}
+
+func (m *machine) certificate() *x509.Certificate {
+	m.Helper()
+	cert, err := x509.ParseCertificate(m.cert)
+	if err != nil {
+		m.Fatal(err)
+	}
+	return cert
+}
+
+func (m *machine) isMarked() bool {
+	return slices.Contains(m.certificate().Subject.OrganizationalUnit, keepsAuthorityUnit)
+}
+
+// removeMark gives m a certificate like the one in a machine directory of 0.2.0.
+func (m *machine) removeMark(s *server) {
+	m.Helper()
+	cert := m.certificate()
+	chain, _, err := s.Authority.Sign(certs.Leaf{Name: cert.Subject.CommonName, ID: cert.URIs[0].String()}, &m.key.PublicKey)
+	if err != nil {
+		m.Fatal(err)
+	}
+	block, _ := pem.Decode(chain)
+	m.cert = block.Bytes
 }
 
 func TestInvitationsMatchTheServerCertificateWhenTheSuccessorTakesOver(t *testing.T) {

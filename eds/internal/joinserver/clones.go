@@ -31,7 +31,7 @@ type Clone struct {
 // sighting is the latest renewal from one sender.
 type sighting struct {
 	from     netip.Addr
-	reported string // The addresses in the request, or "" if it came from an earlier release.
+	reported string // The addresses in the request, or "" if it has none.
 	at       time.Time
 }
 

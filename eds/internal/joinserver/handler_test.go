@@ -220,7 +220,7 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 		if who, ok := Identify(cert.URIs[0].String()); !ok || who.Role != tt.may || who.Name != name {
 			t.Errorf("%s is %+v, want role %s", tt.role, who, tt.may)
 		}
-		if renewed, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{}); refusal != "" || renewed.Certificate != "" || (renewed.Keys != nil) != tt.keys {
+		if renewed, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{KeepsAuthority: true}); refusal != "" || renewed.Certificate != "" || (renewed.Keys != nil) != tt.keys {
 			t.Errorf("%s renews: %+v %s", tt.role, renewed, refusal)
 		}
 	}

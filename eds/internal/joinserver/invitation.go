@@ -29,7 +29,7 @@ type Invitation struct {
 	MaxUses    int             `json:"Most"`          // Limit on the number of machines.
 	From       netip.Addr      `json:"From,omitzero"` // If set, only the machine at this address may use the invitation.
 	Uses       []Use           `json:"Used"`
-	// Who cancelled the invitation, if anyone. Cancelling also sets ExpiresAt, which is all that earlier releases read.
+	// Who cancelled the invitation, if anyone. Cancelling also sets ExpiresAt.
 	CancelledBy string `json:"CancelledBy,omitempty"`
 	// Whether the machines that use it may receive the sites' private keys.
 	HTTPS bool `json:"HTTPS,omitempty"`

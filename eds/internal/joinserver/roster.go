@@ -15,7 +15,7 @@ const (
 	replacedAfter = 2 * time.Minute
 	// How long the members of a machine may take to load a key after the machine has fetched it.
 	keyReloadGrace = 10 * time.Second
-	// The longest time that the `rollcall revoke` of an earlier release needs to complete a rotation.
+	// How old a stored rotation that is not Automatic must be before the servers take it over.
 	manualRotationTime = 3 * time.Minute
 )
 
@@ -155,7 +155,7 @@ func (m Machine) isLockedOut() bool {
 //	Its new key was sent to the machine               true, because another rotation is needed
 //	Finished                                          false (see isLockedOut)
 //	Being completed by the servers                    true
-//	Left to the command of an earlier release         false
+//	Stored by 0.2.0, and not taken over yet           false
 func (m Machine) AwaitsRotation() bool {
 	if !m.IsRevoked() || !m.Role.HasGossipKeys() || m.isLockedOut() {
 		return false

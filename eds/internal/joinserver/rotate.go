@@ -93,7 +93,7 @@ func (h *Handler) machinesToLockOut() []*Machine {
 		return machines
 	}
 	if h.Store.isSecondaryKey(r.Fingerprint) {
-		// An earlier release started the rotation, and its key is not primary yet.
+		// The rotation was stored by 0.2.0, and its key is not primary yet.
 		return roster.machinesOfRotation(r)
 	}
 	return nil
@@ -109,8 +109,8 @@ func (r *Roster) machinesOfRotation(rotation *Rotation) (machines []*Machine) {
 	return machines
 }
 
-// takeOverManualRotation makes the servers responsible for a rotation that an earlier release started. It first gives
-// the operator's command time to complete the rotation.
+// takeOverManualRotation makes the servers responsible for an unfinished rotation that 0.2.0 has stored, which
+// left the rest to the operator's command. The revoked machine would otherwise keep a valid key.
 func (h *Handler) takeOverManualRotation(now time.Time) {
 	r := h.Store.newestRotation()
 	if r == nil || r.Automatic || now.Sub(time.UnixMilli(r.Version)) < manualRotationTime {
@@ -180,7 +180,7 @@ func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldK
 	if err != nil || !hasKey(list, target.Fingerprint) {
 		return nil, nil, nil
 	}
-	// Machines that earlier releases revoked are locked out by this rotation too, if they were not already.
+	// Machines whose revocation 0.2.0 has stored are locked out by this rotation too, if they were not already.
 	machines = slices.DeleteFunc(slices.Clone(roster.revoked), func(m *Machine) bool {
 		return !m.Role.HasGossipKeys() || m.isLockedOut()
 	})
