@@ -52,7 +52,9 @@ func services() map[string]client.Service {
 				h.ID, h.Source, h.Tags.AZ, h.State, h.Cause = "", "manual", "", "dead", "pinned by ann: migration; its ports refuse connections"
 			}),
 			testHost(1, func(h *client.Host) { h.Served, h.Cause = false, "another process has its address" }),
-			testHost(2, func(h *client.Host) { h.Served, h.Cause = false, "not in the list pinned by ann: migration" }),
+			testHost(2, func(h *client.Host) {
+				h.Served, h.CauseCode, h.Cause = false, client.CauseNotInList, "not in the list pinned by ann: migration"
+			}),
 		}},
 	}
 }
@@ -224,6 +226,7 @@ Jan  2 03:04:05  web      10.0.0.7:8081  1f0c0000  up     yes
 `, func(w io.Writer) error { return History(w, at, changes, true) })
 	long := changes[1:2]
 	long[0].Cause, long[0].Exposure = "drained by ann until 2026-01-02 15:04:05 UTC: the disk of this machine reports errors", &client.Exposure{Clients: 1, MedianMS: 3}
+	long[0].CauseCode = client.CauseDrained
 	assertOutput(t, `
 AT (CET)         ENDPOINT       ID        STATE  SERVED
 Jan  2 04:04:05  10.0.0.7:8081  1f0c0000  out    no

@@ -48,7 +48,7 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 	}
 	behind := ""
 	if len(why.Clients.Behind) > 0 {
-		behind = ", behind: " + strings.Join(labelsOr(why.Clients.Labels, why.Clients.Behind), ", ")
+		behind = ", behind: " + strings.Join(why.Clients.Labels, ", ")
 	}
 	if why.Clients.Of == 0 {
 		row("Envoys", "none subscribes to the service")
@@ -83,7 +83,7 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 // describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
 func describeHolders(h client.Holders) string {
 	const maxListed = 10
-	h.Nodes = labelsOr(h.Labels, h.Nodes)
+	h.Nodes = h.Labels
 	text := fmt.Sprintf("in the subsets of %d of %d Envoys", h.Have, h.Of)
 	if len(h.Nodes) > 0 {
 		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), maxListed)], ", ")
@@ -121,13 +121,4 @@ func describeRegistration(now time.Time, r client.Registered) string {
 	default:
 		return text + ", renewed " + age(now, r.Renewed) + " ago"
 	}
-}
-
-// labelsOr returns the clients' labels, which include their machines, or their node IDs if the EDS server is too old to
-// send labels.
-func labelsOr(labels, nodes []string) []string {
-	if len(labels) == 0 {
-		return nodes
-	}
-	return labels
 }

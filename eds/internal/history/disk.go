@@ -41,7 +41,7 @@ func load(db database.Transactor, skip func(error)) (r *ring, last lastEntries, 
 			}
 			r.lastSeq = binary.BigEndian.Uint64(k)
 			r.savedSeq = r.lastSeq
-			r.put(e, r.lastSeq, slices.Clone(v))
+			r.put(e, r.lastSeq, withCauseCode(e, slices.Clone(v)))
 			last[processKeyOf(e)] = e
 			return nil
 		})
