@@ -11,8 +11,6 @@ import (
 //   - REVISION identifies the encoding. It is incremented for a change in the encoding that DIGEST does not reflect.
 //   - ENDPOINTS is the number of endpoints, excluding those that are leaving.
 //   - DIGEST is 64 bits of the SHA-256 of the content.
-//
-// Versions from old builds consist of the digest only.
 const (
 	encodingRevision = "1"
 
@@ -25,22 +23,20 @@ func makeVersion(endpoints int, digest string) string {
 	return encodingRevision + "-" + strconv.Itoa(endpoints) + "-" + digest
 }
 
-// ParseVersion parses a version that a client reports. hasCount is false if the version contains no endpoint count,
-// which means that it comes from an old build or from a different control plane.
-func ParseVersion(version string) (endpoints int, digest string, hasCount bool) {
+// ParseVersion parses a version that a client reports. ok is false if it comes from a different control plane.
+func ParseVersion(version string) (endpoints int, digest string, ok bool) {
 	if len(version) > maxRevisionDigits+maxCountDigits+digestSize+2 {
 		return 0, "", false
 	}
 	parts := strings.Split(version, "-")
-	digest = parts[len(parts)-1]
-	if b, err := hex.DecodeString(digest); err != nil || 2*len(b) != digestSize {
+	if len(parts) != 3 || !isCount(parts[0], maxRevisionDigits) || !isCount(parts[1], maxCountDigits) {
 		return 0, "", false
 	}
-	if len(parts) != 3 || !isCount(parts[0], maxRevisionDigits) || !isCount(parts[1], maxCountDigits) {
-		return 0, digest, false
+	if b, err := hex.DecodeString(parts[2]); err != nil || 2*len(b) != digestSize {
+		return 0, "", false
 	}
 	endpoints, err := strconv.Atoi(parts[1])
-	return endpoints, digest, err == nil
+	return endpoints, parts[2], err == nil
 }
 
 func isCount(s string, maxDigits int) bool {

@@ -119,11 +119,7 @@ func (c *Cache) notifyOne(w *Watcher) {
 func (c *Cache) initialNames(watcher *Watcher) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	names := slices.AppendSeq(slices.Collect(maps.Keys(watcher.initial)), maps.Keys(watcher.withheld))
-	if len(watcher.priorNames) == 1 {
-		names = append(names, watcher.priorNames[0].Value())
-	}
-	return names
+	return slices.AppendSeq(slices.Collect(maps.Keys(watcher.initial)), maps.Keys(watcher.withheld))
 }
 
 // preEncode encodes the current assignments of names, so that a later version comparison does not have to encode them

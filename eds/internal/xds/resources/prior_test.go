@@ -125,17 +125,12 @@ func TestJustStartedServerRespondsAtOnceIfItKnowsAsManyEndpointsAsTheClient(t *t
 		{"client has no version", "", webService(2)},
 		{"client has as many endpoints", webVersion(2), webService(2)},
 		{"client has fewer endpoints", webVersion(1), webService(2)},
-		{"client has the same content in the old version format", "0123456789abcdef", registry.Service{}},
 		{"client has an endpoint that is known to be dead", webVersion(5), fewer},
 		{"client has an endpoint that has left", webVersion(5), left},
 		{"an operator has pinned the service", webVersion(5), registry.Service{Name: "web", Mode: "pin", Endpoints: webService(1).Endpoints}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withNewServer(t, func(s *server, _ *bytes.Buffer) {
-				if tt.known.Name == "" {
-					tt.known = webService(2)
-					_, tt.version, _ = assignment.ParseVersion(webVersion(2))
-				}
 				s.Update(settled(tt.known))
 				answers := connectWithPrior(s, priorRequests["state of the world"](tt.version), "web")
 				synctest.Wait()
