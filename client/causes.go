@@ -1,8 +1,7 @@
 package client
 
 // The values of the CauseCode fields, which say what decided whether an endpoint is served. Programs should test the code
-// instead of the sentence in Cause, whose wording may change. Later releases may add codes, and servers before 0.5.0 send
-// none.
+// instead of the sentence in Cause, whose wording may change. Later releases may add codes.
 const (
 	CauseState        = "state"         // Only the endpoint's own state.
 	CauseAddressTaken = "address_taken" // Another process or a manual list has its address.

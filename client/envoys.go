@@ -70,8 +70,7 @@ type ReportedEnvoy struct {
 // ReportEnvoy sends a report about an Envoy. The server accepts it only if that Envoy is, or recently was, a client of
 // the fleet from the caller's address.
 //
-// The report shares its route with ReportCertificates, because servers of earlier releases ignore it there. On a new
-// route, they would log each report as an attempt to change the fleet without permission.
+// The report shares its route with ReportCertificates, because that is where 0.10.0 sends and accepts it.
 func (c *Client) ReportEnvoy(ctx context.Context, r EnvoyReport) error {
 	body := map[string]EnvoyReport{"envoy": r}
 	_, err := c.do(ctx, request{method: http.MethodPut, path: "/clients/certificates", body: body})

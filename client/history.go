@@ -22,7 +22,7 @@ type StateChange struct {
 	Exposure *Exposure      `json:"exposure,omitempty"` // Set for a host that was removed.
 	Envoy    string         `json:"envoy,omitempty"`    // Set only for an Envoy, as in edge@10.0.0.7:443.
 
-	// These fields are set only for an endpoint, and not in entries that a release before 0.5.0 recorded.
+	// These fields are set only for an endpoint. Entries that were stored before 0.5.0 may lack them.
 	CauseCode string `json:"cause_code,omitempty"` // See [CauseState].
 	Version   string `json:"version,omitempty"`    // The endpoint's version tag.
 	Machine   string `json:"machine,omitempty"`    // The endpoint's machine tag, which an agent sets.

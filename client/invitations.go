@@ -54,8 +54,7 @@ type OpenInvitation struct {
 // OpenInvitations lists the invitations of all EDS servers that can still be used.
 type OpenInvitations struct {
 	Invitations []OpenInvitation `json:"invitations"`
-	// The gossip addresses of the EDS servers whose invitations are missing, because they did not respond or run an
-	// earlier release.
+	// The gossip addresses of the EDS servers whose invitations are missing, because they did not respond.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
 

@@ -63,8 +63,6 @@ type Revocation struct {
 	// server will create the new key.
 	Key string `json:"key,omitempty"`
 
-	// Aftermath is nil if the EDS server runs an earlier release. Such a server does not switch keys by itself, so call
-	// UseKey with Key, and remove the old keys.
 	Aftermath *Aftermath `json:"aftermath,omitzero"`
 }
 

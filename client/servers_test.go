@@ -20,7 +20,7 @@ func TestClientFailsOverToServersDiscoveredFromAResponseHeader(t *testing.T) {
 		t.Cleanup(s.Close)
 		return s
 	}
-	second := newServer("") // Like a server of an earlier release, it lists nothing.
+	second := newServer("") // It lists nothing.
 	want := []string{"not a server", second.Listener.Addr().String()}
 	first := newServer(want[0] + "," + want[1])
 	var learned []string

@@ -15,7 +15,6 @@ type Timeline struct {
 	// Envoys has the history's entries about Envoys, whose failures affect all services. Newest first, and at most 300.
 	Envoys []StateChange `json:"envoys,omitempty"`
 
-	// Deploys and Reboots are nil if the server is too old to report them.
 	Deploys []Deploy `json:"deploys,omitzero"` // Newest first, and at most 300.
 	Reboots []Reboot `json:"reboots,omitzero"` // Newest first, and at most 300.
 }
@@ -63,7 +62,7 @@ type Outage struct {
 type Mark struct {
 	At      time.Time `json:"at"`
 	Service string    `json:"service,omitempty"` // Empty if the change affects several services.
-	Action  string    `json:"action,omitempty"`  // As in the audit log. Servers before 0.8.0 do not send it.
+	Action  string    `json:"action,omitempty"`  // As in the audit log.
 	Text    string    `json:"text"`
 	Actor   string    `json:"actor,omitempty"`
 	Reason  string    `json:"reason,omitempty"`

@@ -229,8 +229,8 @@ func TestUnknownMetadataFieldsSurviveARoundTrip(t *testing.T) {
 	roundTrip(t, got)
 }
 
-// Release 0.7.0 writes a field that it does not know after the extra settings, and must arrive at the same bytes.
-func TestPortChoiceIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
+// The metadata is signed, so every member must arrive at the same bytes.
+func TestPortChoiceIsEncodedAfterTheExtraSettings(t *testing.T) {
 	older := fullMember()
 	older.Settings.Hold, older.HealthDetail = "30s", "slow"
 	current := older
@@ -243,8 +243,7 @@ func TestPortChoiceIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
 	}
 }
 
-// Release 0.8.0 does not know the field, and must arrive at the same bytes.
-func TestRequiredLoginIsEncodedWhereAnOlderReleaseWritesIt(t *testing.T) {
+func TestRequiredLoginKeepsItsPlaceInTheSignedMetadata(t *testing.T) {
 	older := fullMember()
 	older.Settings.Hold, older.PortChoice, older.HealthDetail = "30s", fleet.PortRandom, "slow"
 	current := older

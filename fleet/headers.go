@@ -8,7 +8,7 @@ const (
 	// ActorHeader carries the operator's name in an API request, for the audit log.
 	ActorHeader = "X-Rollcall-Actor"
 	// KeepGroupsHeader with the value true makes an EDS server reject a write after which a split would fail more
-	// requests. It is a header because servers before 0.9.0 reject a query parameter that they do not know.
+	// requests.
 	KeepGroupsHeader = "X-Rollcall-Keep-Groups"
 	// UnsettledHeader in an API response means that the EDS server has just started and is still discovering the fleet,
 	// so the result may be incomplete.

@@ -9,20 +9,13 @@ import (
 )
 
 func TestDrainAckKeepsItsAddressListWhenEncodedWithALongMessage(t *testing.T) {
-	listed, unlisted := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
+	listed := netip.MustParseAddr("10.0.0.1")
 	for _, machines := range []fleet.Machines{"", fleet.MachinesOf([]netip.Addr{listed}), "*"} {
 		sent := fleet.Receipt{State: fleet.ReceiptGone, Behind: string(machines), Warning: strings.Repeat("cut off ", 100)}
 		encoded := fleet.EncodeReceipt(sent)
 		got, err := fleet.DecodeReceipt(encoded)
 		if err != nil || got.Behind != sent.Behind || strings.HasPrefix(got.Warning, "cut off") == (machines == "*") {
 			t.Errorf("machines %q: decoded %+v with error %v", machines, got, err)
-		}
-		// Earlier releases take everything after the header and the count of applications as the machines.
-		asEarlierRelease := fleet.Machines(encoded[8+1+4+4:])
-		for _, addr := range []netip.Addr{listed, unlisted} {
-			if asEarlierRelease.Has(addr) != machines.Has(addr) {
-				t.Errorf("machines %q: an earlier release misjudges %v", machines, addr)
-			}
 		}
 	}
 }

@@ -15,8 +15,8 @@ func isRouteHost(s string) bool { return s == catchAllHost || IsHostName(strings
 // hasWildcard reports whether a route, as formatted by [Route.String], matches more than one host.
 func hasWildcard(route string) bool { return strings.HasPrefix(route, "*") }
 
-// setRoutes stores routes in w. Wildcards have a field of their own, because older EDS servers ignore an unknown field,
-// but reject the whole member if a known field has a route that they cannot parse.
+// setRoutes stores routes in w. Wildcards have a field of their own, because 0.10.0 and stored registrations
+// have them there.
 func (w *wireMember) setRoutes(routes []Route) {
 	for _, r := range routes {
 		if text := r.String(); hasWildcard(text) {

@@ -18,8 +18,7 @@ import (
 
 // An EDS server knows an agent's machine by the source address of its tunnel. To show that the machine has another
 // address too, the agent makes the tunnel's handshake from that address, with proofMarker in front of its ID. The
-// server records the address, sends one byte and closes the connection. An older server mistakes the marker for the ID
-// of an unknown member, and rejects the connection.
+// server records the address, sends one byte and closes the connection.
 
 // proofMarker is not the ID of any member.
 var proofMarker = uuid.Nil
@@ -31,7 +30,7 @@ const (
 
 // ProveAddress shows an EDS server that the machine of this process, an agent, has the address addr. For the next
 // minute, the server's end of the agent's tunnel confirms that (see [Pool.Tunnels]). The proof is a connection from addr,
-// so behind NAT it succeeds but proves another address. EDS servers running older versions reject it.
+// so behind NAT it succeeds but proves another address.
 func (p *Pool) ProveAddress(ctx context.Context, server *fleet.Member, addr netip.Addr) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()

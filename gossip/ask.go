@@ -21,7 +21,7 @@ const maxConcurrentAnswers = 256
 // maxQuerySize is the size limit of a query or its answer, in bytes.
 const maxQuerySize = MaxShare - nonceSize
 
-// errNoAnswer means that the other member did not answer a query in time. Members running older versions never answer.
+// errNoAnswer means that the other member did not answer a query in time.
 var errNoAnswer = errors.New("no answer")
 
 // pendingQueries tracks the queries that are waiting for an answer from another member. A query and its answer are

@@ -45,7 +45,7 @@ func TestAnEDSServerAnswersAnother(t *testing.T) {
 	}
 }
 
-// A server without Options.Answer behaves like one of an earlier release, which ignores queries.
+// A server without Options.Answer ignores queries.
 func TestUnansweredQueryTimesOut(t *testing.T) {
 	t.Parallel()
 	p := startAnsweringServer(t, nil)

@@ -26,7 +26,7 @@ const crashReportTimeout = time.Second
 // a second.
 //
 // A report expires after 30 seconds unless it is final, so repeat it every few seconds. That also reaches EDS servers
-// that have started since. Servers of earlier releases ignore it.
+// that have started since.
 func (p *Pool) ReportCrashes(c *fleet.Crashes) error {
 	body, err := json.Marshal(c)
 	if err != nil {

@@ -17,7 +17,7 @@
 // # Direct messages
 //
 // In addition to gossip, members send each other direct messages, which are specified in docs/internals/wire-formats.md.
-// Older versions ignore message kinds that they do not know. Direct messages allow:
+// Members ignore message kinds that they do not know. Direct messages allow:
 //   - an upstream to leave within milliseconds
 //   - a restarted EDS server to learn which members are alive
 //   - an EDS server to check a member indirectly, through other members

@@ -124,8 +124,8 @@ func (p *Pool) broadcastDraining(ctx context.Context) {
 }
 
 // handOffLeave asks the EDS servers and a few other members to finish this upstream's leave, and reports whether enough
-// of them agreed. Members running older versions do not answer. Only upstreams hand off: when an EDS server leaves, the
-// other members must know that before they see its links close.
+// of them agreed. Only upstreams hand off: when an EDS server leaves, the other members
+// must know that before they see its links close.
 func (p *Pool) handOffLeave(ctx context.Context) bool {
 	servers, others := p.handoffCandidates()
 	if len(servers) == 0 || p.Self().Role != fleet.RoleUpstream {

@@ -164,7 +164,7 @@ func TestOnlyEDSServersGetLinks(t *testing.T) {
 	}
 }
 
-// A member of an earlier release ignores the offer, and would log a connection as an error.
+// The member ignores the offer, so the server must not connect to it.
 func TestAMemberThatDoesNotAnswerTheOfferIsNotDialed(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{Member: edsMember()})

@@ -31,7 +31,7 @@ var noDeadline time.Time
 // member reports its health and announcements. Each end notices immediately when the other exits.
 //
 // On a member, the table holds the incoming links and their handshakes. On an EDS server, it also records which members
-// are capable of links, which older versions are not.
+// have confirmed that they accept links.
 type linkTable struct {
 	link.Identity
 

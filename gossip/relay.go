@@ -38,7 +38,7 @@ type relayTracker struct {
 // is done.
 //
 // Each request carries its own nonce, which the relay returns after m has answered, so a result can never be older than
-// the request. Relays running older versions ignore the request.
+// the request.
 func (p *Pool) Elsewhere(ctx context.Context, m *fleet.Member, relays []*fleet.Member) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout+relayOverhead)
 	defer cancel()

@@ -20,7 +20,7 @@ import (
 
 // Tunnel opens a connection from this process, an agent, to an EDS server's gossip port. The agent can run another
 // protocol, such as HTTP, over it. The connection originates from this process's gossip address, and is authenticated
-// if the pool has keys. EDS servers running older versions close it. The caller must close the connection.
+// if the pool has keys. The caller must close the connection.
 func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -54,7 +54,7 @@ func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID, marker ...byte) 
 	preamble := make([]byte, len(link.TunnelPreamble))
 	switch _, err := io.ReadFull(conn, preamble); {
 	case err != nil:
-		return nil, fmt.Errorf("it does not accept tunnels, and may be running an older version: %w", err)
+		return nil, fmt.Errorf("it did not accept the tunnel: %w", err)
 	case string(preamble) != link.TunnelPreamble:
 		return nil, errors.New("it speaks another version of the protocol")
 	}

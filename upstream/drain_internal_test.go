@@ -88,7 +88,7 @@ func TestDrainTimeoutBlamesEnvoysOnlyIfOneHasNotConfirmed(t *testing.T) {
 func TestDrainWaitsForAllConnectionsOnlyIfEveryServerWithClientsHasReleasedThem(t *testing.T) {
 	released := fleet.Receipt{Clients: 1, Behind: draintime.ClientsAreClosing}
 	inconclusive := fleet.Receipt{Clients: 1, Behind: "*"}
-	olderServer, noClients := fleet.Receipt{Clients: 1}, fleet.Receipt{}
+	notReleased, noClients := fleet.Receipt{Clients: 1}, fleet.Receipt{}
 	for name, tt := range map[string]struct {
 		receipts []fleet.Receipt
 		waits    bool
@@ -96,7 +96,7 @@ func TestDrainWaitsForAllConnectionsOnlyIfEveryServerWithClientsHasReleasedThem(
 	}{
 		"conclusive reports":        {[]fleet.Receipt{released, noClients}, true, 0},
 		"some inconclusive reports": {[]fleet.Receipt{released, inconclusive}, true, 1},
-		"a server of 0.9.0":         {[]fleet.Receipt{released, olderServer}, false, 0},
+		"one server has not":        {[]fleet.Receipt{released, notReleased}, false, 0},
 		"no clients":                {[]fleet.Receipt{noClients}, false, 0},
 	} {
 		l := newReceiptLedger(gossip.LAN)

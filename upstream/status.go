@@ -29,10 +29,10 @@ type Status struct {
 	Unlinked []netip.AddrPort
 
 	// NoShare says why the service's traffic split gives the endpoint no requests. It is empty if the split does not keep
-	// the endpoint out, or if the EDS servers are older than 0.8.0.
+	// the endpoint out.
 	NoShare string
 	// Needed says which requests would fail without the endpoint, because it is the last of its group in the split. It is
-	// empty if the split does not depend on the endpoint, or if the EDS servers are older than 0.8.0.
+	// empty if the split does not depend on the endpoint.
 	Needed string
 }
 

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxLoopbackChecks = 256 // Limits the checks that run at once. Further ones are skipped.
-	// An EDS server that is too old, or runs without --consul, rejects the stream. It is asked again after this delay.
+	// An EDS server that runs without --consul rejects the stream. It is asked again after this delay.
 	loopbackRetryDelay = 5 * time.Second
 )
 

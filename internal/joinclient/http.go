@@ -49,7 +49,7 @@ func readResponse(server string, resp *http.Response) (response Response, err er
 	p := &client.Problem{}
 	if json.Unmarshal(b, p) != nil || p.Detail == "" {
 		p.Detail = fmt.Sprintf("the EDS server at %s responded with %s and no details: "+
-			"it may be running an older version", server, resp.Status)
+			"check that the address is that of its HTTP API", server, resp.Status)
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, client.Printable(p.Detail)
 	return response, p

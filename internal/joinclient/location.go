@@ -11,8 +11,7 @@ import (
 
 // Location says where a machine is. It is the default of --region and --zone for the machine's commands.
 //
-// It has a file of its own, because earlier releases reject a settings file with a key that they do not know, and
-// processes of such a release may still be running on the machine.
+// It has a file of its own, because stored machine directories have that file.
 type Location machinedir.Location
 
 // Validate returns an error if an endpoint could not have this location.

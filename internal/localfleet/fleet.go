@@ -182,7 +182,7 @@ func (f *Fleet) startWith(binary string, list *[]*Process, name string, args []s
 		Args: args,
 		// TMPDIR ensures that a killed process's temporary files are removed along with f.Dir. ROLLCALL_JOINED makes
 		// the process ignore any real fleet that this machine has joined. Site checks would send the made-up host
-		// names to real DNS. They are turned off with a variable, because earlier releases reject the flag.
+		// names to real DNS.
 		Env:     []string{"TMPDIR=" + f.Dir, "ROLLCALL_JOINED=none", "ROLLCALL_NO_SITE_CHECKS=true"},
 		LogFile: filepath.Join(f.Dir, fmt.Sprintf("%02d-%s.log", f.startCount, name)),
 	})

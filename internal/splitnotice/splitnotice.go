@@ -1,7 +1,6 @@
 // Package splitnotice defines the message in which an EDS server tells an upstream what its service's split means for it.
 //
-// A notice travels as a pending receipt for revision 0, which no drain has. Members before 0.8.0 reject a receipt
-// with a new state, whereas this one has no effect on them.
+// A notice travels as a pending receipt for revision 0, which no drain has. A 0.10.0 member reads exactly this form.
 package splitnotice
 
 import (

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the version of an OS package, such as 0.5.0+20260102030405.g0123abcd, given the commit's Unix time and its hash.
+# Prints the version of an OS package, such as 1.2.3+20260102030405.g0123abcd, given the commit's Unix time and its hash.
 # Run it in the root of the checkout. The time makes package managers sort a commit after earlier commits, and before
 # the next release. Tags play no part.
 #

@@ -27,7 +27,8 @@ const (
 
 // apply sets up one unit after the other, because the agent and Envoy need the credentials that a new EDS server writes.
 func apply(ctx context.Context, p plan, dir joinclient.Dir, out io.Writer) error {
-	// A join that was killed, or that an earlier release ran, leaves a lock that the new EDS server cannot open.
+	// A join that was killed leaves a lock that the new EDS server cannot open. Machine directories from before 0.10.0 can
+	// have one too.
 	if err := dir.RemoveUnusedLock(); err != nil {
 		return fmt.Errorf("clean up after an unfinished rollcall join: %w", err)
 	}

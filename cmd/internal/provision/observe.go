@@ -138,7 +138,7 @@ func observe(ctx context.Context, request Request, dir joinclient.Dir) (m machin
 }
 
 // hasReloadSocket looks for the socket that a packaged Envoy unit specifies. systemd's CanReload would not do, because it
-// describes the unit's file, and the process may be of a release that cannot reload.
+// describes the unit's file, which may have changed since the process started.
 func hasReloadSocket(unit string) bool {
 	_, err := os.Stat("/run/" + unit + "/reload")
 	return err == nil

@@ -157,7 +157,7 @@ func TestEnvoyIsReloadedIfItCanBeUnlessAFleetIsFounded(t *testing.T) {
 		want      string
 	}{
 		"first domain":          {plain, true, "reload rollcall-envoy"},
-		"earlier release":       {plain, false, "restart rollcall-envoy"},
+		"no reload socket":      {plain, false, "restart rollcall-envoy"},
 		"new fleet":             {unjoined, true, "restart rollcall-envoy"},
 		"after a failed reload": {afterFailedReload, true, "reload rollcall-envoy"},
 	} {

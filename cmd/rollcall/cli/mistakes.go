@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// A mistake is a problem with a flag's value that is tolerated, such as stray quotes, so that a configuration that
-// worked with an earlier version still starts. Mistakes are found while flags are parsed, before logging is configured.
+// A mistake is a problem with a flag's value that is tolerated, such as stray quotes, because stored configuration
+// files and installed units have such values. Mistakes are found while flags are parsed, before logging is configured.
 // They are therefore stored on the flag, and reportMistakes logs them later.
 //
 // mistakesAnnotation is the key under which they are stored. Each mistake takes three strings: the flag or variable
@@ -72,7 +72,7 @@ func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error 
 	switch {
 	case f.Name != fleetFlag && value == "" && !f.Changed: // An empty variable leaves the default.
 		return nil
-	case keepQuotes || isPathFlag(f): // pathValue needs the literal text to find data from earlier versions.
+	case keepQuotes || isPathFlag(f): // pathValue needs the literal text to find a directory with that name.
 		value = text
 	}
 	if err := c.Flags().Set(f.Name, value); err != nil {

@@ -43,8 +43,8 @@ func (p *pathValue) ReferencedFiles() []File {
 	return nil
 }
 
-// Set removes quotes and expands ~, unless something already exists at the literal path. Earlier versions treated ~ and
-// quotes as part of the name, so they may have stored data there.
+// Set removes quotes and expands ~, unless something already exists at the literal path. A data directory from before
+// 0.2.0 can have ~ or quotes in its name, and the server would otherwise start empty.
 func (p *pathValue) Set(text string) error {
 	delete(p.flag.Annotations, mistakesAnnotation) // They concern a value that text replaces.
 	name := "--" + p.flag.Name

@@ -57,7 +57,7 @@ func (b Build) String() string {
 }
 
 // buildFromInfo returns the values set by the linker, falling back to those in info. The status and the metrics show only
-// the version, so it includes the commit, as in 0.5.0+0123abcd, to distinguish the builds of one release.
+// the version, so it includes the commit, as in 1.2.3+0123abcd, to distinguish the builds of one release.
 func buildFromInfo(info *debug.BuildInfo) Build {
 	settings := make(map[string]string)
 	for _, s := range info.Settings {

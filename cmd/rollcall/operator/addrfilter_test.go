@@ -31,7 +31,7 @@ func TestAnAddressAloneStandsForAllEndpointsThere(t *testing.T) {
 		step{"undrain 10.77.1.12", cli.ExitNotFound, "there is no override for an endpoint at 10.77.1.12"},
 		step{"drain 10.77.1.12 --dry-run", 0, "ip=10.77.1.12: 3 endpoints in all services; 2 services would change\n"},
 		step{"drain 10.77.1.13", cli.ExitUsage, "this changes all endpoints with ip=10.77.1.13, of 2 services: pass --yes if that is intended"},
-		step{"drain --member-host 10.77.1.13", 0, "0 of 2 such endpoints are served"}, // as in earlier releases
+		step{"drain --member-host 10.77.1.13", 0, "0 of 2 such endpoints are served"},
 		step{"undrain --member-host 10.77.1.13", 0, "ip=10.77.1.13: revoked\n"},
 		step{"drain 10.77.1.12 --yes --reason disk", 0, "ip=10.77.1.12: drain by ann, until revoked: disk\n0 of 3 such endpoints are served\n"},
 		step{"undrain web 10.77.1.12", cli.ExitUsage, "10.77.1.12 is drained with all endpoints that have ip=10.77.1.12: revoke that with rollcall undo "},

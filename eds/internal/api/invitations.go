@@ -117,7 +117,7 @@ func (a *apiHandler) cancelInvitationAtPeers(
 		return writeJSON(w, http.StatusOK, cancelled[0])
 	case len(unreachable) > 0:
 		return problemf(http.StatusBadGateway, "invitation %.60q was not found, but these EDS servers did not respond "+
-			"or run an earlier release, and may have it: %s", id, strings.Join(unreachable, ", "))
+			"and may have it: %s", id, strings.Join(unreachable, ", "))
 	default:
 		return problemf(http.StatusNotFound, "no open invitation has the id %.60q: `rollcall invitations` lists them", id)
 	}

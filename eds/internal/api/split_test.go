@@ -93,7 +93,7 @@ func TestKeepGroupsRejectsOnlyAWriteThatMakesASplitFailMoreRequests(t *testing.T
 
 	// The stable group takes over from a canary.
 	r.must(200, "PATCH", canaryHost+"?dry_run=true", drainPatch, keepGroups...)
-	// This is what `rollcall drain --yes` of 0.8.0 sends.
+	// This is what a client sends once the operator has confirmed the failures.
 	r.must(200, "PATCH", stable+"?keep=1", drainPatch)
 	// An outage that exists already blocks no other change.
 	r.must(200, "PATCH", canaryHost, `{"load_balancing_weight":5}`, keepGroups...)

@@ -20,7 +20,7 @@ type FailingClient struct {
 	Service  string         `json:"service"`
 	Endpoint netip.AddrPort `json:"endpoint"`
 	Node     string         `json:"node"`
-	// Label is Node with the name of its machine, as in "envoy on web-1". Earlier releases do not send it.
+	// Label is Node with the name of its machine, as in "envoy on web-1".
 	Label string `json:"label,omitempty"`
 }
 

@@ -140,8 +140,8 @@ func TestReplicatedOverrideExpiresOnTimeDespiteClockSkew(t *testing.T) {
 	}
 }
 
-// A server of an earlier version reads and writes only Until.
-func TestOverrideWithADurationExpiresAfterPassingThroughAnOlderServer(t *testing.T) {
+// Overrides that early releases have stored have only Until.
+func TestOverrideWithoutADurationExpiresAtUntil(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := runningStore(t, newSkewedClock(0))
 		made := drainFor(t, s, time.Minute)
@@ -149,7 +149,7 @@ func TestOverrideWithADurationExpiresAfterPassingThroughAnOlderServer(t *testing
 		if !sent[0].Until.Equal(made.Until) {
 			t.Errorf("the encoded Until is %s, want the original expiry time", sent[0].Until)
 		}
-		sent[0].For, sent[0].Remaining = 0, 0 // An older server drops these fields.
+		sent[0].For, sent[0].Remaining = 0, 0
 		other := runningStore(t, newSkewedClock(0))
 		if _, err := other.Merge(sent); err != nil {
 			t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 // The record of an ended override is therefore not deleted after that period. It becomes dormant, and stays until eviction
 // needs its space (see evict.go).
 //
-// Servers up to 0.7.0 do delete the record, and would never reach the same digest as a server that still offered it. A
-// dormant record is therefore left out of anti-entropy, and is hidden from the store's users, as if it had been deleted.
-// It is sent only in reply to an older version that is still active (see batch.merge). Every release accepts it then,
+// A dormant record is hidden from the store's users, as if it had been deleted. It is left out of anti-entropy too, because
+// a 0.10.0 server leaves it out, and the digests would otherwise never match.
+// It is sent only in reply to an older version that is still active (see batch.merge). A server accepts it then,
 // whatever its age, because it ends an active override.
 
 // canBeDormant reports whether the record with key k is kept after its retention period. An override for a process cannot

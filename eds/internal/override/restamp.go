@@ -7,10 +7,10 @@ import (
 )
 
 // A stamp is the version timestamp that orders the writes to a key. A wrong clock, even one that is wrong for only
-// seconds, can stamp an override days or years ahead. Servers with correct clocks reject that override (earlier
-// versions always do). They also reject every later override from the same server, because stamps only increase. Such
-// stamps are therefore moved back once the clocks of all EDS servers agree. Until then no server knows whose clock is
-// wrong, so each accepts all stamps and advances its own clock past them.
+// seconds, can stamp an override days or years ahead. Servers with correct clocks reject that override, and every later
+// one from the same server, because stamps only increase. Such stamps are therefore moved back once the clocks of all EDS
+// servers agree. Until then no server knows whose clock is wrong, so each accepts all stamps and advances its own clock
+// past them.
 
 const day = 24 * time.Hour
 

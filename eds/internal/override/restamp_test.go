@@ -11,7 +11,7 @@ import (
 )
 
 // A server stores overrides while its clock is ahead, and restarts with the correct time. Its peer rejects stamps that
-// are more than a day ahead, as all earlier versions do.
+// are more than a day ahead.
 func TestFutureTimestampsAreCorrectedOnceTheServerClocksAgree(t *testing.T) {
 	for _, ahead := range []time.Duration{25 * time.Hour, 10 * 365 * 24 * time.Hour} {
 		t.Run(ahead.String(), func(t *testing.T) {

@@ -77,7 +77,7 @@ func appendService(b []byte, s *registry.Service) []byte {
 }
 
 // appendAttributes appends an endpoint's locality, canary flag and tags exactly as fmt formats them with "%q%q%t%q".
-// Older releases hash that format, but fmt itself is too slow for 100,000 endpoints.
+// A 0.10.0 server hashes that format, but fmt itself is too slow for 100,000 endpoints.
 func appendAttributes(b []byte, e *registry.Endpoint) []byte {
 	b = strconv.AppendBool(appendQuoted(appendQuoted(b, e.Locality.Region), e.Locality.Zone), e.Canary)
 	names := make([]string, 0, fleet.MaxTags)

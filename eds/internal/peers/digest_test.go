@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestDigestHasTagsAsEarlierReleasesWriteThem(t *testing.T) {
+func TestDigestHasTagsAsTheLastReleaseWritesThem(t *testing.T) {
 	for _, e := range []fleet.Endpoint{
 		{Canary: true},
 		{Locality: fleet.Locality{Region: "süd", Zone: `"a"`}, Tags: map[string]string{}},
@@ -27,7 +27,7 @@ func TestDigestHasTagsAsEarlierReleasesWriteThem(t *testing.T) {
 	}
 }
 
-func TestCachedDigestEqualsThatOfEarlierReleases(t *testing.T) {
+func TestCachedDigestEqualsThatOfTheLastRelease(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	services := make([]registry.Service, 5)
 	var cache digestCache

@@ -13,7 +13,7 @@ import (
 // maxPriorStates limits the number of endpoint states in a response. Each takes about 120 bytes.
 const maxPriorStates = 50_000
 
-// priorStatesTimeout is how long FetchPriorStates keeps trying. There may be no other server, or only older releases.
+// priorStatesTimeout is how long FetchPriorStates keeps trying. There may be no other server.
 const priorStatesTimeout = time.Minute
 
 // statesOf returns the state of each self-registered endpoint and when it entered that state. The result is empty until
@@ -46,7 +46,7 @@ func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Conte
 				continue
 			}
 			states := peerquery.One[registry.PriorStates](ctx, p.Ask, m, requestTimeout, request{Type: "ages"}).Value
-			if len(states) > 0 { // Older releases return no states.
+			if len(states) > 0 { // A server that has just started may have none either.
 				restore(ctx, states)
 				return
 			}

@@ -266,8 +266,7 @@ func (w *watcher) onNoStream(pc *probeConn) {
 	w.nextTick = time.Now().Add(w.streamBackoff)
 }
 
-// maxStreamBackoff limits the delay between attempts to open a stream to a member that does not accept them, such as
-// one of an older version.
+// maxStreamBackoff limits the delay between attempts to open a stream to a member that does not accept them.
 const maxStreamBackoff = 30 * time.Second
 
 // dropTCPChecks closes all connections of modeTCPConnect, including those that are still dialing.

@@ -88,17 +88,17 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 		return []ledger.Envoy{{Client: ledger.Client{Node: "edge", Host: host, IsEdge: isEdge}}}
 	}
 	for name, tt := range map[string]struct {
-		elsewhere                     []ledger.Envoy
-		isOld, isSilent, hasNoMachine bool
-		want                          string
+		elsewhere                          []ledger.Envoy
+		hasTooMany, isSilent, hasNoMachine bool
+		want                               string
 	}{
-		"the other server has it":         {elsewhere: envoyOn("web-1", true), want: connected},
-		"only another machine has one":    {elsewhere: envoyOn("web-2", true), want: notConnected},
-		"only the Envoy for calls is up":  {elsewhere: envoyOn("web-1", false), want: notConnected},
-		"an earlier release may have it":  {elsewhere: envoyOn("web-2", true), isOld: true, want: unknown},
-		"an earlier release has no Envoy": {isOld: true, want: notConnected},
-		"the other server is silent":      {isSilent: true, want: unknown},
-		"no machine has the address":      {hasNoMachine: true, want: generalAddressAdvice},
+		"the other server has it":        {elsewhere: envoyOn("web-1", true), want: connected},
+		"only another machine has one":   {elsewhere: envoyOn("web-2", true), want: notConnected},
+		"only the Envoy for calls is up": {elsewhere: envoyOn("web-1", false), want: notConnected},
+		"the other has too many to list": {elsewhere: envoyOn("web-2", true), hasTooMany: true, want: unknown},
+		"the other server has no Envoy":  {want: notConnected},
+		"the other server is silent":     {isSilent: true, want: unknown},
+		"no machine has the address":     {hasNoMachine: true, want: generalAddressAdvice},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in, other := inputWithSites(siteSince("a.test", client.SiteDegraded, time.Now())), inputWithSites()
@@ -108,7 +108,7 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 				in.Sites[0].Addresses[0].Machine = ""
 			}
 			reports := []Report{ReportOf(in), ReportOf(other)}
-			if tt.isOld {
+			if tt.hasTooMany {
 				reports[1].EnvoyMachines = nil
 			}
 			if tt.isSilent {
@@ -118,19 +118,5 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 				t.Errorf("the problems are %+v, want one that ends with %q", problems, tt.want)
 			}
 		})
-	}
-}
-
-func TestAffectedNamesSurviveTheMergeWithAnEarlierRelease(t *testing.T) {
-	for _, oldID := range []string{"a", "z"} {
-		in := inputWithSites(siteSince("a.test", client.SiteDegraded, time.Now()))
-		in.Server.ID = "m"
-		current, old := ReportOf(in), ReportOf(in)
-		old.Server.ID = oldID
-		old.Problems[0].Affects = nil
-		old.Problems[0].Since = in.Now.Add(-time.Hour)
-		if problems := MergeReports([]Report{current, old}, nil).Problems; len(problems) != 1 || problems[0].Affects == nil {
-			t.Errorf("the problems are %+v", problems)
-		}
 	}
 }

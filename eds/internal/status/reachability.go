@@ -152,7 +152,7 @@ func nameBlockedServers(findings []client.Seen, reports []Report, now time.Time,
 }
 
 // compareReach returns the outage behind a finding, if any, with the gossip addresses of the servers that report it and
-// of those that reach all of its machines. A server of an earlier release does not say what it reaches.
+// of those that reach all of its machines.
 func compareReach(f *client.Seen, reports []Report) (outage Outage, blocked, reaching []string) {
 	key := keyOf(&f.Finding)
 	for _, r := range reports {

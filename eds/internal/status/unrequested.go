@@ -41,11 +41,11 @@ func unrequestedNotes(local Report, reports []Report, unknown []string) (notes [
 }
 
 // findUnrequestedServices returns the served services that no client subscribes to. It returns nil if there are no
-// subscriptions at all, or if a server is an older release that does not report its clients' subscriptions.
+// subscriptions at all, or if a client subscribes to every service.
 func findUnrequestedServices(served []string, reports []Report) (names []string) {
 	asked := make(map[string]bool)
 	for _, r := range reports {
-		if r.HasWildcard || (r.Clients.Connected > 0 && len(r.SubscribedServices) == 0) {
+		if r.HasWildcard {
 			return nil
 		}
 		for _, name := range r.SubscribedServices {

@@ -5,7 +5,7 @@
 // A link lets each end notice immediately that the other is gone. An upstream then starts telling the server's address
 // that it is still alive, and a server checks the endpoint. A process that registers another application (rollcall run)
 // reports that application's health over the link, so that EDS servers need not connect to it. A member confirms over
-// UDP that it accepts links, which keeps this out of its metadata and leaves older versions undisturbed.
+// UDP that it accepts links, because a 0.10.0 server opens none otherwise.
 //
 // The handshake is a mutual challenge-response with HMAC-SHA256:
 //   - The server sends a hello with [Preamble], which no memberlist stream starts with, followed by both IDs, a hash of

@@ -20,7 +20,7 @@ func TestCheckHTTPIsSuggestedOnlyWithoutAnOldContainer(t *testing.T) {
 		"old is surplus":      {plan{surplus: old}, rejected, "a path that returns 2xx"},
 		"old is stopped":      {plan{stale: old}, rejected, "a path that returns 2xx"},
 		"slow start":          {plan{steps: old}, `{"reason":"refused","first_check":"pending"}`, "raise --start-timeout"},
-		"older agent":         {plan{}, `{"reason":"404"}`, ": 404"},
+		"another reason":      {plan{}, `{"reason":"404"}`, ": 404"},
 	} {
 		r, _ := newTestReplacer(t, map[string]string{"new": runningShop})
 		useAgent(t, r, tt.status)

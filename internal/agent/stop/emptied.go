@@ -35,7 +35,7 @@ func EmptiedServices(ctx context.Context, o Options, stopped []Result) ([]string
 	return emptied, nil
 }
 
-// mayBeInService reports false if an agent says that a running container is not in service. An older agent cannot tell.
+// mayBeInService reports false if an agent says that a running container is not in service.
 func (o Options) mayBeInService(ctx context.Context, id string) bool {
 	for _, socket := range o.Agents {
 		if status, known, _ := agent.QueryContainer(ctx, socket, id); known {

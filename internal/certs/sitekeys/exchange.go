@@ -18,8 +18,7 @@ import (
 )
 
 const (
-	// Path takes a POST with a Request. Earlier releases let viewers use this path, so they respond with 405 instead of
-	// logging a denied access at every poll.
+	// Path takes a POST with a Request. It shares the path of the reports, because 0.10.0 uses that one.
 	Path = "/clients/certificates"
 
 	// bindingHeader carries a value that only the two ends of the TLS connection know. See RFC 9266.

@@ -3,8 +3,8 @@
 // with a plain explanation.
 //
 // Some mistakes are reported with a reload.Incomplete error, which here means that part of the file was ignored but the
-// result is usable. Earlier releases accepted those mistakes in the file of --xds-policy, and a server must still start
-// with such a file.
+// result is usable. Stored files of --xds-policy can have those mistakes, and a server must still start with
+// such a file.
 package yamlfile
 
 import (
@@ -95,8 +95,8 @@ func firstDocument(text []byte) (root *yaml.Node, err error) {
 	}
 }
 
-// extraDocumentError reports an additional document as a reload.Incomplete error. Earlier releases ignored all but the
-// first document of a policy, so a server must still start with such a file.
+// extraDocumentError reports an additional document as a reload.Incomplete error. A stored policy file can
+// have one, and a server must still start with such a file.
 func extraDocumentError(line int, err error) error {
 	return &reload.Incomplete{Err: &textfile.LineError{Line: line, Err: err}}
 }
@@ -152,7 +152,7 @@ type List struct {
 
 // listItems returns the scalars of a list. ok is false if n is not a list of scalars.
 //
-// Two common typos do not fail the whole list, because earlier releases ignored them: "!web", which YAML reads as a
+// Two common typos do not fail the whole list, because stored policy files have them: "!web", which YAML reads as a
 // tag, and "web:", which it reads as a mapping. Such items are left out of the result, and the last one is returned as
 // invalid so that the caller can warn about it.
 func listItems(n *yaml.Node) (items []*yaml.Node, invalid *yaml.Node, ok bool) {

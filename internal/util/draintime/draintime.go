@@ -10,7 +10,7 @@ import "time"
 const RequestsInFlight = "requests in flight"
 
 // ClientsAreClosing takes the place of the machines in a final receipt if no client has a request in flight, and the
-// clients have been told to close their connections. Members up to 0.9.0 read it as a hash that matches no machine.
+// clients have been told to close their connections. A 0.10.0 member reads exactly this text.
 const ClientsAreClosing = "===="
 
 const (

@@ -163,7 +163,7 @@ func (p Patch) OnlyRemoves() bool {
 	return true
 }
 
-// ChangesExtraSetting reports whether p sets or removes a setting that a server of 0.4.0 does not know.
+// ChangesExtraSetting reports whether p sets or removes a setting that has fleet.HTTPSetting.Extra.
 func (p Patch) ChangesExtraSetting() bool {
 	return slices.ContainsFunc(fleet.AllHTTPSettings(), func(s fleet.HTTPSetting) bool { return s.Extra && p[s.Name] != nil })
 }

@@ -1,5 +1,5 @@
 // Command agents measures the load that the agents of many machines put on EDS servers: memory, idle CPU time, and
-// what a change costs and how long it takes. It starts the servers itself, from any binary of 0.4.0 or later. All agents
+// what a change costs and how long it takes. It starts the servers itself, from the binary that it is given. All agents
 // and clients connect to the first server. One process serves all the endpoints, each on its own loopback address.
 //
 // Each stage of a server handles only what has changed, but a profile still shows this work growing with the fleet:

@@ -147,7 +147,7 @@ func (store *Store) seriesPage(after string) (list []encodedSeries, more bool) {
 	return list, len(names) > servicesPerPage
 }
 
-// queryPeers fetches the request counters of the other servers. A server of an earlier release returns none.
+// queryPeers fetches the request counters of the other servers.
 func (store *Store) queryPeers(ctx context.Context) []peerReply {
 	return peerquery.Map(store.Servers(), func(m *fleet.Member) peerReply {
 		return peerReply{store.queryPeer(ctx, m, peerRequest{}), m}

@@ -77,7 +77,7 @@ func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snaps
 			silent := s.silent || (other != nil && other.silent)
 			p.mu.Unlock()
 			switch {
-			case other == nil: // of an earlier release, which takes the question for one of await's
+			case other == nil: // It answers another question.
 				return []byte(`{"acked":false,"reason":"it cannot read the question"}`), nil
 			case silent:
 				return nil, errors.New("no answer")
@@ -124,7 +124,7 @@ func advance(d time.Duration) { time.Sleep(d); synctest.Wait() }
 func TestAllServersHaveTheRequestsOfTheWholePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, snap := &pool{servers: make(map[uuid.UUID]*server)}, registrytest.Settled(registrytest.Service("web", "10.0.0.1:80"))
-		p.members = append(p.members, &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS}) // of an earlier release
+		p.members = append(p.members, &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS}) // It has no figures.
 		a, b := p.start(t, loadstats.Requests{Done: 3, Failed: 1}, snap), p.start(t, loadstats.Requests{Done: 5}, snap)
 		defer func() { a.stop(); b.stop() }()
 		advance(30*time.Second + time.Millisecond)

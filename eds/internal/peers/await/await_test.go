@@ -169,7 +169,7 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 			b.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()})
 		}, want: "it has not received the override"},
 		"a server that has not settled": {set: func(b *server) { b.Update(&registry.Snapshot{Revision: 1}) }, want: "it has not settled"},
-		"a server of an earlier version, or one that is dead": {set: func(*server) {}, more: old,
+		"a server that does not answer": {set: func(*server) {}, more: old,
 			want: "EDS server 03000000-0000-0000-0000-000000000000 at invalid AddrPort: no answer"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -79,7 +79,7 @@ func (p *Pool) askOther(ctx context.Context, m *fleet.Member, q Question) (a Ans
 	}
 	b, err := p.Ask(ctx, m, question)
 	if err != nil {
-		return Answer{Reason: "no answer: it cannot be reached, or runs an earlier version"}
+		return Answer{Reason: "no answer: it cannot be reached"}
 	}
 	if err := json.Unmarshal(b, &a); err != nil || len(b) > maxAnswerSize {
 		return Answer{Reason: "its answer cannot be read"}

@@ -1,12 +1,8 @@
 package missing_test
 
 import (
-	"encoding/json"
-	"regexp"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -19,23 +15,6 @@ const (
 	notMoved     = secondIsLost + "1 Envoy that used it has not connected to another server"
 	halfMoved    = secondIsLost + "its Envoys have moved only 6 of 12 subscriptions to another server"
 )
-
-var subscriptionsField = regexp.MustCompile(`,"subscriptions":\d+`)
-
-// asSent returns a message as its sender's release encodes it.
-func (f *testFleet) asSent(message []byte) []byte {
-	var header struct{ From uuid.UUID }
-	if err := json.Unmarshal(message, &header); err != nil {
-		f.t.Error(err)
-		return message
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.servers[header.From[0]-1].omitsSubscriptions {
-		return subscriptionsField.ReplaceAll(message, nil)
-	}
-	return message
-}
 
 // openStreams opens n streams on the one connection of an Envoy without ADS.
 func (s *testServer) openStreams(n int) {
@@ -86,24 +65,6 @@ func TestADSStreamMayMoveWithFewerServices(t *testing.T) {
 		a.connect("edge", "10.0.1.1")
 		expectGaps(t, "", false, a)
 	})
-}
-
-func TestOnlyEnvoysAreCountedIfAServerOmitsSubscriptions(t *testing.T) {
-	for name, isLost := range map[string]bool{"the lost server": true, "the server that takes over": false} {
-		t.Run(name, func(t *testing.T) {
-			inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
-				c := f.start(3, nil)
-				b.change(func() { b.omitsSubscriptions = isLost })
-				c.change(func() { c.omitsSubscriptions = !isLost })
-				b.openStreams(12)
-				b.losePower()
-				expectGaps(t, notMoved, true, a)
-				a.openStreams(2)
-				c.openStreams(4)
-				expectGaps(t, "", false, a)
-			})
-		})
-	}
 }
 
 // During a reload, two processes have the same node ID and address.

@@ -145,12 +145,12 @@ func TestIntervalOfACheckDoesNotApplyToTheProbeOfThePort(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", slowCheck)
 		reg, member, _ := r.store.Lookup(netip.MustParseAddrPort(webAddr))
-		stored, err := fleet.Decode(reg.Metadata) // This is what a server of an earlier release uses.
+		stored, err := fleet.Decode(reg.Metadata)
 		if err != nil || stored.Probe.Interval != 0 || member.Probe.Interval != 0 {
 			t.Fatalf("the probe is %+v, and is stored as %+v: %v", member.Probe, stored.Probe, err)
 		}
 
-		// A server of an earlier release stores the interval. It applies only if the prober runs the check itself.
+		// Records stored up to 0.7.0 have the interval. It applies only if the prober runs the check itself.
 		for p, want := range map[fleet.Probe]time.Duration{
 			{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: time.Hour}:             0,
 			{Kind: fleet.ProbeHTTP, Path: "/", OnBehalf: true, Interval: time.Hour}: time.Hour,

@@ -16,7 +16,7 @@ import (
 // The other servers receive the updated History with the next version of the record. At the latest, this server writes
 // one when it receives a conflicting version.
 //
-// Servers of earlier releases drop these fields. For a record without them, both stamps count as Registration.Stamp,
+// Registrations that earlier releases have stored lack these fields. For such a record, both stamps count as Registration.Stamp,
 // which results in plain last-writer-wins.
 type History struct {
 	// When the current holder claimed the address. That is the first request of an instance, and every registration
@@ -82,7 +82,7 @@ func mergeEnds(a, b []End) (merged []End) {
 	return merged
 }
 
-// withHistory returns r with the stamps that a record of an earlier release lacks.
+// withHistory returns r with the stamps that a registration stored by an earlier release lacks.
 func (r Registration) withHistory() Registration {
 	r.Claimed = cmp.Or(r.Claimed, r.Stamp)
 	r.Stated = cmp.Or(r.Stated, r.Stamp)

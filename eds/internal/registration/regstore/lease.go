@@ -17,7 +17,7 @@ import (
 const Unlimited time.Duration = -1
 
 const (
-	// MaxLeaseBytes limits the combined size of a Lease's names and note. Servers of earlier releases reject a record
+	// MaxLeaseBytes limits the combined size of a Lease's names and note. A 0.10.0 server rejects a record
 	// that exceeds it, so it cannot be raised.
 	MaxLeaseBytes = 8 << 10
 	maxExtraBytes = 32 << 10 // Limits Lease.Extra.
@@ -34,7 +34,7 @@ type Lease struct {
 	TTL time.Duration `json:"Life,omitempty"`
 	// Opaque data that the registering API stores with the registration.
 	Note json.RawMessage `json:"Note,omitempty"`
-	// Data that does not fit in Note. Servers of earlier releases drop it.
+	// Data that does not fit in Note.
 	Extra json.RawMessage `json:"Extra,omitempty"`
 }
 

@@ -52,7 +52,7 @@ func (req Request) partsAfter(prev *entry, stamp replica.Stamp) map[string]Part 
 	for name, isStated := range req.Parts {
 		part := Part{Stated: stamp}
 		if isSameRegistration {
-			part = cmp.Or(prev.Parts[name], Part{Stated: prev.Stated}) // An earlier release stamps only the whole record.
+			part = cmp.Or(prev.Parts[name], Part{Stated: prev.Stated}) // Older stored records have no Parts.
 		}
 		if isStated && stamp.Compare(part.Stated) > 0 {
 			part = Part{Stated: stamp}

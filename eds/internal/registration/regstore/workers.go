@@ -16,7 +16,7 @@ import (
 // A holder that is presumed dead is no successor to its workers, so their deregistrations are then treated as its own.
 
 // Worker is an instance that shares an address. The holder is listed too, because that records when it was last seen.
-// Servers of earlier releases keep the holder's entry up to date but add none, so it may be missing.
+// The holder's entry is missing in registrations that earlier releases have stored.
 type Worker struct {
 	Instance string `json:"Instance"`
 	// Its last sign of life. Zero if it has given none since the holder registered, or since its open request closed.

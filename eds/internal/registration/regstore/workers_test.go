@@ -265,7 +265,7 @@ func TestOnlyServerNoticesASilentHolderAfterARestart(t *testing.T) {
 	}
 }
 
-func TestHolderThatAnEarlierReleaseHasNotListedKeepsTheAddress(t *testing.T) {
+func TestHolderThatAStoredRecordDoesNotListKeepsTheAddress(t *testing.T) {
 	withTwoStores(t, func(t *testing.T, a, b *Store, _ func()) {
 		put(t, a, newRequest("shop", "alice", "old"))
 		put(t, a, newRequest("shop", "alice", "new"))

@@ -94,7 +94,7 @@ func isSyncRequest(b []byte) bool {
 }
 
 // PeerDetector tells a server without a Notifier whether another server has one. It relies on the requests that every
-// Notifier sends to all servers, so it also detects earlier releases. The zero value is ready for concurrent use.
+// Notifier sends to all servers. The zero value is ready for concurrent use.
 type PeerDetector struct {
 	lastRequest atomic.Pointer[time.Time]
 }

@@ -135,7 +135,7 @@ type Holders struct {
 	Total int `json:"of"` // Total is the number of clients of the service.
 	// Nodes lists the first maxHolders node IDs of the clients that have the endpoint, sorted.
 	Nodes []string `json:"nodes,omitempty"`
-	// Labels is like Nodes, but has a Label for each client. Earlier releases do not send it.
+	// Labels is like Nodes, but has a Label for each client.
 	Labels []string `json:"labels,omitempty"`
 }
 
@@ -156,9 +156,6 @@ func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
 
 // Merge returns h combined with the result from another EDS server.
 func (h Holders) Merge(o Holders) Holders {
-	if len(o.Labels) == 0 {
-		o.Labels = o.Nodes
-	}
 	first := func(a, b []string) []string {
 		all := slices.Concat(a, b)
 		slices.Sort(all)
