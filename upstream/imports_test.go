@@ -27,6 +27,7 @@ var allowedModules = []string{
 	"golang.org/x/net",
 	"golang.org/x/sync",
 	"golang.org/x/sys",
+	"golang.org/x/text", // Only the Unicode decoders are used, which have no tables.
 	"golang.org/x/time", // Only the package rate is used, which has 500 lines.
 }
 

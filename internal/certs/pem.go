@@ -21,7 +21,15 @@ const quotes = `"'`
 // readPEM reads a file and normalizes it with NormalizePEM.
 func readPEM(path string) ([]byte, error) {
 	file, err := reload.ReadFile(path, maxFileSize)
-	return NormalizePEM(file), err
+	if err != nil {
+		return nil, err
+	}
+	text := NormalizePEM(file)
+	// The comments around a block may be in any encoding.
+	if !bytes.Contains(text, []byte("-----BEGIN ")) && textfile.Check(text) != nil {
+		return nil, fmt.Errorf("%s is not PEM text: convert it to PEM if it is binary, or else save it as UTF-8", path)
+	}
+	return text, nil
 }
 
 // NormalizePEM repairs what would stop encoding/pem from finding a block: byte order marks, indentation, non-breaking

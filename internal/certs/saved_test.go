@@ -2,7 +2,9 @@ package certs
 
 import (
 	"crypto/tls"
+	"encoding/binary"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile/textfiletest"
@@ -30,5 +32,17 @@ func TestCertificatesAreTheSameHoweverTheirFilesAreSaved(t *testing.T) {
 		if _, err := Client(p.files); err != nil {
 			t.Errorf("%s: a client has %v", name, err)
 		}
+	}
+}
+
+func TestOnlyTheCommentsOfAPEMFileMayBeInAnotherEncoding(t *testing.T) {
+	p := newTLSFixture(t)
+	p.write(p.files.PeerCA, []byte("# Z\xfcrich\n"+string(p.ca.PEM)))
+	if _, err := Read(p.files.PeerCA); err != nil {
+		t.Errorf("with a comment in Windows-1252: %v", err)
+	}
+	p.write(p.files.PeerCA, []byte(textfiletest.UTF16(string(p.ca.PEM), binary.LittleEndian)))
+	if _, err := Read(p.files.PeerCA); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("UTF-16 without a mark gives %v, want the advice to save it as UTF-8", err)
 	}
 }

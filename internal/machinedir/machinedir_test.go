@@ -84,3 +84,15 @@ func TestOnlyAnUnreadableDirectoryCausesAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestLocationThatIsNotTextIsRejected(t *testing.T) {
+	dir := machinedir.Dir(t.TempDir())
+	for _, file := range []string{"{\"zone\": \"k\xf6ln\"}", "{\x00}\x00"} {
+		if err := os.WriteFile(dir.Path(machinedir.LocationFile), []byte(file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := dir.Location(); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%q is read as %+v, %v, want the advice to save it as UTF-8", file, got, err)
+		}
+	}
+}

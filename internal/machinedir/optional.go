@@ -57,7 +57,11 @@ func Decode[T any](d Dir, name string) (T, error) {
 	if err != nil || len(file) == 0 {
 		return zero, err
 	}
-	if err := json.Unmarshal(textfile.Normalize(file), &value); err != nil {
+	text, err := textfile.Decode(file) // encoding/json would silently replace invalid bytes.
+	if err == nil {
+		err = json.Unmarshal(text, &value)
+	}
+	if err != nil {
 		return zero, &InvalidError{Path: d.Path(name), Err: err}
 	}
 	return value, nil

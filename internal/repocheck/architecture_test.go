@@ -64,6 +64,7 @@ var terms = map[string]string{
 	"go-control-plane": "github.com/envoyproxy/",
 	"grpc":             "google.golang.org/grpc",
 	"uuid":             "github.com/google/uuid",
+	"x/text":           "golang.org/x/text/",
 	"others":           module + "/",
 }
 
@@ -106,6 +107,13 @@ func (r rule) imports() (paths []string) {
 	return paths
 }
 
+// lists reports whether one of the rule's names stands for dep. A path that ends in a slash stands for all packages below it.
+func (r rule) lists(dep string) bool {
+	return slices.ContainsFunc(r.imports(), func(path string) bool {
+		return dep == path || (strings.HasSuffix(path, "/") && strings.HasPrefix(dep, path))
+	})
+}
+
 func TestPackagesImportOnlyWhatTheArchitectureAllows(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	folders, rules := packages(t), rules(t)
@@ -117,7 +125,7 @@ func TestPackagesImportOnlyWhatTheArchitectureAllows(t *testing.T) {
 		case r.word == "only":
 			for _, dep := range p.Deps {
 				// A module's path begins with a host name, a package of the standard library's does not.
-				if host, _, _ := strings.Cut(dep, "/"); strings.Contains(host, ".") && !slices.Contains(r.imports(), dep) {
+				if host, _, _ := strings.Cut(dep, "/"); strings.Contains(host, ".") && !r.lists(dep) {
 					t.Errorf("%s depends on %s", folder, dep)
 				}
 			}

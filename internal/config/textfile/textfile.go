@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // LineError is an error at a particular line of a file.
@@ -23,27 +25,36 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the error without the line number.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// The byte order mark in UTF-8, big-endian UTF-16 and little-endian UTF-16.
-const bom, bomUTF16BE, bomUTF16LE = "\uFEFF", "\xfe\xff", "\xff\xfe"
+const bom = "\uFEFF" // The byte order mark.
 
 var newlineReplacer = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// Normalize converts a file to UTF-8 with "\n" line endings. It decodes UTF-16 and removes byte order marks, including
-// those left by concatenating files. It never fails: invalid bytes are kept, and Check reports them.
+// Normalize converts a file to UTF-8 with "\n" line endings. It decodes UTF-16 that starts with a byte order mark, and
+// guesses no other encoding. It removes the marks, including those left by concatenating files. It never fails: invalid
+// bytes are kept, and Check reports them.
 func Normalize(file []byte) []byte {
-	bigEndian, isUTF16 := utf16Order(file)
-	if !isUTF16 && bytes.IndexByte(file, '\r') < 0 && !bytes.Contains(file, []byte(bom)) {
+	if utf8.Valid(file) && bytes.IndexByte(file, '\r') < 0 && !bytes.Contains(file, []byte(bom)) {
+		return file // Every xDS poll passes through here, so plain text is not copied.
+	}
+	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file)
+	if err != nil || !isLossless(file, decoded) {
 		return file
 	}
-	s := string(file)
-	if isUTF16 {
-		s = fromUTF16(file, bigEndian)
-	}
-	text := make([]byte, 0, len(s))
-	for line := range strings.Lines(newlineReplacer.Replace(s)) {
+	text := make([]byte, 0, len(decoded))
+	for line := range strings.Lines(newlineReplacer.Replace(string(decoded))) {
 		text = append(text, strings.TrimLeft(line, bom)...)
 	}
 	return text
+}
+
+// isLossless reports whether decoded has exactly the content of file. The decoder silently replaces invalid UTF-16 with
+// U+FFFD. A valid file may contain that character too, so only encoding the text again tells the two apart.
+func isLossless(file, decoded []byte) bool {
+	encodesToFile := func(order unicode.Endianness) bool {
+		encoded, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().Bytes(decoded)
+		return err == nil && bytes.Equal(encoded, file)
+	}
+	return bytes.HasSuffix(file, decoded) || encodesToFile(unicode.LittleEndian) || encodesToFile(unicode.BigEndian)
 }
 
 // Decode is like Normalize, but returns an error unless the whole file is valid text.
@@ -65,8 +76,8 @@ func Check(text []byte) error {
 	return nil
 }
 
-var errNUL = errors.New("it has zero bytes: a part of the file is UTF-16, " +
-	"as Windows PowerShell appends it, or is binary; save the file as UTF-8")
+var errNUL = errors.New("it has zero bytes: the file is binary, is UTF-16 without a byte order mark, " +
+	"or mixes encodings, as after PowerShell's >>; save it as UTF-8")
 
 func checkLine(line []byte) error {
 	if bytes.IndexByte(line, 0) >= 0 {
@@ -81,31 +92,4 @@ func checkLine(line []byte) error {
 		i += n
 	}
 	return nil
-}
-
-// utf16Order reports whether a file is UTF-16, and its byte order. Without a byte order mark it looks at the first
-// character, which is ASCII in all of rollcall's formats. In UTF-16, one of that character's two bytes is therefore
-// zero.
-func utf16Order(file []byte) (bigEndian, ok bool) {
-	switch {
-	case len(file) < 2 || len(file)%2 != 0:
-		return false, false
-	case string(file[:2]) == bomUTF16BE, file[0] == 0 && file[1] != 0:
-		return true, true
-	case string(file[:2]) == bomUTF16LE, file[0] != 0 && file[1] == 0:
-		return false, true
-	default:
-		return false, false
-	}
-}
-
-func fromUTF16(file []byte, bigEndian bool) string {
-	units := make([]uint16, len(file)/2)
-	for i := range units {
-		units[i] = uint16(file[2*i]) | uint16(file[2*i+1])<<8
-		if bigEndian {
-			units[i] = units[i]<<8 | units[i]>>8
-		}
-	}
-	return string(utf16.Decode(units))
 }

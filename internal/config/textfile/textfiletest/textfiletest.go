@@ -25,7 +25,6 @@ func Variants(clean string) map[string]string {
 		"Windows":                      crlf,
 		"Notepad":                      bom + crlf,
 		"PowerShell":                   UTF16(bom+crlf, binary.LittleEndian),
-		"UTF-16 without a mark":        UTF16(clean, binary.LittleEndian),
 		"big-endian UTF-16":            UTF16(bom+clean, binary.BigEndian),
 		"no last line end":             strings.TrimSuffix(clean, "\n"),
 		"empty lines":                  "\n" + clean + "\n \n\t\n",
@@ -35,8 +34,9 @@ func Variants(clean string) map[string]string {
 	}
 }
 
-// Check fails the test unless read returns the same result for every variant of a clean file. If the file contains "ü",
-// Check also tries Windows-1252, which read may reject with an error that gives the line and the cause.
+// Check fails the test unless read returns the same result for every variant of a clean file, and rejects UTF-16 without
+// a byte order mark. If the file contains "ü", Check also tries Windows-1252, which read may reject with an error that
+// gives the line and the cause.
 func Check[T any](t *testing.T, clean string, read func(file string) (T, error)) {
 	t.Helper()
 	want, err := read(clean)
@@ -46,6 +46,11 @@ func Check[T any](t *testing.T, clean string, read func(file string) (T, error))
 	for name, file := range Variants(clean) {
 		if got, err := read(file); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %q is read as %+v, %v, want %+v", name, file, got, err, want)
+		}
+	}
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if got, err := read(UTF16(clean, order)); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%v UTF-16 without a mark is read as %+v, %v, want the advice to save it as UTF-8", order, got, err)
 		}
 	}
 	before, _, found := strings.Cut(clean, umlaut)
