@@ -3,7 +3,6 @@ package show
 import (
 	"regexp"
 	"strings"
-	"unicode/utf8"
 )
 
 var (
@@ -25,9 +24,8 @@ func splitClauses(text string) (clauses []string) {
 	return append(clauses, text[start:])
 }
 
-// wrapClause breaks text into lines of at most width characters, and indents the first and the later lines by the given
-// numbers of spaces. It never breaks a command, so that it can be copied.
-func wrapClause(text string, width, firstIndent, laterIndent int) (lines []string) {
+// wrapClause is like Wrap, but returns at least one line, and never breaks a command, so that it can be copied.
+func wrapClause(text string, width, firstIndent, laterIndent int) []string {
 	var words []string
 	for _, span := range unbreakable.FindAllString(text, -1) {
 		// A bare command has no marked end, so a span that fills more than a line is taken to be prose.
@@ -37,17 +35,8 @@ func wrapClause(text string, width, firstIndent, laterIndent int) (lines []strin
 			words = append(words, span)
 		}
 	}
-	current := strings.Repeat(" ", firstIndent)
-	for i, word := range words {
-		switch {
-		case i == 0:
-			current += word
-		case utf8.RuneCountInString(current+" "+word) <= width:
-			current += " " + word
-		default:
-			lines = append(lines, current)
-			current = strings.Repeat(" ", laterIndent) + word
-		}
+	if len(words) == 0 {
+		words = []string{""} // The caller may have a label to print on the line.
 	}
-	return append(lines, current)
+	return Wrap(words, width, firstIndent, laterIndent)
 }

@@ -118,8 +118,8 @@ func (t *table) lines(width int) (all []line) {
 	}
 	for i, row := range rows {
 		all = append(all, line{row, t.colours[i]})
-		for _, part := range wrap(t.notes[i], cmp.Or(width, defaultWidth)-len(indent)) {
-			all = append(all, line{indent + part, t.colours[i]})
+		for _, part := range Wrap(strings.Fields(t.notes[i]), cmp.Or(width, defaultWidth), len(indent), len(indent)) {
+			all = append(all, line{part, t.colours[i]})
 		}
 	}
 	return all
@@ -148,17 +148,18 @@ const (
 	indent       = "    "
 )
 
-// wrap breaks text at spaces into lines of at most width characters. A longer word gets a line of its own.
-func wrap(text string, width int) (lines []string) {
-	line := ""
-	for word := range strings.FieldsSeq(text) {
-		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
-			lines, line = append(lines, line), ""
+// Wrap joins words into lines of at most width characters, and indents the first and the later lines by the given
+// numbers of spaces. A longer word gets a line of its own. To keep a phrase on one line, pass it as one word.
+func Wrap(words []string, width, firstIndent, laterIndent int) (lines []string) {
+	for i, word := range words {
+		switch last := len(lines) - 1; {
+		case i == 0:
+			lines = append(lines, strings.Repeat(" ", firstIndent)+word)
+		case utf8.RuneCountInString(lines[last]+" "+word) <= width:
+			lines[last] += " " + word
+		default:
+			lines = append(lines, strings.Repeat(" ", laterIndent)+word)
 		}
-		line = strings.TrimPrefix(line+" "+word, " ")
-	}
-	if line != "" {
-		lines = append(lines, line)
 	}
 	return lines
 }

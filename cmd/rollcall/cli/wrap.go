@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 )
 
 const (
@@ -36,6 +38,8 @@ func wrapFlags(usage, examples string, width int) string {
 		return usage
 	}
 	flagLine := regexp.MustCompile(`(?m)^( +-.*?   +)(\S.*)$`)
+	// Unlike pflag, keep a quoted example on one line, so that it can be copied.
+	word := regexp.MustCompile(`'[^']*'\S*|"[^"]*"\S*|\S+`)
 	return head + "Examples:\n" + examples + flagLine.ReplaceAllStringFunc(flags, func(line string) string {
 		parts := flagLine.FindStringSubmatch(line)
 		flag, description := parts[1], parts[2]
@@ -44,18 +48,7 @@ func wrapFlags(usage, examples string, width int) string {
 			indent = indentBelowFlag
 			flag = strings.TrimRight(flag, " ") + "\n" + strings.Repeat(" ", indent)
 		}
-		return flag + strings.Join(wrapWords(description, width-indent), "\n"+strings.Repeat(" ", indent))
+		lines := show.Wrap(word.FindAllString(description, -1), width-indent, 0, 0)
+		return flag + strings.Join(lines, "\n"+strings.Repeat(" ", indent))
 	})
-}
-
-// wrapWords breaks text into lines. Unlike pflag, it keeps a quoted example on one line, so that it can be copied.
-func wrapWords(text string, width int) (lines []string) {
-	for _, word := range regexp.MustCompile(`'[^']*'\S*|"[^"]*"\S*|\S+`).FindAllString(text, -1) {
-		if last := len(lines) - 1; last >= 0 && len(lines[last])+1+len(word) <= width {
-			lines[last] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return lines
 }
