@@ -4,71 +4,53 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
-	"strconv"
+
+	"go.yaml.in/yaml/v4"
 )
 
 // FromJSON converts a JSON document to YAML with sorted keys. The result means the same in YAML 1.1 and 1.2.
 func FromJSON(document []byte) ([]byte, error) {
 	var v any
 	in := json.NewDecoder(bytes.NewReader(document))
-	in.UseNumber() // Keep numbers exactly as written.
+	in.UseNumber()
 	if err := in.Decode(&v); err != nil {
 		return nil, fmt.Errorf("write yaml: %w", err)
 	}
-	return append(bytes.TrimLeft(appendYAML(nil, v, "\n"), " \n"), '\n'), nil
+	return yaml.Dump(withExactScalars(v), yaml.WithV4Defaults(), yaml.WithCompactSeqIndent(false),
+		yaml.WithLineWidth(-1), yaml.WithQuotePreference(yaml.QuoteDouble))
 }
 
-// appendYAML appends v to b as the value of a key or a list item. The caller writes the colon or dash before it. Each
-// line starts with indent, which includes the newline.
-func appendYAML(b []byte, v any, indent string) []byte {
+// plainWords matches the strings for which the library decides on quotes. All others get quotes, because YAML readers
+// disagree about strings such as ::1, and Parse trims curly quotes and non-breaking spaces from a string that has none.
+var plainWords = regexp.MustCompile(`^[A-Za-z][\w./-]*( [\w./-]+)*$`)
+
+// withExactScalars replaces the scalars in a decoded JSON value that might not be read back as they are.
+func withExactScalars(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
-		if len(v) == 0 {
-			return append(b, " {}"...)
+		fields := make(map[any]any, len(v))
+		for key, value := range v {
+			fields[withExactScalars(key)] = withExactScalars(value)
 		}
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			b = append(append(append(b, indent...), quoteIfNeeded(key)...), ':')
-			b = appendYAML(b, v[key], indent+"  ")
-		}
-		return b
+		return fields
 	case []any:
-		if len(v) == 0 {
-			return append(b, " []"...)
+		for i, item := range v {
+			v[i] = withExactScalars(item)
 		}
-		for _, item := range v {
-			b = append(append(b, indent...), '-')
-			entry := appendYAML(nil, item, indent+"  ")
-			b = append(append(b, ' '), bytes.TrimLeft(entry, " \n")...)
-		}
-		return b
+	case json.Number: // The library writes a json.Number as a string, and the float64 67108864 as 6.7108864e+07.
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: v.String()}
 	case string:
-		return append(append(b, ' '), quoteIfNeeded(v)...)
-	default:
-		return fmt.Appendf(b, " %v", orNull(v))
-	}
-}
-
-func orNull(v any) any {
-	if v == nil {
-		return "null"
+		if !plainWords.MatchString(v) {
+			return quoted(v)
+		}
 	}
 	return v
 }
 
-// A string needs no quotes if it matches plainScalar and not reservedWord. YAML 1.1 reads words such as on, yes and y
-// as booleans.
-var (
-	plainScalar  = regexp.MustCompile(`^[A-Za-z][\w./-]*( [\w./-]+)*$`)
-	reservedWord = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
-)
+// quoted is a string that is written on one line, in double quotes. Unlike a node, it is sorted when it is a key.
+type quoted string
 
-// quoteIfNeeded formats s as a YAML string, using only the escapes that Go and YAML share.
-func quoteIfNeeded(s string) string {
-	if plainScalar.MatchString(s) && !reservedWord.MatchString(s) {
-		return s
-	}
-	return strconv.QuoteToGraphic(s)
+func (s quoted) MarshalYAML() (any, error) {
+	return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: string(s)}, nil
 }

@@ -10,9 +10,10 @@ import (
 )
 
 func TestJSONAsYAMLIsReadable(t *testing.T) {
-	const document = `{"services":{"shop":{"on":true,"n":"on","weight":0.5,"hosts":[{"ip":"10.0.0.7","tags":{}},{"ip":"::1"}],"none":[],"zone":"eu-1a","text":"two\nlines"}}}`
+	const document = `{"services":{"shop":{"on":true,"n":"on","weight":0.5,"bytes":67108864,"revision":9007199254740993,"hosts":[{"ip":"10.0.0.7","tags":{}},{"ip":"::1"}],"none":[],"zone":"eu-1a","text":"two\nlines"}}}`
 	const want = `services:
   shop:
+    bytes: 67108864
     hosts:
       - ip: "10.0.0.7"
         tags: {}
@@ -20,12 +21,30 @@ func TestJSONAsYAMLIsReadable(t *testing.T) {
     "n": "on"
     none: []
     "on": true
+    revision: 9007199254740993
     text: "two\nlines"
     weight: 0.5
     zone: eu-1a
 `
 	if got, err := FromJSON([]byte(document)); err != nil || string(got) != want {
 		t.Errorf("it is\n%s, %v", got, err)
+	}
+}
+
+func TestParseDoesNotTidyTheStringsThatFromJSONWrites(t *testing.T) {
+	for _, text := range []string{"“disk”", "«a»", "\u00a0a\u00a0", "\ufeffa", "a\r\nb", " a\n\n", "a #b", "a,#b", "<<", "{{ a }}", "😀", ""} {
+		document, err := json.Marshal(map[string]string{text: text})
+		if err != nil {
+			t.Fatal(err)
+		}
+		written, err := FromJSON(document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		root, err := Parse(written)
+		if err != nil || len(root.Content) != 2 || root.Content[0].Value != text || root.Content[1].Value != text {
+			t.Errorf("%q is written as %q, which is not read back as it was: %v", text, written, err)
+		}
 	}
 }
 
