@@ -43,6 +43,21 @@ func TestHelpAllHasEveryCommandOnce(t *testing.T) {
 	}
 }
 
+func TestCommandsThatRepeatSetAreNotOfferedButPointToIt(t *testing.T) {
+	offered := mustInvoke(t, "help", "all") + mustInvoke(t, "__complete", "") + mustInvoke(t, "__complete", "help", "")
+	for _, name := range []string{"near", "lb-policy", "protocol", "warmup", "aperture"} {
+		if regexp.MustCompile(`(?m)^ *` + name + `\s`).MatchString(offered) {
+			t.Errorf("the help or the completion offers %s", name)
+		}
+		if _, err := invoke(t, name+"x"); err == nil || strings.Contains(err.Error(), `"`+name+`"`) {
+			t.Errorf("a typo of %s gives %v, want an error that does not suggest it", name, err)
+		}
+		if help := mustInvoke(t, name, "--help"); !strings.Contains(help, "rollcall set SERVICE --"+name) {
+			t.Errorf("the help of %s does not point to rollcall set:\n%s", name, help)
+		}
+	}
+}
+
 func TestEveryFlagOfAnEDSServerIsInAGroupOfItsHelp(t *testing.T) {
 	c := newEDS()
 	groups := make(map[string]int)

@@ -106,3 +106,32 @@ func TestZoneIsAcceptedWhereverAZIsAndAZWins(t *testing.T) {
 	assertLocation(t, "envoy run", "/a")
 	mustInvoke(t, "upstream", "--check", "-p", "0")
 }
+
+func TestAZInAFileOrAVariableSetsTheZone(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "web.yaml")
+	if err := os.WriteFile(config, []byte("az: a\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	commands := []string{"upstream", "run", "register", "agent"}
+	for _, command := range commands {
+		assertLocation(t, command+" --config "+config, "/a")
+	}
+	t.Setenv("ROLLCALL_AZ", "b")
+	for _, command := range commands {
+		assertLocation(t, command, "/b")
+	}
+}
+
+func TestHelpCompletionAndSuggestionsLeaveOutAZ(t *testing.T) {
+	for _, command := range []string{"upstream", "run", "register", "agent", "doctor"} {
+		_, typo := invoke(t, command, "--ay")
+		if typo == nil {
+			t.Fatalf("rollcall %s accepts --ay", command)
+		}
+		for _, text := range []string{mustInvoke(t, command, "--help"), mustInvoke(t, "__complete", command, "--a"), typo.Error()} {
+			if strings.Contains(text, "--az") {
+				t.Errorf("rollcall %s offers --az:\n%s", command, text)
+			}
+		}
+	}
+}

@@ -21,14 +21,11 @@ const referenceIntro = `# Command reference
 
 This page has the help text of every command, as ` + "`rollcall COMMAND --help`" + ` prints it, except that
 [flags that many commands share](#shared-flags) appear only once. Every command takes the [global flags](#global-flags).
-The commands that are another form of ` + "`rollcall set`" + `, and the completion for each shell, get only one line.
+The completion for each shell gets only one line.
 [Command-line conventions](command-line-conventions.md) explains exit codes, environment variables, and the formats
 of values and files.
 
 `
-
-// formsOfSet are the commands that do the same as the flag of rollcall set with the same name.
-var formsOfSet = []string{"aperture", "lb-policy", "near", "protocol", "warmup"}
 
 // flagGroup is a set of flags that the reference prints once, instead of under each command.
 type flagGroup struct {
@@ -44,7 +41,7 @@ var flagGroups = []flagGroup{
 	{"Process flags", "run", "check insecure log-format log-level strict-files"},
 	{"Gossip flags", "run", "advertise allow-cidr eds-pub fleet gossip-key-file join max-gossip-bytes " +
 		"max-gossip-connections max-members max-members-per-address profile public-ip"},
-	{"Endpoint flags", "run", "az canary drain-timeout protocol region route service-key tag weight zone " + settingFlags()},
+	{"Endpoint flags", "run", "canary drain-timeout protocol region route service-key tag weight zone " + settingFlags()},
 	{"Health check flags", "run", "health health-interval health-timeout start-timeout"},
 	{"Bootstrap flags", "envoy bootstrap", "access-log access-log-format acme admin api connect-timeout dynamic eds " +
 		"grpc-web hsts listen no-retries node-cluster node-id proxy-protocol redirect refresh-delay region service " +
@@ -98,10 +95,6 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 	for _, c := range documentedCommands(newRoot()) { // Hiding flags changes the tree, so it must not be that of the groups.
 		path, level := c.CommandPath(), "###"
 		if c.Parent().Name() == "completion" { // The parent's help has a line for each shell.
-			continue
-		}
-		if slices.Contains(formsOfSet, strings.TrimPrefix(path, "rollcall ")) {
-			fmt.Fprintf(&index, "| `%s` | %s. The same as [`rollcall set --%s`](#rollcall-set) |\n", path, c.Short, c.Name())
 			continue
 		}
 		if c.Parent() == c.Root() {

@@ -54,7 +54,7 @@ func TestMistakesOnTheCommandLineAreNamed(t *testing.T) {
 		"upstream --weight 0":                                            "--weight: weight is 0: want 1 to 65535",
 		"upstream --drain-timeout 5":                                     `--drain-timeout is "5": want a duration with its unit, such as 500ms`,
 		"upstream --tag version":                                         `--tag is "version": want key=value, such as version=2`,
-		"upstream --tag az=a":                                            "--tag az=a: pass --az instead",
+		"upstream --tag az=a":                                            "--tag az=a: pass --zone instead",
 		"upstream --tag load_balancing_weight=5":                         "--tag load_balancing_weight=5: pass --weight instead",
 		"upstream --route shop:80/api":                                   `--route: route "shop:80/api": "shop:80" is not a host name`,
 		"upstream --protocol h3":                                         `--protocol is "h3": want one of http1, h2`,

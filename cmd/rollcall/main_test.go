@@ -14,7 +14,8 @@ func TestEveryCommandIsListedInBothBinaries(t *testing.T) {
 	}
 	var want, got []string
 	for line := range strings.Lines(string(all)) {
-		if words := strings.Fields(line); words[0] == "rollcall" && len(words) > 1 && !strings.HasSuffix(strings.TrimSpace(line), "(hidden)") {
+		// Only the container image runs healthcheck, and its binary is rollcall-eds.
+		if words := strings.Fields(line); words[0] == "rollcall" && len(words) > 1 && words[1] != "healthcheck" {
 			want = append(want, words[1])
 		}
 	}

@@ -1,5 +1,5 @@
 service: web
 port: 9000
 health: /
-az: a
+zone: a
 program: [python3, -m, http.server, 9000]

@@ -18,7 +18,7 @@ func groupFlags(c *cobra.Command, required ...string) {
 		{Title: "Containers and local applications:", Flags: []string{"containers", "http", "consul", "consul-http"}},
 		{Title: "Health checks:", Flags: []string{"health", "health-interval", "health-timeout", "start-timeout"}},
 		{Title: "Endpoints:", Flags: []string{
-			"service", "port", "address", "listen", "name", "protocol", "weight", "tag", "canary", "region", "zone", "az",
+			"service", "port", "address", "listen", "name", "protocol", "weight", "tag", "canary", "region", "zone",
 		}},
 		{Title: "Starting and stopping:", Flags: []string{
 			"program", "restart", "drain-timeout", "stop-signal", "shutdown-timeout", "ready", "ready-timeout",

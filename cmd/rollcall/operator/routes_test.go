@@ -121,6 +121,8 @@ func TestRoutesAreCompletedAndPrintedAsJSON(t *testing.T) {
 		"route set shop ":     "other\nweb\n",
 		"route rm ":           "shop/api\n",
 		"protocol web ":       "h2\nhttp1\nhttps\nauto\n",
+		"set web --near ":     "zone\nregion\noff\nauto\n",
+		"set web --aperture ": "off\nauto\n",
 		"lb-policy ":          "other\nweb\n",
 		"route rm shop/api x": "",
 	} {
