@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/swimwire"
 )
 
@@ -110,9 +111,7 @@ func (p *Pool) finishLeave(injector packetInjector, m *fleet.Member, meta []byte
 		packet []byte
 	}{{exitGracePeriod, drainingPacket}, {propagationDelay, leftPacket}, {propagationDelay, leftPacket}} {
 		// The last packet is sent twice, because memberlist drops packets when it is overloaded.
-		select {
-		case <-time.After(step.after):
-		case <-p.ctx.Done():
+		if backoff.Sleep(p.ctx, step.after) != nil {
 			return
 		}
 		if current, ok := p.members.find(m.ID); !ok || current.Liveness == fleet.Left {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // A process that was paused has missed gossip in the meantime. It would catch up eventually, but this file lets it
@@ -44,10 +45,8 @@ func (p *Pool) refreshLoop() {
 				p.members.changed.Set()
 				break
 			}
-			select {
-			case <-p.ctx.Done():
+			if backoff.Sleep(p.ctx, refreshRetryInterval) != nil {
 				return
-			case <-time.After(refreshRetryInterval):
 			}
 		}
 	}

@@ -204,10 +204,8 @@ func (p *Pool) joinWorker() {
 			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo),
 				"joined a member that reported being alive", "gossip", addr, "others", p.members.countOthers())
 		}
-		select {
-		case <-p.ctx.Done():
+		if backoff.Sleep(p.ctx, joinWorkerPause) != nil {
 			return
-		case <-time.After(joinWorkerPause):
 		}
 	}
 }

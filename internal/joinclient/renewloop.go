@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -51,10 +52,9 @@ func (d Dir) StartRenewingOn(host hostos.OS, logger *slog.Logger) (stop func()) 
 // renewLoop calls renew every renewInterval, give or take 20%, until ctx is done.
 func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
+		delay := renewInterval*4/5 + rand.N(renewInterval*2/5) // #nosec G404 -- it spreads load
+		if backoff.Sleep(ctx, delay) != nil {
 			return
-		case <-time.After(renewInterval*4/5 + rand.N(renewInterval*2/5)): // #nosec G404 -- it spreads load
 		}
 		switch err := renew(); {
 		case ctx.Err() != nil:

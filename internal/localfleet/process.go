@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/subprocess"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // Command describes a process to start.
@@ -191,10 +192,8 @@ func Eventually(ctx context.Context, check func(context.Context) error) error {
 			last = err
 		}
 		pause := min(max(time.Since(began)/20, 5*time.Millisecond), 100*time.Millisecond)
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return fmt.Errorf("%w; last: %w", context.Cause(ctx), last)
-		case <-time.After(pause):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -215,10 +216,7 @@ func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers 
 		if passed {
 			pause = e.nextCheckDelay(time.Now(), err, took, servers())
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = backoff.Sleep(ctx, pause)
 	}
 }
 

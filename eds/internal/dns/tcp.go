@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
@@ -116,10 +117,8 @@ func (s *Server) waitForRateLimit(ctx context.Context, client netip.Addr) bool {
 		if !alreadyCounted {
 			s.Refused(RefusedRate)
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, rateLimitPollInterval) != nil {
 			return false
-		case <-time.After(rateLimitPollInterval):
 		}
 	}
 }

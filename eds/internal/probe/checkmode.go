@@ -170,9 +170,7 @@ var connectDelays = []time.Duration{0, 4 * time.Millisecond, 8 * time.Millisecon
 // checkServingPort reports how a port responds to connections that are closed at once.
 func (w *watcher) checkServingPort(ctx context.Context, port netip.AddrPort) witnessResult {
 	for i, pause := range connectDelays {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return resultNoAnswer
 		}
 		conn, err := w.loop.opts.Dial(ctx, "tcp", port.String())

@@ -216,9 +216,7 @@ func (w *watcher) investigateRefusal() {
 func sleepUnlessStarved(ctx context.Context, d time.Duration) {
 	for range 5 {
 		due := time.Now().Add(d)
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, d) != nil {
 			return
 		}
 		if time.Since(due) < d/10 {

@@ -21,6 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -139,10 +140,7 @@ func (r *loadReporter) throttle(ctx context.Context) {
 	early := time.Until(r.lastMessage.Add(loadstats.FastInterval / 2))
 	r.isBacklog = early > 0 && r.hasReported
 	if early > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(early):
-		}
+		_ = backoff.Sleep(ctx, early)
 	}
 	r.lastMessage = time.Now()
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -336,9 +337,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 			a.observe(key, regstore.Drained)
 			return
 		}
-		select {
-		case <-time.After(drainRetryDelay):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, drainRetryDelay) != nil {
 			return
 		}
 	}
@@ -377,10 +376,8 @@ func (a *agent) disconnect() {
 	for _, key := range held {
 		a.CheckNow(key)
 	}
-	select {
-	case <-time.After(reconnectGracePeriod):
-	case <-a.lifetime.Done(): // This server is shutting down, and clients and agents will move to other servers.
-		return
+	if backoff.Sleep(a.lifetime, reconnectGracePeriod) != nil {
+		return // This server is shutting down, and clients and agents will move to other servers.
 	}
 	for _, key := range held {
 		a.observe(key, regstore.AgentAbsent) // A closed connection does not mean that the machine has vanished.

@@ -32,6 +32,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -232,10 +233,7 @@ func (t *Tracker) Run(ctx context.Context) {
 			t.applySnapshot(snap)
 		}
 		t.notifyAll()
-		select {
-		case <-time.After(debounceDelay):
-		case <-ctx.Done():
-		}
+		_ = backoff.Sleep(ctx, debounceDelay)
 	}
 }
 

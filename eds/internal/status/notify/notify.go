@@ -125,10 +125,8 @@ func (n *Notifier) Run(ctx context.Context) {
 		}
 	})
 	for wait := time.Second; ; {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
 		v := n.Verdict(ctx)
 		if v == nil {
