@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecheck/sitecall"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 // siteChecks connects the checks of the public hosts to the Envoys, the other EDS servers and the disk.
@@ -58,16 +59,7 @@ func (s *siteChecks) components() []component {
 
 // keepPublishing runs even if this server's checks are off, because other servers may check its Envoys.
 func (s *siteChecks) keepPublishing(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			s.publish()
-		}
-	}
+	periodic.Every(ctx, time.Second, s.publish)
 }
 
 func (s *siteChecks) publish() {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const addressCheckInterval = 10 * time.Second
@@ -17,14 +18,8 @@ func (p *Pool) watchAddress() {
 	if !usesSockets || addr.IsLoopback() || !localaddr.Has(addr) {
 		return
 	}
-	tick := time.NewTicker(addressCheckInterval)
-	defer tick.Stop()
-	for had := true; ; {
-		select {
-		case <-p.ctx.Done():
-			return
-		case <-tick.C:
-		}
+	had := true
+	periodic.Every(p.ctx, addressCheckInterval, func() {
 		switch has := localaddr.Has(addr); {
 		case had && !has:
 			p.log.Warn("this machine no longer has the gossip address, so other members cannot reach it: "+
@@ -34,5 +29,5 @@ func (p *Pool) watchAddress() {
 			p.log.Info("this machine has the gossip address again", "gossip", addr)
 			had = true
 		}
-	}
+	})
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const (
@@ -88,25 +90,18 @@ func (d *DB) Failure() error {
 // WatchSpace notices when the disk fills up and when it has room again, even if nothing is written to the database. It
 // runs until ctx is done.
 func (d *DB) WatchSpace(ctx context.Context) {
-	tick := time.NewTicker(spaceCheckInterval)
-	defer tick.Stop()
 	dir := filepath.Dir(d.bolt.Path())
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Every(ctx, spaceCheckInterval, func() {
 		if err := d.simulatedDiskError(); err != nil {
 			d.recordSpace(err)
-			continue
+			return
 		}
 		// A trial write briefly takes the remaining space away from the database, so it is made only if the file
 		// system's statistics disagree with the recorded state.
 		if d.health.isFull() != isLowOnSpace(dir) {
 			d.recordSpace(tryToUseSpace(dir))
 		}
-	}
+	})
 }
 
 // recordSpace records the result of tryToUseSpace. It ignores errors other than a lack of space, because they do not

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 // maxInFlight limits the concurrent requests of a Load. A Load also never has more than about 100 ms worth of requests
@@ -46,26 +48,19 @@ func (l *Load) run(ctx context.Context, c Sender, rate int) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	slots := make(chan struct{}, min(maxInFlight, 1+rate/10))
-	tick := time.NewTicker(time.Second / time.Duration(rate))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Every(ctx, time.Second/time.Duration(rate), func() {
 		select {
 		case slots <- struct{}{}:
 		default:
 			l.Skipped.Add(1)
-			continue
+			return
 		}
 		wg.Go(func() {
 			defer func() { <-slots }()
 			// Requests that are in flight when the load stops must complete, so they are not canceled.
 			l.recordAnswer(c.Get(context.WithoutCancel(ctx)))
 		})
-	}
+	})
 }
 
 func (l *Load) recordAnswer(a Answer) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const (
@@ -57,16 +58,7 @@ func (d *demo) runInteractive(ctx context.Context) error {
 // sendRequests sends requests through Envoy until ctx is done, because the console shows errors and latency only for the
 // last minute's requests. It discards the responses, so that the demo can run for any length of time.
 func (d *demo) sendRequests(ctx context.Context) {
-	tick := time.NewTicker(time.Second / backgroundRate)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			d.fleet.Client.Get(ctx)
-		}
-	}
+	periodic.Every(ctx, time.Second/backgroundRate, func() { d.fleet.Client.Get(ctx) })
 }
 
 // printSuggestions prints the console's address, and commands for the user to try.

@@ -13,6 +13,8 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 // reminderInterval is how often the warning about exposed addresses is repeated.
@@ -61,16 +63,7 @@ func Warn(logger *slog.Logger, exposed []Address) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := time.NewTicker(reminderInterval)
-		defer tick.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
-				logWarning(logger, exposed)
-			}
-		}
+		periodic.Every(ctx, reminderInterval, func() { logWarning(logger, exposed) })
 	}()
 	return func() { cancel(); <-done }
 }

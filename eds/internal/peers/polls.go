@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const (
@@ -22,23 +23,16 @@ type PollSync struct {
 
 // Run asks the other servers about the REST clients that seem to be behind, until ctx is done.
 func (s PollSync) Run(ctx context.Context) {
-	tick := time.NewTicker(pollSyncInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Every(ctx, pollSyncInterval, func() {
 		ids := s.Ledger.LaggingPollers(maxSyncedPollers)
 		if len(ids) == 0 {
-			continue
+			return
 		}
 		asked := time.Now()
 		for _, reports := range queryPeers[map[string]ledger.PollReport](ctx, s.Peers, request{Type: "polls", Pollers: ids}) {
 			s.Ledger.ApplyPollReports(reports, asked)
 		}
-	}
+	})
 }
 
 // Answer handles the request of another server's Run. Its second result is false for any other request.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const (
@@ -50,18 +52,11 @@ func (p *pauseDetector) begin() {
 
 // run ticks until ctx is done, and calls onResume after each pause.
 func (p *pauseDetector) run(ctx context.Context, onResume func()) {
-	ticker := time.NewTicker(pauseTickInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			if p.tick() {
-				onResume()
-			}
+	periodic.Every(ctx, pauseTickInterval, func() {
+		if p.tick() {
+			onResume()
 		}
-	}
+	})
 }
 
 // tick records a tick, and reports whether it follows a pause.

@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -84,20 +85,14 @@ func (a *authorizer) run(ctx context.Context, onPolicyChange func()) {
 	if a.policy == nil {
 		return
 	}
-	ticker := time.NewTicker(policyPollInterval)
-	defer ticker.Stop()
-	for last := Policy(nil); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	last := Policy(nil)
+	periodic.Every(ctx, policyPollInterval, func() {
 		if policy := a.policy(); policy != last {
 			last = policy
 			a.applyPolicy(policy)
 			onPolicyChange()
 		}
-	}
+	})
 }
 
 func (a *authorizer) applyPolicy(policy Policy) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
@@ -28,15 +29,8 @@ func Remind(
 	notify func(*fleet.Member) error,
 	logger *slog.Logger,
 ) {
-	tick := time.NewTicker(remindInterval)
-	defer tick.Stop()
 	var dead slicediff.Subset[fleet.Member]
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Every(ctx, remindInterval, func() {
 		if ctx.Err() != nil {
 			return
 		}
@@ -53,7 +47,7 @@ func Remind(
 			})
 		}
 		_ = g.Wait() // Each goroutine logs its own error.
-	}
+	})
 }
 
 // isDeadUpstream reports whether m is an upstream that gossip considers dead.

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
 
 const (
@@ -16,14 +18,7 @@ const (
 // if it refused a connection while those servers could not be reached. Depending on their answers, the Store restores
 // or ends its registration.
 func (t *Tracker) suspectLoop(ctx context.Context) {
-	tick := time.NewTicker(suspectInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	periodic.Every(ctx, suspectInterval, func() {
 		var asking errgroup.Group
 		asking.SetLimit(maxConcurrentSuspects)
 		suspects, revision := t.Store.Suspects()
@@ -34,5 +29,5 @@ func (t *Tracker) suspectLoop(ctx context.Context) {
 			})
 		}
 		_ = asking.Wait() // The goroutines never return an error.
-	}
+	})
 }
