@@ -175,7 +175,7 @@ func TestFinishedRampStaysFinishedAtEveryServer(t *testing.T) {
 		a, _ = open(t, path)
 		exchange(t, a, early)
 		exchange(t, a, late)
-		// A server of an earlier release does not know that there is nothing left to pause.
+		// A pause can still arrive, although there is nothing left to pause.
 		if err := a.ControlRamp(rampOf(t, a), false, split.Course{Step: 1, At: time.Hour, Paused: true}, "ann", ""); err != nil {
 			t.Fatal(err)
 		}

@@ -16,8 +16,8 @@ import (
 // The other servers receive the updated History with the next version of the record. At the latest, this server writes
 // one when it receives a conflicting version.
 //
-// Registrations that earlier releases have stored lack these fields. For such a record, both stamps count as Registration.Stamp,
-// which results in plain last-writer-wins.
+// Registrations that earlier releases have stored lack these fields. For such a record, both stamps count as
+// Registration.Stamp, which results in plain last-writer-wins.
 type History struct {
 	// When the current holder claimed the address. That is the first request of an instance, and every registration
 	// request without an instance, because any of those may come from a new process.
