@@ -141,7 +141,15 @@ func TestOldInstanceCannotDeregisterItsReplacementEvenIfLongPollingIsUnavailable
 }
 
 func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
-	for silence, wantWarning := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+	for _, tt := range []struct {
+		silence     time.Duration
+		elsewhere   regstore.Sighting
+		wantWarning bool
+	}{
+		{time.Second, regstore.SightingUnknown, false},
+		{time.Minute, regstore.SightingUnknown, true},
+		{time.Minute, regstore.SeenElsewhere, false},
+	} {
 		r, db := newRig(t), databasetest.New(t)
 		synctest.Test(t, func(t *testing.T) {
 			store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: r.opts.Logger})
@@ -149,7 +157,10 @@ func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.opts.Registrations = store
-			r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: store})
+			r.opts.Lifecycle = lifecycle.New(lifecycle.Options{
+				Store:      store,
+				FindHolder: func(context.Context, netip.AddrPort) regstore.Sighting { return tt.elsewhere },
+			})
 			addr := netip.MustParseAddrPort("127.0.0.1:9000")
 			for _, instance := range []string{"old", "new"} {
 				member := fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: addr, Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeNone}}
@@ -158,15 +169,15 @@ func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(silence)
+			time.Sleep(tt.silence)
 
 			w := httptest.NewRecorder()
 			req := httptest.NewRequest(http.MethodDelete, registerPath+"?wait=acked", strings.NewReader(`{"instance":"old"}`))
 			req.RemoteAddr = "127.0.0.1:5000"
 			New(r.opts).ServeHTTP(w, req)
 			hasWarning := strings.Contains(w.Body.String(), "the endpoint was not drained")
-			if w.Code != http.StatusOK || hasWarning != wantWarning {
-				t.Errorf("after the owner was silent for %v, the response is %d %s", silence, w.Code, w.Body)
+			if w.Code != http.StatusOK || hasWarning != tt.wantWarning {
+				t.Errorf("with %+v, the response is %d %s", tt, w.Code, w.Body)
 			}
 		})
 	}

@@ -55,6 +55,7 @@ type Store interface {
 	RevisionAt(addr netip.AddrPort) uint64
 	Hold(endpoint probe.Key) (release func())
 	End(d regstore.Deregistration) (regstore.Registration, regstore.Outcome, error)
+	HolderLiveness(addr netip.AddrPort) (isShared, isAlive bool)
 	Drains() []regstore.Registration
 	ServiceOf(endpoint probe.Key) string
 	Suspects() (endpoints []probe.Key, revision uint64)
@@ -75,7 +76,9 @@ type Options struct {
 	Host      hostos.OS  // Lists the connections of the endpoints on this machine.
 	// Asks the other EDS servers to connect to an endpoint.
 	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.Observation
-	Barrier  barrier.Barrier
+	// Asks the other EDS servers whether the instance that holds an address is alive.
+	FindHolder func(ctx context.Context, addr netip.AddrPort) regstore.Sighting
+	Barrier    barrier.Barrier
 	// Queries the drain status at another EDS server.
 	DrainStatusAt func(ctx context.Context, server *fleet.Member, endpoint probe.Key) (DrainStatus, error)
 	// Runs Tracker.WaitClosed at another EDS server.

@@ -11,6 +11,7 @@ type Deregistration struct {
 	Addr     netip.AddrPort
 	Actor    string // Empty for an operator, who may deregister anything.
 	Instance string // If set, the request only applies to this instance.
+	Holder   Sighting
 }
 
 // Outcome says what a Deregistration did.
@@ -22,6 +23,8 @@ const (
 	Ended                        // The endpoint has started to drain.
 	AlreadyEnded                 // An earlier request has started the drain.
 	Kept                         // Another instance holds the address, so the endpoint is not affected.
+	// Like Kept, but no server is known to have a sign of life from that instance, so it may have exited.
+	KeptForSilentHolder
 )
 
 // End starts draining a registration, and the observation Drained completes the drain. It returns the registration that the request
@@ -36,7 +39,7 @@ const (
 //	the holder          the address belongs to another service            no        NotRegistered
 //	the holder          another registrar still renews the registration   no        an error
 //	another instance    another registrar still renews the registration   no        Kept
-//	another instance    the holder is registered, or of another service   (*)       Kept
+//	another instance    the holder is registered, or of another service   (*)       Kept, or KeptForSilentHolder
 //	anybody             the holder has already deregistered               (*)       AlreadyEnded
 //	the holder          a live worker can take over                       yes       Kept
 //	the holder                                                            yes       Ended
@@ -52,7 +55,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		return Registration{}, NotRegistered, nil
 	}
 	isOtherService := e.member.Service != d.Service
-	replacesHolder := !isOtherService && s.hasOutlivedHolder(now, e.Registration, d.Instance)
+	replacesHolder := !isOtherService && s.hasOutlivedHolder(now, e.Registration, d)
 	isHolder := d.Instance == "" || d.Instance == e.Instance || replacesHolder
 	mayBeRecorded := d.Actor == "" || d.Actor == e.By
 	switch denied := e.CheckDeregister(d.Actor); {
@@ -66,7 +69,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		if mayBeRecorded {
 			s.recordEnd(now, e, d)
 		}
-		return e.Registration, Kept, nil
+		return e.Registration, s.keptOutcome(now, e.Registration, d), nil
 	case !e.isRegistered():
 		if mayBeRecorded {
 			s.recordEnd(now, e, d)

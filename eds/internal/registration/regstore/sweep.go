@@ -22,7 +22,7 @@ import (
 
 // SetLiveServers tells the store which other EDS servers are alive. A registration's stamp (its version timestamp)
 // identifies the server that receives its renewals. While that server is alive, only it expires the lease. Otherwise any
-// server may.
+// server may. Call it only when the set has changed.
 func (s *Store) SetLiveServers(alive map[uuid.UUID]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,6 +31,7 @@ func (s *Store) SetLiveServers(alive map[uuid.UUID]bool) {
 			s.unparkWrittenBy(server)
 		}
 	}
+	s.serversChangedAt = time.Now()
 	s.liveServers = alive
 }
 

@@ -116,68 +116,77 @@ func (r Registration) workersAfterTakeover(instance string, now time.Time) (work
 	return workers[max(0, len(workers)-maxWorkers):]
 }
 
-// hasOutlivedHolder reports whether instance is a worker of r whose holder is presumed dead. Time alone
+// Sighting is what the other servers know about the holder of an address, because renewals are not replicated.
+type Sighting int
+
+// The values of a Sighting.
+const (
+	SightingUnknown Sighting = iota // Some server was not asked, or did not answer.
+	SeenElsewhere                   // The holder is alive at another server.
+	SeenNowhere                     // Every other server has answered, and has no sign of life from the holder.
+)
+
+// HolderLiveness reports whether instances share addr, and if so, whether this server has evidence that the holder is alive.
+func (s *Store) HolderLiveness(addr netip.AddrPort) (isShared, isAlive bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entries.Get(addr); e != nil {
+		return s.holderLiveness(time.Now(), e.Registration)
+	}
+	return false, false
+}
+
+// holderLiveness implements HolderLiveness. The caller holds mu.
+func (s *Store) holderLiveness(now time.Time, r Registration) (isShared, isAlive bool) {
+	holder, isListed := r.findWorker(r.Instance)
+	return isListed, isListed && s.isAlive(now, r.Addr, holder)
+}
+
+// isAlive reports whether a worker keeps a request open to this server, or was seen within a TTL. The caller holds mu.
+func (s *Store) isAlive(now time.Time, addr netip.AddrPort, w Worker) bool {
+	return s.isConnected(instanceKey{addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
+}
+
+// hasOutlivedHolder reports whether the sender of d is a worker of r whose holder is presumed dead. Time alone
 // proves nothing, because an application need not renew. The caller holds mu. The first row that matches applies:
 //
 //	The holder                                                  Is presumed dead
 //	is not listed, so nothing records its requests              no
 //	keeps a request open to this server                         no
 //	has closed its open request, and has sent none since        yes
-//	may be renewing at another server                           no
+//	is alive at another server                                  no
+//	claimed the address at another server, and may be there     no
 //	has sent nothing while the worker renewed for a whole TTL   yes
 //	is any other                                                no
-func (s *Store) hasOutlivedHolder(now time.Time, r Registration, instance string) bool {
-	worker, isWorker := r.findWorker(instance)
-	if !isWorker || instance == r.Instance {
+func (s *Store) hasOutlivedHolder(now time.Time, r Registration, d Deregistration) bool {
+	worker, isWorker := r.findWorker(d.Instance)
+	if !isWorker || d.Instance == r.Instance {
 		return false
 	}
 	holder, isListed := r.findWorker(r.Instance)
-	terms := s.leaseTerms()
-	// A renewal at a server that has not written the latest version creates a new one. So if this server's version has
-	// lasted for two renewal intervals, the holder is not renewing anywhere else.
-	versionAge := now.Sub(time.UnixMilli(r.Stamp.Wall))
-	hasReceivedAllRenewals := r.Stamp.Server == s.opts.Self && versionAge >= 2*terms.RenewEvery
-	mayRenewElsewhere := r.Claimed.Server != s.opts.Self && !hasReceivedAllRenewals
+	ttl := s.leaseTerms().TTL
+	// A live holder whose server has stopped or restarted needs up to a TTL to show up at another.
+	isNowhere := d.Holder == SeenNowhere && now.Sub(s.serversChangedAt) > ttl
 	switch {
 	case !isListed, s.isConnected(instanceKey{r.Addr, r.Instance}):
 		return false
-	case holder.Seen.IsZero():
+	case holder.Seen.IsZero(): // The other servers do not know this, and may still count its last request.
 		return true
-	case mayRenewElsewhere:
+	case d.Holder == SeenElsewhere:
+		return false
+	case r.Claimed.Server != s.opts.Self && !isNowhere:
 		return false
 	default:
-		return worker.Seen.Sub(holder.Seen) > terms.TTL
+		return worker.Seen.Sub(holder.Seen) > ttl
 	}
 }
 
-// shareOpenRequest tells the other servers that the holder of e keeps a request open here, if they receive a worker's
-// renewals and would otherwise presume the holder dead. The caller holds mu.
-func (s *Store) shareOpenRequest(now time.Time, e *entry) {
-	isOpenHere := e.hasWorker(e.Instance) && s.isConnected(instanceKey{e.Addr, e.Instance})
-	if !isOpenHere || s.writerOf(e) == thisServer {
-		return
+// keptOutcome returns the Outcome of a request that leaves the address with the holder of r. The caller holds mu.
+func (s *Store) keptOutcome(now time.Time, r Registration, d Deregistration) Outcome {
+	if isShared, isAlive := s.holderLiveness(now, r); isShared && !isAlive && d.Holder != SeenElsewhere {
+		return KeptForSilentHolder
 	}
-	r := e.Registration
-	r.Workers = r.workersAfterRenewal(r.Instance, now)
-	_ = s.write(now, r, writeOptions{replicate: true})
-}
-
-// IsHolderSilent reports whether instances have shared addr, and this server has had no sign of life from the holder for
-// a TTL. The holder may be dead, renew at another server, or never renew.
-func (s *Store) IsHolderSilent(addr netip.AddrPort) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e := s.entries.Get(addr)
-	if e == nil {
-		return false
-	}
-	holder, isListed := e.findWorker(e.Instance)
-	return isListed && !s.isAlive(time.Now(), addr, holder)
-}
-
-// isAlive reports whether this server has evidence that a worker at addr is running. The caller holds mu.
-func (s *Store) isAlive(now time.Time, addr netip.AddrPort, w Worker) bool {
-	return s.isConnected(instanceKey{addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
+	return Kept
 }
 
 // handOver returns r with a live worker in place of its holder, which has deregistered. It reports false if there is

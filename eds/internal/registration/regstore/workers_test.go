@@ -6,15 +6,22 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// endInstance sends the DELETE of one instance of the service shop.
+// endInstance sends the DELETE of one instance of the service shop, without asking other servers about the holder.
 func endInstance(t *testing.T, s *Store, instance string, want Outcome) {
 	t.Helper()
-	_, outcome, err := s.End(Deregistration{Service: "shop", Addr: addr, Actor: "alice", Instance: instance})
-	if err != nil || outcome != want || s.IsActive("shop", addr) != (want == Kept) {
+	endAfterSighting(t, s, instance, SightingUnknown, want)
+}
+
+func endAfterSighting(t *testing.T, s *Store, instance string, holder Sighting, want Outcome) {
+	t.Helper()
+	_, outcome, err := s.End(Deregistration{Service: "shop", Addr: addr, Actor: "alice", Instance: instance, Holder: holder})
+	isKept := want == Kept || want == KeptForSilentHolder
+	if err != nil || outcome != want || s.IsActive("shop", addr) != isKept {
 		t.Fatalf("DELETE of %q: outcome %d, want %d; active %t; error %v", instance, outcome, want, s.IsActive("shop", addr), err)
 	}
 }
@@ -124,7 +131,7 @@ func TestHolderLosesTheAddressWhenItsOpenRequestCloses(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		defer holdOpen(t, s, "old")()
 		holdOpen(t, s, "crashed")()
-		endInstance(t, s, "old", Ended)
+		endAfterSighting(t, s, "old", SeenElsewhere, Ended) // The other servers have only seen it register.
 	})
 }
 
@@ -148,7 +155,7 @@ func TestHolderLosesTheAddressWhenAWorkerRenewsForAWholeLeaseWithoutIt(t *testin
 		{"only the worker renews", 40 * time.Second, []string{"old"}, Ended},
 		{"the holder's lease has not expired", 30 * time.Second, []string{"old"}, Kept},
 		{"both renew", time.Minute, []string{"new", "old"}, Kept},
-		{"neither renews", time.Minute, nil, Kept},
+		{"neither renews", time.Minute, nil, KeptForSilentHolder},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withStore(t, func(t *testing.T, s *Store) {
@@ -186,53 +193,51 @@ func TestSilentHolderMayRegisterAgain(t *testing.T) {
 
 func TestHolderWithARequestOpenToAnotherServerKeepsTheAddress(t *testing.T) {
 	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
-		id := put(t, a, newRequest("shop", "alice", "old"))
+		put(t, a, newRequest("shop", "alice", "old"))
 		defer holdOpen(t, a, "new")()
 		send()
-		for range 8 {
-			time.Sleep(5 * time.Second)
-			renewFor(t, b, minRenewInterval, "old")
-			send()
-			a.Renew(probe.Key{ID: id, Addr: addr}) // The open request has a heartbeat every 15 s.
-			send()
-		}
-		endInstance(t, b, "old", Kept)
-	})
-}
-
-func TestHolderThatRenewsAtAnotherServerKeepsTheAddress(t *testing.T) {
-	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
-		put(t, a, newRequest("shop", "alice", "old"))
-		put(t, a, newRequest("shop", "alice", "new"))
+		renewFor(t, b, time.Minute, "old")
 		send()
-		for range 6 {
-			renewFor(t, b, minRenewInterval, "old")
-			send()
-			put(t, a, newRequest("shop", "alice", "new"))
-			send()
+		if isShared, isAlive := a.HolderLiveness(addr); !isShared || !isAlive {
+			t.Errorf("at the holder's server, the address is shared: %t, and the holder is alive: %t", isShared, isAlive)
 		}
-		endInstance(t, b, "old", Kept)
-		if b.IsHolderSilent(addr) {
-			t.Error("the holder counts as silent, although it has just renewed")
-		}
+		endAfterSighting(t, b, "old", SeenElsewhere, Kept)
 	})
 }
 
-func TestServerThatAWorkerHasMovedToNoticesASilentHolder(t *testing.T) {
-	// The second server does not know when the holder last renewed at the first, so it has to wait for the next renewals.
-	for sinceMove, want := range map[time.Duration]Outcome{0: Kept, 20 * time.Second: Kept, 30 * time.Second: Ended} {
-		withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
-			put(t, a, newRequest("shop", "alice", "old"))
-			put(t, a, newRequest("shop", "alice", "crashed"))
-			renewFor(t, a, time.Minute, "old")
-			send()
-			renewFor(t, b, sinceMove, "old")
-			endInstance(t, b, "old", want)
-			if want == Kept && !b.IsHolderSilent(addr) {
-				t.Errorf("%v after the move, the crashed holder counts as alive", sinceMove)
-			}
+func TestHolderThatClaimedAtAnotherServerIsPresumedDeadOnlyIfNoServerCanHaveIt(t *testing.T) {
+	for name, tt := range map[string]struct {
+		sighting    Sighting
+		losesServer bool
+		want        Outcome
+	}{
+		"no server has seen it":         {sighting: SeenNowhere, want: Ended},
+		"a server does not answer":      {sighting: SightingUnknown, want: KeptForSilentHolder},
+		"its server has only just left": {sighting: SeenNowhere, losesServer: true, want: KeptForSilentHolder},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+				put(t, a, newRequest("shop", "alice", "old"))
+				put(t, a, newRequest("shop", "alice", "crashed"))
+				renewFor(t, a, time.Minute, "old")
+				send()
+				if tt.losesServer {
+					b.SetLiveServers(map[uuid.UUID]bool{b.Server(): true})
+				}
+				renewFor(t, b, minRenewInterval, "old")
+				endAfterSighting(t, b, "old", tt.sighting, tt.want)
+			})
 		})
 	}
+}
+
+func TestHolderThatHasMovedToAnotherServerKeepsTheAddress(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		put(t, s, newRequest("shop", "alice", "old"))
+		put(t, s, newRequest("shop", "alice", "new"))
+		renewFor(t, s, time.Minute, "old")
+		endAfterSighting(t, s, "old", SeenElsewhere, Kept)
+	})
 }
 
 func TestWorkerThatHasTakenOverIsNotSilentToAnotherServer(t *testing.T) {
@@ -248,7 +253,7 @@ func TestWorkerThatHasTakenOverIsNotSilentToAnotherServer(t *testing.T) {
 
 func TestOnlyServerNoticesASilentHolderAfterARestart(t *testing.T) {
 	// A live holder may take a while to return to the restarted server.
-	for uptime, want := range map[time.Duration]Outcome{10 * time.Second: Kept, 40 * time.Second: Ended} {
+	for uptime, want := range map[time.Duration]Outcome{10 * time.Second: KeptForSilentHolder, 40 * time.Second: Ended} {
 		before, after := databasetest.New(t), databasetest.New(t)
 		synctest.Test(t, func(t *testing.T) {
 			first := open(t, before, 1)
@@ -260,7 +265,7 @@ func TestOnlyServerNoticesASilentHolderAfterARestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			renewFor(t, restarted, uptime, "old")
-			endInstance(t, restarted, "old", want)
+			endAfterSighting(t, restarted, "old", SeenNowhere, want)
 		})
 	}
 }
