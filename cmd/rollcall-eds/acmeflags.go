@@ -27,7 +27,8 @@ func (a *acmeFlags) add(fs *pflag.FlagSet) {
 		"PEM file with the root certificates that verify --acme-directory (default: the system's)", cli.Certificate)
 }
 
-// apply sets opts.AutoHTTPS. opts.Machines.Join must already be set.
+// apply sets opts.AutoHTTPS. opts.Machines.Join must already be set. A flag without effect only causes a warning, because
+// stored configuration files and installed units have such flags.
 func (a *acmeFlags) apply(fs *pflag.FlagSet, opts *eds.Options) error {
 	switch {
 	case !a.isEnabled:

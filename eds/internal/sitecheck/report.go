@@ -36,7 +36,7 @@ func (w *Watcher) Reports(now time.Time) []Report {
 
 func (w *Watcher) reports(now time.Time) (list []Report) {
 	w.refresh(now) // An operator's command takes effect in the very next status.
-	if w.suspension != "" {
+	if w.opts.IsOff {
 		return nil
 	}
 	view := fleetView{snapshot: w.opts.Snapshot()}
@@ -69,9 +69,12 @@ func (w *Watcher) Sites(now time.Time) (sites []client.Site) {
 	for _, report := range w.reports(now) {
 		sites = append(sites, report.Site)
 	}
-	reason := cmp.Or(w.suspension, "no HTTPS Envoy is serving it")
+	reason := "no HTTPS Envoy is serving it"
+	if w.opts.IsOff {
+		reason = "site checks are turned off on this EDS server"
+	}
 	for host, r := range w.routesOf(w.opts.Snapshot()).public {
-		if w.suspension != "" || w.records[host] == nil {
+		if w.opts.IsOff || w.records[host] == nil {
 			sites = append(sites, client.Site{Host: host, Services: r.Services, State: client.SiteNotWatched, Reason: reason})
 		}
 	}

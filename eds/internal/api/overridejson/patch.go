@@ -153,16 +153,6 @@ func (p Patch) HasField(path string) bool {
 	return tags[tag] != nil || isNull(p["tags"])
 }
 
-// OnlyRemoves reports whether p sets nothing but a reason.
-func (p Patch) OnlyRemoves() bool {
-	for name, value := range p {
-		if name != "reason" && value.Kind() != 'n' {
-			return false
-		}
-	}
-	return true
-}
-
 // ChangesExtraSetting reports whether p sets or removes a setting that has fleet.HTTPSetting.Extra.
 func (p Patch) ChangesExtraSetting() bool {
 	return slices.ContainsFunc(fleet.AllHTTPSettings(), func(s fleet.HTTPSetting) bool { return s.Extra && p[s.Name] != nil })
