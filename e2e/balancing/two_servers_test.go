@@ -44,10 +44,7 @@ func awaitReportsOfBoth(views [2]*balancedService) {
 
 func TestRampIsRolledBackOnFailuresThatAreDividedBetweenTwoServers(t *testing.T) {
 	harness.Parallel(t)
-	assertDividedFailuresRollBackARamp(harness.NewPair(t))
-}
-
-func assertDividedFailuresRollBackARamp(p *harness.Pair) {
+	p := harness.NewPair(t)
 	views := addEnvoyAtEachServer(p)
 	canary := views[0].addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`)[0]
 	awaitReportsOfBoth(views)
@@ -63,7 +60,10 @@ func assertDividedFailuresRollBackARamp(p *harness.Pair) {
 
 func TestReleaseBothServersPenalizeAnEndpointWhoseFailuresAreDividedBetweenThem(t *testing.T) {
 	harness.Parallel(t)
-	p := harness.NewPair(t)
+	assertBothPenalizeDividedFailures(harness.NewPair(t))
+}
+
+func assertBothPenalizeDividedFailures(p *harness.Pair) {
 	views := addEnvoyAtEachServer(p)
 	const endpoints = 4
 	failing := views[0].listEndpoints(0, untagged(endpoints)...)[0]
@@ -79,6 +79,6 @@ func TestReleaseBothServersPenalizeAnEndpointWhoseFailuresAreDividedBetweenThem(
 	divideFailures(views, 1)
 	for i, s := range views {
 		p.AwaitCommandAt(i, 0, "hosts "+p.Service, "most requests to it fail")
-		harness.AssertContains(t, s.balancingRule(failing), "10% of its weight")
+		harness.AssertContains(p.T, s.balancingRule(failing), "10% of its weight")
 	}
 }

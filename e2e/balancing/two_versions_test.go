@@ -65,9 +65,10 @@ func TestReleaseFailingEndpointLosesWeightAndDrainCompletesWithServersOfTwoVersi
 	})
 }
 
-func TestReleaseServersOfTwoVersionsAddUpTheFailuresOfARamp(t *testing.T) {
+// A server of the last release shares its counts of requests only if the query has the field watched.
+func TestReleaseServersOfTwoVersionsAddUpTheFailuresOfAnEndpoint(t *testing.T) {
 	harness.Parallel(t)
-	withServersOfTwoVersions(t, func(f *mixed.Fleet) { assertDividedFailuresRollBackARamp(f.Pair) })
+	withServersOfTwoVersions(t, func(f *mixed.Fleet) { assertBothPenalizeDividedFailures(f.Pair) })
 }
 
 func TestReleaseHealthyRampCompletesWithServersOfTwoVersions(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
@@ -17,7 +18,10 @@ func registerByHTTP(f *mixed.Fleet, api *localfleet.API) mixed.Endpoint {
 	f.T.Helper()
 	app := f.AddUnregisteredApp()
 	path := scenarios.RegistrationPath(f.Service, localfleet.LoopbackAddr(app.Port))
-	f.RequestAt(api, http.MethodPut, path, "")
+	// The last release lists the servers that do not say that they serve registrations in the field earlier.
+	if response := f.RequestAt(api, http.MethodPut, path, ""); strings.Contains(response, `"earlier"`) {
+		f.T.Errorf("PUT %s reports an outdated server: %s", path, response)
+	}
 	return mixed.Endpoint{Upstream: app, Deregister: func() {
 		var result client.Deregistration
 		must.NoError(f.T, json.Unmarshal([]byte(f.RequestAt(api, http.MethodDelete, path+"?wait=acked", "")), &result))

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
@@ -29,7 +30,10 @@ func TestLoginsAreEnforcedByServersOfTwoVersions(t *testing.T) {
 		awaitStatus("wiki", http.StatusOK)
 		awaitStatus("blog", http.StatusServiceUnavailable)
 		for i := range f.APIs {
-			f.AwaitCommandAt(i, 5, "status", "Envoy answers requests for blog with 503")
+			status := f.AwaitCommandAt(i, 5, "status", "Envoy answers requests for blog with 503")
+			if strings.Contains(status, "may let everyone in") {
+				t.Errorf("server %d doubts that the other one enforces a required login:\n%s", i, status)
+			}
 		}
 
 		gateStatus.Store(http.StatusUnauthorized)
