@@ -193,7 +193,7 @@ while :; do sleep 0.01; done
 	}
 }
 
-func TestHelpReportsAnUnknownCommandAndExitsWith0(t *testing.T) {
+func TestHelpReportsAnUnknownCommandAndExitsWith2(t *testing.T) {
 	harness.Parallel(t)
 	for line, want := range map[string]string{
 		"help drian":     `unknown command "drian" for "rollcall": did you mean "drain"?`,
@@ -201,8 +201,8 @@ func TestHelpReportsAnUnknownCommandAndExitsWith0(t *testing.T) {
 		"help logs":      `"rollcall history"`,
 	} {
 		code, out := harness.Rollcall(t, strings.Fields(line)...)
-		if code != 0 || !strings.Contains(out, want) || strings.Contains(out, "Usage:") {
-			t.Errorf("rollcall %s: exit code %d, want 0 and only %q in:\n%s", line, code, want, out)
+		if code != 2 || !strings.Contains(out, want) || strings.Contains(out, "Usage:") {
+			t.Errorf("rollcall %s: exit code %d, want 2 and only %q in:\n%s", line, code, want, out)
 		}
 	}
 }
