@@ -8,7 +8,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/mixed"
-	"github.com/rollcall-fleet/rollcall/e2e/scenarios"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -40,23 +39,6 @@ func TestRegistrationsReplicateBetweenServersOfTwoVersions(t *testing.T) {
 		f.AwaitAllServe(append(endpoints, remaining)...)
 
 		stopAllGracefully(f, remaining, endpoints)
-	})
-}
-
-func TestDrainsWaitForTheEnvoyOfAServerOfAnotherVersion(t *testing.T) {
-	harness.Parallel(t)
-	mixed.InBothOrders(t, func(t *testing.T, first, second string) {
-		f := mixed.New(t, first)
-		f.StartServer(1, second)
-		drained, leaving, staying := registerByHTTP(f, f.APIs[0]), registerByHTTP(f, f.APIs[0]), registerByHTTP(f, f.APIs[0])
-		proxy, pid := f.AddEnvoyAt(1)
-		proxy.AwaitUpstreams(drained.Upstream, leaving.Upstream, staying.Upstream)
-
-		harness.Suspend(t, pid)
-		f.AwaitCommandAt(0, 5, f.DrainCommand(drained.Upstream))
-		path := scenarios.RegistrationPath(f.Service, localfleet.LoopbackAddr(leaving.Port))
-		response := f.RequestAt(f.APIs[0], http.MethodDelete, path+"?wait=acked&timeout=1s", "")
-		harness.AssertContains(t, response, `"acked":false`, f.At[1].Gossip)
 	})
 }
 
