@@ -29,10 +29,15 @@ func read(t *testing.T, path string) []byte {
 	return b
 }
 
-// The golden file has all metrics of the code.
+// A test in internal/repocheck ensures that the tables of the reference page have exactly the metrics of the code.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
-	known := strings.Fields(string(read(t, "../internal/repocheck/testdata/metrics.golden")))
-	name := regexp.MustCompile(`\brollcall_[a-z_]+`)
+	name := regexp.MustCompile(`\brollcall_[a-z0-9_]+`)
+	var known []string
+	for line := range strings.Lines(string(read(t, "../docs/reference/metrics.md"))) {
+		if cells := strings.Split(line, " | "); len(cells) == 3 {
+			known = append(known, name.FindAllString(cells[0], -1)...)
+		}
+	}
 	for _, path := range []string{"prometheus/rules.yaml", "grafana/rollcall.json"} {
 		used := name.FindAllString(string(read(t, path)), -1)
 		if len(used) < 10 {

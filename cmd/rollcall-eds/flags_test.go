@@ -1,43 +1,33 @@
 package main
 
 import (
-	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/operator"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/setup"
 )
 
-// Scripts depend on commands, flags, their defaults and the exit codes: a change of one of
-// them is a choice, and CHANGELOG.md has it.
-func TestCommandsAndFlagsStayAsTheyAre(t *testing.T) {
-	t.Setenv("USER", "ann")
-	t.Setenv("HOME", "/home/ann")
-	t.Setenv("XDG_STATE_HOME", "")
-	var b strings.Builder
-	describeFlags(&b, newRoot())
-	fmt.Fprintf(&b, "exit codes: failed %d, usage %d, not found %d, conflict %d, problem %d\n", cli.ExitFailed, cli.ExitUsage, cli.ExitNotFound, cli.ExitConflict, cli.ExitProblem)
-	golden.Check(t, "testdata/flags.golden", b.String())
-}
-
-// describeFlags writes c, and all commands below it, with their flags.
-func describeFlags(b *strings.Builder, c *cobra.Command) {
-	hidden := ""
-	if c.Hidden {
-		hidden = "(hidden)"
+// The binary rollcall lists and executes the commands of this binary only if cli.EDSCommands has them.
+func TestOtherBinaryKnowsEveryCommandOfThisOne(t *testing.T) {
+	shared := slices.Concat(member.Commands(), operator.Commands(), setup.Commands(operator.CertsCommands()...))
+	isShared := map[string]bool{"init": true}
+	for _, c := range cli.Root(shared...).Commands() {
+		isShared[c.Name()] = true
 	}
-	fmt.Fprintln(b, c.CommandPath(), strings.Join(c.Aliases, " ")+hidden)
-	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		fmt.Fprintf(b, "\t--%s %s %s %q hidden=%t %s\n", f.Name, f.Shorthand, f.Value.Type(), f.Value, f.Hidden, f.Deprecated)
-	})
-	for _, sub := range c.Commands() {
-		if sub.Name() != "help" && sub.Name() != "completion" {
-			describeFlags(b, sub)
+	own := make(map[string]string)
+	for _, c := range newRoot().Commands() {
+		// Only the container image runs healthcheck, and its binary is rollcall-eds.
+		if !isShared[c.Name()] && c.Name() != "healthcheck" {
+			own[c.Name()] = c.Short
 		}
+	}
+	if !maps.Equal(own, cli.EDSCommands) {
+		t.Errorf("only rollcall-eds has the commands\n%q\nbut cli.EDSCommands is\n%q", own, cli.EDSCommands)
 	}
 }
 

@@ -1,35 +1,15 @@
 package main
 
 import (
-	"os"
-	"slices"
 	"strings"
 	"testing"
 )
 
-func TestEveryCommandIsListedInBothBinaries(t *testing.T) {
-	all, err := os.ReadFile("../rollcall-eds/testdata/flags.golden")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var want, got []string
-	for line := range strings.Lines(string(all)) {
-		// Only the container image runs healthcheck, and its binary is rollcall-eds.
-		if words := strings.Fields(line); words[0] == "rollcall" && len(words) > 1 && words[1] != "healthcheck" {
-			want = append(want, words[1])
-		}
-	}
-	want = slices.Compact(want) // subcommands and aliases follow
+func TestEveryCommandHasASummary(t *testing.T) {
 	for _, c := range newRoot().Commands() {
 		if c.Short == "" {
 			t.Errorf("%s has no summary", c.Name())
 		}
-		if c.Name() != "completion" && c.Name() != "help" {
-			got = append(got, c.Name())
-		}
-	}
-	if strings.Join(got, " ") != strings.Join(want, " ") {
-		t.Errorf("rollcall lists\n%s\nrollcall-eds has\n%s", got, want)
 	}
 }
 

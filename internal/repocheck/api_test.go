@@ -7,6 +7,8 @@ import (
 	"go/printer"
 	"go/token"
 	"io/fs"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,12 +19,58 @@ import (
 // The packages that other modules may import; everything else is internal.
 var public = []string{"client", "eds", "eds/edstest", "envoy", "fleet", "gossip", "upstream"}
 
+// The packages whose exported names must keep working.
+var promised = []string{"client", "eds", "eds/edstest", "upstream"}
+
+// The packages that are promised only as far as the declarations of the promised packages show them, by the name with
+// which those refer to them. Package eds has aliases for types of the two internal packages.
+var partlyPromised = map[string]string{
+	"certs": "internal/certs", "envoy": "envoy", "fleet": "fleet", "gossip": "gossip", "trace": "eds/internal/history/trace",
+}
+
 // A new export is a choice: it is in the golden file of its package, or the test fails.
 func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
 	t.Chdir(repositoryRoot)
-	for _, folder := range public {
-		golden.Check(t, "internal/repocheck/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", exported(t, folder))
+	var all string
+	for _, folder := range promised {
+		declarations := strings.Join(exported(t, folder), "")
+		golden.Check(t, "internal/repocheck/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", declarations)
+		all += declarations
 	}
+	var shown string
+	for _, name := range slices.Sorted(maps.Keys(partlyPromised)) {
+		var types []string
+		for _, match := range regexp.MustCompile(`\b`+name+`\.(\w+)`).FindAllStringSubmatch(all, -1) {
+			types = append(types, match[1])
+		}
+		if declarations := reachableFrom(types, exported(t, partlyPromised[name])); declarations != "" {
+			shown += "package " + name + "\n" + declarations
+		}
+	}
+	golden.Check(t, "internal/repocheck/testdata/api/shown.golden", shown)
+}
+
+var (
+	// owningType matches the type that a declaration defines, or of which it is a method or a constant.
+	owningType   = regexp.MustCompile(`^(?:type |func \(\w+ \*?|const \w+ )(\w+)`)
+	exportedName = regexp.MustCompile(`\b[A-Z]\w*`)
+)
+
+// reachableFrom returns the declarations of the types, with their methods and constants, and likewise of every type that
+// one of those declarations mentions.
+func reachableFrom(types, declarations []string) string {
+	var found []string
+	for i := 0; i < len(types); i++ { // The loop appends to types.
+		for _, d := range declarations {
+			owner := owningType.FindStringSubmatch(d)
+			if owner != nil && owner[1] == types[i] && !slices.Contains(found, d) {
+				found = append(found, d)
+				types = append(types, exportedName.FindAllString(d, -1)...)
+			}
+		}
+	}
+	slices.Sort(found)
+	return strings.Join(found, "")
 }
 
 func TestNoOtherPackageCanBeImportedFromOutside(t *testing.T) {
@@ -37,7 +85,7 @@ func TestNoOtherPackageCanBeImportedFromOutside(t *testing.T) {
 }
 
 // exported has the exported declarations of a package, without comments, sorted.
-func exported(t *testing.T, folder string) string {
+func exported(t *testing.T, folder string) []string {
 	t.Helper()
 	fset := token.NewFileSet()
 	//lint:ignore SA1019 the packages need no types here
@@ -55,7 +103,7 @@ func exported(t *testing.T, folder string) string {
 		}
 	}
 	slices.Sort(found)
-	return strings.Join(found, "")
+	return found
 }
 
 // declared prints a declaration, and each constant, variable or type of a group by itself.

@@ -20,6 +20,8 @@ func texts(t *testing.T, endings ...string) map[string]string {
 			return err
 		case d.IsDir() && slices.Contains([]string{".git", "bin", "dist", "node_modules"}, d.Name()):
 			return fs.SkipDir
+		case path == "compat/installations", path == "compat/manual": // These files of releases must never be edited.
+			return fs.SkipDir
 		case !d.IsDir() && slices.Contains(endings, filepath.Ext(path)):
 			b, err := fs.ReadFile(root, path)
 			found[path] = string(b)

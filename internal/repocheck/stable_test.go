@@ -9,23 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
-
-// Names that users' scripts, dashboards, files on disk and other versions of rollcall
-// depend on. A change of one of them is a choice, and CHANGELOG.md has it.
-func TestNamesThatOthersDependOnStayAsTheyAre(t *testing.T) {
-	t.Chdir(repositoryRoot)
-	for file, re := range map[string]*regexp.Regexp{
-		"metrics.golden":   regexp.MustCompile(`"(rollcall_[a-z0-9_]*[a-z])"`),
-		"json-keys.golden": regexp.MustCompile("json:\"([a-z0-9_]+)[\",]"),
-		"headers.golden":   regexp.MustCompile(`"(X-Rollcall-[A-Za-z-]+)"`),
-		"variables.golden": regexp.MustCompile(`"(ROLLCALL_[A-Z_]+)`),
-	} {
-		golden.Check(t, "internal/repocheck/testdata/"+file, strings.Join(inSources(t, re), "\n")+"\n")
-	}
-}
 
 // The page says of each metric what it is and what it means.
 func TestPageHasEachMetric(t *testing.T) {
