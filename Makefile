@@ -34,8 +34,9 @@ test-topic: build envoy
 test-release: build envoy
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test/release.sh $(STAGES)
 
-# Checks that programs and data from earlier releases still work. See compat/README.md.
-compat:
+# Checks that the programs of the last release's manual still work, and that the data of every release still opens. See
+# compat/README.md.
+compat: envoy
 	compat/check .
 
 # The version is in cmd/rollcall/cli/version.go, and VERSION overrides it. The commit is passed too, because Go does not

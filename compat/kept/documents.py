@@ -6,12 +6,12 @@ from typing import Any
 from .lists import Found
 
 
-def metrics(text: str) -> Found:
-    """The type and the labels of each metric."""
+def metrics(text: str, prefix: str = "rollcall_") -> Found:
+    """The type and the labels of each metric whose name has the prefix."""
     got: Found = {}
-    for name, what in re.findall(r"(?m)^# TYPE (rollcall_\S+) (\S+)", text):
+    for name, what in re.findall(rf"(?m)^# TYPE ({prefix}\S+) (\S+)", text):
         got[name] = {f"type {what}"}
-    for name, labels in re.findall(r"(?m)^(rollcall_\w+)(?:\{(.*)\})? ", text):
+    for name, labels in re.findall(rf"(?m)^({prefix}\w+)(?:\{{(.*)\}})? ", text):
         base = name if name in got else re.sub(r"_(bucket|sum|count)$", "", name)
         got.setdefault(base, set()).update(f"label {label}" for label in re.findall(r'(\w+)="', labels or ""))
     return got

@@ -1,4 +1,4 @@
-"""Finds the commands of rollcall and their flags, for --record, each flag with a value that it accepts."""
+"""Finds the commands of rollcall and their flags, each with its default and a value that it accepts."""
 
 import re
 from typing import Any
@@ -100,6 +100,12 @@ def value(flag: str, kind: str) -> str | None:
     return VALUES.get(flag) or BY_KIND.get(kind, "x")
 
 
+def defaults(run: Run, help_text: str) -> dict[str, str]:
+    """Returns the default value of each flag in a help text. It is empty if the help describes it in words."""
+    help_text = help_text.replace(run.env["HOME"], "~")
+    return dict(re.findall(r"(?m)^\s+(?:-\w, )?--([a-z0-9-]+) .*?(?:\(default (\S+)\))?$", help_text))
+
+
 def commands(run: Run) -> dict[str, dict[str, Any]]:
     """All commands with their flags, from --help."""
     got: dict[str, dict[str, Any]] = {}
@@ -115,6 +121,9 @@ def commands(run: Run) -> dict[str, dict[str, Any]]:
             for short, name, kind in re.findall(r"(?m)^\s+(?:-(\w), )?--([a-z0-9-]+)(?: (\S+))?\s\s+", text)
             if name not in ("help", "version")
         }
+        for name, default in defaults(run, text).items():
+            if default and name in got[command]:
+                got[command][name]["default"] = default
         # The help of the root command lists only the most common commands.
         listed = re.split(r"(?m)^(?:Global )?Flags:$", text)[0] if path else run.rollcall("help", "all").stdout
         listed = re.sub(r"(?s)Examples:.*?\n\n", "", listed)

@@ -26,7 +26,7 @@ DIRECTORIES = {
 ENABLED_UNITS = Path("/etc/systemd/system/multi-user.target.wants")  # A recording has copies of them in units/.
 # The flags that let a unit's command validate its files on a machine without Envoy and without a container engine.
 CHECK_FLAGS = {"envoy": ["--envoy", "/bin/true"], "agent": ["--containers", "none"], "run": []}
-ACME_PORT = 14000  # The copy gets a free port in its place, so the check reaches no CA.
+ACME_PORT = 14000  # The copy gets a free port in its place, like the other recorded ports.
 
 
 def record(run: Run, release: str) -> None:
@@ -78,11 +78,11 @@ def check(run: Run, recorded: Path) -> None:
     for file in (copy / "etc").rglob("*.yaml"):
         file.write_text(with_paths_in(copy, file.read_text()))
     fleet = Fleet(run, copy, {port: run.port() for port in ("http", "xds", "gossip")})
-    # The server joins the gossip address that its machine's directory lists, where a real fleet may listen.
+    # The server joins the gossip address that its machine's directory lists, which the programs of the manual use.
     machine = fleet.machine("eds-1") / "machine.yaml"
     machine.write_text(machine.read_text().replace("127.0.0.1:7946", fleet.address("gossip")))
     addresses = [f"--{port}={fleet.address(port)}" for port in fleet.ports]
-    # With site checks, the server would look up the recorded hosts in the real DNS.
+    # With site checks, the server would look up the recorded hosts, and the check has no DNS server.
     flags = ["--config", "etc/eds.yaml", "--no-site-checks", *addresses]
     fleet.server = fleet.start("eds-1", "eds", *flags, log=fleet.log_name)
     started = fleet.server_answers("/readyz")

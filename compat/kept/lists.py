@@ -23,7 +23,8 @@ KINDS = {
 # Whether an answer has these fields depends on timing, so --record leaves them out. The OpenAPI list covers them.
 TRANSIENT = re.compile(
     r"^field .*\.(notes\[\]|problems\[\]|unheard\[\]|behind\[\]|behind:string|warnings|loads?\b|late:|failed:"
-    r"|failing:|out:|base_weight:|unconfirmed|partial:|servers\[\]\.(agrees|api|clock_offset_ms))"
+    r"|failing:|out:|base_weight:|unconfirmed|partial:|servers\[\]\.(agrees|api|clock_offset_ms)"
+    r"|services\[\]\.(done|failures)\b)"
 )
 
 Found = dict[str, set[str]]  # what is relied on, by request, command or metric

@@ -4,7 +4,6 @@ import http.client
 import os
 import random
 import shutil
-import socket
 import subprocess
 import tempfile
 import threading
@@ -15,6 +14,10 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent.parent
 LISTS = HERE / "lists"
+
+# These ports have five digits, like the recorded ports that they replace. They are above rollcall's default ports, and
+# below Linux's ephemeral range, so that no outgoing connection takes one before its process starts.
+PORTS = range(20000, 32768)
 
 
 class Run:
@@ -30,7 +33,7 @@ class Run:
         self.broken: list[str] = []
         self.lock = threading.Lock()
         self.started: list[subprocess.Popen[str]] = []
-        self.port_reservations: list[socket.socket] = []
+        self.unused_ports = random.sample(PORTS, len(PORTS))
 
     def holds(self, ok: object, what: str) -> bool:
         """Counts a promise that is kept, or prints what broke; returns whether it is kept."""
@@ -108,25 +111,9 @@ class Run:
             return subprocess.CompletedProcess(command, -1, "", "not done within 60 s")
 
     def port(self) -> int:
-        """Returns a five-digit port of 127.0.0.1 that is free for TCP and UDP.
-
-        It is below Linux's ephemeral range, so that no outgoing connection takes it before its process starts. An
-        abstract Unix socket reserves it, by the same name as in the end-to-end tests, which may run at the same time.
-        """
-        while True:
-            port = random.randrange(20000, 32768)
-            reservation = socket.socket(socket.AF_UNIX)
-            with socket.socket() as t, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as u:
-                try:
-                    reservation.bind(f"\0rollcall-port-{port}")
-                    t.bind(("127.0.0.1", port))
-                    u.bind(("127.0.0.1", port))
-                except OSError:
-                    reservation.close()
-                    continue
-            with self.lock:
-                self.port_reservations.append(reservation)
-            return port
+        """Returns a port that nothing else in the check's network namespace uses."""
+        with self.lock:
+            return self.unused_ports.pop()
 
     def end(self) -> None:
         """Stops what was started, and removes the temporary folder."""

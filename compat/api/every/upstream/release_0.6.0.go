@@ -1,9 +1,0 @@
-package everyupstream
-
-import (
-	"github.com/rollcall-fleet/rollcall/upstream"
-)
-
-// These uses cover the exports of release 0.6.0 that the other files of this package do not.
-
-var _ interface{ SetUnhealthy(detail string) error } = new(upstream.Registration)

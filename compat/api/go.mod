@@ -1,5 +1,0 @@
-// Keeps these packages out of rollcall's own module. compat/check builds a copy of this folder, with a go.mod
-// made from the checkout's.
-module example.org/kept
-
-go 1.26.0
