@@ -146,9 +146,9 @@ func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
 		elsewhere   regstore.Sighting
 		wantWarning bool
 	}{
-		{time.Second, regstore.SightingUnknown, false},
-		{time.Minute, regstore.SightingUnknown, true},
-		{time.Minute, regstore.SeenElsewhere, false},
+		{time.Second, regstore.Sighting{}, false},
+		{time.Minute, regstore.Sighting{}, true},
+		{time.Minute, regstore.Sighting{Live: []regstore.LiveInstance{{Instance: "new"}}}, false},
 	} {
 		r, db := newRig(t), databasetest.New(t)
 		synctest.Test(t, func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestDeregistrationWarnsIfTheOwnerOfTheAddressMayHaveExited(t *testing.T) {
 			}
 			r.opts.Registrations = store
 			r.opts.Lifecycle = lifecycle.New(lifecycle.Options{
-				Store:      store,
-				FindHolder: func(context.Context, netip.AddrPort) regstore.Sighting { return tt.elsewhere },
+				Store:         store,
+				FindInstances: func(context.Context, netip.AddrPort) regstore.Sighting { return tt.elsewhere },
 			})
 			addr := netip.MustParseAddrPort("127.0.0.1:9000")
 			for _, instance := range []string{"old", "new"} {

@@ -55,7 +55,8 @@ type Store interface {
 	RevisionAt(addr netip.AddrPort) uint64
 	Hold(endpoint probe.Key) (release func())
 	End(d regstore.Deregistration) (regstore.Registration, regstore.Outcome, error)
-	HolderLiveness(addr netip.AddrPort) (isShared, isAlive bool)
+	NeedsSighting(addr netip.AddrPort, instance string) bool
+	LiveInstances(addr netip.AddrPort) []regstore.LiveInstance
 	Drains() []regstore.Registration
 	ServiceOf(endpoint probe.Key) string
 	Suspects() (endpoints []probe.Key, revision uint64)
@@ -76,9 +77,9 @@ type Options struct {
 	Host      hostos.OS  // Lists the connections of the endpoints on this machine.
 	// Asks the other EDS servers to connect to an endpoint.
 	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.Observation
-	// Asks the other EDS servers whether the instance that holds an address is alive.
-	FindHolder func(ctx context.Context, addr netip.AddrPort) regstore.Sighting
-	Barrier    barrier.Barrier
+	// Asks the other EDS servers which instances at an address are alive.
+	FindInstances func(ctx context.Context, addr netip.AddrPort) regstore.Sighting
+	Barrier       barrier.Barrier
 	// Queries the drain status at another EDS server.
 	DrainStatusAt func(ctx context.Context, server *fleet.Member, endpoint probe.Key) (DrainStatus, error)
 	// Runs Tracker.WaitClosed at another EDS server.

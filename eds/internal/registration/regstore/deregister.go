@@ -7,11 +7,11 @@ import (
 
 // Deregistration is a request to end a registration.
 type Deregistration struct {
-	Service  string
-	Addr     netip.AddrPort
-	Actor    string // Empty for an operator, who may deregister anything.
-	Instance string // If set, the request only applies to this instance.
-	Holder   Sighting
+	Service   string
+	Addr      netip.AddrPort
+	Actor     string // Empty for an operator, who may deregister anything.
+	Instance  string // If set, the request only applies to this instance.
+	Elsewhere Sighting
 }
 
 // Outcome says what a Deregistration did.
@@ -77,7 +77,7 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		return e.Registration, AlreadyEnded, nil
 	}
 	s.recordEnd(now, e, d)
-	if next, ok := s.handOver(now, e.Registration, d.Service); ok {
+	if next, ok := s.handOver(now, e.Registration, d.Service, d.Elsewhere); ok {
 		_ = s.write(now, next, writeOptions{replicate: true})
 		return next, Kept, nil
 	}

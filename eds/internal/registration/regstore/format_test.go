@@ -8,5 +8,6 @@ import (
 
 // EDS servers store registrations and replicate them to servers of other versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Lease{}, Registration{}, History{}, End{}, Worker{}, Part{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Lease{}, Registration{}, History{}, End{}, Worker{}, Part{},
+		LiveInstance{})
 }

@@ -116,32 +116,6 @@ func (r Registration) workersAfterTakeover(instance string, now time.Time) (work
 	return workers[max(0, len(workers)-maxWorkers):]
 }
 
-// Sighting is what the other servers know about the holder of an address, because renewals are not replicated.
-type Sighting int
-
-// The values of a Sighting.
-const (
-	SightingUnknown Sighting = iota // Some server was not asked, or did not answer.
-	SeenElsewhere                   // The holder is alive at another server.
-	SeenNowhere                     // Every other server has answered, and has no sign of life from the holder.
-)
-
-// HolderLiveness reports whether instances share addr, and if so, whether this server has evidence that the holder is alive.
-func (s *Store) HolderLiveness(addr netip.AddrPort) (isShared, isAlive bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entries.Get(addr); e != nil {
-		return s.holderLiveness(time.Now(), e.Registration)
-	}
-	return false, false
-}
-
-// holderLiveness implements HolderLiveness. The caller holds mu.
-func (s *Store) holderLiveness(now time.Time, r Registration) (isShared, isAlive bool) {
-	holder, isListed := r.findWorker(r.Instance)
-	return isListed, isListed && s.isAlive(now, r.Addr, holder)
-}
-
 // isAlive reports whether a worker keeps a request open to this server, or was seen within a TTL. The caller holds mu.
 func (s *Store) isAlive(now time.Time, addr netip.AddrPort, w Worker) bool {
 	return s.isConnected(instanceKey{addr, w.Instance}) || now.Sub(w.Seen) <= s.leaseTerms().TTL
@@ -166,15 +140,15 @@ func (s *Store) hasOutlivedHolder(now time.Time, r Registration, d Deregistratio
 	holder, isListed := r.findWorker(r.Instance)
 	ttl := s.leaseTerms().TTL
 	// A live holder whose server has stopped or restarted needs up to a TTL to show up at another.
-	isNowhere := d.Holder == SeenNowhere && now.Sub(s.serversChangedAt) > ttl
+	isSightingConclusive := d.Elsewhere.IsComplete && now.Sub(s.serversChangedAt) > ttl
 	switch {
 	case !isListed, s.isConnected(instanceKey{r.Addr, r.Instance}):
 		return false
 	case holder.Seen.IsZero(): // The other servers do not know this, and may still count its last request.
 		return true
-	case d.Holder == SeenElsewhere:
+	case d.Elsewhere.isAlive(r.Instance):
 		return false
-	case r.Claimed.Server != s.opts.Self && !isNowhere:
+	case r.Claimed.Server != s.opts.Self && !isSightingConclusive:
 		return false
 	default:
 		return worker.Seen.Sub(holder.Seen) > ttl
@@ -183,7 +157,8 @@ func (s *Store) hasOutlivedHolder(now time.Time, r Registration, d Deregistratio
 
 // keptOutcome returns the Outcome of a request that leaves the address with the holder of r. The caller holds mu.
 func (s *Store) keptOutcome(now time.Time, r Registration, d Deregistration) Outcome {
-	if isShared, isAlive := s.holderLiveness(now, r); isShared && !isAlive && d.Holder != SeenElsewhere {
+	holder, isListed := r.findWorker(r.Instance)
+	if isListed && !s.isAlive(now, r.Addr, holder) && !d.Elsewhere.isAlive(r.Instance) {
 		return KeptForSilentHolder
 	}
 	return Kept
@@ -191,12 +166,14 @@ func (s *Store) keptOutcome(now time.Time, r Registration, d Deregistration) Out
 
 // handOver returns r with a live worker in place of its holder, which has deregistered. It reports false if there is
 // no such worker. The caller holds mu.
-func (s *Store) handOver(now time.Time, r Registration, service string) (Registration, bool) {
+func (s *Store) handOver(now time.Time, r Registration, service string, elsewhere Sighting) (Registration, bool) {
 	if r.State.isEnded() {
 		return r, false
 	}
 	for _, w := range slices.Backward(r.Workers) {
-		if s.isAlive(now, r.Addr, w) && !r.hasEnded(service, w.Instance, r.Claimed) {
+		// Only an open request counts at another server, because that server may have missed the worker's exit.
+		isAlive := s.isAlive(now, r.Addr, w) || elsewhere.isConnected(w.Instance)
+		if isAlive && !r.hasEnded(service, w.Instance, r.Claimed) {
 			r.Instance = w.Instance
 			r.Workers = r.workersAfterRenewal(w.Instance, now) // Other servers cannot see its open request.
 			return r, true

@@ -11,19 +11,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// endInstance sends the DELETE of one instance of the service shop, without asking other servers about the holder.
+// endInstance sends the DELETE of one instance of the service shop, without asking other servers about its workers.
 func endInstance(t *testing.T, s *Store, instance string, want Outcome) {
 	t.Helper()
-	endAfterSighting(t, s, instance, SightingUnknown, want)
+	endAfterSighting(t, s, instance, Sighting{}, want)
 }
 
-func endAfterSighting(t *testing.T, s *Store, instance string, holder Sighting, want Outcome) {
+func endAfterSighting(t *testing.T, s *Store, instance string, elsewhere Sighting, want Outcome) {
 	t.Helper()
-	_, outcome, err := s.End(Deregistration{Service: "shop", Addr: addr, Actor: "alice", Instance: instance, Holder: holder})
+	_, outcome, err := s.End(Deregistration{Service: "shop", Addr: addr, Actor: "alice", Instance: instance, Elsewhere: elsewhere})
 	isKept := want == Kept || want == KeptForSilentHolder
 	if err != nil || outcome != want || s.IsActive("shop", addr) != isKept {
 		t.Fatalf("DELETE of %q: outcome %d, want %d; active %t; error %v", instance, outcome, want, s.IsActive("shop", addr), err)
 	}
+}
+
+// seen returns the answer of a server at which an instance has recently sent a request.
+func seen(instance string) Sighting {
+	return Sighting{Live: []LiveInstance{{Instance: instance}}, IsComplete: true}
 }
 
 func TestOldInstanceOfAReloadDoesNotEndTheNewOne(t *testing.T) {
@@ -131,7 +136,7 @@ func TestHolderLosesTheAddressWhenItsOpenRequestCloses(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		defer holdOpen(t, s, "old")()
 		holdOpen(t, s, "crashed")()
-		endAfterSighting(t, s, "old", SeenElsewhere, Ended) // The other servers have only seen it register.
+		endAfterSighting(t, s, "old", seen("crashed"), Ended) // The other servers have only seen it register.
 	})
 }
 
@@ -198,10 +203,7 @@ func TestHolderWithARequestOpenToAnotherServerKeepsTheAddress(t *testing.T) {
 		send()
 		renewFor(t, b, time.Minute, "old")
 		send()
-		if isShared, isAlive := a.HolderLiveness(addr); !isShared || !isAlive {
-			t.Errorf("at the holder's server, the address is shared: %t, and the holder is alive: %t", isShared, isAlive)
-		}
-		endAfterSighting(t, b, "old", SeenElsewhere, Kept)
+		endAfterSighting(t, b, "old", Sighting{Live: a.LiveInstances(addr), IsComplete: true}, Kept)
 	})
 }
 
@@ -211,9 +213,9 @@ func TestHolderThatClaimedAtAnotherServerIsPresumedDeadOnlyIfNoServerCanHaveIt(t
 		losesServer bool
 		want        Outcome
 	}{
-		"no server has seen it":         {sighting: SeenNowhere, want: Ended},
-		"a server does not answer":      {sighting: SightingUnknown, want: KeptForSilentHolder},
-		"its server has only just left": {sighting: SeenNowhere, losesServer: true, want: KeptForSilentHolder},
+		"no server has seen it":         {sighting: Sighting{IsComplete: true}, want: Ended},
+		"a server does not answer":      {sighting: Sighting{}, want: KeptForSilentHolder},
+		"its server has only just left": {sighting: Sighting{IsComplete: true}, losesServer: true, want: KeptForSilentHolder},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
@@ -231,12 +233,34 @@ func TestHolderThatClaimedAtAnotherServerIsPresumedDeadOnlyIfNoServerCanHaveIt(t
 	}
 }
 
+func TestWorkerWithARequestOpenToAnotherServerTakesOver(t *testing.T) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		defer holdOpen(t, a, "first")()
+		send()
+		put(t, b, newRequest("shop", "alice", "second"))
+		send()
+		if !b.NeedsSighting(addr, "second") || b.NeedsSighting(addr, "first") {
+			t.Error("the server must ask the others about the worker, and only about the worker")
+		}
+		endAfterSighting(t, b, "second", Sighting{Live: a.LiveInstances(addr), IsComplete: true}, Kept)
+	})
+}
+
+func TestWorkerWhoseExitAnotherServerHasMissedDoesNotTakeOver(t *testing.T) {
+	withStore(t, func(t *testing.T, s *Store) {
+		closeRequest := holdOpen(t, s, "crashed")
+		defer holdOpen(t, s, "new")()
+		closeRequest()
+		endAfterSighting(t, s, "new", seen("crashed"), Ended)
+	})
+}
+
 func TestHolderThatHasMovedToAnotherServerKeepsTheAddress(t *testing.T) {
 	withStore(t, func(t *testing.T, s *Store) {
 		put(t, s, newRequest("shop", "alice", "old"))
 		put(t, s, newRequest("shop", "alice", "new"))
 		renewFor(t, s, time.Minute, "old")
-		endAfterSighting(t, s, "old", SeenElsewhere, Kept)
+		endAfterSighting(t, s, "old", seen("new"), Kept)
 	})
 }
 
@@ -265,7 +289,7 @@ func TestOnlyServerNoticesASilentHolderAfterARestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			renewFor(t, restarted, uptime, "old")
-			endAfterSighting(t, restarted, "old", SeenNowhere, want)
+			endAfterSighting(t, restarted, "old", Sighting{IsComplete: true}, want)
 		})
 	}
 }
