@@ -111,8 +111,8 @@ func CheckProtocol(p string) error {
 // ParseProtocol converts the name of a protocol as users write it, in which HTTP/1.1 is "http1", to its announced form.
 func ParseProtocol(name string) (string, error) {
 	protocol := omitDefault(strings.ToLower(name), "http1")
-	if err := CheckProtocol(protocol); err != nil {
-		return "", err
+	if CheckProtocol(protocol) != nil {
+		return "", fmt.Errorf("protocol %.20q: want http1, h2 or https", name)
 	}
 	return protocol, nil
 }
