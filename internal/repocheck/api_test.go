@@ -31,16 +31,16 @@ var partlyPromised = map[string]string{
 // A new export is a choice: it is in the golden file of its package, or the test fails.
 func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
 	t.Chdir(repositoryRoot)
-	var all string
+	var all strings.Builder
 	for _, folder := range promised {
 		declarations := strings.Join(exported(t, folder), "")
 		golden.Check(t, "internal/repocheck/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", declarations)
-		all += declarations
+		all.WriteString(declarations)
 	}
 	var shown string
 	for _, name := range slices.Sorted(maps.Keys(partlyPromised)) {
 		var types []string
-		for _, match := range regexp.MustCompile(`\b`+name+`\.(\w+)`).FindAllStringSubmatch(all, -1) {
+		for _, match := range regexp.MustCompile(`\b`+name+`\.(\w+)`).FindAllStringSubmatch(all.String(), -1) {
 			types = append(types, match[1])
 		}
 		if declarations := reachableFrom(types, exported(t, partlyPromised[name])); declarations != "" {
