@@ -57,7 +57,7 @@ func TestServiceWithMoreThan200EndpointsListsTheirOverridesInABanner(t *testing.
 func TestEndpointShowsItsPenaltyOnlyWhileItIsPenalized(t *testing.T) {
 	t.Parallel()
 	const why = "why/shop/10.0.0.7:80"
-	penalty := object{"rule": "balancing", "result": "most requests to it fail: it gets 10% of its weight"}
+	penalty := object{"rule": "balancing", "result": "most requests to it fail: it gets 10% of its weight", "weight_percent": 10}
 	c := openShop(t, "#/services/shop", object{why: object{"rules": []object{penalty}}},
 		failingHost("10.0.0.7", 2), hostWithRate("10.0.0.8", 20))
 	for _, width := range []int64{1280, 390} {
