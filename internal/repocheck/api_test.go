@@ -37,17 +37,17 @@ func TestPublicAPIIsTheOneInTheGoldenFiles(t *testing.T) {
 		golden.Check(t, "internal/repocheck/testdata/api/"+strings.ReplaceAll(folder, "/", "-")+".golden", declarations)
 		all.WriteString(declarations)
 	}
-	var shown string
+	var shown strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(partlyPromised)) {
 		var types []string
 		for _, match := range regexp.MustCompile(`\b`+name+`\.(\w+)`).FindAllStringSubmatch(all.String(), -1) {
 			types = append(types, match[1])
 		}
 		if declarations := reachableFrom(types, exported(t, partlyPromised[name])); declarations != "" {
-			shown += "package " + name + "\n" + declarations
+			shown.WriteString("package " + name + "\n" + declarations)
 		}
 	}
-	golden.Check(t, "internal/repocheck/testdata/api/shown.golden", shown)
+	golden.Check(t, "internal/repocheck/testdata/api/shown.golden", shown.String())
 }
 
 var (
