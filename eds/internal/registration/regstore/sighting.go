@@ -15,7 +15,8 @@ type LiveInstance struct {
 	IsConnected bool   `json:"connected,omitempty"` // It keeps a request open to that server.
 }
 
-// Sighting is what the other servers know about the instances at an address. The zero value says nothing.
+// Sighting is what the other servers know about the instances at an address. The zero value means that they were
+// not asked.
 type Sighting struct {
 	Live       []LiveInstance
 	IsComplete bool // Every other server has answered.
