@@ -248,8 +248,8 @@ func TestSampleFilesWorkWithTheDefaultPorts(t *testing.T) {
 	}
 	a, home := harness.AcquireDefaultPorts(t), t.TempDir()
 	harness.Terminal(t, home, "rollcall eds")
-	harness.Terminal(t, home, "rollcall upstream -p 8081")
-	client := testfleet.NewClient(a.Listener, false).WithHost("myservice") // own-listener.yaml routes by the Host header.
+	harness.Terminal(t, home, "rollcall upstream -p 8081 --route my.example.org")
+	client := testfleet.NewClient(a.Listener, false).WithHost("my.example.org") // own-listener.yaml serves only routes.
 	for _, sample := range samples {
 		t.Run(filepath.Base(sample), func(t *testing.T) {
 			path := must.Get(filepath.Abs(sample))(t)

@@ -31,6 +31,7 @@ func TestRampFromTheGuidesFileIsRolledBackThroughTheSampleListener(t *testing.T)
 	h.AddEDS()
 	h.AddUpstream("--tag", "version=1")
 	port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+	h.Rollcall("route", "set", h.Service, h.Service) // The sample is public, so it serves only routes.
 	h.AddEnvoyWithBootstrap(writeTempFile(t, "envoy.yaml", strings.NewReplacer(
 		"9901", port(h.Addresses.Admin), "10000", port(h.Addresses.Listener), "18000", port(h.Addresses.XDS),
 	).Replace(string(harness.ReadFile(t, "envoy/own-listener.yaml")))))
