@@ -170,3 +170,35 @@ rollcall envoy run --tls-ca DIR/ca.pem --tls-cert DIR/envoy.pem --tls-key DIR/en
 		t.Errorf("made again over the first it prints %q, %v", out, err)
 	}
 }
+
+func TestKeygenMakesOnlyAWorldReadableSecretPrivate(t *testing.T) {
+	create := func(mode os.FileMode) *os.File {
+		file, err := os.Create(filepath.Join(t.TempDir(), "file"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = file.Close() })
+		if err := file.Chmod(mode); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	for _, line := range []string{"gossip", "eds", "service payments", "token --name alice"} {
+		for before, want := range map[os.FileMode]os.FileMode{0o644: 0o600, 0o666: 0o600, 0o640: 0o640} {
+			secret, public := create(before), create(0o644)
+			root := newRoot()
+			root.SetArgs(strings.Fields("keygen " + line))
+			root.SetOut(secret)
+			root.SetErr(public)
+			if err := root.ExecuteContext(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if info, err := secret.Stat(); err != nil || info.Mode() != want || info.Size() == 0 {
+				t.Errorf("keygen %s leaves a file of mode %o as %+v (%v), want mode %o", line, before, info, err, want)
+			}
+			if info, err := public.Stat(); err != nil || info.Mode() != 0o644 {
+				t.Errorf("keygen %s changes the file on standard error to %+v (%v)", line, info, err)
+			}
+		}
+	}
+}
