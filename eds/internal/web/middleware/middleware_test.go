@@ -120,6 +120,20 @@ func TestEnvoysHostIsAnythingUnlessABrowserSendsIt(t *testing.T) {
 	}
 }
 
+// After DNS rebinding, a page's GET has its own site's Host and no Origin.
+func TestRebindingPageCannotReadRESTDiscovery(t *testing.T) {
+	d := newDoor(Options{Listen: netip.MustParseAddr("127.0.0.1"), Hosts: []string{"eds.internal"}})
+	for _, method := range []string{"GET", "HEAD"} {
+		for _, host := range []string{"evil.example", "evil.example:8080", "evil."} {
+			d.want(t, 421, RefusedHost, method, "http://"+host+"/v1/registration/a")
+		}
+		for _, host := range []string{"sds", "sds:8080", "127.0.0.1:8080", "eds.internal"} {
+			d.want(t, 200, "", method, "http://"+host+"/v1/registration/a")
+		}
+	}
+	d.want(t, 200, "", "POST", "http://cluster.with.dots/v3/discovery:endpoints")
+}
+
 // Envoy's health check of the EDS cluster has the cluster's name as Host.
 func TestHealthIsAnsweredUnderAnyHost(t *testing.T) {
 	d := newDoor(Options{Listen: netip.MustParseAddr("127.0.0.1")})
@@ -212,6 +226,7 @@ func TestRolesDecideWhatMayBeDone(t *testing.T) {
 		{"GET", "/servers/a/clients", 401, 200, 200}, {"DELETE", "/servers/a/guards/b", 401, 403, 200},
 		{"POST", "/diff/a", 401, 200, 200}, {"PUT", "/diff/a", 401, 403, 200}, {"POST", "/diff", 401, 403, 200}, {"POST", "//diff/a", 401, 403, 200}, {"PUT", "/declared/a", 401, 403, 200},
 		{"POST", "/v3/discovery:endpoints", 401, 200, 200}, {"GET", "/v1/registration/a", 401, 200, 200},
+		{"PUT", CertificatesPath, 401, 403, 200},
 	} {
 		target := "http://localhost" + tt.path
 		for _, as := range []struct {
