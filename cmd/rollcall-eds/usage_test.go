@@ -245,7 +245,7 @@ func TestEnvoyIsRunQuietlyAndWhereItListensIsToldOnceItIsReady(t *testing.T) {
 	defer cancel()
 	said, say := io.Pipe()
 	root := newRoot()
-	root.SetArgs([]string{"envoy", "run", "--eds", address, "--envoy", fakeEnvoy(t, dir, address, "exec sleep 60")})
+	root.SetArgs([]string{"envoy", "run", "--eds", address, "--admin", "127.0.0.1:0", "--envoy", fakeEnvoy(t, dir, address, "exec sleep 60")})
 	root.SetErr(say)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -256,9 +256,9 @@ func TestEnvoyIsRunQuietlyAndWhereItListensIsToldOnceItIsReady(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	want := "rollcall: Envoy takes requests at 127.0.0.1:10000, its admin interface is at http://" + address + "/\n"
+	want := "rollcall: Envoy takes requests at 127.0.0.1:10000, its admin interface is at http://127.0.0.1:"
 	lines := bufio.NewReader(said)
-	for line := ""; line != want; {
+	for line := ""; !strings.HasPrefix(line, want); {
 		var err error
 		if line, err = lines.ReadString('\n'); err != nil {
 			t.Fatalf("%q is not said: %v", want, err)
@@ -276,7 +276,7 @@ func TestEnvoyIsRunQuietlyAndWhereItListensIsToldOnceItIsReady(t *testing.T) {
 func TestNothingIsToldOfAnEnvoyThatEnds(t *testing.T) {
 	var said bytes.Buffer
 	root := newRoot()
-	root.SetArgs([]string{"envoy", "run", "--eds", "127.0.0.1:1", "--envoy", fakeEnvoy(t, t.TempDir(), "127.0.0.1:1", "sleep 0.3; exit 1")})
+	root.SetArgs([]string{"envoy", "run", "--eds", "127.0.0.1:1", "--admin", "127.0.0.1:0", "--envoy", fakeEnvoy(t, t.TempDir(), "127.0.0.1:1", "sleep 0.3; exit 1")})
 	root.SetErr(&said)
 	if err := root.ExecuteContext(t.Context()); err == nil || said.Len() > 0 {
 		t.Errorf("it says %q, %v", &said, err)

@@ -285,3 +285,14 @@ func TestWrapperScriptWithItsOwnDrainTimeServesButCannotReload(t *testing.T) {
 	harness.AwaitLog(t, r.supervisor, "restart it instead")
 	must.NoError(t, ws.Ping())
 }
+
+func TestWrapperScriptThatAddsToTheBootstrapKeepsTheAdminSocket(t *testing.T) {
+	harness.Parallel(t)
+	r := newReloadable(t)
+	wrapper := filepath.Join(t.TempDir(), "envoy")
+	script := "#!/bin/sh\nexec '%s' \"$@\" --config-yaml 'stats_flush_interval: 1s'\n"
+	must.NoError(t, harness.WriteScript(wrapper, fmt.Appendf(nil, script, harness.EnvoyPath)))
+	r.startEchoing("envoy: " + wrapper)
+	r.reload(0)
+	r.assertOnlySocketAcceptsChanges()
+}

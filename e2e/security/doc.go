@@ -116,6 +116,10 @@
 //   - TestFilesThatCannotBeUsedAreRefused, TestRedirectsAreNotFollowed and
 //     TestBodiesStayJSONWhateverMembersCallThemselves in eds/internal/status/notify
 //
+// A web page can neither stop an Envoy of `rollcall envoy run` nor read the fleet:
+//   - TestWebPageCanNeitherStopEnvoyNorReadTheFleet
+//   - TestOnlyTheAdminSocketAcceptsChanges in e2e/reload
+//
 // World-writable files and world-readable secrets are reported or rejected:
 //   - TestWhatEverybodyCanWriteIsToldOfAndRefusedIfStrict and TestASecretThatEverybodyCanReadIsToldOf in
 //     cmd/rollcall/cli

@@ -5,14 +5,14 @@
 //
 // [Run] completes the bootstrap and starts Envoy as a child process (run.go). If Envoy is slow to become ready, Run connects to
 // the EDS servers to find out why (diagnose.go). The first signal drains Envoy, and the second stops it (stop.go). This package
-// sends its requests to Envoy's admin interface through package envoyadmin.
+// sends its requests to Envoy's admin interface through package envoyadmin. That interface is on a private socket, and the
+// address of --admin belongs to a proxy that only reads (admin.go).
 //
 // # Reload
 //
 // With --reload-socket, the first process only calls [Supervise]. It starts its own command line again as a generation: a
 // process that calls Run, and so has its own Envoy. A reload starts a successor on the same ports, and retires the old
-// generation once the successor serves (generation.go). Package handover has the protocol. The admin address belongs to a proxy,
-// because each of the two Envoys needs a private admin port.
+// generation once the successor serves (generation.go). Package handover has the protocol.
 //
 // After an upgrade, the supervisor and the old generation still run the earlier release. The supervisor's messages and the
 // note that a generation leaves for its successor must therefore stay compatible.

@@ -5,21 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
-	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/handover"
 )
-
-// ownBootstrapTimeout is how long a successor with --bootstrap may take to become ready. It must give up before Envoy's
-// default fetch timeout of 15 s, after which Envoy would accept connections without having endpoints.
-const ownBootstrapTimeout = 12 * time.Second
 
 // generation is what `rollcall envoy run` does in addition when a supervisor has started it (see package handover).
 //
@@ -27,7 +20,7 @@ const ownBootstrapTimeout = 12 * time.Second
 // starts, and a successor that fails later retires like an old generation instead of exiting.
 type generation struct {
 	*handover.Generation
-	admin    *envoyadmin.Proxy
+	admin    *adminInterface
 	previous generationNote
 	stderr   io.Writer
 
@@ -41,7 +34,7 @@ type generation struct {
 // generationNote is what a generation leaves for the next.
 type generationNote struct {
 	Names        servedNames `json:"names"`
-	CannotRetire bool        `json:"cannot_retire,omitempty"` // Its Envoy has no private admin port to close the listeners.
+	CannotRetire bool        `json:"cannot_retire,omitempty"` // Its Envoy lacks the admin socket or reloadArgs.
 }
 
 // updateNote changes a part of the note, and keeps the rest.
@@ -52,7 +45,11 @@ func (g *generation) updateNote(change func(*generationNote)) error {
 	return g.LeaveNote(g.note)
 }
 
+// refuseReloads makes every successor fail. g may be nil.
 func (g *generation) refuseReloads() error {
+	if g == nil {
+		return nil
+	}
 	return g.updateNote(func(note *generationNote) { note.CannotRetire = true })
 }
 
@@ -74,9 +71,7 @@ func (r *runner) runAsGeneration(ctx context.Context) error {
 		return errors.New("the running Envoy's --bootstrap has no admin interface on a plain TCP port, or its wrapper script " +
 			"passes --config-yaml or --drain-time-s: restart it instead")
 	}
-	admin := envoyadmin.NewProxy()
-	defer admin.Close()
-	r.generation = &generation{Generation: link, admin: admin, previous: previous, stderr: r.Stderr, tookOver: make(chan struct{})}
+	r.generation = &generation{Generation: link, admin: r.admin, previous: previous, stderr: r.Stderr, tookOver: make(chan struct{})}
 
 	var following sync.WaitGroup
 	defer following.Wait()
@@ -136,34 +131,16 @@ func (g *generation) checkBeforeStart(ctx context.Context, o envoy.Options, tlsD
 	return errors.Join(checkAddressesFree(o), watcher.requireNames(ctx, g.previous.Names, awaitsFirstCertificate(o, tlsDir)))
 }
 
-// prepare moves Envoy's admin interface behind the proxy, whose address is public. The first generation opens that address at
-// once, as Envoy itself would. A successor leaves it to the old generation for now.
-func (g *generation) prepare(ctx context.Context, opts *envoy.RunOptions, public netip.AddrPort) error {
-	if !g.IsSuccessor() && repeatsReloadArgs(ctx, opts.Path) {
-		fmt.Fprintf(g.stderr, "rollcall: this Envoy cannot be reloaded: remove --config-yaml and --drain-time-s from %s, "+
-			"and restart it\n", opts.Path)
-		return g.refuseReloads()
-	}
-	opts.Args = reloadArgs()
-	opts.AdminOpened = g.admin.SetTarget
-	if g.IsSuccessor() {
+// prepare adds the arguments that a later reload needs. g may be nil.
+func (g *generation) prepare(ctx context.Context, opts *envoy.RunOptions) error {
+	if g == nil {
 		return nil
 	}
-	// Only the generations of one supervisor may share the address, so it must be free to begin with.
-	exclusive, err := net.Listen("tcp", public.String())
-	if err != nil {
-		return opterr.ListenError("--admin", public, err)
+	if !g.IsSuccessor() && repeatsArgs(ctx, opts.Path, reloadArgs()) {
+		fmt.Fprintf(g.stderr, "rollcall: this Envoy cannot be reloaded: remove --drain-time-s from %s, and restart it\n", opts.Path)
+		return g.refuseReloads()
 	}
-	_ = exclusive.Close() // If it stayed open, the next step would fail.
-	return g.openAdmin(public)
-}
-
-func (g *generation) openAdmin(public netip.AddrPort) error {
-	listener, err := handover.Listen(public)
-	if err != nil {
-		return opterr.ListenError("--admin", public, err)
-	}
-	g.admin.Serve(listener)
+	opts.Args = append(opts.Args, reloadArgs()...)
 	return nil
 }
 
@@ -179,7 +156,7 @@ func (g *generation) takeOver(ctx context.Context, public netip.AddrPort, listen
 		err = envoyadmin.CheckStartup(ctx, g.admin.Target())
 	}
 	if err == nil {
-		err = g.openAdmin(public)
+		err = g.admin.takeOver(public)
 	}
 	if err != nil {
 		g.ReportFailure(err)
@@ -188,30 +165,4 @@ func (g *generation) takeOver(ctx context.Context, public netip.AddrPort, listen
 	close(g.tookOver)
 	g.ReportReady()
 	return true
-}
-
-// runOwnBootstrap runs Envoy with the file of --bootstrap.
-func (g *generation) runOwnBootstrap(ctx context.Context, opts envoy.RunOptions) error {
-	public, err := envoyadmin.ReadAddress(opts.BootstrapFile)
-	switch {
-	case err != nil && g.IsSuccessor():
-		return fmt.Errorf("cannot reload with this --bootstrap, so correct it or restart Envoy: %w", err)
-	case err != nil: // Envoy may accept the file all the same.
-		if err := g.refuseReloads(); err != nil {
-			return err
-		}
-		return runEnvoy(ctx, opts, g.stderr)
-	}
-	if err := g.prepare(ctx, &opts, public); err != nil {
-		return err
-	}
-	if g.IsSuccessor() {
-		// The supervisor ignores this if it has had a report before.
-		giveUp := time.AfterFunc(ownBootstrapTimeout, func() {
-			g.ReportFailure(fmt.Errorf("envoy was not ready within %s: check its EDS servers", ownBootstrapTimeout))
-		})
-		defer giveUp.Stop()
-	}
-	opts.Ready = func(string) { g.takeOver(ctx, public, nil) }
-	return runEnvoy(ctx, opts, g.stderr)
 }

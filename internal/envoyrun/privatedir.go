@@ -34,17 +34,26 @@ func makePrivateDir(pattern string) (*privateDir, error) {
 	return &privateDir{path: path, file: file}, nil
 }
 
-// listen opens a Unix socket in the directory. If its path is too long for a socket, the listener's address reaches the
-// directory through this process's file descriptor in /proc instead.
+// socketPath returns the address of a Unix socket in the directory. If its path is too long for a socket, the address reaches
+// the directory through this process's file descriptor in /proc instead.
+func (d *privateDir) socketPath(name string) (string, error) {
+	path, err := filepath.Abs(filepath.Join(d.path, name))
+	if err != nil || len(path) <= maxSocketPath {
+		return path, err
+	}
+	// Envoy is another process, so it needs the number behind /proc/self.
+	pid, err := os.Readlink("/proc/self")
+	if err != nil {
+		return "", fmt.Errorf("%s is too long for a socket: set TMPDIR to a shorter path: %w", path, err)
+	}
+	return fmt.Sprintf("/proc/%s/fd/%d/%s", pid, d.file.Fd(), name), nil
+}
+
+// listen opens a Unix socket in the directory.
 func (d *privateDir) listen(name string) (net.Listener, error) {
-	path := filepath.Join(d.path, name)
-	if len(path) > maxSocketPath {
-		// Envoy is another process, so it needs the number behind /proc/self.
-		pid, err := os.Readlink("/proc/self")
-		if err != nil {
-			return nil, fmt.Errorf("%s is too long for a socket: set TMPDIR to a shorter path: %w", path, err)
-		}
-		path = fmt.Sprintf("/proc/%s/fd/%d/%s", pid, d.file.Fd(), name)
+	path, err := d.socketPath(name)
+	if err != nil {
+		return nil, err
 	}
 	return net.Listen("unix", path)
 }
