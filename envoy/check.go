@@ -32,6 +32,7 @@ func (o Options) check() error {
 		o.checkTCP(),
 		o.checkTrustedProxies(),
 		o.checkDynamic(),
+		o.checkPrivate(),
 		o.HTTPS.check(),
 		o.checkSubsets(),
 		checkRange("refresh delay", o.RefreshDelay, MinRefreshDelay, time.Hour),
@@ -88,7 +89,7 @@ func splitServer(s string) (host string, port uint16, err error) {
 	return host, port, nil
 }
 
-// checkServices validates the service names. Every name but the first must also be a host name, because it becomes the
+// checkServices validates the service names. If there are several, each must also be a host name, because it becomes the
 // domain of a virtual host, where case is ignored and * is a wildcard.
 func checkServices(services []string) error {
 	seen := make(map[string]bool, len(services))
@@ -96,9 +97,9 @@ func checkServices(services []string) error {
 		if err := fleet.CheckService(s); err != nil {
 			return err
 		}
-		if i > 0 && !fleet.IsHostName(s) {
-			return fmt.Errorf("service %q cannot be a Host header: only the first service may have other characters "+
-				"than letters, digits, dots, hyphens and underscores", s)
+		if len(services) > 1 && !fleet.IsHostName(s) {
+			return fmt.Errorf("service %q cannot be a Host header, which has only letters, digits, dots, hyphens and "+
+				"underscores: give it an Envoy of its own", s)
 		}
 		if i > 0 && s == envoyconfig.BackendCluster {
 			return fmt.Errorf("service %q has the name of a cluster in every bootstrap: list it first", s)

@@ -162,7 +162,12 @@ func TestEnvoyBecomesReadyEvenIfNoEDSServerIsReachable(t *testing.T) {
 				t.Errorf("after Ready was called, /ready returns %d, want 200", status)
 			}
 			url := r.listener(t)
-			for _, host := range []string{"", "first", "second", "SECOND:8080"} {
+			for _, host := range []string{"", "third", "first.example.org"} {
+				if status, _, body := get(t, url, host); status != http.StatusNotFound || !strings.Contains(body, "--service") {
+					t.Errorf("unlisted host %q: got %d %q, want 404 with advice", host, status, body)
+				}
+			}
+			for _, host := range []string{"first", "first:80", "second", "SECOND:8080"} {
 				status, header, body := get(t, url, host)
 				if status != http.StatusServiceUnavailable || body != "no healthy upstream" || header.Get("Server") != "envoy" {
 					t.Errorf("host %q: got %d %q from %q, want 503 no healthy upstream from envoy",
@@ -178,8 +183,8 @@ func TestEnvoyBecomesReadyEvenIfNoEDSServerIsReachable(t *testing.T) {
 			if err := r.awaitEnd(t); err != nil {
 				t.Errorf("Run returned %v, want nil", err)
 			}
-			if lines := strings.Count(r.stdout.String(), "\n"); lines != 4 {
-				t.Errorf("the access log has %d lines, want 4: %s", lines, r.stdout.String())
+			if lines := strings.Count(r.stdout.String(), "\n"); lines != 7 {
+				t.Errorf("the access log has %d lines, want 7: %s", lines, r.stdout.String())
 			}
 			if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 				t.Errorf("temporary files left: %v, %v", left, err)

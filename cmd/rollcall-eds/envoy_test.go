@@ -16,7 +16,7 @@ func TestEnvoyFlagsWithoutAnEffectGetAWarning(t *testing.T) {
 		"--acme 127.0.0.1:1 --tls-dir " + t.TempDir(): "--acme has no effect without --redirect",
 		"--connect-timeout 3s":                        "",
 		"--api rest --refresh-delay 2s":               "",
-		"--dynamic --access-log --proxy-protocol --grpc-web --trusted-proxies 10.0.0.0/8": "",
+		"--dynamic --private --access-log --proxy-protocol --grpc-web --trusted-proxies 10.0.0.0/8": "",
 	} {
 		var said bytes.Buffer
 		root := newRoot()

@@ -44,7 +44,7 @@ var flagGroups = []flagGroup{
 	{"Endpoint flags", "run", "canary drain-timeout protocol region route service-key tag weight zone " + settingFlags()},
 	{"Health check flags", "run", "health health-interval health-timeout start-timeout"},
 	{"Bootstrap flags", "envoy bootstrap", "access-log access-log-format acme admin api connect-timeout dynamic eds " +
-		"grpc-web hsts listen no-retries node-cluster node-id proxy-protocol redirect refresh-delay region service " +
+		"grpc-web hsts listen no-retries node-cluster node-id private proxy-protocol redirect refresh-delay region service " +
 		"subset-keys tcp tls-ca tls-cert tls-dir tls-key tls-name trusted-proxies zone"},
 }
 

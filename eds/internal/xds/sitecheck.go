@@ -7,7 +7,7 @@ func (s *Server) SetSiteMark(mark string) {
 	}
 }
 
-// HasPublicEnvoy reports whether an Envoy with outside callers gets its routes from this server.
+// HasPublicEnvoy reports whether an Envoy that may serve HTTPS to outside callers gets its routes from this server.
 func (s *Server) HasPublicEnvoy() bool {
 	s.feed.mu.Lock()
 	defer s.feed.mu.Unlock()
