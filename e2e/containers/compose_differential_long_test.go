@@ -27,6 +27,7 @@ const (
 	anyPort       = "    ports: [\"8080\"]\n"
 	replicasTwo   = anyPort + "    deploy: {replicas: 2}\n"
 	secondService = "  db: {image: \"my/shop:1\"}\n"
+	job           = "  job: {image: \"my/shop:${TAG:-1}\", entrypoint: [/release, write, /schema]}\n"
 	otherMTU      = "networks: {default: {driver_opts: {com.docker.network.driver.mtu: \"1400\"}}}\n"
 )
 
@@ -90,8 +91,21 @@ configs: {greeting: {content: "hello ${TAG:-1}"}}
 	{
 		name:   "more replicas, a new network and a new volume",
 		before: anyPort,
-		after:  replicasTwo + "    networks: [default, back]\n    volumes: [\"data:/data\"]\nnetworks: {back: {}}\nvolumes: {data: {}}\n",
-		has:    "PROJECT_back",
+		after: anyPort + "    deploy: {replicas: 2, update_config: {order: start-first}}\n" +
+			"    networks: [default, back]\n    volumes: [\"data:/data\"]\nnetworks: {back: {}}\nvolumes: {data: {}}\n",
+		has: "PROJECT_back",
+	},
+	{
+		name:    "a job and a stopped dependency",
+		before:  anyPort + "    depends_on: {db: {condition: service_started}, job: {condition: service_completed_successfully}}\n" + secondService + job,
+		prepare: "docker compose stop db",
+		says:    "job has completed",
+		has:     "./schema:written",
+	},
+	{
+		name:    "an anonymous volume",
+		before:  anyPort + "    volumes: [/data]\n",
+		refusal: "would start without that data",
 	},
 	{
 		name:    "leftovers of an interrupted run",
@@ -124,7 +138,7 @@ configs: {greeting: {content: "hello ${TAG:-1}"}}
 	{
 		name:    "stop-first with a volume",
 		before:  anyPort + "    deploy: {update_config: {order: stop-first}}\n    volumes: [\"data:/data\"]\nvolumes: {data: {}}\n",
-		refusal: "both could write to /data",
+		refusal: "would write to the same storage",
 	},
 	{
 		name: "a fixed address",
@@ -196,15 +210,16 @@ func TestReleaseReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
 	})
 	volume := f.Sh(`docker inspect --format "{{(index .Mounts 0).Name}}" shop-shop-1`)
 	// The next release has a directory of its own.
-	output := p.exits(0, "mkdir -p ../next; cp -r . ../next/shop; cd ../next/shop; TAG=2 rollcall replace shop --compose --settle 0s")
-	harness.AssertContains(t, output, "someone may have used --scale", "anonymous volume "+volume)
+	output := p.exits(0, "mkdir -p ../next; cp -r . ../next/shop; cd ../next/shop; "+
+		"TAG=2 rollcall replace shop --compose --settle 0s --allow-mount /cache")
+	harness.AssertContains(t, output, "someone may have used --scale")
 	f.awaitImages("2 2", 0)
 	f.Sh("docker volume inspect " + volume)
 
 	// After a change of the label, the running containers no longer belong to the service.
 	const (
 		rename       = `sed -i "s/rollcall.service: [^,]*/rollcall.service: store/" compose.yaml`
-		replaceStore = "rollcall replace store --compose --settle 0s"
+		replaceStore = "rollcall replace store --compose --settle 0s --allow-mount /cache"
 	)
 	harness.AssertContains(t, p.exits(0, rename+"\n"+replaceStore), "shop-shop-3 is not replaced and keeps running")
 	p.exits(0, "docker rm -f shop-shop-5")
@@ -318,4 +333,28 @@ func linesNotIn(text, other string) string {
 	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), func(line string) bool {
 		return slices.Contains(otherLines, line)
 	}), "")
+}
+
+func TestReleaseFailedJobLeavesTheOldReleaseServingAndTheWayBackWorks(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "docker")
+	const needsJob = anyPort + "    depends_on: {job: {condition: service_completed_successfully}}\n"
+	p := f.startProject("shop", composeUpdate{before: anyPort, after: needsJob + "  job: {image: \"my/shop:exit\"}\n"})
+	harness.AssertContains(t, p.exits(1, "TAG=2 rollcall replace shop --compose --settle 0s"),
+		"DATABASE_URL is not set", "no container was replaced")
+	f.awaitImages("1", 1)
+
+	// The new image takes over the name of the old one.
+	wayBack := regexp.MustCompile(`to go back, run: (.*)`)
+	const imageID = `docker inspect --format "{{.Image}}" $(docker ps -q)`
+	p.exits(0, `docker compose rm -f job; sed -i "/job/d" compose.yaml; docker tag my/shop:1 my/shop:kept`)
+	before := f.Sh(imageID)
+	for _, how := range []string{"--compose", "-- " + runShop + "my/shop:1"} {
+		output := p.exits(0, "docker tag my/shop:2 my/shop:1; rollcall replace shop --settle 0s "+how)
+		harness.AssertContains(t, output, "to go back, run: ")
+		p.exits(0, wayBack.FindStringSubmatch(output)[1])
+		if after := f.Sh(imageID); after != before {
+			t.Errorf("the way back leads to the image %s, want %s:\n%s", after, before, output)
+		}
+	}
 }

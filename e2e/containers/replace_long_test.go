@@ -179,6 +179,7 @@ func TestReleaseManualUpdatesMachinesInTurn(t *testing.T) {
 		text = regexp.MustCompile(`\w+: 0 of \d+ requests? failed \(other endpoints: 0 of \d+\)|no Envoy has reported .*`).
 			ReplaceAllString(text, "COUNTS")
 		text = regexp.MustCompile(`(?m)^.*\] waiting.*\n`).ReplaceAllString(strings.TrimSpace(text)+"\n", "")
+		text = regexp.MustCompile(`(?m)^to go back, run: rollcall replace shop .*\n`).ReplaceAllString(text, "")
 		text = strings.Join(slices.Compact(strings.Split(text, "\n")), "\n")
 		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")
 	}

@@ -26,8 +26,8 @@ func TestCommandsThatRuleOutAnOverlapAreRecognised(t *testing.T) {
 		"docker run -d --net host my/shop":                    "--network host",
 		"docker run -d --network lan --ip 10.0.0.130 my/shop": "the address 10.0.0.130",
 	} {
-		flags, _ := parseRunCommand(strings.Fields(line))
-		if err := flags.checkOverlap(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+		run, _ := parseRunCommand(strings.Fields(line))
+		if err := run.flags.checkOverlap(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", line, err, want)
 		}
 	}

@@ -1,0 +1,116 @@
+package containers
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// The image has only this script and its users. It runs the machine's PostgreSQL through read-only mounts.
+const (
+	postgresScript = `#!/bin/sh
+set -e
+PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):$PATH
+if [ ! -e /data/db ]; then
+	initdb --no-sync --auth trust /data/db
+	echo "host all all all trust" >>/data/db/pg_hba.conf
+fi
+exec postgres -D /data/db -c listen_addresses=* -c unix_socket_directories= -c shared_buffers=16MB
+`
+	importPostgres = `mkdir -p pg/etc pg/data; chown 999 pg/data; chmod 755 pg pg/etc pg/start
+echo "postgres:x:999:999::/:/bin/sh" >pg/etc/passwd; chmod 644 pg/etc/passwd; ln -s usr/bin usr/lib usr/lib64 pg
+for tag in 1 2; do
+	tar -C pg -c . | docker import -c "ENTRYPOINT [\"/start\"]" -c "USER 999" -c "EXPOSE 5432" -c "STOPSIGNAL SIGINT" \
+		-c "VOLUME /data" -c "ENV TAG=$tag" - my/pg:$tag
+done`
+	postgresComposeFile = `name: site
+services:
+  db:
+    image: my/pg:${TAG}
+    pull_policy: never
+    restart: always
+    ports: ["5432"]
+    volumes: ["/usr:/usr:ro", "pgdata:/data"]
+    labels: {rollcall.service: db}
+volumes: {pgdata: {name: pgdata}}
+`
+	// The writer prints each row that the database has confirmed.
+	postgresWriter = `row=0
+while sleep 0.2; do
+	row=$((row + 1))
+	psql -qh 127.0.0.1 -U postgres -c "CREATE TABLE IF NOT EXISTS t (n int); INSERT INTO t VALUES ($row)" 2>/dev/null && echo "row $row."
+done`
+)
+
+func TestReleaseNoUpdateCommandLosesARowOfPostgreSQL(t *testing.T) {
+	harness.ParallelFirst(t)
+	prereq.Program(t, "pg_lsclusters", "postgresql")
+	f := newTwoServerFleet(t)
+	must.NoError(t, os.Mkdir(filepath.Join(f.Home, "pg"), 0o700))
+	for name, text := range map[string]string{"pg/start": postgresScript, "compose.yaml": postgresComposeFile, "write.sh": postgresWriter} {
+		must.NoError(t, os.WriteFile(filepath.Join(f.Home, name), []byte(text), 0o600))
+	}
+	f.Sh(importPostgres)
+	const (
+		runUnlabelled = "docker run -d --restart always -p 5432 -v /usr:/usr:ro "
+		run           = runUnlabelled + "--label rollcall.service=db "
+		current       = "$(docker ps -q --filter label=rollcall.service=db)"
+	)
+	f.Sh(run + "my/pg:1")
+	f.Start("rollcall envoy run --dynamic --eds " + fleetServer + " --listen 127.0.0.1:10001 --admin 127.0.0.1:9902 --tcp 127.0.0.1:5432=db")
+	writer := f.Start("sh write.sh")
+	confirmed := func() []string { return regexp.MustCompile(`row \d+\.`).FindAllString(writer.Log(), -1) }
+	assertNoRowLost := func(update string) {
+		t.Helper()
+		before := len(confirmed())
+		must.NoError(t, writer.Await(harness.ContextFor(t, 3*harness.Timeout), func(context.Context) error {
+			if len(confirmed()) < before+5 {
+				return fmt.Errorf("the database accepts no rows after %s", update)
+			}
+			return nil
+		}))
+		want := confirmed()
+		stored := f.Sh(`psql -qAth 127.0.0.1 -U postgres -c "SELECT concat(chr(32), n, chr(46)) FROM t" | sed s/^/row/`)
+		if lost := slices.DeleteFunc(slices.Clone(want), func(row string) bool { return strings.Contains(stored, row) }); len(lost) > 0 {
+			t.Fatalf("after %s, %d of %d confirmed rows are missing", update, len(lost), len(want))
+		}
+		t.Logf("after %s, all %d confirmed rows are stored", update, len(want))
+	}
+	followAdvice := func(variables, command string) {
+		t.Helper()
+		output := f.ShExit(2, variables+" "+command)
+		t.Log(output)
+		harness.AssertContains(t, output, "nothing was changed")
+		f.Sh("export " + variables + "; " + regexp.MustCompile(`run: (.*)`).FindStringSubmatch(output)[1])
+		assertNoRowLost("the advice of " + command)
+	}
+	assertNoRowLost("the first start")
+
+	// The data is in an anonymous volume, and keeps that name from then on.
+	followAdvice("TAG=2", "rollcall replace db -- "+run+"my/pg:2")
+	volume := f.Sh(`docker inspect --format "{{range .Mounts}}{{.Name}}{{end}}" ` + current)
+	f.Sh("id=" + current + "; docker stop $id; docker rm $id\n" +
+		"docker run --rm -v /usr:/usr:ro -v " + volume + ":/old -v pgdata:/data --entrypoint cp my/pg:1 -a /old/db /data\n" +
+		runUnlabelled + "-v pgdata:/data my/pg:1")
+
+	// The predecessor has no label, so it takes no rows until it has been replaced.
+	followAdvice("TAG=1", "rollcall replace db -- "+run+"-v pgdata:/data my/pg:1")
+	followAdvice("TAG=2", "rollcall replace db -- "+run+"-v pgdata:/data my/pg:2")
+	must.NoError(t, harness.WriteScript(filepath.Join(f.Home, "start.sh"), []byte("#!/bin/sh\n"+run+"-v pgdata:/data my/pg:$TAG\n")))
+	followAdvice("TAG=1", "rollcall replace db -- ./start.sh")
+	followAdvice("TAG=2", "rollcall replace db --compose") // The project has not created the running container.
+	followAdvice("TAG=1", "rollcall replace db --compose")
+	f.Sh("rollcall stop site-db-1 || [ $? = 5 ]; TAG=2 docker compose up -d")
+	assertNoRowLost("rollcall stop and docker compose up")
+	f.Sh("docker kill site-db-1; docker start site-db-1")
+	assertNoRowLost("a crash")
+}
