@@ -177,7 +177,7 @@ while :; do sleep 0.01; done
 	no(harness.WriteScript(filepath.Join(dir, "envoy"), []byte(script)))
 	ctx := harness.Context(t)
 	cmd := exec.CommandContext(ctx, harness.Binary, "envoy", "run", "--eds", localfleet.LoopbackAddr(harness.FreePort(t)),
-		"--envoy", filepath.Join(dir, "envoy"))
+		"--admin", "127.0.0.1:0", "--envoy", filepath.Join(dir, "envoy"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	no(cmd.Start())
 	for _, name := range []string{"up", "signalled"} {
