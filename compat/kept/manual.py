@@ -83,7 +83,12 @@ def check_bootstrap(run: Run, envoy: str, bootstrap: Path) -> None:
     copy, log = run.folder / bootstrap.name, f"{bootstrap.name}.log"
     copy.write_text(text)
     process = run.start(envoy, "-c", copy, "--disable-hot-restart", "--concurrency", 1, log=log, cwd=run.folder)
-    connect = connect_to_site if bootstrap.name == "https.yaml" else connect_to_listener
+    # The public Envoys serve only routes.
+    public: dict[str, Callable[[], http.client.HTTPConnection]] = {
+        "https.yaml": connect_to_site,
+        "own-listener.yaml": partial(connect_to_listener, SITE),
+    }
+    connect = public.get(bootstrap.name, connect_to_listener)
     until(lambda: process.poll() is not None or greets(connect))
     works = process.poll() is None and until(partial(greets, connect), 5)
     if run.holds(works, f"manual: an Envoy with {bootstrap.name} serves nothing: {last(run.log(log))}"):
@@ -116,8 +121,8 @@ def caller_metrics() -> Found:
     return documents.metrics(get(8080, "/metrics"), "rollcall_caller_")
 
 
-def connect_to_listener() -> http.client.HTTPConnection:
-    connection = http.client.HTTPConnection("myservice")
+def connect_to_listener(host: str = "myservice") -> http.client.HTTPConnection:
+    connection = http.client.HTTPConnection(host)
     connection.sock = socket.create_connection(("127.0.0.1", 10000), 60)
     return connection
 
