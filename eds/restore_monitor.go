@@ -22,10 +22,12 @@ func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {
 // monitorRestore runs the RestoreMonitor, if there is one, until ctx is done.
 func (b *baseParts) monitorRestore(ctx context.Context) {
 	if monitor := b.restoreMonitor(); monitor != nil {
-		monitor.Run(ctx, func(since time.Time) bool {
-			return b.dismissals.Current().Covers(string(finding.KindRestored), "", "", since)
-		})
+		monitor.Run(ctx, b.isRestoreConfirmed)
 	}
+}
+
+func (b *baseParts) isRestoreConfirmed(since time.Time) bool {
+	return b.dismissals.Current().Covers(string(finding.KindRestored), "", "", since)
 }
 
 // restoreStatus describes an unconfirmed restore for the status report. It returns nil if there is none.

@@ -87,9 +87,10 @@ func newRestore() *cobra.Command {
 		Long: `Replaces the contents of --data-dir with an archive from rollcall backup. Stop the EDS
 server first. The replaced files are kept in a subdirectory.
 
-The fleet gets a new gossip key, which machines fetch by themselves. Revocations made
-after the backup are lost, so rollcall status reports a problem until you have
-repeated them and run "rollcall dismiss restored".
+The fleet gets a new gossip key, which machines fetch by themselves. The revocations in
+the replaced database are kept. Others that were made after the backup are lost, so
+operators' machines cannot make changes until you have repeated them and run
+"rollcall dismiss restored" on an EDS server's machine.
 
 Restore only if no EDS server of the fleet is left. Otherwise, invite a replacement from
 a server that still runs, which loses nothing.`,
@@ -143,7 +144,8 @@ func describeRestore(r eds.Restored, dataDir string) string {
 	// The archive cannot show which logins came later, and a route from a label would publish such a service.
 	b.WriteString("Any login that was set after the backup is lost. Stop such a service until you have set its login again.\n")
 	if r.HasCA {
-		b.WriteString("Next: start the EDS server, and repeat any revocations that were made after the backup.\n")
+		b.WriteString("Next: start the EDS server. On this machine, repeat any revocations that `rollcall machines` does not " +
+			"show,\nand run `rollcall dismiss restored`. Until then, operators' machines cannot make changes.\n")
 	} else {
 		b.WriteString("Next: start the EDS server with the same keys and certificates as before.\n")
 	}

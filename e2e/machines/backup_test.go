@@ -107,3 +107,33 @@ func TestMachineWithNewerKeysRevealsARestoreFromCopiedFiles(t *testing.T) {
 	awaitRestoreConfirmed(j, first)
 	j.AwaitOutput(good, "rollcall join; cat /etc/rollcall/machine/gossip.key", strings.TrimSpace(oldKeys))
 }
+
+func TestRestoreReadmitsNoRevokedOperatorToWrite(t *testing.T) {
+	harness.Parallel(t)
+	const first, desk, stolen = "10.0.0.5", "10.0.0.7", "10.0.0.8"
+	const change = "rollcall route set shop.example.org shop --ahead"
+	j := lan.New(t, first, desk, stolen)
+	server := j.StartFirstServer(first, "rollcall eds --ip "+first)
+	j.Script(desk, j.Script(first, "rollcall invite --role operator")+" --name desk")
+	j.Script(stolen, j.Script(first, "rollcall invite --role operator")+" --name stolen")
+	j.Script(first, "rollcall backup fleet.tar.gz; rollcall machines revoke stolen --yes")
+	restore := func() {
+		j.Script(first, "rollcall restore fleet.tar.gz")
+		server = j.StartOn(first, "rollcall eds")
+		j.AwaitOutput(desk, "rollcall machines", "desk")
+	}
+
+	j.StopServer(server)
+	restore()
+	j.AssertOutput(desk, "! "+change+" 2>&1", "`rollcall dismiss restored`")
+	j.Script(first, "rollcall dismiss restored")
+	j.Script(desk, change)
+	j.AssertOutput(stolen, "! "+change+" 2>&1", "revoked")
+
+	j.StopServer(server)
+	must.NoError(t, os.RemoveAll(j.DataDir(first)))
+	restore()
+	for _, command := range []string{change, "rollcall dismiss restored", "rollcall invite --role operator"} {
+		j.AssertOutput(stolen, "! "+command+" 2>&1", "on an EDS server's machine")
+	}
+}

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/internal/database"
@@ -112,6 +115,58 @@ func TestFailedRestoreChangesNothing(t *testing.T) {
 			key := must(os.ReadFile(filepath.Join(dir, KeyFile)))(t)
 			if entries := must(os.ReadDir(dir))(t); len(entries) != 2 || !bytes.Equal(before, after) || string(key) != "old key\n" {
 				t.Errorf("the directory has changed, and has %v", entries)
+			}
+		})
+	}
+}
+
+// changeMachines opens the machines of a stopped server for the duration of change.
+func changeMachines(t *testing.T, dir string, change func(*joinserver.Store)) {
+	t.Helper()
+	db := openDB(t, dir)
+	change(must(joinserver.NewStore(db, uuid.New(), func(string) {}, slog.New(slog.DiscardHandler)))(t))
+	must(0, db.Close())(t)
+}
+
+func TestRestoreKeepsTheRevocationsOfTheReplacedDatabase(t *testing.T) {
+	join := func(s *joinserver.Store, name string) {
+		must(s.Upsert(joinserver.Machine{Key: name, Name: name, CertExpiry: time.Now().Add(time.Hour)}))(t)
+	}
+	for name, c := range map[string]struct {
+		isOtherFleet, isDamaged bool
+		want                    string
+	}{
+		"the same fleet":     {want: "early:revoked late:revoked successor:valid "},
+		"another fleet":      {isOtherFleet: true, want: "early:valid "},
+		"a damaged database": {isDamaged: true, want: "early:valid "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, authority := newFleet(t)
+			changeMachines(t, dir, func(s *joinserver.Store) { join(s, "early") })
+			archive := archiveOf(t, dir)
+			if c.isOtherFleet {
+				dir, _ = newFleet(t)
+			}
+			changeMachines(t, dir, func(s *joinserver.Store) {
+				for _, name := range []string{"early", "late"} {
+					join(s, name)
+					must(s.Revoke(name, "operator", nil))(t)
+				}
+				join(s, "successor")
+			})
+			if c.isDamaged {
+				must(0, os.Truncate(filepath.Join(dir, database.File), 100))(t)
+			}
+
+			must(Restore(bytes.NewReader(archive), restoreOptions(dir, authority)))(t)
+			var got strings.Builder
+			changeMachines(t, dir, func(s *joinserver.Store) {
+				for _, m := range s.Machines() {
+					got.WriteString(m.Name + map[bool]string{true: ":revoked ", false: ":valid "}[m.IsRevoked()])
+				}
+			})
+			if got.String() != c.want {
+				t.Errorf("the machines are %q, want %q", got.String(), c.want)
 			}
 		})
 	}

@@ -53,7 +53,7 @@ func TestRestartedServerDoesNotWaitForAFormerPeer(t *testing.T) {
 			return err
 		},
 		"known only from a backup": func(_ *testing.T, db database.Transactor) error {
-			_, err := MarkRestored(db, nil, time.Now(), time.Now())
+			_, err := MarkRestored(db, nil, ReplacedMachines{}, time.Now(), time.Now())
 			return err
 		},
 	} {

@@ -123,7 +123,7 @@ func TestRestoreListsTheMachinesThatWereLetIn(t *testing.T) {
 	if _, _, err := store.Invite(Invitation{Role: joinclient.Upstream, MaxUses: 1}, time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := MarkRestored(db, nil, now.Add(-day), now); err != nil {
+	if _, err := MarkRestored(db, nil, ReplacedMachines{}, now.Add(-day), now); err != nil {
 		t.Fatal(err)
 	}
 
