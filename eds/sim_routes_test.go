@@ -97,12 +97,18 @@ func TestSameServiceWinsARouteConflictAfterServersRestart(t *testing.T) {
 			restart(which...)
 			assertOwner(fmt.Sprintf("after a restart of %v", which), "web")
 		}
-		if err := first.Leave(t.Context()); err != nil {
-			t.Fatal(err)
+		returnAfter := func(absence time.Duration) {
+			if err := first.Leave(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			assertOwner("after web's last member has left", "api")
+			time.Sleep(absence)
+			first = w.upstreamWithRoute(rival, "web", host)
 		}
-		assertOwner("after web's last member has left", "api")
-		first = w.upstreamWithRoute(rival, "web", host)
-		assertOwner("after web has returned", "api")
+		returnAfter(9 * time.Minute)
+		assertOwner("after web has returned in time", "web")
+		returnAfter(10 * time.Minute)
+		assertOwner("after web has returned too late", "api")
 		restart(0, 1)
 		assertOwner("after a restart of both", "api")
 	})

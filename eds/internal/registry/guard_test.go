@@ -124,8 +124,10 @@ func TestMassRemovalGuardKeepsEndpointsInServiceWhenMostStopAnswering(t *testing
 		"the guard ends if gossip forgets the members": guardHoldsSix + `
 			keep
 			30s all forgotten
+			want guard off
+			11m
 			want quiet
-			31s all join
+			11m1s all join
 			want guard off
 			want served g-j`,
 		"an endpoint is held again after a manual endpoint at its address is removed": guardHoldsSix + `

@@ -7,7 +7,7 @@ import (
 
 func TestRequestsWaitWhileTheLastEndpointOfAServiceRestarts(t *testing.T) {
 	for name, lines := range map[string]string{
-		"from the start of a stop":         "1s a draining; want hold on; 9s a left; 30s want hold on; 31s want hold off; want quiet",
+		"from the start of a stop":         "1s a draining; want hold on; 9s a left; 30s want hold on; 31s want hold off; 11m want quiet",
 		"after a crash":                    "a dead; want hold on",
 		"through a machine's shutdown":     "a unhealthy; want hold on; 5s a left; want hold on",
 		"until an endpoint is served":      "a left; 5s b join and b good; want hold off",

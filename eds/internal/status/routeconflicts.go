@@ -16,10 +16,16 @@ func routeConflictText(c route.Conflict) string {
 	if !c.IsNextInLine {
 		return text
 	}
-	args := shellword.Join([]string{c.Route.String(), c.HeldBy})
-	if strings.HasPrefix(c.HeldBy, "-") {
+	return text + fmt.Sprintf("; %s serves the route while no copy of %s is running, and keeps it after %.0f minutes; "+
+		"to settle this, remove one of the claims, or run either `%s` or `%s`",
+		c.Service, c.HeldBy, route.ReservedFor.Minutes(), routeSetCommand(c, c.HeldBy), routeSetCommand(c, c.Service))
+}
+
+// routeSetCommand returns the command that gives the route of c to a service.
+func routeSetCommand(c route.Conflict, service string) string {
+	args := shellword.Join([]string{c.Route.String(), service})
+	if strings.HasPrefix(service, "-") {
 		args = "-- " + args // Members choose their own service names, which must not be read as flags.
 	}
-	return text + fmt.Sprintf("; %s takes over and keeps the route as soon as no copy of %s is running, as in a restart; "+
-		"to prevent that, run `rollcall route set %s`", c.Service, c.HeldBy, args)
+	return "rollcall route set " + args
 }

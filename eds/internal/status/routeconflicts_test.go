@@ -8,12 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-func TestRouteConflictSaysThatARestartHandsOverTheRoute(t *testing.T) {
+func TestRouteConflictOffersACommandForEachService(t *testing.T) {
 	const reason = "staging was not granted the route *.example.org: shop has it"
 	for isNextInLine, want := range map[bool]string{
 		false: reason,
-		true: reason + "; staging takes over and keeps the route as soon as no copy of shop is running, as in a restart; " +
-			"to prevent that, run `rollcall route set '*.example.org' shop`",
+		true: reason + "; staging serves the route while no copy of shop is running, and keeps it after 10 minutes; " +
+			"to settle this, remove one of the claims, or run either `rollcall route set '*.example.org' shop` or " +
+			"`rollcall route set '*.example.org' staging`",
 	} {
 		snap := settled()
 		snap.Routes = &route.Table{Conflicts: []route.Conflict{{
@@ -31,7 +32,7 @@ func TestRouteConflictSaysThatARestartHandsOverTheRoute(t *testing.T) {
 
 func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
 	text := routeConflictText(route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/"}, HeldBy: "--yes", IsNextInLine: true})
-	if want := "`rollcall route set -- h --yes`"; !strings.HasSuffix(text, want) {
-		t.Errorf("the text is %q, want it to end with %s", text, want)
+	if want := "`rollcall route set -- h --yes`"; !strings.Contains(text, want) {
+		t.Errorf("the text is %q, want it to contain %s", text, want)
 	}
 }

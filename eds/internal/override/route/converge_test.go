@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -22,10 +23,11 @@ type server struct {
 	services map[string]Service // The services that this server knows from gossip.
 	holders  map[fleet.Route]stampedHolder
 	table    *Table
+	now      time.Time
 }
 
 func (s *server) input(settled bool) Input {
-	in := Input{Previous: s.table}
+	in := Input{Now: s.now, Previous: s.table}
 	for _, name := range slices.Sorted(maps.Keys(s.services)) {
 		service := s.services[name]
 		service.Alive = service.Alive || !settled
@@ -118,7 +120,8 @@ func TestServersConvergeOnTheSameRouteTable(t *testing.T) {
 	})
 }
 
-// Whatever other services do, a service keeps a route for as long as it claims it and has members.
+// Whatever other services do, a service keeps a route for as long as it claims it and has members. Only a holder that
+// returns takes a route back.
 func TestLiveServiceKeepsItsRouteAgainstLaterClaims(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, clock := &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}, 0
@@ -128,12 +131,14 @@ func TestLiveServiceKeepsItsRouteAgainstLaterClaims(t *testing.T) {
 			now := Service{Name: rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "name"), Alive: rapid.Bool().Draw(t, "alive"), Routes: routes.Draw(t, "routes")}
 			slices.SortFunc(now.Routes, fleet.Route.Compare)
 			before, was := s.table, maps.Clone(s.services)
+			mayRegain := !was[now.Name].Alive && now.Alive && before != nil && slices.ContainsFunc(
+				before.absences.reservations(s.now), func(h Holder) bool { return h.Service == now.Name })
 			if s.services[now.Name] = now; disk {
 				s.decide(&clock)
 			} else {
 				s.table = Resolve(s.input(true))
 			}
-			if before == nil {
+			if before == nil || mayRegain {
 				continue
 			}
 			for _, r := range before.Rules {

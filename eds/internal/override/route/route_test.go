@@ -105,11 +105,13 @@ func TestServiceThatIsDownLosesItsRouteToALiveService(t *testing.T) {
 	table = Resolve(Input{Services: both, Previous: table, Holders: []Holder{{at("h"), "a"}}})
 	expect(t, "once a has no members", rules(table), "h -> b")
 	expect(t, "conflicts", conflicts(table))
+	later := time.Time{}.Add(ReservedFor)
+	table = Resolve(Input{Now: later, Services: both, Previous: table, Holders: []Holder{{at("h"), "a"}}})
 	if list := table.UnrecordedHolders([]Holder{{at("h"), "a"}}); len(list) != 1 || list[0].Service != "b" {
 		t.Errorf("the unrecorded holders are %v, want only b", list)
 	}
 	both[1].Alive = false
-	expect(t, "once neither has members", rules(Resolve(Input{Services: both, Previous: table})), "h -> b")
+	expect(t, "once neither has members", rules(Resolve(Input{Now: later, Services: both, Previous: table})), "h -> b")
 }
 
 // Otherwise the service could take the route back at any time from the service that has held it since.
