@@ -46,7 +46,7 @@ func TestOperatorsOverrideOneHost(t *testing.T) {
 	})
 }
 
-func TestForcedHostIsAlwaysServed(t *testing.T) {
+func TestForcedHostIsServedUntilItsProcessDies(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()
@@ -60,20 +60,16 @@ func TestForcedHostIsAlwaysServed(t *testing.T) {
 	h.RequestService(http.StatusNoContent, http.MethodDelete, "")
 	h.AwaitUpstreams(a, b)
 
-	a.Kill() // overrides the proof that it is dead
+	a.Kill() // Another program may get its port.
 	h.AwaitUpstreams(b)
-	has := func(want bool) {
-		h.Eventually("the dead host in envoy", func(ctx context.Context) error {
-			healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
-			if got := strings.Contains(strings.Join(healthy, " "), localfleet.LoopbackAddr(a.Port)); err == nil && got != want {
-				err = fmt.Errorf("envoy uses %q, want %s among them: %v", healthy, localfleet.LoopbackAddr(a.Port), want)
-			}
-			return err
-		})
-	}
-	has(true)
+	h.Eventually("the dead host has left envoy", func(ctx context.Context) error {
+		healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
+		if err == nil && len(healthy) != 1 {
+			err = fmt.Errorf("envoy uses %q, want only the live host", healthy)
+		}
+		return err
+	})
 	h.RequestOverride(204, "DELETE", a.ID, "")
-	has(false)
 }
 
 // A request in flight finishes on a host that is drained, or even excluded.

@@ -88,7 +88,8 @@ func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testin
 		{auto, Endpoint{State: StateHealthy, Served: true}, "it answers"},
 		{auto, Endpoint{State: StateHealthy, Override: by(override.Drain, "")}, "drained" + ann},
 		{auto, Endpoint{State: StateHealthy, Override: by(override.Exclude, "")}, "excluded" + ann},
-		{auto, Endpoint{State: StateDead, Override: by(override.Force, "")}, "forced into service" + ann + "; its ports refuse connections"},
+		{auto, Endpoint{State: StateUnhealthy, basis: basisSelfReported, Override: by(override.Force, "")}, "forced into service" + ann + "; it reports that it is unhealthy"},
+		{auto, Endpoint{State: StateDead, Override: by(override.Force, "")}, "its ports refuse connections; the force has no effect until a process registers this address again, because another program may have its port by now"},
 		{auto, Endpoint{State: StateDead, Override: &override.Override{Weight: 2}}, "its ports refuse connections"},
 		{pinned, Endpoint{State: StateHealthy, Source: Gossip}, "not in the list pinned" + ann},
 		{pinned, Endpoint{State: StateDead, Source: Manual, Served: true}, "pinned" + ann + "; its ports refuse connections"},
@@ -109,7 +110,7 @@ func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testin
 	}
 }
 
-func TestEndpointExplanationHasTheSameCodeWhetherTheEndpointIsHealthyOrDead(t *testing.T) {
+func TestEndpointExplanationHasTheSameCodeWhetherTheEndpointIsHealthyOrRefusing(t *testing.T) {
 	pinned := Service{Mode: override.Pin}
 	for want, tt := range map[string]struct {
 		s Service
@@ -126,7 +127,7 @@ func TestEndpointExplanationHasTheSameCodeWhetherTheEndpointIsHealthyOrDead(t *t
 		"guarded":       {h: Endpoint{Held: true}},
 		"address_taken": {s: Service{Endpoints: []*Endpoint{{ID: uuid.UUID{1}}}}},
 	} {
-		for _, tt.h.State = range []string{StateHealthy, StateDead} {
+		for _, tt.h.State = range []string{StateHealthy, StateRefusing} {
 			if got := tt.s.CauseCode(&tt.h); got != want {
 				t.Errorf("the code of a %s endpoint is %q, want %q", tt.h.State, got, want)
 			}

@@ -38,7 +38,7 @@ func TestOverridesApplyToAContainersPortOnlyWhileTheContainerMayHaveIt(t *testin
 	}{
 		"a forced, unhealthy container":                      {unhealthy, overrides{force}, true},
 		"a forced container that has exited":                 {gone, overrides{force}, false},
-		"a forced process that is not a container":           {upstream(1, exited), overrides{force}, true},
+		"a forced process that has exited":                   {upstream(1, exited), overrides{force}, false},
 		"a container that is drained by name":                {running, overrides{drainByName}, false},
 		"the pinned address of that container":               {running, overrides{pinnedPage, drainByName}, false},
 		"that address after the container has exited":        {gone, overrides{pinnedPage, drainByName}, true},

@@ -46,13 +46,13 @@ func TestDampingDelaysTheReturnOfAFlappingEndpoint(t *testing.T) {
 			195s
 			want served a b
 			want quiet`,
-		"there is no delay if the only other endpoint is forced and dead": `
+		"there is no delay if the only other endpoint is forced and failing": `
 			a b join
 			all good
 			1s a dead
 			2s a good
 			3s a dead
-			force b and b dead
+			force b and b failing
 			4s a good
 			want served a b
 			want a healthy`,

@@ -90,9 +90,10 @@ func TestManuallyAddedAddressIsWithdrawnWhenTheProcessRegisteredThereExits(t *te
 			want served a-c`,
 		"force": `
 			force at a
-			keep a
 			1s a draining
-			2s a left and port a dead`,
+			want served a b
+			2s a left and port a dead
+			want served b`,
 		"a pin": `
 			pin a
 			keep a

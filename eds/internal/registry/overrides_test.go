@@ -38,18 +38,32 @@ func TestDrainingOrForcingAnEndpointTakesPrecedenceOverItsHealth(t *testing.T) {
 			want a unhealthy
 			release a b
 			want served none`,
-		"force serves a dead endpoint": `
+		"force serves an endpoint that does not answer": `
 			a b join
 			all good
-			a dead
+			a failing
 			want served b
 			force a
 			want served a b
-			1s a lost
+			1s a lost and a silent
 			1h a forgotten
 			want served a b
 			release a
 			want served b`,
+		"force has no effect once the process has died or left": `
+			a b c join
+			all good
+			force at a b
+			1s a dead and b left
+			want served c`,
+		"force by address applies to the next process that registers there": `
+			a b join
+			all good
+			force at a
+			1s a left
+			want served b
+			2s a2 join and a2 unhealthy
+			want served a2 b`,
 		"force serves an endpoint whose successor gossip lost before any probe reached it": `
 			a a2 join
 			a good
@@ -71,10 +85,10 @@ func TestDrainingOrForcingAnEndpointTakesPrecedenceOverItsHealth(t *testing.T) {
 			want a damped until 5s
 			5s
 			want served a b`,
-		"a forced dead endpoint is not held, and is removed on release": `
+		"a forced failing endpoint is not held, and is removed on release": `
 			a b join
 			all good
-			a dead
+			a failing
 			force a
 			want held none
 			10s release a
@@ -84,7 +98,7 @@ func TestDrainingOrForcingAnEndpointTakesPrecedenceOverItsHealth(t *testing.T) {
 			a b join
 			all good
 			force a
-			1s a dead
+			1s a failing
 			2s b answer
 			3s b answer
 			4s release a

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -97,7 +98,10 @@ func (s *script) outranked(h *Endpoint) bool {
 	return false
 }
 
-func forced(h *Endpoint) bool { return h.Override != nil && h.Override.State == override.Force }
+func forced(h *Endpoint) bool {
+	hasExited := !h.Probe && (h.State == StateDead || h.State == StateLeft)
+	return h.Override != nil && h.Override.State == override.Force && !hasExited
+}
 
 func TestEndpointKnownToBeUnusableIsServedOnlyIfAnOperatorForcesIt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -292,7 +296,7 @@ func TestRegistryDropsAllStateAfterMembersAndOverridesAreGone(t *testing.T) {
 		s.mode = ""
 		clear(s.overrides)
 		s.decide()
-		s.in.Now = s.in.Now.Add(3 * time.Minute)
+		s.in.Now = s.in.Now.Add(route.ReservedFor)
 		s.decide()
 		if len(s.registry.states) != 0 || len(s.snap.Services) != 0 || !s.due.IsZero() {
 			t.Fatalf("the states are %v and the next call is due at %v, want neither\n%s", s.registry.states, s.due, s)

@@ -47,7 +47,11 @@ func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 		add("override", state+attribution(o))
 	}
 	if ignored := s.DescribeIgnoredForce(ep); ignored != "" {
-		add("container", ignored)
+		rule := "address"
+		if ep.HasLostPort {
+			rule = "container"
+		}
+		add(rule, ignored)
 	}
 	if ep.Warmth > 0 && ep.basis != basisOnTrial {
 		add("warmup", fmt.Sprintf("it is new: it gets %d %% of its weight during warm-up, as set%s",
