@@ -127,3 +127,16 @@ func CheckText(what, s string) error {
 // isUnprintable reports whether r is a control character, a line break, a change of writing direction or an invisible
 // character. Such characters could make one name look like another.
 func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }
+
+// CheckProject returns an error unless name is empty or has the characters that Compose allows in a project's name.
+func CheckProject(name string) error {
+	isInvalid := func(r rune) bool {
+		isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		isDigit := '0' <= r && r <= '9'
+		return !isLetter && !isDigit && !strings.ContainsRune("-_.", r)
+	}
+	if strings.ContainsFunc(name, isInvalid) {
+		return fmt.Errorf("project name %.60q: want only letters, digits, hyphens, underscores and dots", name)
+	}
+	return nil
+}

@@ -34,6 +34,8 @@ var longestFields = map[string]wireMember{
 	"x": {Signed: strings.Repeat("A", signatureFieldSize-len(`,"x":""`))},
 
 	"pc": {PortChoice: PortFixed},
+	"cp": {Project: "shop"},
+	"ci": {Implicit: true},
 	"sp": {wireSettings: wireSettings{StripPrefix: "true"}},
 	"in": {wireSettings: wireSettings{Internal: "true"}},
 	"st": {wireSettings: wireSettings{Sticky: "true"}},

@@ -31,7 +31,7 @@ var containersCommands = map[string]string{
 	`[ "$code" = 0 ] || [ "$code" = 5 ] || exit "$code"`: "TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated",
 	"done": "TestReleaseManualUpdatesMachinesInTurn",
 
-	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestReleaseAgentRunsInAContainer",
+	"docker run -d --name rollcall-agent --restart always --network host --pid host --cgroupns host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestReleaseAgentRunsInAContainer",
 }
 
 func TestContainersCommandsAreCovered(t *testing.T) {

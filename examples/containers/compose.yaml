@@ -6,6 +6,7 @@ services:
     command: [agent]
     network_mode: host # The agent registers the machine's own address.
     pid: host # This lets the agent notice an exit before the container engine does.
+    cgroup: host # This lets the agent see which program has the port of a container with host networking.
     user: "0" # Only root may use the engine's socket.
     read_only: true
     volumes:
@@ -20,7 +21,7 @@ services:
     # The engine publishes this on a free port, and only on the machine's private address.
     ports: ["${PRIVATE_IP:?the private address of this machine}::8000"]
     labels:
-      rollcall.service: "" # An empty value means the name of the Compose service, web.
+      rollcall.service: web # The name is valid in the whole fleet, so no other project should use it.
       rollcall.health: /
 
   api:

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"log/slog"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -43,6 +44,7 @@ func (ep *localEndpoint) recordCheck(verdict run.Verdict, result error, logger *
 	ep.health, ep.healthDetail = verdict.Health, verdict.Detail
 	ep.lastFailure = sanitize.Shorten(run.SummarizeResult(result), maxFailureBytes)
 	ep.isCheckRejected = run.IsRejection(result)
+	_, ep.isPortTaken = errors.AsType[portTakenError](result)
 	log := logger.With("service", ep.Member.Service, "address", ep.Member.Endpoint.Addr)
 	switch {
 	case ep.firstCheck() == FirstCheckRejected && !ep.hasLoggedAdvice:

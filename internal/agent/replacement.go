@@ -130,6 +130,8 @@ func (ep *localEndpoint) whyNotRegistered() (reason string, refused bool) {
 		return ep.loggedError, true
 	case isUnregistered(ep.lastReply):
 		return ep.lastReply.Cause, ep.lastReply.Rejected
+	case ep.isPortTaken && ep.isUnchecked():
+		return ep.lastFailure + ": stop that program, or give the container another port", true
 	case ep.IsImageCheckPending():
 		return ep.NotReadyReason, false
 	case ep.isUnchecked():

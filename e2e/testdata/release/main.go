@@ -6,7 +6,7 @@
 //	check  exits with 0, for use as a HEALTHCHECK
 //	write  creates the file in its second argument and exits, for use as a hook
 //
-// With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
+// With any other argument, it responds on $PORT or else 8080, after the delay in the request's path, such as /2s. The body is
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
 // if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz, and with "warm"
 // for all requests in the first 6 s. Otherwise it is 404 for /missing. For 15 s after the file /stall was written,
@@ -14,6 +14,7 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"log"
 	"net/http"
@@ -42,7 +43,7 @@ func main() {
 	}
 	id, started := uuid.NewString(), time.Now()
 	var requests atomic.Int64
-	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
+	server := http.Server{Addr: ":" + cmp.Or(os.Getenv("PORT"), "8080"), ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/healthz" && isStalled() {
 				<-r.Context().Done()

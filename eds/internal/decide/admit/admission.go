@@ -55,6 +55,7 @@ type Admission struct {
 	gate             *gate
 	routePermissions *route.Permissions
 	permissionKeys   *keyfile.Services // The service keys from which routePermissions was built.
+	projects         projectResolver
 	protocols        protocolResolver
 	logWindowStart   time.Time // Start of the minute for which logged counts warnings.
 	logged           int
@@ -141,6 +142,7 @@ func (a *Admission) Admit(
 	if r.ToProveChanged { // Members that are in service keep their proofs.
 		a.challenger.Watch(r.ToProve, func() map[uuid.UUID]bool { return observed.Snapshot.InService() })
 	}
+	a.projects.apply(&r, observed.Projects)
 	a.protocols.apply(&r, overrides, observed)
 	a.refused.Store(&r.Refused)
 	r.Rights = a.currentPermissions()
