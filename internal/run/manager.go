@@ -59,7 +59,8 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	)
 	for {
 		s := member.Status()
-		if line := systemd.WithRestartWarning(statusLine(s), s.Needed); line != lastStatus {
+		line := systemd.WithEndpoint(systemd.WithRestartWarning(statusLine(s), s.Needed), s.Service, s.Address)
+		if line != lastStatus {
 			m.Notify(systemd.Status(line))
 			lastStatus = line
 		}

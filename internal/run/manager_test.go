@@ -37,6 +37,8 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 	unlinked.Gossip = netip.MustParseAddrPort("10.0.0.7:7951")
 	unlinked.Unlinked = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:7946")}
 	rejected.Refused = "no UDP"
+	named := serves
+	named.Service, named.Address = "shop", netip.MustParseAddrPort("10.0.0.7:9001")
 	noShare, needed := waits, serves
 	noShare.NoShare, needed.Needed = "version=2 gets 0 %", "95 % would fail"
 	const unaccepted = "STATUS=no EDS server has accepted the endpoint: check that TCP and UDP to 10.0.0.7:7951 are allowed"
@@ -53,6 +55,7 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 		"its version has 0%":       {stubRegistration{joined: done, ready: never, status: noShare}, true, time.Hour, []string{"STATUS=the service's split keeps it out: version=2 gets 0 %"}},
 		"the last of its group":    {stubRegistration{joined: done, ready: done, status: needed}, true, time.Hour, []string{"STATUS=in service; warning: 95 % would fail"}},
 		"not accepted yet":         {stubRegistration{joined: done, ready: never, status: unlinked}, false, time.Hour, []string{unaccepted, "READY=1", "ERRNO=115"}},
+		"with its endpoint":        {stubRegistration{joined: done, ready: done, status: named}, true, time.Hour, []string{"STATUS=shop at 10.0.0.7:9001: in service"}},
 		"rejected":                 {stubRegistration{joined: done, ready: never, status: rejected}, false, time.Hour, []string{"STATUS=an EDS server refuses the endpoint: no UDP", "READY=1", "ERRNO=111"}},
 		"drains":                   {stubRegistration{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
 	} {

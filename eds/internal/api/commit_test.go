@@ -112,7 +112,7 @@ func sameChanges() map[string]sameChange {
 		"merge a closed port":     create("POST"+path, "merge", list("9"), "refuses connections"),
 		"merge a registered port": create("POST"+path, "merge", list("8081"), "also registered"),
 		"split to nothing":        create("PUT"+path+"/split", "split", absent, "left with no endpoint"),
-		"ramp without abort_on":   create("PUT"+path+"/split", "split", rampFields, "never rolled back"),
+		"ramp with abort_on none": create("PUT"+path+"/split", "split", rampFields+`,"abort_on":["none"]`, "never rolled back"),
 		"unused setting":          set(`"compress":true`, "has no effect"),
 		"wrong login":             set(`"forward_auth":"gate/x"`, "gets 503"),
 		"route":                   change(none, `PUT /routes/a.test {"service":"myservice"}`, route, ""),

@@ -176,20 +176,6 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 	}
 }
 
-func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, done := startRamp(t), uint64(1000) // before the ramp
-		r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
-			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.2:80"): {Recent: loadstats.Requests{Done: 900, Failed: 900}, Total: loadstats.Requests{Done: done, Failed: done}}}
-		}
-		r.after(time.Second, 0)
-		done += 4
-		r.after(time.Second, 0)
-		done++
-		r.after(time.Second, split.RolledBack)
-	})
-}
-
 func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 	for name, trouble := range map[string]func(*rampFixture){
 		"endpoint 10.0.0.2:80 is dead": func(r *rampFixture) {
@@ -200,7 +186,6 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 			web.Guard = &registry.Guard{Held: 1}
 			r.snap = registrytest.Settled(web)
 		},
-		"20 of its last 100 attempts failed": func(r *rampFixture) { r.failed = 20 },
 		`client "edge-1" rejected an update`: func(r *rampFixture) { r.nack = &ledger.NACK{At: time.Now()} },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,4 +1,4 @@
-package member
+package operator
 
 import (
 	"slices"

@@ -1,9 +1,8 @@
-package member
+package operator
 
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 
 func newRollingRestart() *cobra.Command {
 	var dryRun bool
+	r := restarter{remote: remoteFlags{timeout: countsGracePeriod}}
 	c := &cobra.Command{
 		Use:   "rolling-restart UNIT...",
 		Short: "Restart systemd units one at a time",
@@ -29,9 +29,11 @@ must be in service on every Envoy too.
 If a restart fails or an EDS server rejects the application, the command stops so that the
 remaining services keep running, and prints how to continue.
 
-The command checks only the application's health, and not its requests, so it also spreads a
-release that passes its check but fails every request. To have such a release rolled back,
-use a ramp instead (see "rollcall split --help").
+The command also stops if an application answers no requests, or if clearly more of them fail
+than at the service's other endpoints, apart from its first 12s. It watches the first instance
+of a service for 20s, or up to a minute if there are few requests, and the others for 5s. While
+an instance looks worse, it watches for up to three minutes more. If a unit has no endpoint, or
+no EDS server has counts for it, the command says so and continues.
 
 The command does not look at other machines. Run it on one machine at a time, while another
 machine serves.
@@ -53,10 +55,13 @@ rollcall-eds goes first, because EDS servers must be upgraded before everything 
 				_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(units, "\n"))
 				return err
 			}
-			return restartEach(c.Context(), c.OutOrStdout(), c.ErrOrStderr(), units)
+			return r.restartEach(c, units)
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the units in order without restarting them")
+	c.Flags().BoolVar(&r.ignoresRequests, "ignore-failing-requests", false,
+		"do not watch the requests, for example while a database is down")
+	r.remote.addConnectionFlags(c)
 	return c
 }
 
@@ -69,7 +74,15 @@ func serverFirst(units []string) []string {
 	return slices.Concat(units[i:i+1], units[:i], units[i+1:])
 }
 
-func restartEach(ctx context.Context, out, errOut io.Writer, units []string) error {
+// restarter holds the flags and the state of one run of rolling-restart.
+type restarter struct {
+	remote          remoteFlags
+	ignoresRequests bool
+	passed          []string // The services of which an instance has passed its watch.
+}
+
+func (r *restarter) restartEach(c *cobra.Command, units []string) error {
+	ctx, out, errOut := c.Context(), c.OutOrStdout(), c.ErrOrStderr()
 	for i, unit := range units {
 		// If systemd does not answer, the restart fails too, and says how to continue.
 		if warning, _ := systemd.RestartWarning(ctx, unit); warning != "" {
@@ -83,8 +96,29 @@ func restartEach(ctx context.Context, out, errOut io.Writer, units []string) err
 				unit, err, joinOrNone(units[i+1:]), quoteUnits(units[i:]))
 		}
 		fmt.Fprintln(out, "started after", time.Since(start).Round(10*time.Millisecond))
+		if r.ignoresRequests {
+			continue
+		}
+		if err := r.checkRequests(c, unit); err != nil {
+			return fmt.Errorf("%s: %w\nNot restarted: %s\n%s", unit, err, joinOrNone(units[i+1:]), r.adviseAfterWatch(ctx, unit, units[i+1:]))
+		}
 	}
 	return nil
+}
+
+// adviseAfterWatch says what to do with a unit that has started, but has not passed its watch.
+func (r *restarter) adviseAfterWatch(ctx context.Context, unit string, remaining []string) string {
+	command := shellword.Join(append([]string{"rollcall", "rolling-restart"}, r.remote.connectionArgs...))
+	if ctx.Err() != nil {
+		return fmt.Sprintf("To continue: %s %s", command, quoteUnits(append([]string{unit}, remaining...)))
+	}
+	quoted := shellword.QuoteAlways(unit)
+	advice := fmt.Sprintf("It still runs the new release. For its log, run: journalctl -u %s\n"+
+		"To go back, install the previous release, and run: %s %[1]s", quoted, command)
+	if len(remaining) > 0 {
+		advice += fmt.Sprintf("\nIf the failures are expected, continue with: %s --ignore-failing-requests %s", command, quoteUnits(remaining))
+	}
+	return advice
 }
 
 func joinOrNone(units []string) string {
