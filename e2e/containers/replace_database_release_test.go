@@ -12,14 +12,13 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
-	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// The image has only this script and its users. It runs the machine's PostgreSQL through read-only mounts.
+// The image has only this script and its users. Read-only mounts provide a shell, and PostgreSQL at PREFIX.
 const (
 	postgresScript = `#!/bin/sh
 set -e
-PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):$PATH
+PATH=PREFIX/bin:$PATH
 if [ ! -e /data/db ]; then
 	initdb --no-sync --auth trust /data/db
 	echo "host all all all trust" >>/data/db/pg_hba.conf
@@ -39,7 +38,7 @@ services:
     pull_policy: never
     restart: always
     ports: ["5432"]
-    volumes: ["/usr:/usr:ro", "pgdata:/data"]
+    volumes: ["/usr:/usr:ro", "PREFIX:PREFIX:ro", "pgdata:/data"]
     labels: {rollcall.service: db}
 volumes: {pgdata: {name: pgdata}}
 `
@@ -47,27 +46,25 @@ volumes: {pgdata: {name: pgdata}}
 	postgresWriter = `row=0
 while sleep 0.2; do
 	row=$((row + 1))
-	psql -qh 127.0.0.1 -U postgres -c "CREATE TABLE IF NOT EXISTS t (n int); INSERT INTO t VALUES ($row)" 2>/dev/null && echo "row $row."
+	PREFIX/bin/psql -qh 127.0.0.1 -U postgres -c "CREATE TABLE IF NOT EXISTS t (n int); INSERT INTO t VALUES ($row)" 2>/dev/null && echo "row $row."
 done`
 )
 
 func TestReleaseNoUpdateCommandLosesARowOfPostgreSQL(t *testing.T) {
 	harness.ParallelFirst(t)
-	prereq.Program(t, "pg_lsclusters", "postgresql")
+	prefix := filepath.Dir(filepath.Dir(harness.FetchCondaBinary(t, "postgres")))
 	f := newTwoServerFleet(t)
 	must.NoError(t, os.Mkdir(filepath.Join(f.Home, "pg"), 0o700))
 	for name, text := range map[string]string{"pg/start": postgresScript, "compose.yaml": postgresComposeFile, "write.sh": postgresWriter} {
-		must.NoError(t, os.WriteFile(filepath.Join(f.Home, name), []byte(text), 0o600))
+		must.NoError(t, os.WriteFile(filepath.Join(f.Home, name), []byte(strings.ReplaceAll(text, "PREFIX", prefix)), 0o600))
 	}
 	f.Sh(importPostgres)
-	const (
-		runUnlabelled = "docker run -d --restart always -p 5432 -v /usr:/usr:ro "
-		run           = runUnlabelled + "--label rollcall.service=db "
-		current       = "$(docker ps -q --filter label=rollcall.service=db)"
-	)
+	const current = "$(docker ps -q --filter label=rollcall.service=db)"
+	runUnlabelled := "docker run -d --restart always -p 5432 -v /usr:/usr:ro -v " + prefix + ":" + prefix + ":ro "
+	run := runUnlabelled + "--label rollcall.service=db "
 	f.Sh(run + "my/pg:1")
-	f.Start("rollcall envoy run --dynamic --eds " + fleetServer + " --listen 127.0.0.1:10001 --admin 127.0.0.1:9902 --tcp 127.0.0.1:5432=db")
-	writer := f.Start("sh write.sh")
+	f.StartOn(fleetServer, "rollcall envoy run --dynamic --listen 127.0.0.1:10001 --admin 127.0.0.1:9902 --tcp 127.0.0.1:5432=db")
+	writer := f.StartOn(fleetServer, "sh "+filepath.Join(f.Home, "write.sh"))
 	confirmed := func() []string { return regexp.MustCompile(`row \d+\.`).FindAllString(writer.Log(), -1) }
 	assertNoRowLost := func(update string) {
 		t.Helper()
@@ -79,7 +76,7 @@ func TestReleaseNoUpdateCommandLosesARowOfPostgreSQL(t *testing.T) {
 			return nil
 		}))
 		want := confirmed()
-		stored := f.Sh(`psql -qAth 127.0.0.1 -U postgres -c "SELECT concat(chr(32), n, chr(46)) FROM t" | sed s/^/row/`)
+		stored := f.Sh("docker exec " + current + " " + prefix + `/bin/psql -qAth 127.0.0.1 -c "SELECT n FROM t" | sed "s/.*/row &./"`)
 		if lost := slices.DeleteFunc(slices.Clone(want), func(row string) bool { return strings.Contains(stored, row) }); len(lost) > 0 {
 			t.Fatalf("after %s, %d of %d confirmed rows are missing", update, len(lost), len(want))
 		}

@@ -125,14 +125,14 @@ func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
 
 	output := f.ShExit(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
 	t.Log(output)
-	harness.AssertContains(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but most requests to",
+	harness.AssertContains(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "requests failed (other endpoints: 0 of",
 		"--ignore-failing-requests", "not replaced, and still running")
 	f.awaitImages("1", 0)
 
-	// Endpoints are not compared under a hashing policy, which leaves the slower verdict that every request fails.
+	// The rule is the same under a hashing policy, where the EDS server gives no penalty.
 	f.Script(fleetServer, "rollcall lb-policy shop ring_hash")
 	output = f.ShExit(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
-	harness.AssertContains(t, output, "undoing this step", "but all requests to", "not replaced, and still running")
+	harness.AssertContains(t, output, "undoing this step", "passes its health check, but", "not replaced, and still running")
 	f.awaitImages("1", 0)
 	f.Script(fleetServer, "rollcall lb-policy shop auto")
 
@@ -154,7 +154,7 @@ func TestLongReplaceIsUndoneIfMostRequestsFailBehindAStaticEnvoy(t *testing.T) {
 	defer load.Stop()
 
 	output := f.ShExit(1, "rollcall replace shop -- "+runShop+"my/shop:flaky")
-	harness.AssertContains(t, output, "undoing this step", "but most requests to", "not replaced, and still running")
+	harness.AssertContains(t, output, "undoing this step", "requests failed (other endpoints: 0 of", "not replaced, and still running")
 	f.awaitImages("1", 0)
 }
 

@@ -1,9 +1,12 @@
 package containers
 
 import (
+	"context"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
@@ -11,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // newTwoServerFleet returns a fleet with two containers of my/shop:1 and two EDS servers. The only Envoy reports to the
@@ -25,7 +29,7 @@ func newTwoServerFleet(t *testing.T) *containerFleet {
 		must.NoError(t, server.Await(harness.Context(t), m.API(host).Ready))
 	}
 	f := &containerFleet{Engine: engines.StartDocker(m, fleetMachine)}
-	f.Sh(`for tag in 1 2 fail warm; do
+	f.Sh(`for tag in 1 2 fail warm stuck; do
 	tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"$tag\"]" -c "EXPOSE 8080" - my/shop:$tag
 done`)
 	f.startAgent()
@@ -42,7 +46,7 @@ done`)
 	return f
 }
 
-// A new container gets a request every three seconds, which is too little for the EDS servers' own verdict.
+// A new container gets a request every three seconds.
 func TestReleaseReplaceJudgesAQuietServiceByItsWholeWatch(t *testing.T) {
 	harness.ParallelFirst(t)
 	f := newTwoServerFleet(t)
@@ -63,4 +67,26 @@ func TestReleaseReplaceJudgesAQuietServiceByItsWholeWatch(t *testing.T) {
 	f.awaitImages("2 2", 0)
 	replace(0, "warm")
 	f.awaitImages("warm warm", 0)
+}
+
+// Envoy counts a request that its caller has abandoned neither as a success nor as a failure.
+func TestReleaseReplaceIsUndoneIfTheNewContainerAnswersNoRequest(t *testing.T) {
+	harness.Parallel(t)
+	f := newTwoServerFleet(t)
+	ctx, stop := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer stop()
+	for range 4 {
+		callers.Go(func() {
+			for backoff.Sleep(ctx, 500*time.Millisecond) == nil {
+				request, giveUp := context.WithTimeout(ctx, time.Second)
+				f.client.Get(request)
+				giveUp()
+			}
+		})
+	}
+	output := f.ShExit(1, "rollcall replace shop -- "+runShop+"my/shop:stuck")
+	harness.AssertContains(t, output, "requests has finished", "not replaced, and still running")
+	f.awaitImages("1 1", 0)
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The service is sticky, so all requests for the failing URL reach the new container, which gets no others.
-func TestReleaseReplaceIgnoresAPenaltyForOneCallerWhoRepeatsAFailingURL(t *testing.T) {
+// The service is sticky, so all requests for the failing URL reach the new container, which gets no others. Counts
+// cannot tell that from a bad release.
+func TestReleaseReplaceCanIgnoreOneCallerWhoRepeatsAFailingURL(t *testing.T) {
 	harness.Parallel(t)
 	const runSticky = runShop + "--label rollcall.sticky=true "
 	f := newContainerFleet(t, "docker")
@@ -24,7 +25,7 @@ func TestReleaseReplaceIgnoresAPenaltyForOneCallerWhoRepeatsAFailingURL(t *testi
 	f.awaitEndpoints(1)
 	dynamic := f.StartOn(fleetServer, "rollcall envoy run --dynamic --listen 127.0.0.1:10001 --admin 127.0.0.1:9902")
 	harness.AwaitLog(t, dynamic, "Envoy takes requests")
-	replace := f.Start("sh -c 'exec rollcall replace shop --settle 1h -- " + runSticky + "my/shop:2'")
+	replace := f.Start("sh -c 'exec rollcall replace shop --settle 1h --ignore-failing-requests -- " + runSticky + "my/shop:2'")
 	harness.AwaitLog(t, replace, "watching it for")
 
 	transport := &http.Transport{DialContext: f.Dialer(fleetServer), DisableKeepAlives: true}

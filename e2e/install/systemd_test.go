@@ -56,7 +56,7 @@ func TestUnitStatesReflectReadinessAndDraining(t *testing.T) {
 	t.Run("a restart of one after the other loses no request", func(t *testing.T) {
 		load := h.StartLoad()
 		start := time.Now()
-		said := h.Sh("rollcall rolling-restart 'rollcall@*'")
+		said := h.Sh("rollcall rolling-restart --ignore-failing-requests 'rollcall@*'") // The watch would add 30 s.
 		t.Log("three restarts took", time.Since(start))
 		h.AssertNoFailures(load)
 		for i, line := range strings.Split(said, "\n") {

@@ -88,7 +88,7 @@ func (v Verdict) Rejects() bool { return v == Fails || v == Hangs }
 func (w *Watch) Judge(t Terms, now time.Time) Verdict {
 	compared := now.Sub(w.comparedAt) // It is negative during the warm-up.
 	counted := w.warm
-	if outlastedWarmUp := w.warm.own.Failed > 0 || compared >= maxQuietWatch; outlastedWarmUp && w.all.own.succeeded() == 0 {
+	if outlastedWarmUp := w.warm.own.Failed > 1 || compared >= maxQuietWatch; outlastedWarmUp && w.all.own.succeeded() == 0 {
 		counted = w.all
 	}
 	recent := w.recent[0].plus(w.recent[1])

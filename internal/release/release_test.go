@@ -66,7 +66,7 @@ func TestVerdictAndItsTime(t *testing.T) {
 		"one success":                        {until(1, good, dead), good, 20, release.Fails, 17},
 		"dead, with nothing to compare":      {dead, idle, 20, release.Fails, 19},
 		"a broken URL and nothing else":      {repeats("x.."), idle, 20, release.Passes, 42},
-		"a failure after an hour":            {until(3600, good, dead), good, 7200, release.Fails, 3607},
+		"a failure after an hour":            {until(3600, good, dead), good, 7200, release.Fails, 3606},
 		"callers give up":                    {repeats("?"), good, 20, release.Hangs, 13},
 		"callers wait":                       {repeats("o"), good, 5, release.Hangs, 13},
 		"callers give up, beside WebSockets": {repeats("?"), withOpen(500, good), 20, release.Hangs, 13},

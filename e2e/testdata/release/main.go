@@ -10,7 +10,7 @@
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail", or
 // if the path is /broken. With "flaky", it is 500 for four of five requests other than /healthz, and with "warm"
 // for all requests in the first 6 s. Otherwise it is 404 for /missing. For 15 s after the file /stall was written,
-// requests for /healthz get no response.
+// requests for /healthz get no response, and with "stuck" no request does.
 package main
 
 import (
@@ -45,7 +45,7 @@ func main() {
 	var requests atomic.Int64
 	server := http.Server{Addr: ":" + cmp.Or(os.Getenv("PORT"), "8080"), ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/healthz" && isStalled() {
+			if os.Args[1] == "stuck" || (r.URL.Path == "/healthz" && isStalled()) {
 				<-r.Context().Done()
 				return
 			}
