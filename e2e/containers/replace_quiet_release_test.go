@@ -87,6 +87,7 @@ func TestReleaseReplaceIsUndoneIfTheNewContainerAnswersNoRequest(t *testing.T) {
 		})
 	}
 	output := f.ShExit(1, "rollcall replace shop -- "+runShop+"my/shop:stuck")
+	t.Log(output)
 	harness.AssertContains(t, output, "requests has finished", "not replaced, and still running")
 	f.awaitImages("1 1", 0)
 }

@@ -84,7 +84,9 @@ func (s *composeStarter) planStorage(name string, all []containers.Info) storage
 		case isReplica && isActive(c):
 			running = append(running, c)
 		case isReplica:
-			c.RestartPolicy = "" // It cannot return, because the run removes it.
+			if s.isOfService(c.Labels) {
+				c.RestartPolicy = "" // It cannot return, because the run removes it.
+			}
 			stale = append(stale, c)
 		case c.Running && s.isOfService(c.Labels) && !s.project.owns(c):
 			foreign = append(foreign, c)
@@ -97,7 +99,7 @@ func (s *composeStarter) planStorage(name string, all []containers.Info) storage
 		old = slices.Concat(stale, foreign)
 	}
 	service := s.project.Services[name]
-	p := s.newStoragePlan(s.project.writableMounts(name, all), old, slices.Concat(foreign, rest))
+	p := s.newStoragePlan(s.project.writableMounts(name, all), old, slices.Concat(stale, foreign, rest))
 	wanted, _ := service.replicas()
 	p.newCount = max(wanted, len(running))
 	p.isStartFirst = service.Deploy.UpdateConfig.Order == "start-first"
