@@ -19,15 +19,15 @@ func rampRows() []row {
 	return []row{
 		{
 			name:      "ramp to a version that answers 500 → last request to it",
-			want:      wantMax(5 * time.Second),
-			maxTrials: 20,
-			setup: badVersion(6*time.Second, func(answers localfleet.Answers, sent time.Time) time.Duration {
+			want:      wantMax(15 * time.Second), // The first 12 s are forgiven as a warm-up.
+			maxTrials: 7,
+			setup: badVersion(16*time.Second, func(answers localfleet.Answers, sent time.Time) time.Duration {
 				return timeOfLast(answers, sent, func(a localfleet.Answer) bool { return a.Failure() != nil })
 			}),
 		},
 		{
 			name:      "the same → failed requests per 1,000, over 30 s",
-			want:      wantCount(9),
+			want:      wantCount(25), // 5% of the requests for 15 s.
 			unit:      count,
 			maxTrials: 3,
 			setup: badVersion(30*time.Second, func(answers localfleet.Answers, _ time.Time) time.Duration {

@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/systemd"
+	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
@@ -90,6 +91,7 @@ func TestReleaseRollingRestartStopsAtTheFirstInstanceWhoseRequestsFail(t *testin
 	harness.Parallel(t)
 	h := systemd.NewHost(t, true)
 	h.WriteFile("/etc/rollcall/eds.yaml", 0o644, []byte("http: 127.0.0.1:8080\ngossip: 10.0.0.5:7946\ninsecure: true\ndata-dir: /var/lib/rollcall\n"))
+	h.WriteFile("/usr/bin/envoy", 0o755, harness.ReadFile(t, must.Get(envoy.Find(""))(t)))
 	h.WriteFile("/etc/rollcall/app.py", 0o644, []byte(`import http.server, os, sys
 is_broken = os.path.exists("/etc/rollcall/broken")
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -105,7 +107,7 @@ http.server.ThreadingHTTPServer(("", int(sys.argv[1])), Handler).serve_forever()
 	}
 	h.Sh(`ip link set lo up; ip address add 10.0.0.5/32 dev lo; systemctl daemon-reload
 systemctl start rollcall-eds; systemctl start rollcall@web1 rollcall@web2
-systemd-run --unit proxy rollcall envoy run --service shop --listen 127.0.0.1:10000
+systemd-run --unit proxy --setenv HOME=/tmp rollcall envoy run --service shop --listen 127.0.0.1:10000
 systemd-run --unit caller sh -c "while sleep 0.1; do curl -s -o /dev/null 127.0.0.1:10000; done"`)
 	h.AwaitInService("shop", 2)
 	h.Sh("curl -fs --retry 50 --retry-delay 1 --retry-all-errors 127.0.0.1:10000")

@@ -34,7 +34,7 @@ func TestReleaseReplaceJudgesAReleaseByTheRequestsOfBothMachines(t *testing.T) {
 		t.Logf("the update to %s ended after %s", image, time.Since(began).Round(time.Second))
 	}
 	for _, m := range []*rentedMachine{p.web1, p.web2, p.web1, p.web2, p.web1} {
-		replace(m, "my/shop:flaky", "requests to", "not replaced, and still running", "exit code 1")
+		replace(m, "my/shop:flaky", "requests failed (other endpoints", "not replaced, and still running", "exit code 1")
 		rejected := time.Now()
 		replace(m, "my/shop:2", "accepted")
 		for _, caller := range callers {

@@ -54,7 +54,8 @@ func TestReleaseTenRestartsLoseNoRequest(t *testing.T) {
 	h.Sh("for i in $(seq 10); do echo 'ready: serving' >>/etc/rollcall/app$i.yaml; done; systemctl start $(seq -f rollcall@app%g 10)")
 	load := h.StartLoad()
 	start := time.Now()
-	said := must.Get(h.Machine.Run(harness.ContextFor(t, 3*harness.Timeout), "rollcall", "rolling-restart", "rollcall@*"))(t)
+	said := must.Get(h.Machine.Run(harness.ContextFor(t, 3*harness.Timeout), "rollcall", "rolling-restart",
+		"--server", h.Addresses.HTTP, "rollcall@*"))(t)
 	t.Logf("ten restarts took %v\n%s", time.Since(start), said)
 	h.AssertNoFailures(load)
 }

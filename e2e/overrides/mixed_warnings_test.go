@@ -12,10 +12,15 @@ import (
 func TestReleaseCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnings(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.LastRelease(t)
-	for _, mix := range []struct{ name, cli, server string }{
-		{"older command", earlier, harness.Binary},
-		{"older server", harness.Binary, earlier},
-		{"both current", harness.Binary, harness.Binary},
+	for _, mix := range []struct {
+		name, cli, server string
+		// The result of --abort-on none. The last release says that by leaving the conditions out, which now means all of them.
+		noneCode int
+		noneSays string
+	}{
+		{"older command", earlier, harness.Binary, 0, "on a ramp"},
+		{"older server", harness.Binary, earlier, 2, `abort_on has "none"`},
+		{"both current", harness.Binary, harness.Binary, 0, "never rolled back"},
 	} {
 		t.Run(mix.name, func(t *testing.T) {
 			h := harness.New(t)
@@ -50,7 +55,7 @@ func TestReleaseCommandsOfAnotherReleaseKeepTheirExitCodesAndWarnings(t *testing
 				{"apply -f " + file, 0, "looks like a header"},
 				{"route set a.test web", 0, "takes its routes from rollcall"},
 				{"set web --canonical-host b.test", 0, "a.test is not redirected"},
-				{"split web version=2 --ramp 5%/1h,100% --abort-on none", 0, "never rolled back"},
+				{"split web version=2 --ramp 5%/1h,100% --abort-on none", mix.noneCode, mix.noneSays},
 				{"pin web " + unused + " --yes", 0, unused + " refuses connections"},
 			} {
 				args := append(strings.Fields(step.command), "--server", h.Addresses.HTTP, "--actor", "ann")
