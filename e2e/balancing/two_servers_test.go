@@ -48,13 +48,13 @@ func TestRampIsRolledBackOnFailuresThatAreDividedBetweenTwoServers(t *testing.T)
 	views := addEnvoyAtEachServer(p)
 	canary := views[0].addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`)[0]
 	awaitReportsOfBoth(views)
-	p.Rollcall("split", p.Service, "version=2", "--ramp", "25%/1s,100%", "--wait")
-	p.AwaitCanaryShare(1, "in the last step", 100)
-	views[0].sendInTurn(10, "/")
+	p.Rollcall("split", p.Service, "version=2", "--ramp", "5%/1h,100%", "--wait")
+	p.AwaitCanaryShare(1, "in the first step", 5)
+	views[0].sendInTurn(200, "/")
 	time.Sleep(15 * time.Second) // The ramp forgives failures in the 12 s after the first request is reported.
 
 	canary.fails.Store(true)
-	divideFailures(views, 4) // With nothing to compare with, a rollback requires 5 failures.
+	divideFailures(views, 2) // A rollback requires 3 failures.
 	for i := range p.Servers {
 		p.AwaitCanaryShare(i, "after its errors", 0)
 	}
