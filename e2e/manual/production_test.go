@@ -22,7 +22,10 @@ func TestProductionCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
 	const firewall, retired = "TestFirewallTableListsEveryPortThatAFleetUses", "TestServiceAndMachineAreRetired"
 	docs.AssertCoveredByPrefix(t, docs.FirewallPage, map[string]string{"rollcall run": firewall})
-	docs.AssertCoveredByPrefix(t, listenersPage, map[string]string{"rollcall envoy run": firewall})
+	docs.AssertCoveredByPrefix(t, listenersPage, map[string]string{
+		"rollcall envoy run": firewall,
+		"curl -X POST":       "TestReleaseUnitReloadsWithoutLosingRequests",
+	})
 	drainTests := make(map[string]string)
 	for _, step := range stepsOf(t, docs.DrainPage) {
 		drainTests[step.command] = cmp.Or(sectionTests[step.section], "TestOperatorPagesWorkAsDocumented")
