@@ -105,3 +105,30 @@ func TestApertureGivesEnvoyASubsetOfTheEndpoints(t *testing.T) {
 	awaitAperture(p.Fleet, 11)
 	p.AssertNoFailures(load)
 }
+
+func TestApertureAppliesToAProtectedService(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	var ports []int
+	for range 14 {
+		s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		t.Cleanup(s.Close)
+		ports = append(ports, s.Listener.Addr().(*net.TCPAddr).Port)
+	}
+	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/gate", localfleet.HostList(ports[0]))
+	h.RequestService(http.StatusCreated, http.MethodPost, localfleet.HostList(ports[1:]...))
+	h.Rollcall("set", h.Service, "--forward-auth", "gate/check", "--aperture", "3")
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	cluster := h.Service + "/login"
+	furtherClients(h, h.Addresses.XDS, 199)
+	h.AwaitHealthyCount(cluster, 3)
+
+	drained := must.Get(h.Admin.HostPorts(t.Context(), cluster))(t)[0]
+	h.Rollcall("drain", h.Service, localfleet.LoopbackAddr(drained), "--wait")
+	h.AwaitHealthyCount(cluster, 3)
+	if has := must.Get(h.Admin.HealthyAddrs(t.Context(), cluster))(t); slices.Contains(has, localfleet.LoopbackAddr(drained)) {
+		t.Errorf("envoy has %v after port %d was drained", has, drained)
+	}
+	h.AwaitProxied(h.Service, "/", http.StatusOK, "")
+}

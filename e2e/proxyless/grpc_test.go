@@ -68,6 +68,7 @@ func needNoProxy(t *testing.T, languages ...string) {
 		run("give a canary its share", givesACanaryItsShare)
 		run("use the endpoints of their zone first", usesItsZoneFirst)
 		run("fail at once for an unknown service", failsAtOnce)
+		run("lose a service that requires a login", losesAProtectedService)
 		if language != callers.Node { // which has no TLS to an EDS server
 			run("show their certificate", showsItsCertificate)
 		}
@@ -197,6 +198,24 @@ func failsAtOnce(h *harness.Fleet, command []string) {
 	if took := time.Since(began); took > 14*time.Second || !strings.EqualFold(fmt.Sprint(seen), "map[unavailable:1]") {
 		h.T.Errorf("%v after %s: clients give up after 15 s by themselves, and within 1 s if they are answered", seen, took)
 	}
+}
+
+func losesAProtectedService(h *harness.Fleet, command []string) {
+	h.AddEDS()
+	backend := grpcapps.StartBackend(h)
+	h.Request(201, "POST", "/edsservice/payments", harness.WeightedHosts(map[string]int{backend: 1}))
+	caller := grpcapps.StartCaller(h, grpcapps.CallerOptions(h, command))
+	caller.AwaitBackends(backend)
+	h.Rollcall("set", "payments", "--forward-auth", "gate/check", "--ahead")
+	h.Eventually("the calls fail", func(context.Context) error {
+		if seen := caller.Call(10); seen[backend] > 0 {
+			return fmt.Errorf("the results are %v", seen)
+		}
+		return nil
+	})
+	h.AwaitOutput(5, []string{"no endpoints of payments", "a proxyless gRPC client cannot check"}, "status")
+	h.Rollcall("set", "payments", "--forward-auth", "auto")
+	caller.AwaitBackends(backend)
 }
 
 func showsItsCertificate(h *harness.Fleet, command []string) {

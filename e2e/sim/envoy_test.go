@@ -58,15 +58,16 @@ type envoy struct {
 // envoyRun is the state that an Envoy loses when it restarts. It survives the loss of a connection.
 type envoyRun struct {
 	process  *process
-	clusters map[string]cluster           // By service.
+	assigned map[string]cluster           // By the cluster's name, which is that of its service or envoyconfig.LoginCluster.
+	clusters map[string]cluster           // By service: the endpoints under both of its names.
 	drops    map[string]bool              // By service: whether its assignment tells the Envoy to fail a share of the requests.
 	routes   map[string]string            // The service for each host name, or "" if every request is refused.
-	access   map[string][]access          // By service: whom each of the routes to it admits.
+	access   map[string][]access          // By cluster: whom each of the routes to it admits.
 	versions map[string]map[string]string // By type and name. State-of-the-world has one version, with the name "".
 	load     map[target]*load
 	addedAt  map[target]time.Time
 
-	placeholders map[string]bool // The services whose cluster is static, and so has no endpoints.
+	placeholders map[string]bool // The clusters that are static, and so have no endpoints.
 
 	conns      map[*server]*sharedConn
 	nextServer int // The position of the round robin, which discovery and load reports share.
@@ -106,6 +107,7 @@ func (w *world) startEnvoy(of *envoy) {
 	w.tracef("the Envoy on %s starts", of)
 	of.envoyRun = &envoyRun{
 		process:      w.newProcess(of.machine, of.machine.name),
+		assigned:     make(map[string]cluster),
 		clusters:     make(map[string]cluster),
 		drops:        make(map[string]bool),
 		placeholders: make(map[string]bool),
@@ -279,6 +281,7 @@ func (w *world) followStateOfTheWorld(e *envoy, conn xdsConn) {
 			return
 		}
 		w.applyAssignments(e, resp.GetResources()...)
+		w.checkLogins(e)
 		e.versions[endpointsType][""] = resp.GetVersionInfo()
 		nonce = resp.GetNonce()
 	}
@@ -305,7 +308,7 @@ func (w *world) followDelta(e *envoy, conn xdsConn) {
 		})
 	}
 	subscribe(clusterType)
-	if names := filter(slices.Collect(maps.Keys(e.clusters)), e.takesEndpoints); len(names) > 0 {
+	if names := filter(slices.Collect(maps.Keys(e.assigned)), e.takesEndpoints); len(names) > 0 {
 		subscribe(endpointsType, names...)
 	}
 	subscribe(routesType, envoyconfig.RoutesName)
@@ -325,12 +328,12 @@ func (w *world) followDelta(e *envoy, conn xdsConn) {
 	}
 }
 
-func (e *envoy) takesEndpoints(service string) bool {
-	_, hasCluster := e.clusters[service]
-	return hasCluster && !e.placeholders[service]
+func (e *envoy) takesEndpoints(name string) bool {
+	_, hasCluster := e.assigned[name]
+	return hasCluster && !e.placeholders[name]
 }
 
-// applyDelta returns the services whose endpoints the Envoy now needs, and those that it no longer needs. Like Envoy, it
+// applyDelta returns the clusters whose endpoints the Envoy now needs, and those that it no longer needs. Like Envoy, it
 // ignores the removal of endpoints or routes.
 func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (added, removed []string) {
 	typeURL := resp.GetTypeUrl()
@@ -345,7 +348,7 @@ func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (
 				removed = append(removed, name)
 			}
 		case typeURL == clusterType && !tookEndpoints:
-			e.clusters[name] = nil
+			e.assigned[name] = nil
 			delete(e.placeholders, name)
 			added = append(added, name)
 		case typeURL == endpointsType && !tookEndpoints:
@@ -365,7 +368,9 @@ func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (
 			removed = append(removed, name)
 		}
 		w.dropEndpoints(e, name)
-		delete(e.clusters, name)
+		delete(e.assigned, name)
+		// Envoy stops reporting the requests that are in flight on a cluster that it has removed.
+		maps.DeleteFunc(e.load, func(t target, _ *load) bool { return t.service == envoyconfig.ServiceOf(name) })
 		delete(e.versions[clusterType], name)
 	}
 	return added, removed
@@ -377,9 +382,9 @@ func (w *world) isPlaceholder(resource *anypb.Any) bool {
 	return config.GetType() == clusterv3.Cluster_STATIC
 }
 
-func (w *world) dropEndpoints(e *envoy, service string) {
-	w.setClusters(e, map[string]cluster{service: nil})
-	delete(e.versions[endpointsType], service)
+func (w *world) dropEndpoints(e *envoy, name string) {
+	w.setClusters(e, map[string]cluster{name: nil})
+	delete(e.versions[endpointsType], name)
 }
 
 // applyAssignments applies the assignments that share one version.
@@ -389,7 +394,7 @@ func (w *world) applyAssignments(e *envoy, resources ...*anypb.Any) {
 		var assignment endpointv3.ClusterLoadAssignment
 		w.must(resource.UnmarshalTo(&assignment))
 		update[assignment.GetClusterName()] = clusterOf(&assignment)
-		e.drops[assignment.GetClusterName()] = len(assignment.GetPolicy().GetDropOverloads()) > 0
+		e.drops[envoyconfig.ServiceOf(assignment.GetClusterName())] = len(assignment.GetPolicy().GetDropOverloads()) > 0
 	}
 	w.setClusters(e, update)
 }
@@ -409,18 +414,38 @@ func clusterOf(assignment *endpointv3.ClusterLoadAssignment) cluster {
 	return next
 }
 
+// setClusters replaces the endpoints of the named clusters.
 func (w *world) setClusters(e *envoy, update map[string]cluster) {
+	maps.Copy(e.assigned, update)
 	var removed []target
+	var updated []string
 	growth := 0
-	for service, next := range update {
+	for name := range update {
+		service := envoyconfig.ServiceOf(name)
+		next := e.endpointsUnderBothNames(service)
+		updated = append(updated, service)
 		growth += len(next.healthy()) - len(e.clusters[service].healthy())
 		for _, addr := range w.setCluster(e, service, next) {
-			removed = append(removed, target{service, addr})
+			if !w.mayBeAbandonedName(name) {
+				removed = append(removed, target{service, addr})
+			}
 		}
 	}
 	for _, t := range removed {
-		w.endpointWasRemoved(e, t, -growth-w.countOutOfService(slices.Collect(maps.Keys(update))))
+		w.endpointWasRemoved(e, t, -growth-w.countOutOfService(slices.Compact(slices.Sorted(slices.Values(updated)))))
 	}
+}
+
+func (e *envoy) endpointsUnderBothNames(service string) cluster {
+	own, login := e.assigned[service], e.assigned[envoyconfig.LoginCluster(service)]
+	if login == nil {
+		return own
+	}
+	both := maps.Clone(login)
+	for addr, weight := range own {
+		both[addr] = max(both[addr], weight)
+	}
+	return both
 }
 
 func (w *world) setCluster(e *envoy, service string, next cluster) (removed []netip.AddrPort) {
@@ -453,9 +478,9 @@ func (w *world) applyRoutes(e *envoy, resource *anypb.Any) {
 	for _, host := range config.GetVirtualHosts() {
 		e.routes[host.GetName()] = ""
 		for _, route := range host.GetRoutes() {
-			if service := route.GetRoute().GetCluster(); service != "" {
-				e.routes[host.GetName()] = service
-				e.access[service] = append(e.access[service], accessOf(route))
+			if name := route.GetRoute().GetCluster(); name != "" {
+				e.routes[host.GetName()] = envoyconfig.ServiceOf(name)
+				e.access[name] = append(e.access[name], accessOf(route))
 			}
 		}
 	}

@@ -3,10 +3,10 @@ package sim
 import (
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
@@ -95,35 +95,48 @@ func loginRecord() *record {
 		},
 		read: func(o client.Override) (string, bool) { return o.ForwardAuth, o.ForwardAuth != "" },
 		isApplied: func(e *envoy, value string) bool {
-			return slices.Contains(e.access[protectedService], afterLogin) == (value != absent)
+			asksLoginService := slices.Contains(e.access[envoyconfig.LoginCluster(protectedService)], afterLogin)
+			if value == absent {
+				return !asksLoginService
+			}
+			return asksLoginService && len(e.assigned[protectedService]) == 0
 		},
 	}
 }
 
-var loginsHold = &invariant{"No Envoy has an open route to an endpoint that requires a login."}
+var loginsHold = &invariant{"An endpoint that requires a login is only in a cluster whose routes all ask a login service."}
 
-// routeDelay is how long a changed route may take to follow the endpoint that has caused the change.
-const routeDelay = time.Second
-
-// checkLogins is called whenever an Envoy has applied an update, and before each of its requests.
+// checkLogins is called whenever an Envoy has applied an update, and before each of its requests. The service's own cluster must
+// lack the endpoint whatever the routes are now, because a held request has matched its route long before.
 func (w *world) checkLogins(e *envoy) {
 	for _, a := range w.apps {
-		if a.forwardAuth == "" || !a.isRunning() || !e.routesTo(a.service, a.addr) {
+		if a.forwardAuth == "" || !a.isRunning() || !e.isRunning() {
 			continue
 		}
-		w.count("checks of the routes to an endpoint that requires a login")
-		if slices.Contains(e.access[a.service], toEveryone) && !w.isClosingOpenService(e, a) {
+		if _, isListed := e.clusters[a.service][a.addr]; isListed {
+			w.count("checks of the routes to an endpoint that requires a login")
+		}
+		if _, isListed := e.assigned[a.service][a.addr]; isListed {
+			w.report(violation{invariant: loginsHold, envoy: e, app: a, text: e.String() + " has " + a.String() + " in an open cluster"})
+		}
+		if slices.Contains(e.access[envoyconfig.LoginCluster(a.service)], toEveryone) {
 			w.report(violation{invariant: loginsHold, envoy: e, app: a, text: e.String() + " has an open route to " + a.String()})
 		}
 	}
 }
 
-// isClosingOpenService reports whether an application has just joined a service whose known copies declare no login. Envoy
-// gets its address before the closed route (docs/getting-started/known-limits.md).
-func (w *world) isClosingOpenService(e *envoy, a *app) bool {
-	isOpenCopy := func(s *slot) bool { return s.forwardAuth == "" && s.app.isRunning() }
-	knowsOpenCopy := w.remembersOpenCopy || slices.ContainsFunc(w.slotsOf(a.service), isOpenCopy)
-	return knowsOpenCopy && time.Since(e.addedAt[a.target()]) < routeDelay
+// mayBeAbandonedName reports whether a service's endpoints may rightly move away from one of its two cluster names, because a
+// login has been added or removed.
+func (w *world) mayBeAbandonedName(name string) bool {
+	if w.operator.login == nil || envoyconfig.ServiceOf(name) != protectedService {
+		return false
+	}
+	slots := w.slotsOf(protectedService)
+	declaresLogin := func(s *slot) bool { return s.forwardAuth != "" }
+	if name == protectedService {
+		return slices.ContainsFunc(slots, declaresLogin) || w.operator.login.mayBe(login)
+	}
+	return !slices.ContainsFunc(slots, declaresLogin) && w.operator.login.mayBe(absent)
 }
 
 // lacksRequiredLogin reports whether the status may rightly say that a service is closed.

@@ -65,13 +65,11 @@ func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
 	copyBack := func(w *world, oldFiles string) { w.servers[0].dataDir = oldFiles }
 	for name, tt := range map[string]struct {
 		isOldMachineGone bool
-		// The server cannot tell that the open copy had stopped before the newer ones started.
-		remembersOpenCopy bool
-		putBack           func(w *world, oldFiles string)
+		putBack          func(w *world, oldFiles string)
 	}{
 		"a restore":                        {putBack: restore},
-		"the old copy's address times out": {putBack: restore, isOldMachineGone: true, remembersOpenCopy: true},
-		"old files":                        {putBack: copyBack, remembersOpenCopy: true},
+		"the old copy's address times out": {putBack: restore, isOldMachineGone: true},
+		"old files":                        {putBack: copyBack},
 		"no data":                          {putBack: func(*world, string) {}},
 		"a second start after a restore": {putBack: func(w *world, _ string) {
 			w.restoreBackup()
@@ -100,7 +98,6 @@ func TestOldDataOpensNoRouteToProtectedCopies(t *testing.T) {
 				s.process.kill()
 				w.loseDisk(s)
 				tt.putBack(w, oldFiles)
-				w.remembersOpenCopy = tt.remembersOpenCopy
 				w.startServer(s)
 				w.sleep(afterRestore + afterServerStart)
 				w.repeatLostWrites()
@@ -126,7 +123,7 @@ func (w *world) crashWithOldFiles(s *server, m *machine) {
 }
 
 // The Envoy keeps its open route to the service while the restarted server withholds the routes.
-func TestProtectedCopiesWaitForRoutesThatAreWithheld(t *testing.T) {
+func TestProtectedCopiesStayOutOfTheOpenClusterWhileRoutesAreWithheld(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"they start before the server": 0, "they start during its wait": 10 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			playScenario(t, 1, []appKind{withLibrary, renewing}, func(w *world) {

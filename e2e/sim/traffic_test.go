@@ -12,6 +12,8 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	loadstatsv3 "github.com/envoyproxy/go-control-plane/envoy/service/load_stats/v3"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 const (
@@ -179,7 +181,8 @@ func (w *world) streamLoad(e *envoy, conn xdsConn) {
 // takeLoadReport leaves out idle endpoints, and those that are no longer in the assignment, as Envoy does.
 func (e *envoy) takeLoadReport() *loadstatsv3.LoadStatsRequest {
 	report := new(loadstatsv3.LoadStatsRequest)
-	for service, endpoints := range e.clusters {
+	for name, endpoints := range e.assigned {
+		service := envoyconfig.ServiceOf(name)
 		locality := new(endpointv3.UpstreamLocalityStats)
 		for addr := range endpoints {
 			counts := e.load[target{service, addr}]
@@ -199,7 +202,7 @@ func (e *envoy) takeLoadReport() *loadstatsv3.LoadStatsRequest {
 			})
 		}
 		report.ClusterStats = append(report.ClusterStats, &endpointv3.ClusterStats{
-			ClusterName:           service,
+			ClusterName:           name,
 			UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{locality},
 		})
 	}

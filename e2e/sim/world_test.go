@@ -49,8 +49,6 @@ type world struct {
 	hasEverLostAll bool      // All servers have lost their data in one round.
 	hasStopped     bool      // A violation has ended this seed, or it is being shut down.
 
-	remembersOpenCopy bool // The server has old data, and takes a stopped copy of protectedService for the last that ran.
-
 	lastRelease      int  // The newest version of splitService.
 	hasAbandonedApps bool // Applications have crashed, and will not be started again.
 	hasAwaitedFinish bool

@@ -113,7 +113,8 @@ func (s *statusBuilder) checkClients(in Input) {
 func describeWithholding(e ledger.Envoy) string {
 	if e.RoutesWithheld != "" {
 		return describeClient(e) + " waits for its EDS server, which says: " + e.RoutesWithheld +
-			"; new routes and logins may not apply until then, so start what is missing, or wait"
+			"; until then, new routes may not apply and a service with a new login may respond with 503, " +
+			"so start what is missing, or wait"
 	}
 	return describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
 		"so the server withholds updates for now"

@@ -47,6 +47,8 @@ type configSubscription struct {
 	priorServices int    // Number of services in the version that the client connected with.
 	exceedsKnown  bool   // True while a response is withheld because it has fewer services than that.
 	nackReason    string // Reason for the latest NACK. Empty if nothing is currently rejected.
+	// For routes, the services whose prior endpoints hold back a virtual host. It may have duplicates.
+	awaitedServices []string
 	// For delta, newly subscribed route names that the client awaits and that may not exist.
 	missingRoutes []string
 	send          func(routing.Set) // Callback of the open watch. Nil once it has been called, or if no watch is open.

@@ -54,6 +54,7 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 			HostName         json.RawMessage `json:"hostname"`
 			ContainerNames   json.RawMessage `json:"container_names"`
 			OneStep          json.RawMessage `json:"one_step"`
+			Public           json.RawMessage `json:"public"`
 		} `json:"rollcall"`
 	}
 	if json.Unmarshal(b, &read) != nil {
@@ -65,6 +66,7 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 		envoyconfig.NodeHostName:       read.Rollcall.HostName,
 		envoyconfig.NodeContainerNames: read.Rollcall.ContainerNames,
 		envoyconfig.NodeOneStep:        read.Rollcall.OneStep,
+		envoyconfig.NodePublic:         read.Rollcall.Public,
 	} {
 		if value := new(structpb.Value); len(raw) <= maxMetadataBytes && protojson.Unmarshal(raw, value) == nil {
 			fields[key] = value

@@ -27,8 +27,8 @@ type registeredTags struct {
 }
 
 // ServeRegistration handles GET /v1/registration/{service}. It responds with 200 and the service's endpoints, which are
-// empty for an unknown service, or with 503 until the gossip pool has settled. Weights are not scaled, although the v1
-// API defines them as 1 to 100 (Envoy 1.8, api-v1/cluster_manager/sds).
+// empty for an unknown or a protected service, or with 503 until the gossip pool has settled. Weights are not scaled, although
+// the v1 API defines them as 1 to 100 (Envoy 1.8, api-v1/cluster_manager/sds).
 func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, service string) {
 	id, err := s.certificateID(r.TLS)
 	if err != nil {

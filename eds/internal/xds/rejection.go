@@ -49,7 +49,7 @@ func (s *stream) nackReason(nonce, reason string) string {
 	if reason != reasonLost || !s.client.Acks.IsPending(nonce) {
 		return reason
 	}
-	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Variant)
+	current, _ := s.server.cache.Lookup(s.subscribed.names.Strings(), "", s.watcher.Variant, s.audience)
 	if err := firstInvalid(current.Assignments); err != nil {
 		return err.Error()
 	}

@@ -10,7 +10,7 @@ import (
 // acknowledgeFromPeer records that a REST client reported q.version to another EDS server. Versions are hashes of the
 // content, so they mean the same on every server. A version that this server would not send acknowledges nothing.
 func (s *Server) acknowledgeFromPeer(c *ledger.Account, q pollQuery) {
-	current, ready := s.cache.Lookup(q.names, "", q.variant)
+	current, ready := s.cache.Lookup(q.names, "", q.variant, q.audience)
 	if !ready {
 		return
 	}

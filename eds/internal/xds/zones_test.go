@@ -44,7 +44,7 @@ func subscribeFrom(c subscriber, host string, names ...string) {
 
 // versionFor returns the version of web for a client in the same zone as host.
 func (s *Server) versionFor(host string) string {
-	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{Zone: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}})
+	p, _ := s.cache.Lookup([]string{"web"}, "", resources.Variant{Zone: zoneaware.Client{Scope: s.opts.Near, Locality: zones[host]}}, resources.Audience{})
 	return p.Version
 }
 

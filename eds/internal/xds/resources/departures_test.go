@@ -48,7 +48,7 @@ func TestLaterEndpointRemovalDoesNotDelayAnEarlierRemoval(t *testing.T) {
 		c.Acks.Subscribe([]string{"web"})
 		s.Update(settled(service("web", hostA, hostB)))
 		s.Update(settled(service("web", hostB)))
-		told, _ := s.cache.Lookup([]string{"web"}, "", Variant{})
+		told, _ := s.cache.Lookup([]string{"web"}, "", Variant{}, Audience{})
 		s.Update(settled(service("web")))
 		c.Acks.RecordSent(told.LedgerEntry("1"), true)
 		c.Acks.Ack("1")

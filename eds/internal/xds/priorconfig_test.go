@@ -3,6 +3,7 @@ package xds
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -79,16 +80,22 @@ func newReturningEnvoy(t *testing.T, s *Server, transport string, earlier *regis
 func (e *returningEnvoy) requestEndpoints() {
 	change := resources.WatchRequest{Initial: make(map[string]string), InitialIsPrior: true}
 	total := registry.Service{}
+	var names []string
 	for _, s := range e.earlier.Services {
-		change.Add = append(change.Add, s.Name)
-		change.Initial[s.Name] = assignment.New(s.Name, assignment.WrapEndpoints(s.Endpoints), nil).Version()
+		names = append(names, e.table.ClusterOf(s.Name))
+		a := assignment.New(s.Name, assignment.WrapEndpoints(s.Endpoints), nil)
+		a.NeedsLogin = s.RequiresLogin()
+		change.Initial[s.Name] = a.Version()
 		total.Endpoints = append(total.Endpoints, s.Endpoints...)
 	}
 	if e.client.Transport == ledger.TransportADS { // Only the count in this version matters.
 		change.Initial, change.InitialIsPrior = nil, false
-		change.Prior = assignment.New("all", assignment.WrapEndpoints(total.Endpoints), nil).Version()
+		change.Prior, change.MustRespond = assignment.New("all", assignment.WrapEndpoints(total.Endpoints), nil).Version(), true
 	}
-	e.stream.subscribed.set(change.Add)
+	services, spelling := resources.SpellingOf(names)
+	change.Add = services
+	e.stream.setSpelling(spelling)
+	e.stream.subscribed.set(services)
 	e.watchEndpoints(change)
 }
 
@@ -105,6 +112,13 @@ func (e *returningEnvoy) acceptEndpoints() {
 		e.stream.recordSent("nonce", true)
 		e.client.Acks.Ack("nonce")
 		e.watchEndpoints(resources.WatchRequest{})
+	}
+}
+
+// acceptClusters acknowledges the response with clusters, if there is one.
+func (e *returningEnvoy) acceptClusters() {
+	if synctest.Wait(); e.got[routing.ClusterURL].Version != "" {
+		e.answer(e.t, routing.ClusterURL, false)
 	}
 }
 
@@ -129,28 +143,46 @@ var (
 	oneOpenCopy        = withAdminRoute(service("admin", hostC))
 )
 
-func TestOpenRoutesFollowTheEndpointsThatReplaceProtectedOnes(t *testing.T) {
-	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
-		s.Update(oneOpenCopy)
-		e.expectNewRoutes(false, "before the Envoy has requested its endpoints")
-		e.requestEndpoints()
-		time.Sleep(startupWait + time.Second)
-		e.expectNewRoutes(false, "before it has accepted them")
-		e.acceptEndpoints()
-		e.expectNewRoutes(true, "after it has accepted them")
-	})
+func TestEnvoyKeepsItsLoginClusterAndRoutesForAsLongAsItsEndpoints(t *testing.T) {
+	for name, now := range map[string]*registry.Snapshot{
+		"the server knows an open copy": oneOpenCopy,
+		"the server knows no copy":      withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+				expectOldConfig := func(when string) {
+					t.Helper()
+					e.expectNewRoutes(false, when)
+					if clusters := e.got[routing.ClusterURL]; clusters.Version != "" {
+						t.Fatalf("%s, the clusters %q were sent", when, e.sent(routing.ClusterURL))
+					}
+				}
+				s.Update(now)
+				expectOldConfig("before the Envoy has requested its endpoints")
+				e.requestEndpoints()
+				time.Sleep(startupWait - time.Second)
+				expectOldConfig("while the server may find its endpoints")
+				time.Sleep(2 * time.Second)
+				e.acceptClusters()
+				e.expectNewRoutes(true, "after the wait")
+				if got := e.sent(routing.ClusterURL); !slices.Equal(got, []string{"admin"}) {
+					t.Errorf("after the wait, the clusters are %q", got)
+				}
+			})
+		})
+	}
 }
 
-// Without delta, the server then never learns which clusters the Envoy connected with.
-func TestOpenRoutesWaitForTheEndpointsOfAnEnvoyThatRejectsItsClusters(t *testing.T) {
-	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
-		s.Update(withAdminRoute(service("admin", hostC), service("shop", hostB)))
-		e.answer(t, routing.ClusterURL, true)
-		e.expectNewRoutes(false, "before the Envoy has requested its endpoints")
+// The routes of the last release lead to the service's own name, which has no endpoints any more.
+func TestEnvoyOfTheLastReleaseGetsItsLoginClusterAndRoutesAtOnce(t *testing.T) {
+	afterStart(t, withAdminRoute(service("admin", hostA, hostB)), func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
 		e.requestEndpoints()
-		time.Sleep(startupWait + time.Second)
-		e.acceptEndpoints()
-		e.expectNewRoutes(true, "after it has accepted them")
+		s.Update(withAdminRoute(protectedAdmin(hostA)))
+		e.acceptClusters()
+		e.expectNewRoutes(true, "without any time passing")
+		if got := e.sent(routing.ClusterURL); !slices.Equal(got, []string{"admin/login"}) {
+			t.Errorf("the clusters are %q", got)
+		}
 	})
 }
 
@@ -176,14 +208,13 @@ func TestPlaceholderDoesNotReplaceTheClusterOfAnEnvoyThatHasYetToRequestItsEndpo
 	})
 }
 
-func TestRoutesWaitTwoSecondsForEndpointsHoweverLateTheServerSettles(t *testing.T) {
-	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
-		e.requestEndpoints()
-		time.Sleep(2 * startupWait)
+func TestEnvoyThatNeverRequestsEndpointsGetsItsRoutesAfterTwoSeconds(t *testing.T) {
+	afterStart(t, withAdminRoute(), func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
 		s.Update(oneOpenCopy)
 		time.Sleep(maxRouteDelay - time.Millisecond)
 		e.expectNewRoutes(false, "within the delay")
 		time.Sleep(time.Millisecond)
+		e.acceptClusters()
 		e.expectNewRoutes(true, "after the delay")
 	})
 }
@@ -196,23 +227,6 @@ func TestRouteThatOpensAfterTheReconnectWaitsForItsEndpoints(t *testing.T) {
 		s.Update(oneOpenCopy)
 		time.Sleep(startupWait - time.Second)
 		e.expectNewRoutes(false, "while the Envoy keeps its endpoints")
-	})
-}
-
-func TestOutdatedOpenRoutesAreNotSentWhenTheProtectedEndpointsReturn(t *testing.T) {
-	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
-		e.requestEndpoints()
-		s.Update(oneOpenCopy)
-		synctest.Wait()
-
-		// The test takes the steps of Server.Update itself, so that the Envoy is faster than the feed.
-		s.feed.announce(twoProtectedCopies)
-		s.publisher.Update(twoProtectedCopies)
-		time.Sleep(time.Second)
-		e.acceptEndpoints()
-		e.expectNewRoutes(false, "before the table is rebuilt")
-		s.feed.update(twoProtectedCopies)
-		e.expectNewRoutes(false, "with the Envoy's own routes in the table")
 	})
 }
 
@@ -230,9 +244,7 @@ func TestRoutesAreNotDelayedIfNoEndpointIsMissing(t *testing.T) {
 				e.requestEndpoints()
 				s.Update(withAdminRoute(tt.now, protectedShop))
 				e.acceptEndpoints()
-				if synctest.Wait(); e.got[routing.ClusterURL].Version != "" {
-					e.answer(t, routing.ClusterURL, false)
-				}
+				e.acceptClusters()
 				e.expectNewRoutes(true, "without any time passing")
 				if found := log.with("withholding"); len(found) > 0 || e.client.RoutesWithheld() != "" {
 					t.Errorf("the server logs %q and reports %q", found, e.client.RoutesWithheld())
@@ -244,12 +256,12 @@ func TestRoutesAreNotDelayedIfNoEndpointIsMissing(t *testing.T) {
 
 func TestWithheldRoutesAreExplainedAndHoldUpOnlyTheWaitsForThem(t *testing.T) {
 	shop := service("shop", hostC)
-	protectedShop := shop
-	protectedShop.ForwardAuth = fleet.LoginRequired
-	earlier := withAdminRoute(protectedAdmin(hostA, hostB), shop)
+	changedShop := shop
+	changedShop.RequestTimeout = "5s"
+	earlier := withAdminRoute(service("admin", hostA, hostB), shop)
 	afterStart(t, earlier, func(t *testing.T, s *Server, e *returningEnvoy, log *lines) {
 		e.requestEndpoints()
-		s.Update(withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}, protectedShop))
+		s.Update(withAdminRoute(registry.Service{Name: "admin", HasNoRecords: true}, changedShop))
 		e.acceptEndpoints()
 		e.expectNewRoutes(false, "while the endpoints of admin are missing")
 
@@ -268,30 +280,14 @@ func TestWithheldRoutesAreExplainedAndHoldUpOnlyTheWaitsForThem(t *testing.T) {
 			t.Errorf("the wait for an endpoint of shop has %+v", got)
 		}
 
-		s.Update(withAdminRoute(protectedAdmin(hostA, hostB), protectedShop))
+		s.Update(withAdminRoute(service("admin", hostA, hostB), changedShop))
 		time.Sleep(time.Second) // The cache reviews its waiting clients periodically.
 		e.acceptEndpoints()
+		e.acceptClusters()
 		e.answer(t, routing.RoutesURL, false)
 		if got := s.ClusterAckStatus("shop"); !got.Acked() || e.client.RoutesWithheld() != "" {
 			t.Errorf("after admin has returned, the wait has %+v, and the server reports %q", got, e.client.RoutesWithheld())
 		}
-	})
-}
-
-func TestRoutesFollowEndpointsThatWereAcceptedBeforeAnUnchangedTableWasBuilt(t *testing.T) {
-	afterStart(t, twoProtectedCopies, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
-		e.requestEndpoints()
-		s.Update(oneOpenCopy)
-		synctest.Wait()
-
-		twoOpenCopies := withAdminRoute(service("admin", hostA, hostC))
-		s.feed.announce(twoOpenCopies)
-		s.publisher.Update(twoOpenCopies)
-		time.Sleep(time.Second)
-		e.acceptEndpoints()
-		e.expectNewRoutes(false, "before the table is rebuilt")
-		s.feed.update(twoOpenCopies)
-		e.expectNewRoutes(true, "after that")
 	})
 }
 
