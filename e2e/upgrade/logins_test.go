@@ -60,9 +60,20 @@ func TestLoginsAreEnforcedByServersOfTwoVersions(t *testing.T) {
 // Each Envoy of the last release moves from an old server to an upgraded one, and its protected cluster changes its name.
 func TestUpgradeOpensNoProtectedServiceAndFailsNoOtherRequest(t *testing.T) {
 	harness.Parallel(t)
+	for name, servers := range map[string]int{"one server": 1, "two servers": 2} {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t)
+			upgradeWithLogins(t, servers)
+		})
+	}
+}
+
+func upgradeWithLogins(t *testing.T, servers int) {
 	release := harness.LastRelease(t)
 	f := mixed.New(t, release)
-	f.StartServer(1, release)
+	if servers == 2 {
+		f.StartServer(1, release)
+	}
 	f.AddUpstream("--service", "shop")
 	f.AddUpstream("--service", "wiki")
 	f.AddUpstream("--service", "blog", "--forward-auth", "required")
@@ -77,9 +88,13 @@ func TestUpgradeOpensNoProtectedServiceAndFailsNoOtherRequest(t *testing.T) {
 	}
 	var proxies []*harness.Fleet
 	for i, api := range []envoy.API{envoy.DeltaADS, envoy.ADS} {
-		proxy := f.ForExtraEnvoy(f.At[i])
+		proxy := f.ForExtraEnvoy(f.At[i%servers])
 		proxy.EnvoyRunner = release
-		proxy.AddDynamicEnvoy(api, "--eds", f.At[1-i].XDS)
+		var otherServer []string
+		if servers == 2 {
+			otherServer = []string{"--eds", f.At[1-i].XDS}
+		}
+		proxy.AddDynamicEnvoy(api, otherServer...)
 		for service, statuses := range allowed {
 			proxy.AwaitProxied(service, "/", statuses[0], "")
 		}
@@ -88,12 +103,13 @@ func TestUpgradeOpensNoProtectedServiceAndFailsNoOtherRequest(t *testing.T) {
 
 	stopCalling := keepCalling(t, proxies, allowed)
 	f.Binary = harness.Binary
-	for i := range f.Servers {
+	for i := range servers {
 		f.Restart(i, syscall.SIGTERM)
-		f.AwaitEachOther()
+		if servers == 2 {
+			f.AwaitEachOther()
+		}
 	}
-	// A starting server that withheld the routes would do so for 30 s.
-	f.AwaitCommandAt(0, 0, "route set new.example.org wiki --wait-timeout 20s")
+	f.AwaitCommandAt(0, 0, "route set new.example.org wiki") // It shows that an Envoy has an upgraded server's routes.
 	for _, proxy := range proxies {
 		proxy.AwaitProxied("new.example.org", "/", http.StatusUnauthorized, "")
 	}
@@ -105,7 +121,9 @@ func TestUpgradeOpensNoProtectedServiceAndFailsNoOtherRequest(t *testing.T) {
 }
 
 // keepCalling calls each service through each Envoy until stop is called, which checks the statuses of the responses.
+// A service must not deviate from its first allowed status for long.
 func keepCalling(t *testing.T, proxies []*harness.Fleet, allowed map[string][]int) (stop func()) {
+	const maxDeviation = 8 * time.Second // A starting server that withholds routes does so for 10 s or more.
 	ctx, cancel := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	stop = func() { cancel(); callers.Wait() }
@@ -114,14 +132,24 @@ func keepCalling(t *testing.T, proxies []*harness.Fleet, allowed map[string][]in
 		for service, statuses := range allowed {
 			callers.Go(func() {
 				seen := make(map[int]int) // Zero stands for no response.
+				lastUsual, deviation := time.Now(), time.Duration(0)
 				for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
-					if resp, err := proxy.Proxy(ctx, http.MethodGet, service, "/"); err == nil {
-						seen[resp.StatusCode]++
-					} else if ctx.Err() == nil {
+					switch resp, err := proxy.Proxy(ctx, http.MethodGet, service, "/"); {
+					case ctx.Err() != nil:
+					case err != nil:
 						seen[0]++
+					case resp.StatusCode == statuses[0]:
+						seen[resp.StatusCode]++
+						lastUsual = time.Now()
+					default:
+						seen[resp.StatusCode]++
+						deviation = max(deviation, time.Since(lastUsual))
 					}
 				}
 				t.Logf("Envoy %d: %s has responded with %v", i, service, seen)
+				if deviation > maxDeviation {
+					t.Errorf("Envoy %d: %s has not responded with %d for %s", i, service, statuses[0], deviation)
+				}
 				for status := range seen {
 					if !slices.Contains(statuses, status) {
 						t.Errorf("Envoy %d: %s has responded with %d, want only %v", i, service, status, statuses)

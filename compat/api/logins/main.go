@@ -31,7 +31,8 @@ func main() {
 
 	for _, host := range fetchRoutes(conn).VirtualHosts {
 		for _, r := range host.Routes {
-			if r.GetRoute().GetCluster() == service {
+			// Since 0.11.0, the cluster of a protected service has a name of its own.
+			if cluster := r.GetRoute().GetCluster(); cluster == service || cluster == service+"/login" {
 				fmt.Println(requiredLogin(r))
 			}
 		}

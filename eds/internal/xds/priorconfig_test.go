@@ -186,6 +186,24 @@ func TestEnvoyOfTheLastReleaseGetsItsLoginClusterAndRoutesAtOnce(t *testing.T) {
 	})
 }
 
+func TestRestoredServerKeepsTheRoutesOfTheCopiesThatItHasYetToFind(t *testing.T) {
+	newer := service("admin", hostA, hostB)
+	newer.RequestTimeout = "5s"
+	afterStart(t, withAdminRoute(newer), func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
+		s.feed.isRestored = true
+		e.requestEndpoints()
+		s.Update(oneOpenCopy)
+		e.acceptClusters()
+		time.Sleep(startupWait - time.Second)
+		e.expectNewRoutes(false, "while the Envoy keeps its endpoints")
+		if got := e.client.RoutesWithheld(); !strings.Contains(got, "all endpoints of admin,") {
+			t.Errorf("the server reports %q", got)
+		}
+		time.Sleep(2 * time.Second)
+		e.expectNewRoutes(true, "after the wait")
+	})
+}
+
 func TestPlaceholderDoesNotReplaceTheClusterOfAnEnvoyThatHasYetToRequestItsEndpoints(t *testing.T) {
 	afterStart(t, oneOpenCopy, func(t *testing.T, s *Server, e *returningEnvoy, _ *lines) {
 		hasPlaceholder := func() bool {
