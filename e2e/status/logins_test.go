@@ -63,8 +63,8 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 		args       []string
 		kind, text string
 	}{
-		{[]string{"--service", "wiki"}, "unprotected", "serves wiki without a login: it has routes of its own"},
-		{[]string{"--dynamic", "--tcp", localfleet.LoopbackAddr(harness.FreePort(t)) + "=wiki"}, "unprotected", "it forwards TCP"},
+		{[]string{"--service", "wiki"}, "denied", "no endpoints of wiki: a login is required, which --service"},
+		{[]string{"--dynamic", "--tcp", localfleet.LoopbackAddr(harness.FreePort(t)) + "=wiki"}, "denied", "remove that --tcp entry"},
 		{[]string{"--dynamic", "--envoy", harness.FetchOldestEnvoy(t)}, "login_down", "answers requests for wiki with 503"},
 	} {
 		at := harness.FreeAddresses(t)
