@@ -131,7 +131,7 @@ func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }
 // CheckProject returns an error unless name is empty or has the characters that Compose allows in a project's name.
 func CheckProject(name string) error {
 	isInvalid := func(r rune) bool {
-		isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
 		isDigit := '0' <= r && r <= '9'
 		return !isLetter && !isDigit && !strings.ContainsRune("-_.", r)
 	}

@@ -56,5 +56,6 @@ func (s *Store) RecordProjects(projects map[string]string) error {
 
 func (o Override) needsProjectClaim(project string, now time.Time) bool {
 	holder := o.Extra[claimingProject]
-	return holder == "" || holder == project && o.NeedsRefresh(now)
+	needsRefresh := holder == project && o.NeedsRefresh(now)
+	return holder == "" || needsRefresh
 }

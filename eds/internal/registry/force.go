@@ -12,7 +12,7 @@ import (
 // operator has listed with a probe stands for no particular process.
 func (ep *Endpoint) ignoresForce(state string) bool {
 	hasExited := state == StateLeft || state == StateDead
-	return ep.HasLostPort || hasExited && !ep.Probe
+	return ep.HasLostPort || (hasExited && !ep.Probe)
 }
 
 // IsForced reports whether ep has a force that takes effect.

@@ -46,7 +46,7 @@ func TestOnlyASocketOfAnotherCgroupIsEvidence(t *testing.T) {
 		}
 		cgroup := findOther(hierarchy, c.container, id)
 		found := cgroup != ""
-		if found != c.isEvidence || found && cgroup != "/"+c.listener {
+		if found != c.isEvidence || (found && cgroup != "/"+c.listener) {
 			t.Errorf("%s: got %q and %t, want %t", name, cgroup, found, c.isEvidence)
 		}
 	}
