@@ -44,6 +44,7 @@ type ClientLoad struct {
 type RequestCounts struct {
 	Source   string        `json:"source"`   // Identifies the EDS server, and changes when it restarts.
 	Served   bool          `json:"served"`   // Whether the host is in service.
+	Down     bool          `json:"down"`     // Whether it is dead or fails its health check, as opposed to being drained.
 	Reported bool          `json:"reported"` // Whether an Envoy sends load reports about the service.
 	Host     RequestTotals `json:"host"`
 	Others   RequestTotals `json:"others"`

@@ -52,7 +52,7 @@ func (r *restarter) checkRequests(c *cobra.Command, unit string) error {
 	switch {
 	case c.Context().Err() != nil:
 		return errors.New("interrupted")
-	case isRejected:
+	case isRejected, cli.ExitCode(err) == cli.ExitUsage:
 		return err
 	case err != nil:
 		fmt.Fprintf(c.OutOrStdout(), "  its requests were not checked: %s\n", client.Printable(err.Error()))
@@ -95,7 +95,7 @@ func watchInstance(ctx context.Context, out io.Writer, addr string, settle time.
 				return nil
 			}
 		case now.Sub(lastUsable) < countsGracePeriod:
-		case isOut && !began.IsZero():
+		case counts.Down, isOut && !began.IsZero():
 			return rejectedInstance{"it has started, but is no longer in service"}
 		default:
 			return err

@@ -20,14 +20,15 @@ func TestRestartsStopOnlyForAnInstanceThatIsKnownToBeBad(t *testing.T) {
 		want       string
 		isRejected bool
 	}{
-		"good":        {func(*client.RequestCounts, uint64) error { return nil }, "<nil>", false},
-		"dead":        {func(c *client.RequestCounts, n uint64) error { c.Host.Failed = n; return nil }, "requests failed", true},
-		"hangs":       {func(c *client.RequestCounts, _ uint64) error { c.Host.Done = 0; return nil }, "has finished", true},
-		"crashes":     {func(c *client.RequestCounts, n uint64) error { c.Served = n < 9; return nil }, "no longer in service", true},
-		"served late": {func(c *client.RequestCounts, n uint64) error { c.Served = n > 9; return nil }, "<nil>", false},
-		"drained":     {func(c *client.RequestCounts, _ uint64) error { c.Served = false; return nil }, "not in service", false},
-		"no Envoy":    {func(c *client.RequestCounts, _ uint64) error { c.Reported = false; return nil }, "no Envoy", false},
-		"no server":   {func(*client.RequestCounts, uint64) error { return client.ErrUnreachable }, client.ErrUnreachable.Error(), false},
+		"good":            {func(*client.RequestCounts, uint64) error { return nil }, "<nil>", false},
+		"dead":            {func(c *client.RequestCounts, n uint64) error { c.Host.Failed = n; return nil }, "requests failed", true},
+		"hangs":           {func(c *client.RequestCounts, _ uint64) error { c.Host.Done = 0; return nil }, "has finished", true},
+		"crashes":         {func(c *client.RequestCounts, n uint64) error { c.Served = n < 9; return nil }, "no longer in service", true},
+		"crashes at once": {func(c *client.RequestCounts, _ uint64) error { c.Served, c.Down = false, true; return nil }, "no longer in service", true},
+		"served late":     {func(c *client.RequestCounts, n uint64) error { c.Served = n > 9; return nil }, "<nil>", false},
+		"drained":         {func(c *client.RequestCounts, _ uint64) error { c.Served = false; return nil }, "not in service", false},
+		"no Envoy":        {func(c *client.RequestCounts, _ uint64) error { c.Reported = false; return nil }, "no Envoy", false},
+		"no server":       {func(*client.RequestCounts, uint64) error { return client.ErrUnreachable }, client.ErrUnreachable.Error(), false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var n uint64

@@ -3,6 +3,8 @@ package replace
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path"
@@ -12,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // This file gathers the facts for storagePlan from the engine, the command line and the Compose file.
@@ -34,11 +38,32 @@ func (s commandStarter) checkStorage(ctx context.Context, running, stopped []con
 		}
 	}
 	p := s.newStoragePlan(writes, old, all)
+	if !isRun && len(old) == 0 {
+		return s.checkFirstScript(p)
+	}
 	if isRun {
 		p.newCount = len(running)
 	}
 	if hazards := p.hazards(); len(hazards) > 0 {
 		return refuseHazards(hazards, s.safeUpdate(hazards, p.writes), "")
+	}
+	return nil
+}
+
+// checkFirstScript refuses a script for a service without containers, if a container without rollcall's labels could be its
+// predecessor. Nothing shows what such a script mounts.
+func (s commandStarter) checkFirstScript(p storagePlan) error {
+	for _, c := range p.others {
+		if !mayRun(c) || len(containers.ServicesOf(c.Labels)) > 0 {
+			continue
+		}
+		for _, m := range c.Writable {
+			if !slices.Contains(p.allowed, m.Path) {
+				return refuse(errors.New(sanitize.Clean(fmt.Sprintf("%s has no container yet, so it is unknown whether the "+
+					"command mounts %s, to which %s writes: stop and remove any earlier container of the application, and "+
+					"start the first one yourself: %s", s.Service, storageName(m), c.Name, shellword.Join(s.Command)))))
+			}
+		}
 	}
 	return nil
 }
@@ -84,6 +109,7 @@ func (s *composeStarter) planStorage(name string, all []containers.Info) storage
 		case isReplica && isActive(c):
 			running = append(running, c)
 		case isReplica:
+			c.RestartPolicy = "always" // Compose starts it again, whatever its policy.
 			if s.isOfService(c.Labels) {
 				c.RestartPolicy = "" // It cannot return, because the run removes it.
 			}

@@ -54,7 +54,7 @@ func (h hazard) String() string {
 	case h.kind == sharedByNew:
 		writers = "several new containers"
 	case !isActive(h.container):
-		writers = h.container.Name + ", which is stopped but will start with the engine, and the new container"
+		writers = h.container.Name + ", which is stopped but will start with the engine or with Compose, and the new container"
 	}
 	return fmt.Sprintf("%s would write to the same storage (%s at %s), which destroys a database",
 		writers, storageName(h.mount), h.mount.Path)
@@ -75,6 +75,9 @@ func allowFlags(hazards []hazard, isLeftBehind bool) string {
 // safeUpdate says how to update by stopping the old container first. writes has the mounts of the user's command.
 func (s commandStarter) safeUpdate(hazards []hazard, writes []containers.Mount) string {
 	hazards = ofPredecessors(hazards)
+	if volumes := ofSeveralCopies(hazards); volumes != "" {
+		return "update one copy at a time: remove it, and give its successor its volume (" + volumes + ")"
+	}
 	steps := s.removalCommands(hazards)
 	var volumeFlags []string
 	run, canAddFlags := parseRunCommand(s.Command)
@@ -103,6 +106,23 @@ func (s *composeStarter) safeUpdate(hazards []hazard, writes []containers.Mount,
 		}
 	}
 	return strings.Join(edits, "") + "run: " + strings.Join(steps, " && ")
+}
+
+// ofSeveralCopies lists the anonymous volumes that would be left behind, if they belong to more than one container. No single
+// command can then start all their successors.
+func ofSeveralCopies(hazards []hazard) string {
+	var volumes []string
+	copies := make(map[string]bool)
+	for _, h := range hazards {
+		if h.kind == leftBehind {
+			copies[h.container.ID] = true
+			volumes = append(volumes, h.container.Name+": "+shellword.Join([]string{"-v", h.mount.Volume + ":" + h.mount.Path}))
+		}
+	}
+	if len(copies) < 2 {
+		return ""
+	}
+	return strings.Join(volumes, "; ")
 }
 
 // ofPredecessors returns the hazards of the containers that must stop. Advice never removes an unrelated container, such as

@@ -37,13 +37,30 @@ func (s commandStarter) wayBack(old, _ containers.Info) string {
 	return "run: " + s.repeatWith(slices.Replace(slices.Clone(s.Command), run.imageAt, run.imageAt+1, image...))
 }
 
+// policiesThatKeepATag are the values of pull_policy with which Compose neither pulls nor builds an image that exists.
+var policiesThatKeepATag = []string{"", "never", "missing", "if_not_present"}
+
 func (s *composeStarter) wayBack(old, fresh containers.Info) string {
 	command := s.environment + s.repeatWith(nil)
-	if old.ImageName == fresh.ImageName {
-		return fmt.Sprintf("run: docker tag %s && %s", shellword.Join([]string{shortImageID(old), old.ImageName}), command)
+	name := old.Labels[containers.ComposeServiceLabel]
+	var edits strings.Builder
+	for _, d := range s.dependencies {
+		if d.isJob { // A migration tool may fail on a schema that is newer than it knows.
+			fmt.Fprintf(&edits, "take %s out of depends_on unless it can run again, ", d.name)
+		}
 	}
-	return fmt.Sprintf("give %s the image %s again (its ID is %s), and run: %s",
-		old.Labels[containers.ComposeServiceLabel], old.ImageName, shortImageID(old), command)
+	if policy := s.project.Services[name].PullPolicy; !slices.Contains(policiesThatKeepATag, policy) {
+		fmt.Fprintf(&edits, "remove pull_policy: %s from %s, ", policy, name)
+	}
+	if old.ImageName == fresh.ImageName {
+		command = fmt.Sprintf("docker tag %s && %s", shellword.Join([]string{shortImageID(old), old.ImageName}), command)
+	} else {
+		fmt.Fprintf(&edits, "give %s the image %s again (its ID is %s), ", name, old.ImageName, shortImageID(old))
+	}
+	if edits.Len() > 0 {
+		edits.WriteString("and ")
+	}
+	return edits.String() + "run: " + command
 }
 
 // repeatWith returns the command line of this run with another command, or with none for Compose. It skips the settling

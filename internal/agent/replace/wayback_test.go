@@ -38,3 +38,11 @@ func TestWayBackRepeatsTheCommandWithThePreviousImage(t *testing.T) {
 		}
 	}
 }
+
+func TestWayBackNamesWhatComposeWouldDoInstead(t *testing.T) {
+	s := composeStarterWith(t, `"web":{"pull_policy":"always"}`)
+	s.dependencies = []dependency{{name: "db"}, {name: "migrate", isJob: true}}
+	old := containers.Info{ImageID: "sha256:1", ImageName: "shop", Labels: map[string]string{containers.ComposeServiceLabel: "web"}}
+	assertText(t, "the way back", s.wayBack(old, old),
+		"take migrate out of depends_on unless it can run again, remove pull_policy: always from web, and run: docker tag")
+}

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -14,8 +15,10 @@ import (
 
 // rampWatch holds the evidence about the group to which a ramp shifts traffic. Each step is judged afresh.
 type rampWatch struct {
-	step  int
-	group release.Watch
+	step      int
+	stepBegan time.Time // Zero for the step at which the watch began.
+	hasWaited bool      // A step has had to wait for more evidence.
+	group     release.Watch
 	// The group's endpoints, each compared with all others. One that hangs does not show in the group's sum.
 	endpoints map[netip.AddrPort]*release.Watch
 }
@@ -44,10 +47,17 @@ func (r *Ramps) judgeRequests(s registry.Service, ramp override.Ramp) (verdict r
 	due, _ := schedule.Due(ramp.Course, ramp.Elapsed)
 	terms.HasSettled = due > ramp.Position.Step
 	switch w.group.Judge(terms, now) {
+	case release.Hangs: // If all of the group's endpoints hang, each may look no worse than the others.
+		verdict.hang = cmp.Or(verdict.hang, "the group hangs: "+w.group.Evidence(release.Hangs))
 	case release.Fails:
 		verdict.errors = w.group.Evidence(release.Fails)
 	case release.Undecided:
 		verdict.isDoubtful = abortsOnErrors && terms.HasSettled
+	}
+	// The schedule runs on while a step waits, so the later steps would otherwise be skipped without a test.
+	w.hasWaited = w.hasWaited || verdict.isDoubtful
+	if w.hasWaited && terms.HasSettled && w.step != split.RolledBack && now.Sub(w.stepBegan) < schedule.Steps[w.step].For {
+		verdict.isDoubtful = true
 	}
 	return verdict
 }
@@ -93,6 +103,7 @@ func (r *Ramps) watchRequests(s registry.Service, ramp override.Ramp, now time.T
 	w.group.Add(reading, now)
 	if w.step != ramp.Position.Step {
 		w.step = ramp.Position.Step
+		w.stepBegan = now
 		w.group.Restart(now)
 	}
 	return w

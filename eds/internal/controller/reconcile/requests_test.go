@@ -14,8 +14,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-// hangs is an error rate with a special meaning: no request finishes.
-const hangs = -1
+// These error rates have a special meaning: no request finishes.
+const (
+	hangs                  = -1
+	hangsForPatientCallers = -2 // The requests stay in flight.
+)
 
 // sendRequests gives each endpoint in errorRates perSecond requests from now on. The map may be changed later.
 func (r *rampFixture) sendRequests(seed uint64, perSecond float64, errorRates map[string]float64) {
@@ -29,7 +32,10 @@ func (r *rampFixture) sendRequests(seed uint64, perSecond float64, errorRates ma
 				if getsRequests {
 					n.Issued++
 				}
-				if getsRequests && rate != hangs {
+				if rate == hangsForPatientCallers {
+					n.Active++
+				}
+				if getsRequests && rate >= 0 {
 					n.Total.Done++
 				}
 				if random.Float64() < rate {
@@ -102,6 +108,21 @@ func TestRampIsRolledBackIfOneOfSeveralCanariesHangs(t *testing.T) {
 	})
 }
 
+func TestRampIsRolledBackIfAllItsCanariesHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		rates := map[string]float64{oldAddr: 0}
+		web := registrytest.Service("web", oldAddr, canaryAddr, "10.0.0.3:80", "10.0.0.4:80")
+		for _, ep := range web.Endpoints[1:] {
+			ep.Tags = map[string]string{"version": "2"}
+			rates[ep.Addr.String()] = hangsForPatientCallers
+		}
+		r.snap = registrytest.Settled(web)
+		r.sendRequests(1, 2, rates)
+		r.after(15*time.Second, split.RolledBack)
+	})
+}
+
 func TestRampTakesNoStepWhileItsGroupLooksWorse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, rates := startRamp(t), map[string]float64{oldAddr: 0, canaryAddr: 0}
@@ -112,5 +133,7 @@ func TestRampTakesNoStepWhileItsGroupLooksWorse(t *testing.T) {
 		rates[canaryAddr] = 0
 		r.after(30*time.Second, 0)
 		r.after(30*time.Second, 1)
+		r.after(10*time.Second, 1) // The schedule has reached the next step, but this one has not had its time.
+		r.after(time.Minute, lastStep)
 	})
 }
