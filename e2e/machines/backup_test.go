@@ -136,4 +136,5 @@ func TestRestoreReadmitsNoRevokedOperatorToWrite(t *testing.T) {
 	for _, command := range []string{change, "rollcall dismiss restored", "rollcall invite --role operator"} {
 		j.AssertOutput(stolen, "! "+command+" 2>&1", "on an EDS server's machine")
 	}
+	j.AssertOutput(first, "! rollcall invite --role eds --yes --from 10.0.0.6 2>&1", "`rollcall dismiss restored`")
 }

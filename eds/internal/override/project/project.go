@@ -55,6 +55,7 @@ func RefusalReason(m *fleet.Member, holders map[string]string) string {
 		return ""
 	}
 	return fmt.Sprintf("its label rollcall.service is empty, and the Compose project %s has the name %s: "+
-		"write `rollcall.service: %s-%s`, or `rollcall.service: %s` if both projects are the same application",
-		holder, m.Service, m.Project, m.Service, m.Service)
+		"if this is the same or a renamed application, write `rollcall.service: %[2]s`; "+
+		"otherwise write `rollcall.service: %[3]s-%[2]s`, which needs its own routes and login",
+		holder, m.Service, m.Project)
 }
