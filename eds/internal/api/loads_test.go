@@ -54,7 +54,7 @@ func TestRequestCountsCompareAHostWithTheRestOfItsService(t *testing.T) {
 		{Target: loadstats.Target{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Issued: 9, Done: 5, Failed: 1, Active: 3}},
 		{Target: loadstats.Target{Addr: netip.MustParseAddrPort("10.0.0.8:80")}, Count: loadstats.Count{Issued: 2, Done: 2}},
 	}}}, time.Now())
-	const want = `"served":true,"reported":true,"host":{"sent":9,"done":5,"failed":1,"in_flight":3},"others":{"sent":2,"done":2,"failed":0,"in_flight":0}`
+	const want = `"served":true,"down":false,"reported":true,"host":{"sent":9,"done":5,"failed":1,"in_flight":3},"others":{"sent":2,"done":2,"failed":0,"in_flight":0}`
 	if got := r.must(200, "GET", path, "").body; !strings.Contains(got, want) {
 		t.Errorf("%s has no %s", got, want)
 	}
