@@ -64,7 +64,7 @@ const (
 	Undecided Verdict = iota // The copy must be watched for longer.
 	Passes
 	Fails // Too many of its requests fail.
-	Hangs // It keeps getting requests, and finishes none.
+	Hangs // It finishes none of its requests, or callers give up on too many.
 )
 
 // Rejects reports whether the release must not go on.
@@ -76,6 +76,7 @@ func (v Verdict) Rejects() bool { return v == Fails || v == Hangs }
 //
 //	Evidence                                                           Verdict
 //	it keeps getting requests and finishes none, while the others do   Hangs
+//	callers clearly give up on more of its requests                    Hangs
 //	it is clearly worse, since its warm-up or in the last few seconds  Fails
 //	it is alone, and clearly exceeds MaxErrorsAlone                    Fails
 //	the settling time is not over                                      Undecided
@@ -99,9 +100,14 @@ func (w *Watch) Judge(t Terms, now time.Time) Verdict {
 	exceedsLimit := func(c comparison) bool {
 		return c.own.Failed >= minFailuresAlone && c.own.clearlyExceeds(t.MaxErrorsAlone)
 	}
+	abandoned := w.abandoned()
+	// One caller who gives up may simply have left.
+	mayHangOnSomePages := abandoned.own.Failed > 1 && abandoned.looksWorse(t.MaxErrors)
 	hasTraffic := w.all.own.Done+w.all.others.Done > 0
 	switch {
 	case w.stall.isHang(now):
+		return Hangs
+	case abandoned.isWorse(t.MaxErrors, hangEvidence):
 		return Hangs
 	case counted.isWorse(t.MaxErrors, clearEvidence), isSuddenlyWorse:
 		return Fails
@@ -111,7 +117,7 @@ func (w *Watch) Judge(t Terms, now time.Time) Verdict {
 		return Undecided
 	case w.mayHang() && now.Sub(w.stall.since) < maxDoubtfulWatch:
 		return Undecided
-	case !isAlone && counted.looksWorse(t.MaxErrors) && compared < maxDoubtfulWatch:
+	case !isAlone && (counted.looksWorse(t.MaxErrors) || mayHangOnSomePages) && compared < maxDoubtfulWatch:
 		return Undecided
 	case w.all.looksWorse(t.MaxErrors) && w.warm.own.Done < enoughRequests && compared < maxQuietWatch:
 		return Undecided

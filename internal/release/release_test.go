@@ -48,6 +48,33 @@ func withOpen(n uint64, rest traffic) traffic {
 
 func burstOfStreams(r *release.Requests, _ int) { r.Sent, r.Active = 50, 50 }
 
+func TestReleaseIsRejectedIfCallersGiveUpOnlyAtTheNewCopy(t *testing.T) {
+	for name, tt := range map[string]struct {
+		own, others traffic
+		want        release.Verdict
+	}{
+		"its front page hangs":      {repeats("?.?.."), repeats("."), release.Hangs},
+		"that page hangs in both":   {repeats("?.?.."), repeats("..?.?"), release.Passes},
+		"it hangs while it warms":   {until(10, repeats("?."), repeats(".")), repeats("."), release.Passes},
+		"it has begun to use polls": {repeats("o..."), repeats("."), release.Passes},
+	} {
+		var watch release.Watch
+		var counts release.Reading
+		verdict, start := release.Undecided, time.Unix(1e9, 0)
+		watch.Add(counts, start)
+		for second := 1; verdict == release.Undecided; second++ {
+			tt.own(&counts.Own, second)
+			tt.others(&counts.Others, second)
+			watched := time.Duration(second) * time.Second
+			watch.Add(counts, start.Add(watched))
+			verdict = watch.Judge(release.UpdateTerms(watched, release.FirstSettle), start.Add(watched))
+		}
+		if verdict != tt.want {
+			t.Errorf("%s: the verdict is %v, want %v", name, verdict, tt.want)
+		}
+	}
+}
+
 func TestVerdictAndItsTime(t *testing.T) {
 	good, dead := repeats("."), repeats("x")
 	for name, tt := range map[string]struct {

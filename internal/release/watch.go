@@ -25,6 +25,8 @@ type Watch struct {
 	warm     comparison    // The requests after the warm-up.
 	recent   [2]comparison // The part of warm in the current and the previous recentPeriod.
 	recentAt time.Time     // When the current period began.
+	// The other endpoints' requests that were in flight when the counting of warm began.
+	othersActiveBefore uint64
 
 	stall stall
 }
@@ -50,6 +52,8 @@ func (w *Watch) Add(next Reading, now time.Time) {
 	if w.isWarm(now) {
 		w.warm = w.warm.plus(added)
 		w.recent[0] = w.recent[0].plus(added)
+	} else {
+		w.othersActiveBefore = next.Others.Active
 	}
 	w.stall.add(added, next, now)
 }
@@ -61,6 +65,25 @@ func (w *Watch) Restart(now time.Time) {
 	w.all, w.warm, w.recent = comparison{}, comparison{}, [2]comparison{}
 	if w.isWarm(now) {
 		w.comparedAt = now
+		w.othersActiveBefore = w.last.Others.Active
+	}
+}
+
+// abandoned compares the requests after the warm-up that have ended, and counts as failed those whose callers gave up. That
+// shows a copy at which only some pages hang. The new copy's figure is a lower bound, because its requests in flight may
+// date from the warm-up.
+func (w *Watch) abandoned() comparison {
+	if w.last == nil {
+		return comparison{}
+	}
+	count := func(r Requests, activeBefore, activeNow uint64) Requests {
+		began := r.Sent + activeBefore
+		gaveUp := began - min(began, r.Done+activeNow)
+		return Requests{Done: r.Done + gaveUp, Failed: gaveUp}
+	}
+	return comparison{
+		own:    count(w.warm.own, 0, w.last.Own.Active),
+		others: count(w.warm.others, w.othersActiveBefore, w.last.Others.Active),
 	}
 }
 
@@ -85,9 +108,15 @@ func (w *Watch) Summary(name string) string {
 
 // Evidence describes the counts that led to a verdict of Fails or Hangs.
 func (w *Watch) Evidence(v Verdict) string {
-	if v == Hangs {
+	switch {
+	case v != Hangs:
+		return w.all.String()
+	case w.stall.own.Sent >= w.abandoned().own.Failed:
 		return fmt.Sprintf("none of its last %d requests has finished (other endpoints: %d finished)",
 			w.stall.own.Sent, w.stall.others.Done)
+	default:
+		c := w.abandoned()
+		return fmt.Sprintf("%d of %d requests got no response before their callers gave up (other endpoints: %d of %d)",
+			c.own.Failed, c.own.Done, c.others.Failed, c.others.Done)
 	}
-	return w.all.String()
 }
