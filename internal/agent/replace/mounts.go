@@ -59,9 +59,10 @@ func (s commandStarter) checkFirstScript(p storagePlan) error {
 		}
 		for _, m := range c.Writable {
 			if !slices.Contains(p.allowed, m.Path) {
-				return refuse(errors.New(sanitize.Clean(fmt.Sprintf("%s has no container yet, so it is unknown whether the "+
-					"command mounts %s, to which %s writes: stop and remove any earlier container of the application, and "+
-					"start the first one yourself: %s", s.Service, storageName(m), c.Name, shellword.Join(s.Command)))))
+				return refuse(errors.New(sanitize.Clean(fmt.Sprintf("the service %s has no container yet, so it is "+
+					"unknown whether your script mounts the storage %s, to which the container %s writes; if that is an "+
+					"earlier copy of the application, remove it, and in any case start the first one yourself: %s",
+					s.Service, storageName(m), c.Name, shellword.Join(s.Command)))))
 			}
 		}
 	}

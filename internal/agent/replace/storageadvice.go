@@ -100,6 +100,9 @@ func (s *composeStarter) safeUpdate(hazards []hazard, writes []containers.Mount,
 	foreign := slices.DeleteFunc(slices.Clone(hazards), func(h hazard) bool { return s.project.owns(h.container) })
 	steps := append(s.removalCommands(foreign), upCommand+" "+name)
 	var edits []string
+	if wanted, _ := s.project.Services[name].replicas(); wanted > 1 && slices.ContainsFunc(hazards, isSharing) {
+		edits = append(edits, "give "+name+" only one replica in the Compose file, then ")
+	}
 	for _, m := range anonymousVolumes(hazards) {
 		if hasPath(writes, m.Path) || slices.Contains(anonymousVolumes(foreign), m) {
 			edits = append(edits, fmt.Sprintf("mount the external volume %s at %s in the Compose file, then ", m.Volume, m.Path))
@@ -107,6 +110,8 @@ func (s *composeStarter) safeUpdate(hazards []hazard, writes []containers.Mount,
 	}
 	return strings.Join(edits, "") + "run: " + strings.Join(steps, " && ")
 }
+
+func isSharing(h hazard) bool { return h.kind != leftBehind }
 
 // ofSeveralCopies lists the anonymous volumes that would be left behind, if they belong to more than one container. No single
 // command can then start all their successors.
