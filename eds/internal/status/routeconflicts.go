@@ -21,6 +21,12 @@ func routeConflictText(c route.Conflict) string {
 		c.Service, c.HeldBy, route.ReservedFor.Minutes(), routeSetCommand(c, c.HeldBy), routeSetCommand(c, c.Service))
 }
 
+func standInText(c route.Conflict) string {
+	return fmt.Sprintf("%s serves the route %s while no copy of %s is running, and keeps it unless %[3]s returns within "+
+		"%.0[4]f minutes of its stop; to give it back, run `%[5]s`",
+		c.Service, c.Route, c.HeldBy, route.ReservedFor.Minutes(), routeSetCommand(c, c.HeldBy))
+}
+
 // routeSetCommand returns the command that gives the route of c to a service.
 func routeSetCommand(c route.Conflict, service string) string {
 	args := shellword.Join([]string{c.Route.String(), service})

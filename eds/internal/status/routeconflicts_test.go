@@ -36,3 +36,13 @@ func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
 		t.Errorf("the text is %q, want it to contain %s", text, want)
 	}
 }
+
+func TestStatusSaysThatAStandInServesARoute(t *testing.T) {
+	snap := settled()
+	snap.Routes = &route.Table{StandIns: []route.Conflict{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "blog", HeldBy: "chat"}}}
+	const want = "blog serves the route h while no copy of chat is running, and keeps it unless chat returns within 10 minutes " +
+		"of its stop; to give it back, run `rollcall route set h chat`"
+	if notes := Evaluate(Input{Snapshot: snap}).Notes; len(notes) != 1 || notes[0].Text != want {
+		t.Errorf("the notes are %+v, want %q", notes, want)
+	}
+}

@@ -10,7 +10,7 @@ import (
 )
 
 func newServer() *server {
-	return &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}
+	return &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}, now: time.Unix(1e9, 0)}
 }
 
 func (s *server) start(clock *int, line string) {
@@ -63,6 +63,9 @@ func TestHolderRegainsItsRouteOnlyIfItReturnsWithinTenMinutes(t *testing.T) {
 				s.start(clock, c.rival)
 				if !rivalServes() {
 					t.Fatalf("while the holder is absent, the rules are %q", rules(s.table))
+				}
+				if standIns := s.table.StandIns; len(standIns) != 1 || standIns[0].HeldBy != "chat" {
+					t.Errorf("the stand-ins are %v, want blog for chat", standIns)
 				}
 				s.wait(clock, away)
 				s.start(clock, "chat")

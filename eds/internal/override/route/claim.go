@@ -25,8 +25,7 @@ type claim struct {
 	// These fields and Service.Alive determine the claim's priority. See compare.
 	signed         bool
 	recordedHolder bool // The replicated records list the service as the route's holder.
-	previousHolder bool // The service was the route's holder in the previous table.
-	wasAccepted    bool // The claim was accepted in the previous table, perhaps only as a stand-in.
+	previousHolder bool // The service was the route's holder in the previous table, or stands in for an absent one.
 	nameMatch      int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
 
 	rejection string // Why the claim is rejected, or "" if it is accepted.
@@ -38,7 +37,7 @@ type claim struct {
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents
 // (services that already hold the route). Between two incumbents the longer prefix goes first. For example, if one
 // service holds shop/ and another holds shop/cart, then shop/cart was either the older claim or allowed below shop/,
-// so it must stay. A stand-in comes next. The remaining criteria matter only when no server knows who had the route first.
+// so it must stay. The remaining criteria matter only when no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
 	incumbents := cmpx.TrueFirst(c.isIncumbent(), o.isIncumbent())
 	if incumbents == 0 && c.isIncumbent() {
@@ -46,7 +45,6 @@ func (c *claim) compare(o *claim) int {
 	}
 	return cmp.Or(
 		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents,
-		cmpx.TrueFirst(c.wasAccepted, o.wasAccepted),
 		-cmp.Compare(c.nameMatch, o.nameMatch), strings.Compare(c.Name, o.Name),
 		strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
@@ -85,12 +83,13 @@ func (in *Input) claims() []*claim {
 	for _, h := range in.Holders {
 		held[h] = true
 	}
+	standIns := in.continuingStandIns()
 	all := make([]*claim, 0, len(in.Services))
 	add := func(c claim) {
 		c.signed = in.Permissions.isSigned(c.Name)
 		c.recordedHolder = held[Holder{c.Route, c.Name}]
 		c.previousHolder = in.Previous != nil && in.Previous.holderByRoute[c.Route] == c.Name
-		c.wasAccepted = in.Previous != nil && in.Previous.acceptedByRoute[c.Route] == c.Name
+		c.previousHolder = c.previousHolder || standIns[Holder{c.Route, c.Name}]
 		c.granted = in.Permissions.grants(c.Name, c.Host)
 		if c.source == ServiceName {
 			c.publicRejection = in.Permissions.publicRejection(c.Name, c.Host)

@@ -57,13 +57,14 @@ func (s *server) mergeFrom(from *server) {
 	}
 }
 
-// After any sequence of events, servers that have the same information must resolve the same table.
+// After any sequence of events, servers that have the same information must resolve the same table. Stand-ins are not
+// replicated, so servers that saw two rivals arrive in different orders agree only once the reservation has expired.
 func TestServersConvergeOnTheSameRouteTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		world, clock := map[string]Service{}, 0
 		servers := make([]*server, 3)
 		for i := range servers {
-			servers[i] = &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}
+			servers[i] = newServer()
 		}
 		anyServer := rapid.Custom(func(t *rapid.T) *server { return rapid.SampledFrom(servers).Draw(t, "server") })
 		name := rapid.SampledFrom([]string{"a", "b", "c"})
@@ -100,6 +101,7 @@ func TestServersConvergeOnTheSameRouteTable(t *testing.T) {
 			for _, s := range servers {
 				before = append(before, s.table)
 				s.services = maps.Clone(world)
+				s.now = s.now.Add(ReservedFor)
 				for _, from := range servers {
 					s.mergeFrom(from)
 				}
@@ -113,18 +115,23 @@ func TestServersConvergeOnTheSameRouteTable(t *testing.T) {
 			}
 		}
 		for _, s := range servers[1:] {
-			if a, b := servers[0].table, s.table; !reflect.DeepEqual(a.Rules, b.Rules) || !reflect.DeepEqual(a.Conflicts, b.Conflicts) {
+			if a, b := servers[0].table, s.table; !slices.EqualFunc(a.Rules, b.Rules, isSameApartFromSince) || !reflect.DeepEqual(a.Conflicts, b.Conflicts) {
 				t.Fatalf("the tables differ: one server has %v, %v\nand another has %v, %v", rules(a), conflicts(a), rules(b), conflicts(b))
 			}
 		}
 	})
 }
 
+func isSameApartFromSince(a, b Rule) bool {
+	a.Since = b.Since // Each server uses its own clock.
+	return reflect.DeepEqual(a, b)
+}
+
 // Whatever other services do, a service keeps a route for as long as it claims it and has members. Only a holder that
 // returns takes a route back.
 func TestLiveServiceKeepsItsRouteAgainstLaterClaims(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, clock := &server{services: map[string]Service{}, holders: map[fleet.Route]stampedHolder{}}, 0
+		s, clock := newServer(), 0
 		routes := rapid.SliceOfDistinct(rapid.SampledFrom([]fleet.Route{at("h"), at("h/x"), at("h/x/y"), at("b"), at("b/x")}), func(r fleet.Route) fleet.Route { return r })
 		disk := rapid.Bool().Draw(t, "the disk works")
 		for range rapid.IntRange(2, 12).Draw(t, "changes") {
