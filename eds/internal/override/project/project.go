@@ -54,8 +54,7 @@ func RefusalReason(m *fleet.Member, holders map[string]string) string {
 	if !m.IsNameImplicit || holder == "" || holder == m.Project {
 		return ""
 	}
-	return fmt.Sprintf("its label rollcall.service is empty, and the Compose project %s has the name %s: "+
-		"if this is the same or a renamed application, write `rollcall.service: %[2]s`; "+
-		"otherwise write `rollcall.service: %[3]s-%[2]s`, which needs its own routes and login",
-		holder, m.Service, m.Project)
+	return fmt.Sprintf("Compose project %[1]s has an empty label rollcall.service, and %[2]s had the name %[3]s first: in %[1]s, "+
+		"write `rollcall.service: %[1]s-%[3]s`, which needs its own routes and login, or `rollcall.service: %[3]s` to "+
+		"join or succeed %[2]s", m.Project, holder, m.Service)
 }
