@@ -32,6 +32,18 @@ func TestGetSendsThePathAsGiven(t *testing.T) {
 	}
 }
 
+func TestGetSkipsInformationalResponses(t *testing.T) {
+	const response = "HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+	resp, err := Get(fakeConn(response, io.Discard), "web", "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if !Healthy(resp) {
+		t.Errorf("got %s, want 200", resp.Status)
+	}
+}
+
 func TestGetDetectsAnHTTP2Server(t *testing.T) {
 	const settingsFrame = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 	if _, err := Get(fakeConn(settingsFrame, io.Discard), "web", "/"); !errors.Is(err, ErrHTTP2Only) {
