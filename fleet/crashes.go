@@ -22,6 +22,8 @@ type Crashes struct {
 	// Final is true if the application will not be restarted. The member then leaves the pool, but its endpoint counts
 	// as dead rather than as shut down.
 	Final bool `json:"Final,omitempty"`
+	// Unit is the systemd unit that runs the member, or "". Sanitise it before displaying it.
+	Unit string `json:"Unit,omitempty"`
 }
 
 // Equal reports whether c and o, either of which may be nil, describe the same crashes.
@@ -31,12 +33,11 @@ func (c *Crashes) Equal(o *Crashes) bool {
 	}
 	return c.ExitCode == o.ExitCode && c.Restarts == o.Restarts && c.Since.Equal(o.Since) &&
 		c.StartTimedOut == o.StartTimedOut && c.LastCheck == o.LastCheck &&
-		c.NeverHealthy == o.NeverHealthy && c.Final == o.Final
+		c.NeverHealthy == o.NeverHealthy && c.Final == o.Final && c.Unit == o.Unit
 }
 
 // IsFinal reports whether the application has crashed and will not be restarted. c may be nil.
 func (c *Crashes) IsFinal() bool { return c != nil && c.Final }
 
-// IsFailedStart reports whether the supervisor has given up on an application that never became healthy within its
-// start timeout. c may be nil.
-func (c *Crashes) IsFailedStart() bool { return c.IsFinal() && c.StartTimedOut && c.NeverHealthy }
+// IsFailedStart reports whether the supervisor has given up on an application that never became healthy. c may be nil.
+func (c *Crashes) IsFailedStart() bool { return c.IsFinal() && c.NeverHealthy }

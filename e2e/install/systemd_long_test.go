@@ -59,3 +59,12 @@ func TestReleaseTenRestartsLoseNoRequest(t *testing.T) {
 	t.Logf("ten restarts took %v\n%s", time.Since(start), said)
 	h.AssertNoFailures(load)
 }
+
+func TestReleaseCrashLoopOfAUnitIsReportedWithItsJournal(t *testing.T) {
+	harness.Parallel(t)
+	h := systemd.NewHost(t, false)
+	startFleetUnits(h, 0)
+	writeAppConfig(h, "web", "sh, -c, exit 7")
+	h.Sh("systemctl start --no-block rollcall@web")
+	h.AwaitOutput(5, []string{"failed to start", "exited with code 7", "journalctl -u rollcall@web.service"}, "status")
+}

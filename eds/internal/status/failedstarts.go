@@ -8,10 +8,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// checkFailedStarts reports the applications that "rollcall run" has given up on because they did not become healthy
-// in time. They count as crash loops, because a service manager usually starts them again and again. A failure becomes
+// checkFailedStarts reports the applications that "rollcall run" has given up on because they did not become
+// healthy. They count as crash loops, because a service manager usually starts them again and again. A failure becomes
 // a note once it has not recurred for lossProblemPeriod.
 func (s *statusBuilder) checkFailedStarts(in Input) {
 	notes := 0
@@ -29,6 +30,9 @@ func (s *statusBuilder) checkFailedStarts(in Input) {
 				m.Service, m.Endpoint.Addr, roundDuration(age), registry.DescribeCrashes(m.Crashes)),
 			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(m.Service), m.Endpoint.Addr),
 		})
+		if unit := sanitize.Clean(m.Crashes.Unit); unit != "" {
+			f.Text += fmt.Sprintf("; see its log with `journalctl -u %s` on that machine", shellQuote(unit))
+		}
 		if age >= lossProblemPeriod {
 			notes++
 			s.addNote(notes, finding.KindCrashLoop, f)

@@ -48,3 +48,10 @@ func TestFailedStartThatDoesNotRecurBecomesANote(t *testing.T) {
 	p.startsAt("web", "10.0.0.9:9001", true)
 	assertVerdict(t, p.verdictAfter(lossProblemPeriod), "note crash_loop: failed to start 10m0s ago")
 }
+
+func TestApplicationThatExitsAtOnceUnderSystemdIsReportedWithItsJournal(t *testing.T) {
+	p := newPool(t)
+	p.startsAt("web", "10.0.0.9:9001", true)
+	p.members[len(p.members)-1].Crashes = &fleet.Crashes{ExitCode: 1, NeverHealthy: true, Final: true, Unit: "rollcall@web.service"}
+	p.expectProblem(time.Second, "crash_loop", "exited with code 1", "journalctl -u rollcall@web.service")
+}

@@ -5,6 +5,7 @@ package systemd
 import (
 	"net"
 	"os"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -25,14 +26,14 @@ type Manager struct {
 // Open connects to this process's service manager, or returns nil if there is none. It removes the manager's variables
 // from the environment, so that child processes do not send notifications on its behalf.
 func Open() *Manager {
-	path, watchdog, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
+	socket, watchdog, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
 	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"} {
 		_ = os.Unsetenv(name) // This only fails for an empty name.
 	}
-	if path == "" {
+	if socket == "" {
 		return nil
 	}
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return nil // No manager is listening, so none is waiting for notifications.
 	}
@@ -41,6 +42,20 @@ func Open() *Manager {
 		m.Watchdog = time.Duration(usec) * time.Microsecond
 	}
 	return m
+}
+
+// Unit returns the name of the service unit that this process runs in, or "" if that is unknown. m may be nil.
+func (m *Manager) Unit() string {
+	if m == nil {
+		return ""
+	}
+	membership, _ := os.ReadFile("/proc/self/cgroup") // Without the file, the unit is unknown.
+	for line := range strings.Lines(string(membership)) {
+		if name := path.Base(strings.TrimSpace(line)); strings.HasSuffix(name, ".service") {
+			return name
+		}
+	}
+	return ""
 }
 
 // Notify sends lines such as READY=1. It is safe for concurrent use.
