@@ -151,12 +151,12 @@ func TestEndpointExplanationReportsAManualRemovalAfterThePinIsDeleted(t *testing
 }
 
 // The port refused connections and now accepts them again, so it may belong to another application.
-func TestExplanationOfAnExpiredRegistrationAdvisesRegisteringAgain(t *testing.T) {
+func TestExplanationOfACrashedRegistrationNamesItsPortAndAdvisesRegisteringAgain(t *testing.T) {
 	m := upstream(1)
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
 	s := decideOnce(Input{Members: []*fleet.Member{m}, Evidence: evidenceOf(m, probe.Good, epoch.Add(time.Second))})
-	if got := s.Cause(s.EndpointsAt(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must register again" {
+	if got := s.Cause(s.EndpointsAt(m.Endpoint.Addr)[0]); got != "its port has refused connections or was unreachable for long, so the application must register again" {
 		t.Errorf("the cause is %q", got)
 	}
 }

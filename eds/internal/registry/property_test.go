@@ -124,7 +124,10 @@ func TestEndpointKnownToBeUnusableIsServedOnlyIfAnOperatorForcesIt(t *testing.T)
 // reasonNotToServe returns why an endpoint must not be served, or "". The list holds its service's eligible endpoints.
 func (s *script) reasonNotToServe(h *Endpoint, eligible []*Endpoint) string {
 	if m := s.members[nameOf(h)]; h.Source == Gossip && m != nil {
+		e := s.in.Evidence[probe.Key{ID: h.ID, Addr: h.Addr}]
+		passesSinceAgentWasLost := m.Registered.Watched && m.Liveness == fleet.Dead && e.Verdict == probe.Good && e.Since.After(m.Since)
 		switch {
+		case passesSinceAgentWasLost && m.Endpoint.Health != fleet.Draining: // The agent cannot report a recovery.
 		case m.Endpoint.Health == fleet.Hanging && m.Liveness != fleet.Left:
 			if slices.ContainsFunc(eligible, s.isAnswering) {
 				return "it reports a hang while another endpoint answers"

@@ -42,12 +42,18 @@ func TestTimeoutsFromBeforeAReportedRecoveryRemoveNothing(t *testing.T) {
 	}
 }
 
-func TestContainerHangsEvenIfTheServerNoticesBeforeItsAgent(t *testing.T) {
+func TestEndpointHangsEvenIfTheServerNoticesBeforeItsAgentOrRegistrar(t *testing.T) {
 	const container = `
 		a join and a watched and z of other
 		all good`
 	for name, lines := range map[string]string{
 		"the only copy is kept": container + `
+			keep a
+			1s a slowing
+			2s a stuck`,
+		"the only copy of a registrar is kept": `
+			a join and a behalf and z of other
+			all good
 			keep a
 			1s a slowing
 			2s a stuck`,
