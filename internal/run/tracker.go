@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // detailTTL is how long an announced failure must not have occurred before another one replaces it. Failures that
@@ -41,8 +42,8 @@ func (t *healthTracker) observe(now time.Time, err error) bool {
 	// A timeout is weaker evidence than a failure, so an unhealthy endpoint stays unhealthy. Otherwise its health would
 	// flap when the results alternate between the two.
 	case errors.Is(err, errCheckTimeout) && t.Health != fleet.Unhealthy:
-		if timeout, ok := errors.AsType[timeoutError](err); ok {
-			t.Detail = "last check: " + timeout.Error() // detailSeenAt stays zero, so any other failure replaces this at once.
+		if _, ok := errors.AsType[timeoutError](err); ok || errors.Is(err, healthcheck.ErrHung) {
+			t.Detail = "last check: " + failureKind(err) // detailSeenAt stays zero, so any other failure replaces this at once.
 		}
 		t.Health = fleet.Hanging
 	default:
@@ -72,6 +73,8 @@ func failureKind(err error) string {
 		return "status " + notServing.status
 	case errors.As(err, &timeout):
 		return timeout.Error()
+	case errors.Is(err, healthcheck.ErrHung):
+		return healthcheck.ErrHung.Error()
 	case errors.Is(err, errCheckTimeout):
 		return "no response"
 	case errors.As(err, &exit):

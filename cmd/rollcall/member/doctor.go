@@ -212,7 +212,7 @@ func runHealthCheck(ctx context.Context, e run.Endpoint) (message string, err er
 	switch {
 	case err != nil:
 		return fmt.Sprintf("fails: %v", err), err
-	case e.Health.Probe.Kind == fleet.ProbeTCP: // The kernel accepts connections even if the application hangs.
+	case e.Health.Probe.Kind == fleet.ProbeTCP: // One connection says little about the application.
 		return "connections are accepted; use --health /path to check that the application responds", nil
 	default:
 		return "passes", nil

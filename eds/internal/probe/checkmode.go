@@ -38,7 +38,7 @@ type checkMode int
 const (
 	modeHTTPKeepAlive checkMode = iota // HTTP on a persistent connection, for a process that uses rollcall's library.
 	modeHTTPOneShot                    // HTTP on a new connection for each check.
-	modeTCPConnect                     // A TCP connection that is closed at once.
+	modeTCPConnect                     // A TCP connection without data. See healthcheck.HangDetector.
 	modeMemberStream                   // The member's process reports over a stream, and the endpoint itself is not contacted.
 )
 

@@ -59,7 +59,16 @@ func (l *loop) dial(w *watcher, mode checkMode) *probeConn {
 			return
 		}
 		conn, err := l.opts.Dial(ctx, "tcp", w.target.checkAddr().String())
-		if err == nil && w.target.TLS && mode != modeTCPConnect {
+		if err == nil && mode == modeTCPConnect {
+			// A hung process is left to time out, as it does with any other kind of check.
+			if w.hangs.Check(ctx, conn) == nil {
+				l.send(event{watcher: w, source: pc, kind: eventConnected})
+			} else {
+				l.send(event{watcher: w, source: pc, kind: eventUnreachable})
+			}
+			return
+		}
+		if err == nil && w.target.TLS {
 			if conn, err = healthcheck.StartTLS(ctx, conn); err != nil && ctx.Err() == nil {
 				l.send(event{watcher: w, source: pc, kind: eventBroken}) // The port is open, but does not speak TLS.
 				return

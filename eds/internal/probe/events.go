@@ -56,14 +56,14 @@ func (w *watcher) handle(e event) {
 }
 
 func (w *watcher) onConnected(pc *probeConn, conn net.Conn) {
-	pc.conn = deadlineConn{conn}
-	pc.cancelDial = nil
 	w.roundTrip = time.Since(pc.opened)
 	if pc.mode == modeTCPConnect {
 		w.dropTCPChecks()
 		w.recordResult(true, uuid.Nil)
 		return
 	}
+	pc.conn = deadlineConn{conn}
+	pc.cancelDial = nil
 	w.detector.onAccepted()
 	w.loop.startReading(w, pc, conn)
 	if w.isSilentPersistent() && !w.waiting {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 func TestPauseDetectorReportsALateTickAsAPause(t *testing.T) {
@@ -141,7 +143,7 @@ func TestKilledProcessIsMarkedDeadImmediatelyEvenIfTheProberWasPaused(t *testing
 // A witness's missing answer must not count if the prober was paused while the answer could have arrived.
 func TestUnansweredPingIsIgnoredIfTheProberWasPaused(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now())
+		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], new(healthcheck.HangDetector), time.Now())
 		w.detector.verdict, w.detector.timeouts, w.detector.timeoutsNeeded = Good, timeoutThreshold, timeoutThreshold
 		w.inquiry = &inquiry{cancel: func() {}, kind: eventPingResult, since: time.Now()}
 		s.pass(2 * pauseThreshold)
@@ -157,7 +159,7 @@ func TestTimerThatFiresLateIsNotCountedAsATimeout(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
 		s.port(0).set(func(h *host) { h.partitioned = true })
 		go s.p.pauses.run(t.Context(), func() {})
-		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], time.Now().Add(time.Hour))
+		w := newWatcher(newLoop(t.Context(), s.p), &s.targets[0], new(healthcheck.HangDetector), time.Now().Add(time.Hour))
 		w.probe(time.Now())
 		for range 10 {
 			s.pass(DefaultTimeout + maxTimerDelay + 1)

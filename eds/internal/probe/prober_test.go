@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // inVirtualTime runs play in a synctest bubble, with n healthy endpoints that are not watched yet.
@@ -96,7 +97,8 @@ func TestConnectionFromAnAbandonedDialIsClosed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.dispatch(event{kind: eventConnected, watcher: newWatcher(l, &s.targets[0], time.Now()), source: &probeConn{}, conn: conn})
+		w := newWatcher(l, &s.targets[0], new(healthcheck.HangDetector), time.Now())
+		l.dispatch(event{kind: eventConnected, watcher: w, source: &probeConn{}, conn: conn})
 		if n := s.port(0).open(); n > 0 {
 			t.Errorf("%d connections are open, want 0", n)
 		}
