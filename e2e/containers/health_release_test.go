@@ -29,3 +29,13 @@ func TestReleaseReplaceSaysWhatToDoAboutAFailedCheck(t *testing.T) {
 	}
 	harness.AssertContains(t, replace(1, "5s", "http", "hang"), "connection refused", "raise --start-timeout")
 }
+
+func TestReleaseApplicationOnTheLoopbackOfItsContainerIsNotServed(t *testing.T) {
+	harness.Parallel(t)
+	f := newContainerFleet(t, "docker")
+	f.Sh(`tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"1\"]" -c "ENV LISTEN_IP=127.0.0.1" \
+	-c "HEALTHCHECK --interval=1s CMD [\"/release\", \"probe\"]" - my/shop:loopback
+` + runShop + "my/shop:loopback")
+	f.awaitOutput("status", "it listens only on 127.0.0.1:8080 in the container: make it listen on 0.0.0.0")
+	f.awaitEndpoints(0)
+}

@@ -135,7 +135,7 @@ func (ep *localEndpoint) whyNotRegistered() (reason string, refused bool) {
 	case ep.IsImageCheckPending():
 		return ep.NotReadyReason, false
 	case ep.isUnchecked():
-		check, _, _ := strings.Cut(ep.Health, "?") // The query string may hold a secret.
+		check, _, _ := strings.Cut(ep.AgentCheck(), "?") // The query string may hold a secret.
 		return fmt.Sprintf("its health check (%s) has not passed yet%s", check, ep.lastFailureSuffix()), false
 	default:
 		return "", false

@@ -129,3 +129,25 @@ func TestFullMachineReportIsStableAndKeepsTheImageCheckOfAHeldService(t *testing
 		t.Errorf("the report changes to %+v", again)
 	}
 }
+
+func TestDeadApplicationIsNoticedAlthoughItsImageCheckStillPasses(t *testing.T) {
+	app := httptest.NewServer(http.NotFoundHandler())
+	defer app.Close()
+	tab, e := startTable(t), shopEndpoint(startedAgo("new", 0), 1)
+	e.Health, e.DirectAddr = containers.HealthImage, netip.MustParseAddrPort(app.Listener.Addr().String())
+	tab.setContainers([]containers.Endpoint{e}, nil)
+	awaitReason := func(want string) {
+		t.Helper()
+		timeout := time.After(time.Minute)
+		for status, _, _ := tab.containerStatus("new"); status.Reason != want; status, _, _ = tab.containerStatus("new") {
+			select {
+			case <-tab.changed:
+			case <-timeout:
+				t.Fatalf("the status is %+v, want %q", status, want)
+			}
+		}
+	}
+	awaitReason("no EDS server has answered yet")
+	app.Close()
+	awaitReason("its health check fails; last result: connection refused")
+}

@@ -2,6 +2,7 @@ package containers
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
@@ -23,7 +24,7 @@ type forwarding struct {
 
 // findForwarding returns the forwarding of an endpoint whose addresses and health check have been resolved.
 func (spec serviceSpec) findForwarding(c *container, e Endpoint) forwarding {
-	if e.Health != HealthTCP || e.DirectAddr.IsValid() || spec.network != "" {
+	if e.AgentCheck() != HealthTCP || e.DirectAddr.IsValid() || spec.network != "" {
 		return forwarding{}
 	}
 	port, err := c.servicePort(spec.port, false)
@@ -43,11 +44,28 @@ func (e Endpoint) CheckListening() error {
 	if !e.areSocketsVisible() {
 		return nil
 	}
-	isListening, err := openconns.IsListening(e.PID, e.forwarding.port)
-	if err == nil && !isListening {
+	listeners, err := openconns.ListenAddrs(e.PID, e.forwarding.port)
+	if err == nil && !slices.ContainsFunc(listeners, isReachable) {
 		return fmt.Errorf("nothing listens on port %d of the container, other than on loopback", e.forwarding.port)
 	}
 	return nil
+}
+
+func isReachable(listener netip.Addr) bool { return !listener.IsLoopback() }
+
+// CheckListenAddress returns an error if the application is known to listen only on addresses that its requests do not
+// go to, which is usually the container's loopback address.
+func (e Endpoint) CheckListenAddress() error {
+	if !e.DirectAddr.IsValid() || !e.IsProcessVisible() {
+		return nil
+	}
+	listeners, _ := openconns.ListenAddrs(e.PID, e.DirectAddr.Port()) // Without the list, there is nothing to explain.
+	getsRequests := func(a netip.Addr) bool { return a.IsUnspecified() || a == e.DirectAddr.Addr() }
+	if len(listeners) == 0 || slices.ContainsFunc(listeners, getsRequests) {
+		return nil
+	}
+	return fmt.Errorf("it listens only on %s in the container: make it listen on 0.0.0.0",
+		netip.AddrPortFrom(listeners[0], e.DirectAddr.Port()))
 }
 
 // CheckWarning returns a warning if the health check can pass before the application listens, and otherwise "".

@@ -254,3 +254,21 @@ func TestServicesOfAContainerStandAlone(t *testing.T) {
 		t.Errorf("%d are served, refused is %v", len(served), refused)
 	}
 }
+
+func TestPublishedPortIsCheckedInTheNetworkThatItLeadsTo(t *testing.T) {
+	second := network{IPAddress: "10.88.2.9", Gateway: "10.88.2.1"}
+	for name, tt := range map[string]struct {
+		first network
+		want  string
+	}{
+		"an internal network":   {network{IPAddress: "10.88.1.9"}, "10.88.2.9"},
+		"a lower priority":      {network{IPAddress: "10.88.1.9", Gateway: "10.88.1.1", GatewayPriority: -1}, "10.88.2.9"},
+		"only the names differ": {network{IPAddress: "10.88.1.9", Gateway: "10.88.1.1"}, "10.88.1.9"},
+	} {
+		c := recordedContainer(t, "published")
+		c.NetworkSettings.Networks = map[string]network{"backend": tt.first, "frontend": second}
+		if _, direct, err := home.resolveAddrs(c, 0, ""); err != nil || direct.Addr().String() != tt.want {
+			t.Errorf("%s: it is checked at %s, error %v, want %s", name, direct, err, tt.want)
+		}
+	}
+}

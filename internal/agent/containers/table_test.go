@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // TestASignalThatEndsAContainerTakesItOut has the answer to each signal: by docker stop, which sends that of the image first, or
@@ -44,7 +46,7 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 	}
 }
 
-func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
+func TestStopIsOverdueAMinuteAfterItsTimeout(t *testing.T) {
 	c := recordedContainer(t, "published")
 	c.Config.StopTimeout = 30
 	var table containerTable
@@ -56,12 +58,13 @@ func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 	table.recordSignal(c.ID, int(syscall.SIGTERM), now, now)
 	back := table.nextExpiry(now)
 	if after := back.Sub(now); after != 90*time.Second {
-		t.Errorf("it is back after %s, want its time to stop and a minute", after)
+		t.Errorf("it is overdue after %s, want its time to stop and a minute", after)
 	}
 	table.put(recordedContainer(t, "published"), home) // an event comes, and the engine knows nothing of signals
-	for at, ready := range map[time.Time]bool{now: false, back.Add(-time.Millisecond): false, back: true} {
-		if served := table.snapshot(at).endpoints; served[0].Ready != ready {
-			t.Errorf("after %s it is ready: %v, want %v", at.Sub(now), served[0].Ready, ready)
+	for at, isOverdue := range map[time.Time]bool{now: false, back.Add(-time.Millisecond): false, back: true} {
+		e := table.snapshot(at).endpoints[0]
+		if e.IsStopOverdue != isOverdue || e.Ready != isOverdue || e.Member.Endpoint.Health != fleet.Draining {
+			t.Errorf("after %s it is %+v, want it draining, and overdue: %v", at.Sub(now), e, isOverdue)
 		}
 	}
 }
