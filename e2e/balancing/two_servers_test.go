@@ -80,7 +80,7 @@ func assertBothPenalizeDividedFailures(p *harness.Pair) {
 	time.Sleep(15 * time.Second) // A streak must last this long, and no event marks the time.
 	divideFailures(views, 1)
 	for i, s := range views {
-		p.AwaitCommandAt(i, 0, "hosts "+p.Service, "most requests to it fail")
+		p.AwaitCommandAt(i, 0, "why "+p.Service+" "+failing.addr.String(), "most requests to it fail")
 		harness.AssertContains(p.T, s.balancingRule(failing), "10% of its weight")
 	}
 }

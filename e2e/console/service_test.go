@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestReleaseShareOfAPenalizedEndpointIsLowWithAndWithoutLoad(t *testing.T) {
+func TestReleaseShareOfARestingEndpointIsLowWithAndWithoutLoad(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()
@@ -34,7 +34,10 @@ func TestReleaseShareOfAPenalizedEndpointIsLowWithAndWithoutLoad(t *testing.T) {
 	c.Visit("#/services/shop")
 	const share = "says(document.querySelector('tr.held .share'))"
 	must.NoError(t, c.Page.Until(harness.Context(t), "parseFloat("+share+") < 20"))
+	must.NoError(t, c.Page.Until(harness.Context(t),
+		"says(document.querySelector('tr.held')).includes('it is resting, because all requests to it fail')"))
 
+	// Without requests, the rest ends in a trial that stays open.
 	load.Stop()
 	must.NoError(t, c.Page.Until(harness.Context(t), share+" === '≈ 9.1%'"))
 	c.AssertNoProblems(noMachines)

@@ -91,6 +91,21 @@ func TestReleaseOutlierIsReportedAndStaysInService(t *testing.T) {
 	awaitEndpointState(h, bad, "lying", true)
 }
 
+func TestReleaseGRPCClientsKeepAnEndpointThatRests(t *testing.T) {
+	harness.Parallel(t)
+	goCaller := grpcapps.Build(t, callers.Go).Callers[callers.Go]
+	h := harness.New(t)
+	h.AddEDS()
+	bad, good := program(t, func(*http.Request) bool { return true }), program(t, func(*http.Request) bool { return false })
+	listPrograms(h, bad, good)
+	h.AddEnvoy(envoy.GRPC)
+	defer h.StartLoad().Stop()
+	h.AwaitWords("it is resting", "hosts", h.Service)
+	o := grpcapps.CallerOptions(h, goCaller)
+	o.Target = "xds:///" + h.Service
+	grpcapps.StartCaller(h, o).AwaitBackends(bad.String(), good.String())
+}
+
 func TestLongOutlierIsEjectedUntilItsRequestsSucceed(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.NewPair(t, "--believe-envoys")

@@ -406,7 +406,8 @@ func clusterOf(assignment *endpointv3.ClusterLoadAssignment) cluster {
 			socket := endpoint.GetEndpoint().GetAddress().GetSocketAddress()
 			addr := netip.AddrPortFrom(netip.MustParseAddr(socket.GetAddress()), uint16(socket.GetPortValue()))
 			next[addr] = 0
-			if endpoint.GetHealthStatus() <= corev3.HealthStatus_HEALTHY {
+			// A degraded endpoint is still in service. Envoy would prefer the others, which this model leaves out.
+			if health := endpoint.GetHealthStatus(); health <= corev3.HealthStatus_HEALTHY || health == corev3.HealthStatus_DEGRADED {
 				next[addr] = max(endpoint.GetLoadBalancingWeight().GetValue(), 1)
 			}
 		}

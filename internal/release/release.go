@@ -105,7 +105,7 @@ func (w *Watch) Judge(t Terms, now time.Time) Verdict {
 	mayHangOnSomePages := abandoned.own.Failed > 1 && abandoned.looksWorse(t.MaxErrors)
 	hasTraffic := w.all.own.Done+w.all.others.Done > 0
 	switch {
-	case w.stall.isHang(now):
+	case w.stall.isHang():
 		return Hangs
 	case abandoned.isWorse(t.MaxErrors, hangEvidence):
 		return Hangs

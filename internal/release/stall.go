@@ -52,9 +52,11 @@ func (s *stall) isSuspicious() bool {
 
 // isHang reports whether the stall has outlasted a warm-up, and is too long to be chance. Load balancing does not know which
 // requests are streams, so a working copy finishes about the same share of its requests as the others do.
-func (s *stall) isHang(now time.Time) bool {
+func (s *stall) isHang() bool {
+	// Only a request from after the warm-up shows that, because the circuit breaker may rest the copy until then.
+	hasOutlastedWarmUp := s.lastArrival.Sub(s.since) >= warmUpTime
 	sentToOthers := max(s.others.Sent, s.others.Done)
 	evidence := gtest.Excess(
 		gtest.Sample{Done: s.own.Sent, Failed: s.own.Sent}, gtest.Sample{Done: sentToOthers, Failed: sentToOthers - s.others.Done})
-	return s.isSuspicious() && s.arrivals >= minArrivals && now.Sub(s.since) >= warmUpTime && evidence >= hangEvidence
+	return s.isSuspicious() && s.arrivals >= minArrivals && hasOutlastedWarmUp && evidence >= hangEvidence
 }

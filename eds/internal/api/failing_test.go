@@ -23,6 +23,7 @@ func TestEndpointIsReportedAsFailingIfEnoughRequestsFailOrHang(t *testing.T) {
 		service            registry.Service
 		acks               fleetAcks
 		isPenalized, isOut bool
+		rest               registry.RestCause
 		want               string
 	}{
 		"10% fail":         {acks: attempts(5, 0.5), want: "10% of attempts fail"},
@@ -34,8 +35,10 @@ func TestEndpointIsReportedAsFailingIfEnoughRequestsFailOrHang(t *testing.T) {
 		"a failing path":   {acks: fleetAcks{failingPaths: map[netip.AddrPort]loadstats.FailingPath{addr: {}}}, want: fromOneEnvoy},
 		"an outlier":       {service: registry.Service{Outliers: []registry.Outlier{{Addr: addr}}}, want: fromOneEnvoy},
 		"a stall":          {acks: stalled, want: "requests to it do not finish"},
+		"a rest":           {rest: registry.RequestsFail, isPenalized: true, want: "it is resting, because all requests to it fail"},
 	} {
 		ep := registrytest.Endpoint(memberAddr)
+		ep.Rest.Cause = tt.rest
 		ep.Penalized, ep.Served = tt.isPenalized, !tt.isOut
 		if got := describeFailing(now, &tt.service, ep, tt.acks); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)

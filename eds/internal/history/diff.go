@@ -39,7 +39,8 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 	slicediff.SortedPointers(was.Endpoints, current.Endpoints, byAddr, func(a, b *registry.Endpoint) {
 		// Record a process that is new at this address, or whose state has changed.
 		if b != nil {
-			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
+			before := findSameProcess(was, b)
+			if before == nil || before.State != b.State || before.Served != b.Served || before.Rest.Cause != b.Rest.Cause {
 				list = append(list, endpointEntry(current, b))
 			}
 		}
@@ -52,6 +53,10 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 }
 
 func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange {
+	cause := s.Cause(e)
+	if rest := e.Rest.Describe(); rest != "" {
+		cause += ", but " + rest
+	}
 	return client.StateChange{
 		Service:   s.Name,
 		Host:      e.Addr,
@@ -59,7 +64,7 @@ func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange
 		Kind:      KindEndpoint,
 		State:     e.State,
 		Served:    e.Served,
-		Cause:     s.Cause(e),
+		Cause:     cause,
 		CauseCode: s.CauseCode(e),
 		Version:   e.Tags["version"],
 		Machine:   e.Tags[agentproto.TagMachine],

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
@@ -128,4 +129,22 @@ func TestBalancingExplanationMentionsUnequalWeightsDuringSlowStart(t *testing.T)
 	s := play(t, "a-c join\n10m warmup 50s\n10m d join", withPolicy(override.PolicyFullScan))
 	assertWeights(t, s, []uint32{10, 10, 10, 1}, []uint32{10, 10, 10, 1})
 	assertBalancingRule(t, s, "a", "weights differ")
+}
+
+func TestRestingEndpointStaysInServiceAndItsRulesSayWhy(t *testing.T) {
+	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
+	for rest, isResting := range map[Rest]bool{
+		{Cause: RequestsHang}:                  true,
+		{Cause: RequestsHang, IsOnTrial: true}: false,
+		{}:                                     false,
+	} {
+		s.in.Rests = map[string]map[probe.Key]Rest{"s": {s.key("b"): rest}}
+		s.decide()
+		ep, _ := s.endpoint("b")
+		rules := s.snap.Services[0].Rules(&ep)
+		hasRule := slices.ContainsFunc(rules, func(r client.Rule) bool { return r.Rule == "rest" })
+		if !ep.Served || ep.IsResting() != isResting || hasRule != isResting {
+			t.Errorf("with %+v, the endpoint is %+v, and its rules are %+v", rest, ep, rules)
+		}
+	}
 }

@@ -24,6 +24,11 @@ func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 	default:
 		add("evidence", ep.describeState())
 	}
+	if ep.IsResting() {
+		add("rest", ep.Rest.Describe()+": Envoys use it only for its sticky sessions, or as a last resort")
+	} else if ep.Rest.IsOnTrial {
+		add("requests", "it is on trial after a rest: one successful request clears it")
+	}
 	if ep.Held {
 		add("guard", "kept in service: there is no proof that its process has exited")
 	}

@@ -1,8 +1,11 @@
 package status
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -26,6 +29,27 @@ func TestStalledEndpointIsReportedWhileItsHealthCheckPasses(t *testing.T) {
 		}}).Problems
 		if len(problems) != tt.want || (tt.want > 0 && problems[0].Kind != string(finding.KindStalled)) {
 			t.Errorf("%s: the problems are %+v", name, problems)
+		}
+	}
+}
+
+func TestRestingEndpointIsAProblemUnlessItMayBeOnlyBusy(t *testing.T) {
+	for rest, want := range map[registry.Rest][]finding.Kind{
+		{Cause: registry.RequestsHang}:                   nil,
+		{Cause: registry.RequestsHang, IsRepeated: true}: {finding.KindStalled},
+		{Cause: registry.RequestsFail}:                   {finding.KindFailsRequests},
+	} {
+		web := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true), endpoint("10.0.0.2:80", registry.StateHealthy, true))
+		web.Endpoints[0].Rest = rest
+		status := Evaluate(Input{Now: now, Snapshot: settled(web)})
+		var kinds []finding.Kind
+		for _, f := range status.Problems {
+			kinds = append(kinds, finding.Kind(f.Kind))
+		}
+		all := slices.Concat(status.Problems, status.Notes)
+		isNamed := slices.ContainsFunc(all, func(f client.Finding) bool { return strings.Contains(f.Text, "it is resting") })
+		if !slices.Equal(kinds, want) || !isNamed {
+			t.Errorf("with %+v, the problems are %+v and the notes %+v", rest, status.Problems, status.Notes)
 		}
 	}
 }

@@ -67,6 +67,32 @@ func TestGRPCClientsReceiveOneLocalityPerDistinctEndpointWeight(t *testing.T) {
 	}
 }
 
+func TestRestingEndpointIsDegradedOnlyForEnvoys(t *testing.T) {
+	s := registrytest.Service("web", "10.0.0.1:1", "10.0.0.1:2", "10.0.0.1:3")
+	s.Endpoints[0].Rest = registry.Rest{Cause: registry.RequestsHang}
+	s.Endpoints[1].Rest = registry.Rest{Cause: registry.RequestsHang, IsOnTrial: true}
+	a := New("web", WrapEndpoints(s.Endpoints), nil)
+	healthOf := func(cla *endpointv3.ClusterLoadAssignment) (health []string) {
+		for _, l := range cla.GetEndpoints() {
+			for _, e := range l.GetLbEndpoints() {
+				health = append(health, e.GetHealthStatus().String())
+			}
+		}
+		return health
+	}
+	forEnvoy := decodeForGRPC(t, a, a.Sotw()) // Both kinds of client get the same type of response.
+	if got := healthOf(forEnvoy); !slices.Equal(got, []string{"DEGRADED", "HEALTHY", "HEALTHY"}) {
+		t.Errorf("Envoys get %q", got)
+	}
+	// Envoy sends degraded endpoints whatever the healthy half, multiplied by this percentage, leaves over.
+	if factor := forEnvoy.GetPolicy().GetOverprovisioningFactor().GetValue(); factor < 200 {
+		t.Errorf("the overprovisioning factor is %d", factor)
+	}
+	if got := healthOf(decodeForGRPC(t, a, a.GRPC())); !slices.Equal(got, []string{"HEALTHY", "HEALTHY", "HEALTHY"}) {
+		t.Errorf("gRPC clients get %q", got)
+	}
+}
+
 // grpc-go reconnects to the endpoints of a locality whose name has changed.
 func TestWeightChangeDoesNotMoveOtherEndpointsBetweenLocalitiesForGRPCClients(t *testing.T) {
 	names := func(weights ...uint32) (list []string) { // The result has the sub-zone of each endpoint.

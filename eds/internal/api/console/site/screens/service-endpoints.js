@@ -119,11 +119,12 @@ function stateCell(host) {
 }
 
 /**
- * servingNotes adds what the state of an endpoint in service leaves out. A phone has no column for the share.
+ * servingNotes adds what the state of an endpoint in service leaves out. A phone has no column for the share. The factor
+ * of a resting endpoint is 0, which its state explains.
  * @type {(host: Host, share: string, penaltyFactor: number) => unknown}
  */
 const servingNotes = ({ override }, share, penaltyFactor) => [
-  penaltyFactor < 1 && h('small', { class: 'count held' }, ` Penalty: ${percent(penaltyFactor)} of its weight`),
+  penaltyFactor > 0 && penaltyFactor < 1 && h('small', { class: 'count held' }, ` Penalty: ${percent(penaltyFactor)} of its weight`),
   override && h('small', { class: 'count out' }, ` Override: ${overrideOf(override)}`, override.reason && ` (${override.reason})`),
   h('small', { class: 'narrow' }, ` share ${share}`),
 ]
