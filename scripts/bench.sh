@@ -21,9 +21,10 @@ setups)
 	# It needs root, ip and nft.
 	scripts/as-built.sh go run ./e2e/bench/peers -setups "$@"
 	;;
-stalls)
-	# It needs root, ip and nft.
-	scripts/as-built.sh go run ./e2e/bench/peers -stalls "$@"
+broken)
+	# It needs root, micromamba and Node.js. Its rows run side by side.
+	scripts/fetch/system-packages.sh
+	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchBrokenCopy' -v -parallel 6 "$@" ./e2e/containers
 	;;
 stops)
 	# With BASE, it builds that commit too, and the two builds take turns.
@@ -51,7 +52,7 @@ idle)
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
-	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, stalls, stops, members, fanout, gossip, agents or idle" >&2
+	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, broken, stops, members, fanout, gossip, agents or idle" >&2
 	exit 2
 	;;
 esac

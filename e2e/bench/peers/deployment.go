@@ -98,7 +98,7 @@ func (d *deployment) close() error {
 // startAll starts the stack and its endpoints as a row requires, and waits until all of them answer through the proxy.
 func (d *deployment) startAll(ctx context.Context, r row) error {
 	d.isReloadable = r.reloads
-	d.endpoints = d.endpoints[:cmp.Or(r.copies, d.stack.copies, numEndpoints)]
+	d.endpoints = d.endpoints[:cmp.Or(r.copies, numEndpoints)]
 	d.callerTimeout = cmp.Or(r.callerTimeout, defaultCallerTimeout)
 	if r.httpsHosts > 0 {
 		if err := d.useHTTPS(r.httpsHosts); err != nil {

@@ -3,8 +3,7 @@
 // namespaces of its own. The results are Markdown tables. docs/internals/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
-// with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go), and with
-// -stalls it measures how soon the status reports a hung endpoint (stalls.go).
+// with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go).
 package main
 
 import (
@@ -44,15 +43,10 @@ func main() {
 		"haproxy-least")
 	comparesSetups := flag.Bool("setups", false, "compare setups of rollcall instead, with the rows hang-of-five, "+
 		"hang-of-two, crash, slow and failing, and the stacks dynamic, two-servers, own-routes, static, weights and tcp")
-	timesStalls := flag.Bool("stalls", false, "measure how soon the status reports a hung endpoint instead, with the rows "+
-		"impatient and patient, and the stacks 2, 3 and 5")
 	flag.Parse()
 	c := comparison{allRows(), allStacks(), printTable}
-	switch {
-	case *comparesSetups:
+	if *comparesSetups {
 		c = comparison{setupRows(), allSetups(), printSetups}
-	case *timesStalls:
-		c = comparison{stallRows(), stallStacks(), printStalls}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, c, *trials, *rowPattern, *stackPattern)

@@ -34,7 +34,7 @@ type row struct {
 	httpsHosts      int           // The number of hosts for which the proxy terminates TLS. Zero means plain HTTP.
 	onlyStacks      []string      // If set, only these stacks are measured.
 	reloads         bool          // The proxy is started with whatever it needs to reload.
-	copies          int           // The number of endpoints, if it is not the stack's.
+	copies          int           // The number of endpoints. Zero means numEndpoints.
 	extraTrials     int           // The row gets this many trials more than -trials says.
 	callerTimeout   time.Duration // Zero means defaultCallerTimeout.
 	trial           trial

@@ -20,7 +20,6 @@ type stack struct {
 	programs      []string
 	driver        driver
 	onlyRow       string // If set, the stack is measured in this row only.
-	copies        int    // The number of endpoints. Zero means numEndpoints.
 }
 
 func (s stack) isMeasuredIn(r row) bool {

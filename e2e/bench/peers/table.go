@@ -24,8 +24,6 @@ const (
 	columnLongestWait
 	columnUpload
 	columnDownload
-	columnStallReport
-	columnPatientStallReport
 	numColumns
 )
 
@@ -56,12 +54,8 @@ func (c column) describe() (heading, format string) {
 		return "Longest wait for it", "%.1f s"
 	case columnUpload:
 		return "HTTPS upload", "%.1f MB/s"
-	case columnDownload:
-		return "HTTPS download", "%.1f MB/s"
-	case columnStallReport:
-		return fmt.Sprintf("Callers wait %.0f s", defaultCallerTimeout.Seconds()), "%.0f s"
 	default:
-		return fmt.Sprintf("Callers wait %.0f s", stalledCallerTimeout.Seconds()), "%.0f s"
+		return "HTTPS download", "%.1f MB/s"
 	}
 }
 
