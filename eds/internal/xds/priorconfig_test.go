@@ -117,7 +117,7 @@ func (e *returningEnvoy) acceptEndpoints() {
 
 // acceptClusters acknowledges the response with clusters, if there is one.
 func (e *returningEnvoy) acceptClusters() {
-	if synctest.Wait(); e.got[routing.ClusterURL].Version != "" {
+	if e.hasClusters() {
 		e.answer(e.t, routing.ClusterURL, false)
 	}
 }
@@ -138,6 +138,13 @@ func protectedAdmin(addrs ...string) registry.Service {
 	return admin
 }
 
+func (e *returningEnvoy) hasClusters() bool {
+	synctest.Wait()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.got[routing.ClusterURL].Version != ""
+}
+
 var (
 	twoProtectedCopies = withAdminRoute(protectedAdmin(hostA, hostB))
 	oneOpenCopy        = withAdminRoute(service("admin", hostC))
@@ -153,7 +160,7 @@ func TestEnvoyKeepsItsLoginClusterAndRoutesForAsLongAsItsEndpoints(t *testing.T)
 				expectOldConfig := func(when string) {
 					t.Helper()
 					e.expectNewRoutes(false, when)
-					if clusters := e.got[routing.ClusterURL]; clusters.Version != "" {
+					if e.hasClusters() {
 						t.Fatalf("%s, the clusters %q were sent", when, e.sent(routing.ClusterURL))
 					}
 				}
