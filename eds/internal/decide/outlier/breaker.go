@@ -34,10 +34,14 @@ type breaker struct {
 	cause  registry.RestCause // Why the latest rest began. It is empty until the first one.
 	length time.Duration      // The length of the latest rest.
 	until  time.Time          // When the latest rest ends.
+	// The other endpoints are in trouble too. The rest then has no effect, but keeps its length, because the trouble may
+	// last only a second.
+	isSuspended bool
 
 	counted loadstats.Requests // The endpoint's total at the last update.
 	excused uint64             // The requests that were unanswered when the latest rest ended, which are no new evidence.
 
+	unanswered     uint64 // The endpoint's unanswered requests at the last update.
 	waits          int    // The number of updates at which further requests were unanswered.
 	othersBaseline uint64 // The other endpoints' total of successes at the first of those updates.
 }
@@ -90,7 +94,7 @@ func activeRests(s registry.Service, breakers map[probe.Key]breaker, now time.Ti
 	served := slices.Collect(s.EachServed())
 	rests := make(map[probe.Key]registry.Rest)
 	for _, ep := range served {
-		if b := breakers[ep.Key()]; b.hasTripped() && len(rests) < len(served)/2 {
+		if b := breakers[ep.Key()]; b.hasTripped() && !b.isSuspended && len(rests) < len(served)/2 {
 			rests[ep.Key()] = registry.Rest{Cause: b.cause, IsOnTrial: !now.Before(b.until), IsRepeated: b.length > minRest}
 		}
 	}
@@ -101,7 +105,7 @@ func activeRests(s registry.Service, breakers map[probe.Key]breaker, now time.Ti
 //
 //	Evidence                                                     The endpoint
 //	One of its requests has succeeded                            is clear
-//	The other endpoints fail most requests, or answer none       is clear, because they may need it
+//	The other endpoints fail most requests, or answer none       does not rest, because they may need it
 //	Its rest is not over                                         goes on resting
 //	All its recent requests have failed, and it has a penalty    rests
 //	A request has failed during its trial                        rests again
@@ -139,20 +143,21 @@ func nextBreakers(
 		othersFail := 2*othersRecent.Failed > othersRecent.Done
 		othersSuccesses := successes(all.Total.Minus(own.Total))
 		isWaiting := own.Active > 0 && own.Unanswered > max(b.excused, 1)
-		if isWaiting {
+		if isWaiting && own.Unanswered > b.unanswered { // The same few open requests may well be streams.
 			if b.waits == 0 {
 				b.othersBaseline = othersSuccesses
 			}
 			b.waits++
 		}
 		othersAnswer := othersSuccesses > b.othersBaseline+minTurnover*(all.Active-own.Active)
+		b.isSuspended = b.hasTripped() && (othersFail || !isAnyClosed)
 
 		switch {
 		case hasSucceeded:
 			continue
-		case othersFail, b.hasTripped() && !isAnyClosed:
+		case othersFail && !b.hasTripped():
 			continue
-		case now.Before(b.until):
+		case b.isSuspended, now.Before(b.until):
 			b.excused = own.Unanswered
 			b.waits = 0
 		case !b.hasTripped() && onlyFails && penalties[ep.Key()].hasBegun():
@@ -167,6 +172,7 @@ func nextBreakers(
 			continue
 		}
 		b.counted = own.Total
+		b.unanswered = own.Unanswered
 		b.excused = min(b.excused, own.Unanswered)
 		next[ep.Key()] = b
 	}

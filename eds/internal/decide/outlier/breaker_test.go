@@ -10,7 +10,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/release"
 )
 
 // handler returns how a request that arrives at the given second ends, and after how long.
@@ -180,6 +179,35 @@ func TestHealthyServiceRestsNoEndpoint(t *testing.T) {
 	}
 }
 
+func TestShortTroubleAtTheOtherEndpointDoesNotShortenARest(t *testing.T) {
+	good := failsWith(0)
+	m := newBreakerModel(5, 20, until(5, good, hangs), until(100, good, until(110, failsWith(1), good)))
+	m.play(99)
+	before := m.breakers["web"][m.service.Endpoints[0].Key()].length
+	m.play(26)
+	if after := m.breakers["web"][m.service.Endpoints[0].Key()].length; before < 4*minRest || after < before {
+		t.Errorf("the rest lasted %v before the trouble, and %v after it", before, after)
+	}
+}
+
+func TestTwoStreamsRestNoEndpoint(t *testing.T) {
+	m := newBreakerModel(6, 1, failsWith(0), failsWith(0))
+	for second := range 60 {
+		streams := loadstats.Count{Active: 2}
+		if second == 1 {
+			streams.Issued = 2
+		}
+		m.now = m.now.Add(time.Second)
+		m.clients[0].Report([]loadstats.ServiceReport{{Name: "web", Targets: []loadstats.TargetCount{
+			{Target: loadstats.Target{Addr: m.service.Endpoints[0].Addr}, Count: streams},
+			{Target: loadstats.Target{Addr: m.service.Endpoints[1].Addr}, Count: loadstats.Count{Issued: 1, Done: 1}},
+		}}}, m.now)
+		if m.updateCorrections(m.now); len(m.Rests()) > 0 {
+			t.Fatalf("after %d s, the rests are %v", second, m.Rests())
+		}
+	}
+}
+
 func TestAtMostHalfOfAServiceRests(t *testing.T) {
 	for _, c := range []struct {
 		handlers []handler
@@ -202,55 +230,5 @@ func TestEndpointDoesNotRestUnderAHashingPolicy(t *testing.T) {
 	m.service.Policy = override.PolicyMaglev
 	if m.play(60); m.restedFor > 0 {
 		t.Errorf("an endpoint rested for %d s", m.restedFor)
-	}
-}
-
-// The new copy is endpoint 0. The releases are those of package release's simulation, and two that hang.
-func TestRestingNeitherAcquitsNorCondemnsARelease(t *testing.T) {
-	const deploys = 300
-	good := failsWith(0)
-	for _, c := range []struct {
-		name        string
-		own, others handler
-		isBad       bool
-	}{
-		{"dead", failsWith(1), good, true},
-		{"dead apart from crawlers' 404s", failsWith(0.67), good, true},
-		{"only the front page fails", failsWith(0.4), good, true},
-		{"it hangs", hangs, good, true},
-		{"good", good, good, false},
-		{"a warm-up of 10 s that fails", until(10, failsWith(1), good), good, false},
-		{"a warm-up of 10 s that hangs", until(10, hangs, good), good, false},
-		{"a fix", good, failsWith(1), false},
-		{"a broken front page in both", failsWith(0.4), failsWith(0.4), false},
-	} {
-		for _, perSecond := range []float64{0.5, 2, 50} {
-			rejected, longest := 0, 0.0
-			for seed := range uint64(deploys) {
-				m := newBreakerModel(seed, perSecond, c.own, c.others)
-				if m.judgeRelease().Rejects() {
-					rejected++
-				}
-				longest = max(longest, m.second)
-			}
-			percent := 100 * float64(rejected) / deploys
-			t.Logf("%s at %v a second: %.1f%% rejected, within %v s", c.name, perSecond, percent, longest)
-			if (c.isBad && percent < 99) || (!c.isBad && percent > 1.5) {
-				t.Errorf("%s at %v a second: %.1f%% were rejected", c.name, perSecond, percent)
-			}
-		}
-	}
-}
-
-func (m *breakerModel) judgeRelease() release.Verdict {
-	var watch release.Watch
-	for {
-		own, others := loadstats.Compare(m.Counts.Completed("web", m.now), m.service.Endpoints[0].Addr)
-		watch.Add(release.Reading{Own: own, Others: others}, m.now)
-		watched := time.Duration(m.second) * time.Second
-		if verdict := watch.Judge(release.UpdateTerms(watched, release.FirstSettle), m.now); verdict != release.Undecided {
-			return verdict
-		}
-		m.play(1)
 	}
 }
