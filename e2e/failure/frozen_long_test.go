@@ -1,6 +1,8 @@
 package failure
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"strconv"
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -60,4 +63,28 @@ func TestReleaseDefaultCheckNoticesAFrozenProcess(t *testing.T) {
 			awaitEndpointState(h, netip.MustParseAddrPort(localfleet.LoopbackAddr(port)), "healthy", true)
 		})
 	}
+}
+
+func TestReleaseOnlyCopyThatIgnoresTheDefaultCheckStaysInService(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddUpstream() // Another endpoint answers, so the server is not isolated.
+	app := h.AddUnregisteredApp()
+	addr := localfleet.LoopbackAddr(app.Port)
+	h.Eventually("the application is registered", func(ctx context.Context) error {
+		_, _, _ = h.API.Do(ctx, http.MethodPut, "/register/alone/"+addr, `{"health":"tcp"}`) // The next line tells.
+		return harness.HasServed(h.API, "alone", true)(ctx)
+	})
+	time.Sleep(5 * time.Second) // The check must have seen a reaction, which no event marks.
+
+	harness.Suspend(t, app.PID())
+	must.NoError(t, localfleet.Eventually(harness.ContextFor(t, 5*harness.Timeout), func(ctx context.Context) error {
+		var why client.Why
+		if err := h.API.Get(ctx, "/why/alone/"+addr, &why); err != nil || why.State == "healthy" {
+			return fmt.Errorf("it is still healthy (%v)", err)
+		}
+		return nil
+	}))
+	must.NoError(t, harness.HasServed(h.API, "alone", true)(t.Context()))
 }

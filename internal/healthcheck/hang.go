@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -32,11 +33,14 @@ var ErrHung = errors.New("the application has ignored all connections for " + Ma
 // It judges only an application that has reacted before, because some never do. The zero value is ready for use, and it
 // is safe for concurrent use.
 type HangDetector struct {
-	mu           sync.Mutex
-	samples      []sample // The connections to which the application has yet to react, oldest first.
-	lastSampled  time.Time
-	hasReacted   bool
-	ignoredSince time.Time // When the first sample since the last reaction was taken. Zero if there has been none.
+	waiting atomic.Int32 // The checks that wait for a reaction.
+
+	mu             sync.Mutex
+	samples        []sample // The connections to which the application has yet to react, oldest first.
+	lastSampled    time.Time
+	hasJustSampled bool // The previous check took a sample.
+	hasReacted     bool
+	ignoredSince   time.Time // When the first sample since the last reaction was taken. Zero if there has been none.
 }
 
 type sample struct {
@@ -52,15 +56,20 @@ func (d *HangDetector) Check(ctx context.Context, conn net.Conn) error {
 		return nil
 	}
 	defer conn.Close()
+	d.waiting.Add(1)
+	defer d.waiting.Add(-1)
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Now()) })()
 	if halfClose(conn) && !awaitReaction(conn) {
 		return ErrHung
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.noteReaction()
+	d.dropSamples()
 	return nil
 }
+
+// IsWaiting reports whether a check has connected, and waits in vain for the application. It never blocks.
+func (d *HangDetector) IsWaiting() bool { return d.waiting.Load() > 0 }
 
 // observe reports whether the application seems to be hung. If not, it keeps conn as a sample or closes it.
 func (d *HangDetector) observe(ctx context.Context, conn net.Conn) (isSuspect bool) {
@@ -68,8 +77,11 @@ func (d *HangDetector) observe(ctx context.Context, conn net.Conn) (isSuspect bo
 	defer d.mu.Unlock()
 	now := time.Now()
 	if slices.ContainsFunc(d.samples, sample.hasReaction) {
-		d.noteReaction()
+		// An application that never reacts also closes an old connection when it exits, so only a prompt reaction counts.
+		d.hasReacted = d.hasReacted || d.hasJustSampled
+		d.dropSamples()
 	}
+	d.hasJustSampled = false
 	if len(d.samples) > 0 && now.Sub(d.samples[0].takenAt) > MaxBusyTime {
 		_ = d.samples[0].Close()
 		d.samples = slices.Delete(d.samples, 0, 1)
@@ -85,18 +97,14 @@ func (d *HangDetector) observe(ctx context.Context, conn net.Conn) (isSuspect bo
 	}
 	d.samples = append(d.samples, sample{conn, now})
 	d.lastSampled = now
+	d.hasJustSampled = true
 	if d.ignoredSince.IsZero() {
 		d.ignoredSince = now
 	}
 	return false
 }
 
-// noteReaction clears any suspicion. The caller must hold mu.
-func (d *HangDetector) noteReaction() {
-	d.hasReacted = true
-	d.dropSamples()
-}
-
+// dropSamples clears any suspicion. The caller must hold mu.
 func (d *HangDetector) dropSamples() {
 	for _, s := range d.samples {
 		_ = s.Close()

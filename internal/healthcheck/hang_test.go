@@ -108,6 +108,10 @@ func TestApplicationThatNeverReactsPassesTheTCPCheck(t *testing.T) {
 		var d healthcheck.HangDetector
 		defer d.Reset()
 		app := &application{isStopped: true}
+		app.checkFor(t, &d, 10*time.Second)
+		app.isStopped = false
+		app.run() // It restarts, which closes its connections.
+		app.isStopped = true
 		if took := app.checkFor(t, &d, time.Hour); took != 0 || app.open > 1 {
 			t.Errorf("the check failed after %v, and keeps %d connections", took, app.open)
 		}
