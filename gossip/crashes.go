@@ -78,6 +78,8 @@ func (p *Pool) onCrashes(m message.Message) error {
 	}
 	if c != nil {
 		c.LastCheck = sanitize.Clip(c.LastCheck, fleet.MaxLastCheck)
+		const maxUnitName = 255 // systemd's own limit.
+		c.Unit = sanitize.Clip(c.Unit, maxUnitName)
 		// A time that cannot be encoded again would make every response that contains it fail.
 		c.Since = c.Since.UTC()
 		if _, err := c.Since.MarshalJSON(); err != nil || c.Restarts < 0 {

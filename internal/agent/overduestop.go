@@ -10,7 +10,7 @@ import (
 
 // A container that still runs long after its stop signal is either finishing its work, or has ignored the signal. Nothing
 // tells the two apart, because docker stop can be given any timeout. The container stays out of service unless the
-// service has no other endpoint, in which case there is nothing to lose.
+// service or a group of its split has no other endpoint, in which case there is nothing to lose.
 
 const overdueStopInterval = 2 * time.Second
 
@@ -26,7 +26,8 @@ func (t *endpointTable) watchOverdueStops(ctx context.Context) {
 func (t *endpointTable) reviewOverdueStops(ctx context.Context) {
 	for _, e := range t.overdueStops() {
 		rollout, err := t.server.Load().rollout(ctx, e.Member.Service, e.Member.Endpoint.Addr)
-		if err == nil && !rollout.HasOtherEndpoint {
+		isNeeded := !rollout.HasOtherEndpoint || rollout.Dropping != ""
+		if err == nil && isNeeded {
 			t.ignoreStop(e)
 		}
 	}
