@@ -26,6 +26,8 @@ type StateChange struct {
 	CauseCode string `json:"cause_code,omitempty"` // See [CauseState].
 	Version   string `json:"version,omitempty"`    // The endpoint's version tag.
 	Machine   string `json:"machine,omitempty"`    // The endpoint's machine tag, which an agent sets.
+
+	Failing string `json:"failing,omitempty"` // Set for an endpoint that rests, and says why. See [Host.Failing].
 }
 
 // Exposure describes how long xDS clients could still use a host after its removal, until they acknowledged it.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -59,7 +60,10 @@ func TestReleaseBrokenEndpointRestsUntilItRecovers(t *testing.T) {
 		})
 		const reason = "it is resting, because all requests to it fail"
 		h.AwaitWords(reason, "hosts", "shop")
-		h.AwaitWords(reason, "history", "shop")
+		history := h.AwaitWords(reason, "history", "shop")
+		if regexp.MustCompile(`\bup +yes\n.*resting`).MatchString(history) {
+			t.Errorf("the history calls a resting endpoint up:\n%s", history)
+		}
 		h.AwaitWords("it is resting", "status")
 
 		broken.fails.Store(false)

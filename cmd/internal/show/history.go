@@ -16,10 +16,14 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 	t := newTable(historyRow(withService, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)
 	for _, c := range changes {
 		// A change to a whole service or to a guard has no host, so the ENDPOINT column shows its kind instead.
-		subject, served, state := "("+c.Kind+")", "no", c.State
+		subject, served, state, reason := "("+c.Kind+")", "no", c.State, c.Cause
 		if c.Host.IsValid() {
 			subject = c.Host.String()
-			state, _ = DisplayStatus(client.Host{State: c.State, Served: c.Served, Cause: c.Cause, CauseCode: c.CauseCode})
+			host := client.Host{State: c.State, Served: c.Served, Cause: c.Cause, CauseCode: c.CauseCode, Failing: c.Failing}
+			var fullReason string
+			if state, fullReason = DisplayStatus(host); c.Failing != "" {
+				reason = fullReason
+			}
 		}
 		if c.Envoy != "" {
 			subject = "(Envoy " + c.Envoy + ")"
@@ -29,7 +33,7 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		}
 		t.addRow(historyRow(withService, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp),
 			c.Service, subject, shortID(c.ID), state, served)...)
-		t.setNote(strings.Join(nonEmpty([]string{c.Cause, describeRemovalDelay(c.Exposure)}), "; "))
+		t.setNote(strings.Join(nonEmpty([]string{reason, describeRemovalDelay(c.Exposure)}), "; "))
 	}
 	_, err := t.WriteTo(w)
 	return err

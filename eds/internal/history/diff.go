@@ -53,10 +53,6 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 }
 
 func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange {
-	cause := s.Cause(e)
-	if rest := e.Rest.Describe(); rest != "" {
-		cause += ", but " + rest
-	}
 	return client.StateChange{
 		Service:   s.Name,
 		Host:      e.Addr,
@@ -64,8 +60,9 @@ func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange
 		Kind:      KindEndpoint,
 		State:     e.State,
 		Served:    e.Served,
-		Cause:     cause,
+		Cause:     s.Cause(e),
 		CauseCode: s.CauseCode(e),
+		Failing:   e.Rest.Describe(),
 		Version:   e.Tags["version"],
 		Machine:   e.Tags[agentproto.TagMachine],
 	}
@@ -74,7 +71,7 @@ func endpointEntry(s *registry.Service, e *registry.Endpoint) client.StateChange
 // departureEntry returns the entry for a process that s no longer lists.
 func departureEntry(snap *registry.Snapshot, s *registry.Service, gone *registry.Endpoint) client.StateChange {
 	entry := endpointEntry(s, gone)
-	entry.Served = false
+	entry.Served, entry.Failing = false, ""
 	entry.State, entry.Cause = snap.CurrentState(s.Name, gone)
 	entry.CauseCode = client.CauseState
 	if departed := s.FindCurrent(gone); departed != nil {

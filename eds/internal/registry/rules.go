@@ -25,7 +25,8 @@ func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 		add("evidence", ep.describeState())
 	}
 	if ep.IsResting() {
-		add("rest", ep.Rest.Describe()+": Envoys use it only for its sticky sessions, or as a last resort")
+		add("rest", ep.Rest.Describe()+": Envoys use it only for its sticky sessions, or as a last resort, "+
+			"until a trial within three minutes; its log may show what is wrong")
 	} else if ep.Rest.IsOnTrial {
 		add("requests", "it is on trial after a rest: one successful request clears it")
 	}

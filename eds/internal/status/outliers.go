@@ -29,7 +29,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			nodes := paths[outlier.Addr].Nodes
 			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
-				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(svc.Name, outlier.Addr, nodes,
+				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(&svc, outlier.Addr, nodes,
 					ifEjected(outlier, "; it has been taken out of service")+possibleCauses))
 				continue
 			}
@@ -57,7 +57,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			if paths[addr].OthersSucceed {
 				ending += "; requests from other Envoys succeed, so check the network and the firewalls in between"
 			}
-			f := s.describeFailingEndpoint(svc.Name, addr, paths[addr].Nodes, ending)
+			f := s.describeFailingEndpoint(&svc, addr, paths[addr].Nodes, ending)
 			if mayBeOneCrawler(in, svc.Name) {
 				notes++
 				s.addNote(notes, finding.KindFailsRequests, f)
@@ -90,7 +90,11 @@ func (s *statusBuilder) checkOutliers(in Input) {
 const possibleCauses = "; they either get 5xx responses or cannot connect"
 
 // describeFailingEndpoint describes an endpoint that fails all requests of the given clients, which may be unknown.
-func (s *statusBuilder) describeFailingEndpoint(service string, addr netip.AddrPort, nodes []string, ending string) client.Finding {
+func (s *statusBuilder) describeFailingEndpoint(svc *registry.Service, addr netip.AddrPort, nodes []string, ending string) client.Finding {
+	service := svc.Name
+	if e := findByAddr(svc.Endpoints, addr); e != nil && e.Rest.Cause != "" {
+		ending += "; " + restEffect
+	}
 	return client.Finding{
 		Service: service,
 		Name:    addr.String(),

@@ -54,6 +54,15 @@ func TestRestingEndpointIsAProblemUnlessItMayBeOnlyBusy(t *testing.T) {
 	}
 }
 
+func TestOutlierThatRestsIsSaidToRest(t *testing.T) {
+	web := serviceWithOutlier(registry.Outlier{})
+	web.Endpoints[0].Rest.Cause = registry.RequestsFail
+	problems := Evaluate(Input{Now: now, Snapshot: settled(web)}).Problems
+	if len(problems) != 1 || !strings.Contains(problems[0].Text, "it is resting") {
+		t.Errorf("the problems are %+v", problems)
+	}
+}
+
 func TestPenalizedEndpointIsReportedOnce(t *testing.T) {
 	web := serviceWithOutlier(registry.Outlier{})
 	web.Endpoints[0].Penalized = true

@@ -47,7 +47,7 @@ const wordOf = (e) => (e.kind === 'endpoint' ? lookOf(e).word : e.state)
 export function entries(app, list) {
   if (list.length === 0) return null
   return h('ul', { class: 'plain entries' }, list.map((e, i) => h('li', { key: e.at + (e.host ?? '') + i },
-    h('time', { datetime: e.at, title: moment(e.at) }, age(app.now, e.at) + ' ago'), ' ', e.host && h('code', {}, e.host), ' ', h('b', {}, wordOf(e)), e.cause && `: ${e.cause}`,
+    h('time', { datetime: e.at, title: moment(e.at) }, age(app.now, e.at) + ' ago'), ' ', e.host && h('code', {}, e.host), ' ', h('b', {}, wordOf(e)), e.cause && `: ${e.failing ? lookOf(e).reason : e.cause}`,
     e.exposure && h('small', {}, ` ${exposure(e.exposure)}`))))
 }
 
