@@ -77,12 +77,12 @@ func TestReleaseBrokenEndpointRestsUntilItRecovers(t *testing.T) {
 	})
 }
 
-// Envoy subscribes at the current server, and its load reports may go to either.
+// Only the current server rests endpoints, so Envoy subscribes before the other one starts.
 func TestReleaseFailingEndpointRestsWithServersOfTwoVersions(t *testing.T) {
 	harness.Parallel(t)
 	f := mixed.New(t, harness.Binary)
-	f.StartServer(1, harness.LastRelease(t))
 	f.AddDynamicEnvoy(envoy.DeltaADS, "--eds", f.At[1].XDS)
+	f.StartServer(1, harness.LastRelease(t))
 	shop := newBalancedService(f.Fleet, "shop")
 	shop.addEndpoints(0, untagged(2)...)[0].fails.Store(true)
 	shop.awaitRest()
