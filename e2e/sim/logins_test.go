@@ -136,7 +136,9 @@ func (w *world) mayBeAbandonedName(name string) bool {
 	if name == protectedService {
 		return slices.ContainsFunc(slots, declaresLogin) || w.operator.login.mayBe(login)
 	}
-	return !slices.ContainsFunc(slots, declaresLogin) && w.operator.login.mayBe(absent)
+	// A server forgets a drained copy, and with it the login, shortly before that copy exits.
+	keepsLogin := func(s *slot) bool { return declaresLogin(s) && (s.app == nil || !s.app.isStopping) }
+	return !slices.ContainsFunc(slots, keepsLogin) && w.operator.login.mayBe(absent)
 }
 
 // lacksRequiredLogin reports whether the status may rightly say that a service is closed.
