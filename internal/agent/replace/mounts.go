@@ -45,7 +45,7 @@ func (s commandStarter) checkStorage(ctx context.Context, running, stopped []con
 		p.newCount = len(running)
 	}
 	if hazards := p.hazards(); len(hazards) > 0 {
-		return refuseHazards(hazards, s.safeUpdate(hazards, p.writes), "")
+		return refuseHazards(hazards, s.safeUpdate(ctx, hazards, p.writes), "")
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (o Options) checkStartedStorage(ctx context.Context, fresh containers.Info)
 	}
 	all = slices.DeleteFunc(all, func(c containers.Info) bool { return c.ID == fresh.ID })
 	if hazards := o.newStoragePlan(fresh.Writable, nil, all).hazards(); len(hazards) > 0 {
-		return describeHazards(hazards, commandStarter{o}.safeUpdate(hazards, nil), "")
+		return describeHazards(hazards, commandStarter{o}.safeUpdate(ctx, hazards, nil), "")
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (s *composeStarter) checkStorage(ctx context.Context, running []containers.
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		p := s.planStorage(name, all)
 		if hazards := p.hazards(); len(hazards) > 0 {
-			return refuseHazards(hazards, s.safeUpdate(hazards, p.writes, upCommand, name), name)
+			return refuseHazards(hazards, s.safeUpdate(ctx, hazards, p.writes, upCommand, name), name)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package replace
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -73,14 +74,18 @@ func allowFlags(hazards []hazard, isLeftBehind bool) string {
 }
 
 // safeUpdate says how to update by stopping the old container first. writes has the mounts of the user's command.
-func (s commandStarter) safeUpdate(hazards []hazard, writes []containers.Mount) string {
+func (s commandStarter) safeUpdate(ctx context.Context, hazards []hazard, writes []containers.Mount) string {
 	hazards = ofPredecessors(hazards)
 	if volumes := ofSeveralCopies(hazards); volumes != "" {
 		return "update one copy at a time: remove it, and give its successor its volume (" + volumes + ")"
 	}
 	steps := s.removalCommands(hazards)
+	run, isRun := parseRunCommand(s.Command)
+	if isRun && run.imageAt < len(s.Command) {
+		steps = s.withPull(ctx, s.Command[run.imageAt], steps)
+	}
 	var volumeFlags []string
-	run, canAddFlags := parseRunCommand(s.Command)
+	canAddFlags := isRun
 	for _, m := range anonymousVolumes(hazards) {
 		volumeFlags = append(volumeFlags, "-v", m.Volume+":"+m.Path)
 		canAddFlags = canAddFlags && !hasPath(writes, m.Path)
@@ -95,10 +100,14 @@ func (s commandStarter) safeUpdate(hazards []hazard, writes []containers.Mount) 
 
 // safeUpdate says how to update a service of the Compose file by stopping the old container first. Compose does that by
 // itself for its own containers, and hands over their anonymous volumes unless the file mounts something else there.
-func (s *composeStarter) safeUpdate(hazards []hazard, writes []containers.Mount, upCommand, name string) string {
+func (s *composeStarter) safeUpdate(ctx context.Context, hazards []hazard, writes []containers.Mount, upCommand, name string) string {
 	hazards = ofPredecessors(hazards)
 	foreign := slices.DeleteFunc(slices.Clone(hazards), func(h hazard) bool { return s.project.owns(h.container) })
-	steps := append(s.removalCommands(foreign), upCommand+" "+name)
+	steps := s.removalCommands(foreign)
+	if service := s.project.Services[name]; service.Image != "" && service.Build == nil {
+		steps = s.withPull(ctx, service.Image, steps)
+	}
+	steps = append(steps, upCommand+" "+name)
 	var edits []string
 	if wanted, _ := s.project.Services[name].replicas(); wanted > 1 && slices.ContainsFunc(hazards, isSharing) {
 		edits = append(edits, "give "+name+" only one replica in the Compose file, then ")
@@ -159,6 +168,15 @@ func (o Options) removalCommands(hazards []hazard) (commands []string) {
 		}
 	}
 	return commands
+}
+
+// withPull puts the pull of a missing image before the commands that remove containers. Otherwise the outage would last as
+// long as the download, and a mistyped name would leave the service without a container.
+func (o Options) withPull(ctx context.Context, image string, removals []string) []string {
+	if len(removals) == 0 || !containers.LacksImage(ctx, o.Stop.Engine, image) {
+		return removals
+	}
+	return slices.Insert(removals, 0, shellword.Join([]string{o.engineProgram(), "pull", image}))
 }
 
 // anonymousVolumes returns one of the volumes that would be left behind at each path.
