@@ -353,3 +353,13 @@ func TestOpenAPIReferencesPointOnlyToWholeComponents(t *testing.T) {
 		t.Errorf("move these into components of their own: %s", deep)
 	}
 }
+
+func TestExplanationOfASettingConformsToOpenAPI(t *testing.T) {
+	const why = "/why/myservice/" + memberAddr
+	r := newRig(t)
+	r.must(200, "PATCH", "/edsservice/myservice", loginPatch)
+	if got := r.must(200, "GET", why, "").body; !strings.Contains(got, `"rule":"forward-auth"`) {
+		t.Fatalf("the setting is not explained: %s", got)
+	}
+	r.openAPIChecker()(apiCall{200, "GET", why, ""})
+}
