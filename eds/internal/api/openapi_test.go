@@ -363,3 +363,13 @@ func TestExplanationOfASettingConformsToOpenAPI(t *testing.T) {
 	}
 	r.openAPIChecker()(apiCall{200, "GET", why, ""})
 }
+
+func TestOpenAPIListsEveryHTTPSettingAsARule(t *testing.T) {
+	doc, _ := parsedOpenAPI()
+	rules := doc.Components.Schemas["Why"].Value.Properties["rules"].Value.Items.Value.Properties["rule"].Value.Enum
+	for _, setting := range fleet.AllHTTPSettings() {
+		if !slices.Contains(rules, any(setting.Flag())) {
+			t.Errorf("the rules of an explanation lack %s", setting.Flag())
+		}
+	}
+}
