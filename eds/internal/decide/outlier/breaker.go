@@ -142,7 +142,7 @@ func nextBreakers(
 		othersRecent := all.Recent.Minus(own.Recent)
 		othersFail := 2*othersRecent.Failed > othersRecent.Done
 		othersSuccesses := successes(all.Total.Minus(own.Total))
-		isWaiting := own.Active > 0 && own.Unanswered > max(b.excused, 1)
+		isWaiting := loadstats.LeavesUnanswered(own.Active, own.Unanswered) && own.Unanswered > b.excused
 		if isWaiting && own.Unanswered > b.unanswered { // The same few open requests may well be streams.
 			if b.waits == 0 {
 				b.othersBaseline = othersSuccesses
