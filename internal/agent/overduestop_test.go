@@ -45,7 +45,7 @@ func TestContainerWhoseStopIsOverdueReturnsOnlyIfItIsNeeded(t *testing.T) {
 			}
 			unserved := tab.machineReport(time.Now()).Unserved
 			if isNamed := len(unserved) == 1 && unserved[0].Reason == reasonStopOverdue; isNamed == tt.returns {
-				t.Errorf("the EDS servers are told %+v", unserved)
+				t.Errorf("the machine report lists %+v as unserved", unserved)
 			}
 			if !isDrainingAfterStop(false) {
 				t.Error("it is in service after another stop signal")
