@@ -53,18 +53,3 @@ func Split(service string, groups []Group, overflow bool) Command {
 	}
 	return c
 }
-
-// Settings returns the command that gives the named settings their values, and removes those that have none.
-func Settings(service string, names []string, values map[string]string) Command {
-	c := Command{name: "set", args: []string{service}}
-	for _, name := range names {
-		value, isSet := values[name]
-		if !isSet {
-			value = "auto"
-		}
-		for line := range strings.SplitSeq(value, "\n") { // Each header needs a flag of its own.
-			c = c.With("--" + strings.ReplaceAll(name, "_", "-") + "=" + line)
-		}
-	}
-	return c
-}

@@ -100,7 +100,7 @@ func TestAnOperatorSetsHowEnvoysReachAService(t *testing.T) {
 	r.runSteps(
 		step{"protocol web h2 --dry-run", 0, "protocol: would change from http1 to h2\n"},
 		step{"protocol web h2 --reason gRPC", 0, "web: h2 by ann, until revoked: gRPC\n"},
-		step{"lb-policy web ring_hash --for 1h", 0, "web: h2 ring_hash by ann, 60m left: gRPC\n"},
+		step{"lb-policy web ring_hash --for 1h", 0, "web: h2 ring_hash by ann, 60m left, then h2: gRPC\n"},
 		step{"overrides web", 0, "web      settings  h2 ring_hash  ann"},
 		step{"protocol web auto", 0, "web: ring_hash by ann, 60m left: gRPC\n"},
 		step{"lb-policy web auto", 0, "web: no override of its settings\n"},

@@ -3,6 +3,7 @@ package operator
 import (
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -24,16 +25,39 @@ func TestUndrainWarnsOnceForEachNameOfTheEndpoint(t *testing.T) {
 	}
 }
 
-func TestTemporaryPinWarnsOnceAndOffersToRestoreTheList(t *testing.T) {
+func TestTemporaryPinCoversTheListUntilItIsRevoked(t *testing.T) {
 	r := newTestAPI(t)
 	r.typeLine("merge web 127.0.0.1:9000 127.0.0.1:9001")
-	stderr := r.assertWarning("pin web 127.0.0.1:8081 --for 90m", "the list of web expires in 1h30m,")
-	if n := strings.Count(stderr, "warning:"); n != 1 {
-		t.Errorf("got %d warnings, want 1: %s", n, stderr)
-	}
+	r.assertWarning("pin web 127.0.0.1:8081 --for 90m", "")
 	r.assertWarning("pin web 127.0.0.1:8082", "the list of web keeps its earlier expiry")
-	r.typeLine("unpin web")
-	r.paste(stderr, "127.0.0.1:9001")
+	r.assertWarning("unpin web", "the permanent list of web is in effect again")
+	r.runSteps(step{"hosts web", 0, "127.0.0.1:9001"})
+}
+
+func TestTemporaryFlagNeverRevokesAPermanentOverride(t *testing.T) {
+	for _, tt := range []struct{ permanent, temporary, revoke string }{
+		{"route set a.test web", "route set a.test other", "route rm a.test"},
+		{"merge web 127.0.0.1:9000", "pin web 127.0.0.1:8081", "unpin web"},
+		{"split web version=2:0% rest:", "split web version=2:50% rest:", "split web auto"},
+		{"set web --sticky", "set web --hold 5s --near off", "undo web --all"},
+		{"exclude web 127.0.0.1:8081", "weight web 127.0.0.1:8081 5", "undo web 127.0.0.1:8081"},
+		{"exclude web 127.0.0.1:8081", "drain web 127.0.0.1:8081", "undo 127.0.0.1"},
+		{"exclude web 127.0.0.1:8081", "drain --tag version=1", "undo --tag version=1"},
+	} {
+		t.Run(tt.revoke, func(t *testing.T) {
+			r := newCanaryAPI(t)
+			r.typeLine(tt.revoke + " --temporary --yes --wait")
+			r.typeLine(tt.permanent + " --yes --reason lasting")
+			want := r.overrides()
+			r.typeLine(tt.temporary + " --yes --for 1h --actor bob --reason brief")
+			for range 2 {
+				r.typeLine(tt.revoke + " --temporary --yes --actor bob --reason done")
+				if got := r.overrides(); !reflect.DeepEqual(got, want) {
+					t.Fatalf("the overrides are %+v, want %+v", got, want)
+				}
+			}
+		})
+	}
 }
 
 func TestOverrideThatOutlivesItsFileGetsAWarningButIsNoDifference(t *testing.T) {

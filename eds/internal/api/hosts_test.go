@@ -194,11 +194,11 @@ func TestBadOverridesAreRefusedAndChangeNothing(t *testing.T) {
 
 func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 	r := newRig(t)
-	first := r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","tags":{"az":"b"},"expires_in":"1h","reason":"disk"}`, "X-Rollcall-Actor", "ann")
+	first := r.mustMergePatch(200, "PATCH", hostByID, `{"state":"drain","tags":{"az":"b"},"reason":"disk"}`, "X-Rollcall-Actor", "ann")
 	for _, same := range []string{`{}`, `{"state":"drain"}`, `{"tags":{}}`, `{"tags":{"az":"b","other":null},"reason":"disk","load_balancing_weight":null}`} {
 		got := r.mustMergePatch(200, "PATCH", hostByID, same, "X-Rollcall-Actor", "bob")
-		// A patch that sets a value is told about the expiry.
-		body := regexp.MustCompile(`,"warnings":\[.*keeps its earlier expiry.*\]`).ReplaceAllString(got.body, "")
+		// A patch that repeats a drain is told who has set it.
+		body := regexp.MustCompile(`,"warnings":\[.*has already set this.*\]`).ReplaceAllString(got.body, "")
 		if body != first.body || got.header.Get("ETag") != first.header.Get("ETag") {
 			t.Errorf("after the patch %s, the response is\n%s, want it unchanged:\n%s", same, got.body, first.body)
 		}
@@ -207,7 +207,7 @@ func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 		t.Errorf("the audit log has %+v, %v, want 1 entry", entries, err)
 	}
 	r.mustMergePatch(412, "PATCH", hostByID, `{}`, "If-Match", `"auto"`)
-	for i, other := range []string{`{"expires_in":"2h"}`, `{"state":"exclude"}`, `{"reason":null}`, `{"tags":null}`, `{"load_balancing_weight":2}`} {
+	for i, other := range []string{`{"state":"exclude"}`, `{"reason":null}`, `{"tags":null}`, `{"expires_in":"2h"}`, `{"load_balancing_weight":2}`} {
 		r.mustMergePatch(200, "PATCH", hostByID, other, "X-Rollcall-Actor", "bob")
 		if entries, _ := r.store.Audit(time.Time{}, 10, ""); len(entries) != i+2 {
 			t.Errorf("after the patch %s, the audit log has %d entries, want one for each change", other, len(entries))

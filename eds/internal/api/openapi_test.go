@@ -194,6 +194,7 @@ func TestResponsesConformToOpenAPI(t *testing.T) {
 		{200, "GET", "/timeline", ""},
 		{200, "GET", "/timeline?service=myservice&since=8h", ""},
 		{400, "GET", "/timeline?since=yesterday", ""},
+		{204, "DELETE", "/edsservice/myservice?temporary=true", ""},
 		{204, "DELETE", "/edsservice/myservice", ""},
 		{404, "DELETE", "/edsservice/myservice", ""},
 		{200, "PUT", "/declared/127.0.0.1", `{"services":{"myservice":{"near":"zone","split":{"tag":"version","shares":{"2":100}},"hosts":{"10.0.0.9:80":{"state":"drain"}}}},"routes":{"a.test":"myservice"}}`},

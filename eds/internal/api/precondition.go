@@ -86,6 +86,9 @@ func (c precondition) requiresOnlyExistence() bool {
 	return c.match != nil && c.match.any && c.noneMatch == nil
 }
 
+// requiresVersion reports whether If-Match lists ETags.
+func (c precondition) requiresVersion() bool { return c.match != nil && !c.match.any }
+
 // hasWildcard reports whether either header is "*".
 func (c precondition) hasWildcard() bool {
 	return (c.match != nil && c.match.any) || (c.noneMatch != nil && c.noneMatch.any)

@@ -35,7 +35,6 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 		anns      = `exclude by ann, until revoked: disk (host 127.0.0.1:8081 of service "myservice")`
 		takenOver = "that state stays, but under your name"
 		repeated  = "another operator has already set this"
-		inherits  = "keeps its earlier expiry"
 	)
 	byID := "PATCH /edsservice/myservice/hosts/" + memberID.String() + " "
 	for name, tt := range map[string]struct {
@@ -48,17 +47,18 @@ func TestWriteWarnsIfAnEndpointsOverrideEndsUnexpectedly(t *testing.T) {
 		"delete all":                {exclude, "ci", "DELETE /overrides?service=myservice", []string{anns}},
 		"forced file":               {exclude, "ci", file, []string{anns}},
 		"another state":             {exclude, "ci", drain, []string{anns}},
-		"temporary drain":           {exclude, "ci", drain10m, []string{anns + "; it now expires in 10m"}},
-		"temporary weight":          {exclude, "ci", weight10m, []string{anns, "including its state"}},
+		"temporary drain":           {exclude, "ci", drain10m, []string{anns}},
+		"shorter than an exclusion": {patch + `{"state":"exclude","expires_in":"1h"}`, "ci", drain10m, []string{"it now expires in 10m"}},
+		"temporary weight":          {exclude, "ci", weight10m, []string{anns}},
 		"shorter drain":             {drain1h, "ci", drain10m, []string{"drain by ann"}},
 		"force under another name":  {exclude, "ci", byID + `{"state":"force"}`, []string{anns}},
 		"force against a selector":  {selected + drainPatch, "ci", patch + `{"state":"force"}`, []string{"drain by ann"}},
 		"undrain a selector":        {selected + drainPatch, "ci", selected + `{"state":null}`, []string{"drain by ann"}},
-		"own permanent weight":      {weight, "ann", drain10m, []string{"rollcall weight myservice 127.0.0.1:8081 5 --for forever"}},
-		"own permanent tag":         {patch + `{"tags":{"a":"1"}}`, "ann", patch + `{"tags":{"b":"1"},"expires_in":"1h"}`, []string{"its tags.a"}},
-		"inherited by an exclusion": {drain10m, "ann", exclude, []string{inherits}},
-		"inherited by a weight":     {drain10m, "ci", weight, []string{takenOver, inherits}},
-		"inherited by a repetition": {drain10m, "ci", drain, []string{repeated, inherits}},
+		"own permanent weight":      {weight, "ann", drain10m, nil},
+		"own permanent tag":         {patch + `{"tags":{"a":"1"}}`, "ann", patch + `{"tags":{"b":"1"},"expires_in":"1h"}`, nil},
+		"lasting exclusion":         {drain10m, "ann", exclude, nil},
+		"lasting weight":            {drain10m, "ci", weight, []string{takenOver}},
+		"lasting drain":             {drain10m, "ci", drain, []string{takenOver}},
 
 		"same drain":           {drain, "ci", drain, []string{repeated}},
 		"same selector":        {selected + drainPatch, "ci", selected + drainPatch, []string{repeated}},
@@ -131,25 +131,6 @@ func TestAdviceToRemoveALeftoverOverrideShowsItsExclusion(t *testing.T) {
 	r.previewAndWrite("ci", `PUT /declared/ci {"services":{"myservice":{"hosts":{"127.0.0.1:8081":{"load_balancing_weight":5}}}}}`)
 	r.previewAndWrite("ann", "PATCH "+canaryHost+` {"state":"exclude","reason":"disk"}`)
 	assertEachContains(t, r.previewAndWrite("ci", `PUT /declared/ci {"services":{}}`), "exclude by ann, until revoked: disk")
-}
-
-func TestNoCommandIsAdvisedThatWouldRestoreAListWithoutItsTags(t *testing.T) {
-	const byHand = "then set the list again"
-	for tags, want := range map[string]string{
-		`{}`:                          "rollcall pin myservice 127.0.0.1:8081",
-		`{"az":"eu-1a"}`:              byHand,
-		`{"region":"eu"}`:             byHand,
-		`{"canary":true}`:             byHand,
-		`{"version":"v2"}`:            byHand,
-		`{"load_balancing_weight":5}`: byHand,
-	} {
-		r := newCanaryRig(t)
-		list := `PUT /edsservice/myservice {"hosts":[{"ip_address":"127.0.0.1","port":8081,"tags":` + tags + `}]}`
-		r.warningsOf("ann", list, "")
-		if got := strings.Join(r.warningsOf("ann", list, "expires_in=1h"), "\n"); !strings.Contains(got, want) {
-			t.Errorf("with the tags %s, the warnings lack %q:\n%s", tags, want, got)
-		}
-	}
 }
 
 func TestApplyingAFileIsLoggedOnlyIfItChangesSomething(t *testing.T) {

@@ -104,18 +104,29 @@ func (e *expirySchedule) add(o Override) bool {
 
 // addExpired updates lastWallExpiry for a record that has expired.
 func (e *expirySchedule) addExpired(r record) {
-	if r.Ended && r.For == 0 && r.Until.After(e.lastWallExpiry) {
-		e.lastWallExpiry = r.Until
+	if o := r.expiredByWallClock(); o != nil && o.Until.After(e.lastWallExpiry) {
+		e.lastWallExpiry = o.Until
 	}
 }
 
-// expiredEarly reports whether r has expired although its Until is still in the future. That happens when the wall
-// clock jumps ahead, often for only seconds, and other servers then still have r active. An override that is about to
-// expire anyway does not count.
+// expiredByWallClock returns the override whose expiry by the wall clock has left r, or nil.
+func (r record) expiredByWallClock() *Override {
+	if r.Ended && r.For == 0 {
+		return new(r.Override)
+	}
+	return r.follows
+}
+
+// expiredEarly reports whether r's override has expired although its Until is still in the future. That happens when the
+// wall clock jumps ahead, often for only seconds, and other servers then still have the override active.
 func (r record) expiredEarly(now time.Time) bool {
-	expiredByWallClock := r.Ended && r.For == 0
-	hasTimeLeft := !now.Before(r.Since) && now.Add(wallClockPollInterval).Before(r.Until)
-	return expiredByWallClock && hasTimeLeft
+	o := r.expiredByWallClock()
+	return o != nil && o.hasTimeLeft(now)
+}
+
+// hasTimeLeft reports whether o should be active by the wall clock. An override that is about to expire does not count.
+func (o Override) hasTimeLeft(now time.Time) bool {
+	return !now.Before(o.Since) && now.Add(wallClockPollInterval).Before(o.Until)
 }
 
 // isDue reports whether some override may need to be expired, or restored because it expired early.

@@ -10,6 +10,8 @@
 // targets a process, its tombstone is deleted after 2 days. The expiry time is part of the override, so each server expires
 // it independently. An override that was superseded while a partition hid it still appears in the audit log.
 //
+// A temporary override only covers a permanent one, which returns afterwards (see restore.go).
+//
 // A write that changes nothing at this server still wins against an earlier write that the server has missed (see
 // repeat.go).
 //

@@ -62,6 +62,9 @@ func (b *batch) promoteRepetition(prev record, missed Override) {
 	o := prev.Override
 	o.Stamp = prev.Repeated.Stamp
 	o.Actor = prev.Repeated.Actor
+	if !o.IsTemporary() {
+		o.Basis, o.Uncovered = nil, nil
+	}
 	b.clock.Observe(o.Stamp)
 	b.auditOvertaken(missed, record{Override: o})
 	b.apply(o, true /* local */)

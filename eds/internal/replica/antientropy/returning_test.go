@@ -31,7 +31,7 @@ func TestPinThatEndedStaysEndedWhenAServerReturnsAfter40Days(t *testing.T) {
 	}{
 		"it was revoked":                     {},
 		"it was revoked, and expired lately": {lasts: 35 * day},
-		"its replacement has expired":        {replacedBy: time.Hour},
+		"its replacement has expired":        {lasts: 60 * day, replacedBy: time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, 3, func(w *cluster) {
