@@ -207,7 +207,7 @@ func TestNoOpPatchKeepsTheAuthorAndTimestampOfAnOverride(t *testing.T) {
 		t.Errorf("the audit log has %+v, %v, want 1 entry", entries, err)
 	}
 	r.mustMergePatch(412, "PATCH", hostByID, `{}`, "If-Match", `"auto"`)
-	for i, other := range []string{`{"state":"exclude"}`, `{"reason":null}`, `{"tags":null}`, `{"expires_in":"2h"}`, `{"load_balancing_weight":2}`} {
+	for i, other := range []string{`{"reason":null}`, `{"state":"exclude"}`, `{"tags":null}`, `{"expires_in":"2h"}`, `{"load_balancing_weight":2}`} {
 		r.mustMergePatch(200, "PATCH", hostByID, other, "X-Rollcall-Actor", "bob")
 		if entries, _ := r.store.Audit(time.Time{}, 10, ""); len(entries) != i+2 {
 			t.Errorf("after the patch %s, the audit log has %d entries, want one for each change", other, len(entries))
