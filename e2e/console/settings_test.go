@@ -1,9 +1,17 @@
 package console
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
+	"github.com/rollcall-fleet/rollcall/e2e/browser"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
@@ -76,4 +84,47 @@ func TestConsoleProtectsAServiceBeforeItExistsAndRemovesTheLogin(t *testing.T) {
 	c.AwaitText("Warning: this takes the login from the service wiki")
 	c.Submit("Save")
 	h.AwaitWords("revoked", "audit")
+}
+
+func TestConsoleEditsUsersAndNetworksAndItsPasswordOpensTheSiteInABrowser(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.AddDynamicEnvoy(envoy.DeltaADS)
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "Welcome, %s. Authorization: [%s]", r.Header.Get("Remote-User"), r.Header.Get("Authorization"))
+	}))
+	t.Cleanup(app.Close)
+	c := webconsole.Open(h)
+
+	c.Visit("#/services")
+	c.Click("", "Require a login")
+	c.Fill("Service to protect", "dash")
+	c.Fill("Users", "ann,bob")
+	c.AwaitText("will be in service")
+	c.Click("", "Save")
+	c.AwaitText("Save these passwords")
+	passwords := harness.PrintedPasswords(must.Get(browser.Eval[string](c.Page, "document.querySelector('dialog pre').textContent"))(t))
+	c.Click("", "Close")
+	h.Request(http.StatusCreated, http.MethodPost, "/edsservice/dash", harness.WeightedHosts(map[string]int{app.Listener.Addr().String(): 1}))
+	h.Rollcall("route", "set", "*", "dash", "--wait")
+
+	c.Visit("#/services/dash")
+	c.AwaitText("users (ann, bob). No expiry.")
+	c.Click("", "Settings")
+	c.Fill("users", "ann")
+	c.Fill("allow", "198.51.100.0/24")
+	c.AwaitText("This revokes bob.")
+	c.AwaitText("This lets in 198.51.100.0/24.")
+	c.Submit("Save")
+	c.AwaitText("users (ann) or allow (198.51.100.0/24). No expiry.")
+	c.Visit("#/audit")
+	c.AwaitText("revokes bob")
+	if text := must.Get(browser.Eval[string](c.Page, "document.body.innerText"))(t); strings.Contains(text, "ann=") || strings.Contains(text, passwords["ann"]) {
+		t.Errorf("the console shows a password or its hash:\n%s", text)
+	}
+
+	// The browser sends the password only after Envoy's challenge.
+	must.NoError(t, c.Page.Do(chromedp.Navigate("http://ann:"+passwords["ann"]+"@"+h.Addresses.Listener+"/")))
+	c.AwaitText("Welcome, ann. Authorization: []")
 }

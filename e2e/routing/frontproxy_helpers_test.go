@@ -135,7 +135,12 @@ func (f *frontProxy) begin(t *testing.T, head string) net.Conn {
 // openWebSocket returns an upgraded connection on which the application echoes what it receives.
 func (f *frontProxy) openWebSocket(t *testing.T) harness.WebSocket {
 	t.Helper()
-	conn := f.begin(t, "GET /echo HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nHost: "+appHost)
+	return upgradeTo(t, f.begin(t, "GET /echo HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nHost: "+appHost))
+}
+
+// upgradeTo reads the response to a request for a WebSocket, and returns the upgraded connection.
+func upgradeTo(t *testing.T, conn net.Conn) harness.WebSocket {
+	t.Helper()
 	ws := harness.WebSocket{Conn: conn, Reader: bufio.NewReader(conn)}
 	if resp := must.Get(http.ReadResponse(ws.Reader, nil))(t); resp.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("the upgrade is answered with %s", resp.Status)

@@ -120,6 +120,19 @@ func (s *loginSite) newProxy() *harness.Fleet {
 	return harness.NewAt(s.T, at)
 }
 
+// startEnvoyForCalls starts an Envoy that asks the EDS server for the same listener as the Envoy for calls, whose own address
+// is fixed.
+func (s *loginSite) startEnvoyForCalls(forCalls *harness.Fleet) {
+	at := forCalls.Addresses
+	boot := forCalls.BootstrapWith("--dynamic", "--eds", at.XDS, "--listen", at.Listener, "--admin", at.Admin)
+	node, _ := boot["node"].(map[string]any)
+	node["metadata"] = map[string]any{"rollcall": map[string]any{
+		"listen": []any{at.Listener}, "listener": map[string]any{"limit_hops": true}, "keep_forwarded_proto": true, "forward_auth": true,
+		"access_lists": true,
+	}}
+	forCalls.AddEnvoyWithBootstrap(forCalls.WriteYAML("envoy.yaml", boot))
+}
+
 // assertAsks checks that url is refused without the password, and served with it.
 func (s *loginSite) assertAsks(url string, headers ...string) {
 	s.T.Helper()

@@ -86,12 +86,21 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 
 func TestSiteChecksAndChallengesNeedNoLogin(t *testing.T) {
 	harness.Parallel(t)
+	for _, login := range []string{"--forward-auth=gate/check", "--users=ann"} {
+		t.Run(login, func(t *testing.T) {
+			harness.Parallel(t)
+			assertOnlyPagesNeedLogin(t, login)
+		})
+	}
+}
+
+func assertOnlyPagesNeedLogin(t *testing.T, login string) {
 	const host, challenge = "wiki.example.org", "/.well-known/acme-challenge/token"
 	h := harness.New(t)
 	h.AddEDS()
 	site := h.NewHTTPS()
 	site.Issue(host)
-	h.Rollcall("set", "wiki", "--forward-auth", "gate/check", "--ahead")
+	h.Rollcall("set", "wiki", login, "--ahead")
 	addService(h, "wiki", startApp(h, harness.Echo))
 	addService(h, "gate", startApp(h, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	h.Rollcall("route", "set", host, "wiki")

@@ -15,6 +15,7 @@ import (
 func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 	t := newTable("SETTING", "VALUE", "FROM")
 	var headers []string
+	var access fleet.AccessList
 	for _, setting := range s.Settings {
 		source := setting.Source
 		switch {
@@ -38,17 +39,30 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 		if setting.Name == headersSetting && value != "off" {
 			headers, value = strings.Split(value, "\n"), "see below"
 		}
+		if list, ok := (fleet.HTTPSettings{ForwardAuth: value}).AccessList(); ok {
+			access, value = list, "see below"
+			if list.IsEmpty() {
+				value = list.Describe()
+			}
+		}
 		t.addRow(strings.ReplaceAll(setting.Name, "_", "-"), value, source)
 	}
-	if _, err := t.WriteTo(w); err != nil || len(headers) == 0 {
+	if _, err := t.WriteTo(w); err != nil {
 		return err
 	}
-	// A header can be too long for a column.
+	// These lists can be too long for a column.
 	var text strings.Builder
-	text.WriteString("\nHeaders:\n")
-	for _, header := range headers {
-		text.WriteString("  " + client.Printable(header) + "\n")
+	addList := func(title string, items []string) {
+		if len(items) > 0 {
+			text.WriteString("\n" + title + ":\n")
+		}
+		for _, item := range items {
+			text.WriteString("  " + client.Printable(item) + "\n")
+		}
 	}
+	addList("Headers", headers)
+	addList("Users", access.UserNames())
+	addList("Allowed networks", access.NetworkEntries())
 	_, err := io.WriteString(w, text.String())
 	return err
 }

@@ -41,9 +41,12 @@ func writeSettingChanges(w io.Writer, p client.Preview, tense Tense) error {
 		case !isChanged:
 		case setting.Kind == fleet.SettingHeaders:
 			err = errors.Join(err, writeHeaderChanges(w, setting.Name+": "+verb, change.Before, change.After))
+		case setting.Kind == fleet.SettingLogin && len(accessChanges(change.Before, change.After)) > 0:
+			err = errors.Join(err, writeAccessChanges(w, "login: "+verb, change.Before, change.After))
 		default:
 			// These are the effective values, so an empty one is the default whether or not an operator has set it.
 			change.Before, change.After = cmp.Or(change.Before, setting.Default()), cmp.Or(change.After, setting.Default())
+			change.Before, change.After = fleet.DescribeLogin(change.Before), fleet.DescribeLogin(change.After)
 			err = errors.Join(err, writeSettingChange(w, setting.Name, verb, &change))
 		}
 	}

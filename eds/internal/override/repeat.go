@@ -44,10 +44,10 @@ func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 }
 
 // wasRepeatedAfter reports whether prev has a repetition that is later than missed, a write from another server. A
-// repetition never wins against a new login or the "internal" that is stored with it, because the operator got no warning
-// that the write would publish the service.
+// repetition never wins against a new or changed login, or the "internal" that is stored with it, because the operator got no
+// warning that the write would publish the service or bring back a revoked user.
 func (b *batch) wasRepeatedAfter(prev record, missed Override) bool {
-	addsLogin := missed.RequiresLogin() && !prev.RequiresLogin()
+	addsLogin := missed.RequiresLogin() && missed.ForwardAuth != prev.ForwardAuth
 	addsInternal := missed.IsInternal() && !prev.IsInternal()
 	if prev.Repeated == nil || addsLogin || addsInternal {
 		return false

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Names lists the names that an operator has reserved. The name xds_cluster is always reserved, and fleet.CheckService
@@ -17,13 +19,17 @@ import (
 type Names []string
 
 // Err is wrapped by every error that Check returns.
-var Err = errors.New(
-	"reserved by --reserved-names on the EDS servers, because Envoys have a static cluster with this name")
+var Err = errors.New("reserved")
 
-// Check returns an error if the service name is reserved.
+// Check returns an error if the service name is reserved. That includes fleet.BuiltInLogin, because a 0.10.0 server would
+// let a service with that name approve requests.
 func (n Names) Check(service string) error {
-	if slices.Contains(n, service) {
-		return fmt.Errorf("service name %q is %w", service, Err)
+	switch {
+	case service == fleet.BuiltInLogin:
+		return fmt.Errorf("service name %q is %w for the login of rollcall set --users and --allow", service, Err)
+	case slices.Contains(n, service):
+		return fmt.Errorf("service name %q is %w by --reserved-names on the EDS servers, because Envoys have a static "+
+			"cluster with this name", service, Err)
 	}
 	return nil
 }

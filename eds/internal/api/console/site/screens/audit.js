@@ -1,3 +1,4 @@
+import { accessChanges } from '../lib/accesslist.js'
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
 import { aboutOf, actionOf, moment, overrideOf } from '../lib/words.js'
@@ -25,9 +26,10 @@ export function audit(app) {
 // about says what an entry is about, beside its service. Confirmed deaths are about the whole of it.
 const about = (e) => e.key || (e.action === 'confirmed' ? '' : aboutOf(e.override))
 
-/** @param {{ action: string, override: object, before?: object }} entry */
+/** @param {{ action: string, override: { forward_auth?: string }, before?: { forward_auth?: string } }} entry */
 function change({ action, override, before }) {
   const was = before ? overrideOf(before) : ''
   const now = ['revoked', 'expired'].includes(action) ? '' : overrideOf(override)
-  return was && was !== now ? `${was} → ${now || 'no override'}` : now
+  const summary = was && was !== now ? `${was} → ${now || 'no override'}` : now
+  return [summary, ...(action === 'changed' ? accessChanges(before?.forward_auth, override.forward_auth) : [])].join('; ')
 }

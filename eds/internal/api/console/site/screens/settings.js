@@ -1,5 +1,6 @@
 // The dialog that shows a service's effective settings, and lets an operator override them.
 
+import { accessListOf } from '../lib/accesslist.js'
 import { get, servicePath } from '../lib/api.js'
 import { h } from '../lib/dom.js'
 import { httpSettings } from '../lib/httpsettings.js'
@@ -31,6 +32,8 @@ const helpByName = new Map([
   ['near', 'which endpoints clients prefer: zone (their zone, then their region), region, or off'],
   ['warmup', 'time over which a new endpoint reaches its full weight'],
   ['aperture', 'number of endpoints that each client receives, or off'],
+  ['users', 'let in these users from anywhere, such as ann,bob; each new one gets a password, and so does ann:new'],
+  ['allow', 'let in the callers from these networks or addresses, such as 198.51.100.0/24, without a password'],
 ])
 for (const { name, help } of httpSettings) helpByName.set(name, help)
 
@@ -49,6 +52,21 @@ const changesOf = ({ settings, before, values }) => settings
   .filter(({ name, value }) => value !== (before[name] ?? null))
 
 /**
+ * addAccessFields gives the users and the networks a field each. The field forward-auth then only says that there is such a login,
+ * and emptying it removes the login.
+ * @param {Form} form
+ */
+function addAccessFields(form) {
+  const at = form.settings.findIndex(({ name }) => name === 'forward_auth') + 1
+  form.settings = form.settings.toSpliced(at, 0, ...['users', 'allow'].map((name) => ({ name, value: 'off', source: 'default' })))
+  const list = accessListOf(form.before.forward_auth)
+  if (!list) return
+  form.before = { ...form.before, forward_auth: 'users and allow' }
+  if (list.users.size > 0) form.before.users = [...list.users.keys()].join(',')
+  if (list.networks.length > 0) form.before.allow = list.networks.join(',')
+}
+
+/**
  * editSettings opens the dialog. The EDS server supplies the list of settings and validates their values.
  * @param {object} app
  * @param {string} service
@@ -62,6 +80,7 @@ export async function editSettings(app, service) {
     const { value } = await get('settings/' + encodeURIComponent(service))
     form.settings = value.settings
     form.before = value.override ?? {}
+    addAccessFields(form)
     form.values = Object.fromEntries(form.settings.map(({ name }) => [name, form.before[name] ?? '']))
   })
   if (!open) return
@@ -100,14 +119,15 @@ export async function editSettings(app, service) {
  * @param {object} app
  */
 export function requireLogin(app) {
-  const form = { service: '', login: '', end: '', reason: '' }
-  /** @type {(label: string, name: 'service' | 'login', placeholder: string, set: (change: object) => void) => object} */
+  const form = { service: '', users: '', allow: '', forward_auth: '', end: '', reason: '' }
+  /** @type {(label: string, name: 'service' | 'users' | 'allow' | 'forward_auth', placeholder: string, set: (change: object) => void) => object} */
   const field = (label, name, placeholder, set) => h('label', {}, label, h('input', {
     value: form[name],
-    required: true,
+    required: name === 'service',
     placeholder,
     oninput: (/** @type {{ target: HTMLInputElement }} */ e) => set({ [name]: e.target.value.trim() }),
   }))
+  const login = () => Object.entries({ users: form.users, allow: form.allow, forward_auth: form.forward_auth }).filter(([, value]) => value)
   plan(app, {
     title: 'Require a login',
     does: () => 'Save',
@@ -115,13 +135,16 @@ export function requireLogin(app) {
     fields: (_, set) => [
       h('p', {}, 'The service need not exist yet, so check its spelling. To change or remove its login later, use Settings on its page.'),
       field('Service to protect', 'service', 'wiki', set),
-      field('Login service and path', 'login', 'gate/password', set),
+      h('p', {}, 'Give users, networks or both, or else a login service. rollcall generates a password for each user.'),
+      field('Users', 'users', 'ann,bob', set),
+      field('Networks that need no password', 'allow', '198.51.100.0/24', set),
+      field('Login service and path', 'forward_auth', 'sso/', set),
     ],
     writes: () => {
-      if (!form.service || !form.login) return []
-      const body = { forward_auth: form.login, ...(form.reason && { reason: form.reason }) }
+      if (!form.service || login().length === 0) return []
+      const body = { ...Object.fromEntries(login()), ...(form.reason && { reason: form.reason }) }
       return [{ method: 'PATCH', path: servicePath(form.service), query: { ahead: true }, body }]
     },
-    command: () => commandOf(form, ['set', form.service, `--forward-auth=${form.login}`, '--ahead'], false),
+    command: () => commandOf(form, ['set', form.service, ...login().map(([name, value]) => `--${flagOf(name)}=${value}`), '--ahead'], false),
   }, form)
 }
