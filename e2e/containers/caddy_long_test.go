@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,11 +25,6 @@ const (
 	caddyCaller   = "10.0.0.9"
 	caddyPassword = "correct-horse"
 	caddyHomePage = "<h1>Welcome</h1>"
-
-	// adminCaddyfile is the application behind the password. It answers every path with the forwarding headers.
-	adminCaddyfile = `:8080 {
-	respond "proto={header.X-Forwarded-Proto} ip={header.X-Real-IP} for={header.X-Forwarded-For}"
-}`
 
 	// importCaddyImages builds the recipe's images from the binary $1, so that no registry is needed. The image caddy:2
 	// has the command and the exposed ports of the official one. It always gets the libraries of Debian's Caddy, because
@@ -51,9 +45,8 @@ type caddySite struct {
 	caller *http.Client
 }
 
-// TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword follows the recipe in examples/caddy with a Caddy from before
-// basicauth was renamed, and with one from after.
-func TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
+// TestReleaseCaddyBehindEnvoyServesFiles follows the recipe in examples/caddy with an old and a current Caddy.
+func TestReleaseCaddyBehindEnvoyServesFiles(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "caddy", "caddy")
 	binaries := []string{must.Get(exec.LookPath("caddy"))(t), harness.FetchCondaBinary(t, "caddy")}
@@ -62,15 +55,9 @@ func TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword(t *testing.T) {
 		t.Log("testing", binary)
 		s.Sh("sh -e import.sh " + binary)
 		s.followRecipe()
-		s.awaitResponse("/", "", http.StatusOK, caddyHomePage)
-		s.assertPasswordIsRequired()
+		s.awaitResponse("/", http.StatusOK, caddyHomePage)
+		s.awaitResponse("/Caddyfile", http.StatusNotFound, "")
 		s.assertOnlyCaddyIsPublished()
-
-		// Of the headers that the caller forged, only the first entry of X-Forwarded-For is left. The caller's real
-		// address is second to last, before Envoy's.
-		forwarded := s.Renames.Replace("proto=https ip=10.0.0.9 for=192.0.2.1,10.0.0.9, 10.0.0.5")
-		s.awaitResponse("/admin", caddyPassword, http.StatusOK, forwarded)
-		s.awaitResponse("/admin/users", caddyPassword, http.StatusOK, forwarded)
 		s.Sh("docker compose down --timeout 0")
 	}
 }
@@ -80,7 +67,7 @@ func newCaddySite(t *testing.T) caddySite {
 	m := lan.New(t, fleetServer, fleetMachine, caddyCaller)
 	s := caddySite{Engine: engines.StartDocker(m, fleetMachine)}
 	s.WriteFile("import.sh", importCaddyImages)
-	s.WriteFile("admin.Caddyfile", adminCaddyfile)
+	s.WriteFile("admin.Caddyfile", identityCaddyfile)
 	s.WriteFile("public/index.html", caddyHomePage)
 	s.WriteFile("routes.yaml", "site: [example.org]")
 	m.StartOnlyServer(fleetServer, "rollcall eds --insecure --gossip 10.0.0.5:7946 --route-policy routes.yaml")
@@ -109,28 +96,15 @@ func newCaddySite(t *testing.T) caddySite {
 func (s caddySite) followRecipe() {
 	t := s.T
 	s.WriteFile("compose.yaml", s.Renames.Replace(string(harness.ReadFile(t, "examples/caddy/compose.yaml"))))
-
-	// The test has no terminal, so it pipes the password in.
-	hashPassword := docs.CommandsStarting(t, docs.CaddyExample, "docker run --rm")[0]
-	s.Sh("echo " + caddyPassword + " | " + strings.Replace(hashPassword, " -it ", " -i ", 1) + " >hash")
-	hash := strings.TrimSpace(string(harness.ReadFile(t, filepath.Join(s.Home, "hash"))))
-	caddyfile := string(harness.ReadFile(t, "examples/caddy/Caddyfile"))
-	s.WriteFile("Caddyfile", strings.Replace(caddyfile, "YOUR_HASH", hash, 1))
-
+	s.WriteFile("Caddyfile", string(harness.ReadFile(t, "examples/caddy/Caddyfile")))
 	s.Sh(docs.CommandsStarting(t, docs.CaddyExample, "docker compose")[0])
 }
 
-// get requests a path through Envoy with forged forwarding headers. It logs in as ann unless the password is empty.
-func (s caddySite) get(ctx context.Context, path, password string) (status int, body string, err error) {
+// get requests a path through Envoy.
+func (s caddySite) get(ctx context.Context, path string) (status int, body string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://example.org"+path, nil)
 	if err != nil {
 		return 0, "", err
-	}
-	req.Header.Set("X-Forwarded-For", "192.0.2.1")
-	req.Header.Set("X-Real-IP", "192.0.2.1")
-	req.Header.Set("X-Forwarded-Proto", "http")
-	if password != "" {
-		req.SetBasicAuth("ann", password)
 	}
 	resp, err := s.caller.Do(req)
 	if err != nil {
@@ -141,42 +115,15 @@ func (s caddySite) get(ctx context.Context, path, password string) (status int, 
 	return resp.StatusCode, string(content), err
 }
 
-func (s caddySite) awaitResponse(path, password string, wantStatus int, wantBody string) {
+func (s caddySite) awaitResponse(path string, wantStatus int, wantBody string) {
 	s.T.Helper()
 	s.Eventually(func(ctx context.Context) error {
-		status, body, err := s.get(ctx, path, password)
+		status, body, err := s.get(ctx, path)
 		if err == nil && (status != wantStatus || body != wantBody) {
 			err = fmt.Errorf("GET %s returned %d %q, want %d %q", path, status, body, wantStatus, wantBody)
 		}
 		return err
 	})
-}
-
-// assertPasswordIsRequired checks that each spelling of the path ends at the password check or at the file server, and
-// never at the application, which would answer 200.
-func (s caddySite) assertPasswordIsRequired() {
-	for _, c := range []struct {
-		path, password string
-		want           int
-	}{
-		{"/admin", "", http.StatusUnauthorized},
-		{"/admin", "wrong", http.StatusUnauthorized},
-		{"/admin/users", "", http.StatusUnauthorized},
-		{"//admin", "", http.StatusUnauthorized},
-		{"/ADMIN", "", http.StatusUnauthorized},
-		{"/%61dmin", "", http.StatusUnauthorized},
-		{"/admin%2Fx", "", http.StatusUnauthorized},
-		{"/healthz/../admin", "", http.StatusUnauthorized},
-		{"/x/..%2Fadmin", "", http.StatusUnauthorized},
-		{"/admin;x", "", http.StatusNotFound},
-		{"/Caddyfile", "", http.StatusNotFound},
-	} {
-		status, body, err := s.get(harness.Context(s.T), c.path, c.password)
-		must.NoError(s.T, err)
-		if status != c.want {
-			s.T.Errorf("GET %s with the password %q returned %d %q, want %d", c.path, c.password, status, body, c.want)
-		}
-	}
 }
 
 func (s caddySite) assertOnlyCaddyIsPublished() {

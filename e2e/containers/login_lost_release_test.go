@@ -24,7 +24,6 @@ func TestReleasePasswordRecipeStaysClosedAfterARenameAndTheLossOfAllData(t *test
 	harness.Parallel(t)
 	harness.WithoutTwin(t, "it would keep the data")
 	s := newLoginSite(t)
-	s.startGate()
 	defer s.callWithoutPassword()()
 	s.startWithRouteLabel("dash")
 	s.setMissingLogin("dash")
@@ -49,7 +48,6 @@ func TestReleasePasswordRecipeStaysClosedAfterTheRestoreOfAnOlderBackup(t *testi
 	harness.Parallel(t)
 	harness.WithoutTwin(t, "it would keep the data")
 	s := newLoginSite(t)
-	s.startGate()
 	s.Script(fleetServer, "rollcall backup fleet.tar.gz")
 	defer s.callWithoutPassword()()
 	s.startWithRouteLabel("dash")
@@ -110,7 +108,6 @@ func TestReleasePasswordRecipeStaysClosedWhenOneOfTwoServersIsRestored(t *testin
 // backUpOpenCopyAndReplaceIt makes a backup that has an open copy of dash, and then follows the password recipe.
 func (s *loginSite) backUpOpenCopyAndReplaceIt() {
 	s.T.Helper()
-	s.startGate()
 	s.run("docker run -d --name open -p 10.0.0.5::8080 -l rollcall.service=dash my/dash")
 	s.run("rollcall route set dash.example.org dash --ahead")
 	s.awaitResponse(unlistedCaller, dashURL, "user=[] email=[] uri=/ status 200")
@@ -121,8 +118,7 @@ func (s *loginSite) backUpOpenCopyAndReplaceIt() {
 	s.awaitInService("dash")
 	s.follow("my/dash")
 	s.AwaitOutput(fleetServer, "echo served=$(rollcall hosts dash | grep -c ' up .* yes ').", "served=2.")
-	// A restored server sends nothing while a port from the backup answers, so the gate gets a new port too.
-	s.run("docker rm -f open; docker restart gate")
+	s.run("docker rm -f open")
 	s.awaitResponse(unlistedCaller, dashURL, "status 401")
 	s.awaitRefusal("dash")
 }
@@ -139,8 +135,8 @@ func (s *loginSite) setMissingLogin(service string) {
 	s.T.Helper()
 	s.AwaitOutput(fleetServer, lan.PrintStatus, service+": no login is set")
 	s.awaitResponse(unlistedCaller, dashURL, "login service\n status 503")
-	s.run("rollcall set " + service + " --forward-auth gate/password")
-	s.awaitResponse(unlistedCaller, "-u ann:"+caddyPassword+" "+dashURL, "user=[ann] email=[] uri=/ status 200")
+	password := harness.PrintedPasswords(s.run("rollcall set " + service + " --users ann"))["ann"]
+	s.awaitResponse(unlistedCaller, "-u ann:"+password+" "+dashURL, "user=[ann] email=[] uri=/ status 200")
 	s.assertRefused(unlistedCaller, dashURL, http.StatusUnauthorized)
 }
 

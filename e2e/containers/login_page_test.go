@@ -11,15 +11,16 @@ func TestLoginPageCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
 	const (
 		password  = "TestReleasePasswordRecipeProtectsAContainer"
+		webhook   = "TestReleaseWebhookRecipeOpensOnePath"
 		signOn    = "TestReleaseSingleSignOnRecipeSignsInWithABrowser"
 		allowList = "TestReleaseAllowListRecipeAdmitsOnlyListedCallers"
 	)
 	by := make(map[string]string)
 	for text, test := range map[string]string{
-		"hash-password": password, "--name gate": password, "my/dash": password, "https://dash.": password,
-		"keygen": password, "restart gate": password, "--forward-auth auto": password,
+		"ann:new": password, "my/dash": password, "https://dash.": password, "--forward-auth auto": password,
+		"hash-password": webhook, "--name gate": webhook, "--forward-auth gate/password": webhook, "keygen": webhook,
 		"--name sso": signOn, "my/wiki": signOn, "https://wiki.": signOn,
-		"--name allow": allowList, "my/admin": allowList, "https://admin.": allowList,
+		"my/admin": allowList, "https://admin.": allowList,
 	} {
 		for _, command := range docs.CommandsIn(docs.CodeBlockWith(t, docs.LoginPage, "sh", text)) {
 			by[command] = test

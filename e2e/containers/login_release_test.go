@@ -33,15 +33,40 @@ const (
 func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	harness.Parallel(t)
 	s := newLoginSite(t)
-	caddyfile := s.startGate()
+	first := harness.PrintedPasswords(s.follow("my/dash"))["ann"]
+	s.awaitRefusal("dash")
+
+	const site = " https://dash.example.org"
+	s.awaitResponse(unlistedCaller, forgedIdentity+"-u ann:"+first+site+"/", "application: user=[ann] email=[] uri=/ status 200")
+	s.assertRefused(listedCaller, forgedIdentity+site, 401)
+	s.AwaitOutput(fleetServer, lan.PrintStatus, "all is well")
+
+	later := harness.PrintedPasswords(s.follow("ann:new"))
+	s.awaitResponse(listedCaller, forgedIdentity+site, "user=[] email=[] uri=/ status 200")
+	s.awaitResponse(unlistedCaller, "-d a=b -u ann:"+later["ann"]+site+"/form?x=1", "user=[ann] email=[] uri=/form?x=1 status 200")
+	for _, request := range []string{"-u ann:" + first + site, "-u bob:" + later["bob"] + site, site} {
+		s.assertRefused(unlistedCaller, request, 401)
+	}
+
+	s.removeContainers("dash")
+	s.run(strings.Replace(s.block("sh", "my/dash"), "-l rollcall.forward-auth=required", "", 1))
+	s.run(s.block("sh", "--forward-auth auto"))
+	s.awaitResponse(unlistedCaller, site, "user=[] email=[] uri=/ status 200")
+}
+
+func TestReleaseWebhookRecipeOpensOnePath(t *testing.T) {
+	harness.Parallel(t)
+	s := newLoginSite(t)
 	s.follow("my/dash")
+	s.startGate()
+	harness.AssertContains(t, s.run(s.block("sh", "--forward-auth gate/password")), "this replaces users (ann)")
 	s.awaitRefusal("dash")
 
 	const site, asAnn = " https://dash.example.org", "-u ann:" + caddyPassword
 	s.awaitResponse(unlistedCaller, forgedIdentity+asAnn+site+"/", "application: user=[ann] email=[] uri=/ status 200")
 	s.awaitResponse(unlistedCaller, "-d a=b "+asAnn+site+"/form?x=1", "user=[ann] email=[] uri=/form?x=1 status 200")
 	for _, request := range []string{
-		"-u ann:wrong" + site, forgedIdentity + site, "-d a=b" + site, site + "/healthz", site + "/password", site + "/webhook",
+		"-u ann:wrong" + site, forgedIdentity + site, "-d a=b" + site, site + "/healthz", site + "/password",
 	} {
 		s.assertRefused(unlistedCaller, request, 401)
 	}
@@ -55,8 +80,6 @@ func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	s.run("rollcall set dash --wait --forward-auth gate/password")
 
 	t.Log("the exception opens one path")
-	s.WriteFile("gate.Caddyfile", strings.Replace(caddyfile, "basic_auth", s.block("caddyfile", "@webhook")+"\nbasic_auth", 1))
-	s.follow("restart gate")
 	s.awaitResponse(unlistedCaller, forgedIdentity+"-d a=b"+site+"/webhook", "user=[] email=[] uri=/webhook status 200")
 	for _, request := range []string{site + "/webhook/x", site + "/webhook?x=1", "-H 'X-Forwarded-Uri: /webhook'" + site} {
 		s.assertRefused(unlistedCaller, request, 401)
@@ -70,19 +93,11 @@ func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	s.AwaitOutput(fleetServer, lan.PrintStatus, `service "gate" requires its key`)
 	s.awaitInService("gate")
 	s.awaitRefusal("dash")
-
-	s.removeContainers("dash")
-	s.run(strings.Replace(s.block("sh", "my/dash"), "-l rollcall.forward-auth=required", "", 1))
-	s.run(s.block("sh", "--forward-auth auto"))
-	s.awaitResponse(unlistedCaller, site, "user=[] email=[] uri=/ status 200")
 }
 
 func TestReleaseAllowListRecipeAdmitsOnlyListedCallers(t *testing.T) {
 	harness.Parallel(t)
 	s := newLoginSite(t)
-	s.WriteFile("allow.Caddyfile", s.Renames.Replace(s.block("caddyfile", "@listed")))
-	s.follow("--name allow")
-	s.awaitInService("allow")
 	s.follow("my/admin")
 	s.awaitRefusal("admin")
 
@@ -90,14 +105,11 @@ func TestReleaseAllowListRecipeAdmitsOnlyListedCallers(t *testing.T) {
 	s.awaitResponse(listedCaller, forgedIdentity+site, "application: user=[] email=[] uri=/ status 200")
 	for _, request := range []string{
 		"-H 'X-Real-IP: " + listedCaller + "'" + site, "-H 'X-Forwarded-For: " + listedCaller + "'" + site,
-		site + "/healthz", site + "/staff",
+		site + "/healthz",
 	} {
 		s.assertRefused(unlistedCaller, request, 403)
 	}
 	s.AwaitOutput(fleetServer, lan.PrintStatus, "all is well")
-
-	s.run("rollcall set admin --wait --forward-auth allow/mistyped")
-	s.assertRefused(listedCaller, site, 403)
 }
 
 // loginSite has a machine like the one that "Require a login" starts from, with an EDS server, an HTTPS Envoy, Docker and
@@ -171,15 +183,17 @@ func (s *loginSite) run(script string) string {
 	return s.Sh("sh -e script.sh")
 }
 
-// follow runs the guide's block of commands that contains the text.
-func (s *loginSite) follow(text string) {
+// follow runs the guide's block of commands that contains the text, and returns its output.
+func (s *loginSite) follow(text string) string {
 	s.T.Helper()
 	script := s.block("sh", text)
-	docs.AssertNoWarning(s.T, script, s.run(script))
+	output := s.run(script)
+	docs.AssertNoWarning(s.T, script, output)
+	return output
 }
 
-// startGate starts the login service of the password recipe, and returns its Caddyfile.
-func (s *loginSite) startGate() string {
+// startGate starts the login service of the recipe for webhooks.
+func (s *loginSite) startGate() {
 	s.T.Helper()
 	// The test has no terminal, so it pipes the password in.
 	hash := s.run("echo " + caddyPassword + " | " + strings.Replace(s.block("sh", "hash-password"), " -it ", " -i ", 1))
@@ -187,7 +201,6 @@ func (s *loginSite) startGate() string {
 	s.WriteFile("gate.Caddyfile", caddyfile)
 	s.follow("--name gate")
 	s.awaitInService("gate")
-	return caddyfile
 }
 
 // addServiceKey follows the guide's section on service keys. It restarts the processes itself, in place of systemctl.

@@ -18,8 +18,7 @@ func TestMigratingCommandsAreCovered(t *testing.T) {
 		"docker run -d": "TestLabelsTranslatedFromTraefikCreateTheRoute",
 	})
 	docs.AssertCoveredByPrefix(t, docs.CaddyExample, map[string]string{
-		"docker run --rm": "TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword",
-		"docker compose":  "TestReleaseCaddyBehindEnvoyServesFilesAndRequiresPassword",
+		"docker compose": "TestReleaseCaddyBehindEnvoyServesFiles",
 	})
 }
 

@@ -8,8 +8,3 @@ services:
       rollcall.route: example.org
       rollcall.health: /healthz
     restart: unless-stopped
-
-  # Publish no port and add no rollcall label here, or callers could bypass the password.
-  admin:
-    image: my/admin
-    restart: unless-stopped
