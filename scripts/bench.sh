@@ -26,6 +26,9 @@ broken)
 	scripts/fetch/system-packages.sh
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchBrokenCopy' -v -parallel 6 "$@" ./e2e/containers
 	;;
+logins)
+	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchAccessLists' -v "$@" ./e2e/routing
+	;;
 stops)
 	# With BASE, it builds that commit too, and the two builds take turns.
 	scripts/as-built.sh go run ./e2e/bench/stops ${BASE:+-against "$BASE"} "$@"
@@ -52,7 +55,7 @@ idle)
 	ARGS='' test_topics -tags grpcnotrace,standalone -run '^TestBenchIdleMachine' -v "$@" ./e2e/containers
 	;;
 *)
-	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, broken, stops, members, fanout, gossip, agents or idle" >&2
+	echo "make bench: there is no benchmark \"$benchmark\": set BENCH to fleet, peers, setups, broken, logins, stops, members, fanout, gossip, agents or idle" >&2
 	exit 2
 	;;
 esac
