@@ -3,7 +3,8 @@
 //
 // Gossip forgets a dead member after a while, and a restarted server never learns of it. The roster therefore saves the
 // servers that it has seen running, and lists a lost one as absent until it is accounted for. An absent server appears
-// in the status, but nothing waits for it. The same goes for a joined server that has shut down (see missing.go).
+// in the status, and only an operator's wait waits for it (see silent.go). A joined server that has shut down appears in the
+// status too (see missing.go).
 package roster
 
 import (
@@ -61,7 +62,8 @@ type Options struct {
 
 // Roster tracks the other EDS servers. It is safe for concurrent use.
 type Roster struct {
-	opts Options
+	opts    Options
+	started time.Time
 
 	mu          sync.Mutex            // Guards the fields below.
 	pool        []*fleet.Member       // The result of Options.Members from which poolServers was taken.
@@ -77,6 +79,7 @@ type history struct {
 	Record
 	isRemembered bool      // The server was seen running, and has not been accounted for since.
 	isSilent     bool      // The server did not respond to the latest query, or gossip does not consider it alive.
+	isRefusing   bool      // The server is lost, and its address refused the latest connection.
 	lastContact  time.Time // Record.LastContact lags behind this while the server responds, to avoid disk writes.
 	revokedAt    time.Time // When the revocation of its machine was noticed.
 }
@@ -102,7 +105,7 @@ func New(opts Options) *Roster {
 	if opts.Save == nil {
 		opts.Save = func(map[string]Record) {}
 	}
-	r := &Roster{opts: opts, known: make(map[uuid.UUID]*history), saved: opts.Saved}
+	r := &Roster{opts: opts, started: time.Now(), known: make(map[uuid.UUID]*history), saved: opts.Saved}
 	r.stopped = make(map[netip.AddrPort]Record)
 	for _, record := range opts.Saved {
 		if !record.StoppedAt.IsZero() {
@@ -258,7 +261,11 @@ func (r *Roster) classify(now time.Time, m, successor *fleet.Member) Server {
 		s.State = Dismissed
 	case isDead:
 		s.State = Lost
+		if !h.isRefusing {
+			s.SilentUntil = r.silenceEnd(h.lastContact)
+		}
 	default:
+		h.isRefusing = false
 		s.State = Active
 		s.StoppedAt = time.Time{}
 	}

@@ -41,6 +41,9 @@ type Server struct {
 	StoppedAt time.Time
 	// When the server last responded, or was discovered if it never has. A dismissal refers to this time.
 	LastContact time.Time
+	// Until when a Lost server may have clients that no other server knows of. It is zero in any other state, and while
+	// the server's address refuses connections.
+	SilentUntil time.Time
 	// Gossip no longer lists the server, so Member has only its ID, address and start time.
 	Absent bool
 }

@@ -201,7 +201,7 @@ func TestWaitForTheClientsOfAServerThatEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newServer(t, 1), newServer(t, 2)
 		a.set(drained, gone)
-		b.member.Liveness, b.member.Since = fleet.Dead, time.Now()
+		b.member.Liveness, b.member.Since = fleet.Left, time.Now()
 		p, began := pool(t, a, b), time.Now()
 		if acked, _, names := p.Wait(t.Context(), question(), time.Second); acked || len(names) != 1 || !strings.Contains(names[0], "it stopped") {
 			t.Errorf("acked %v, behind %q", acked, names)
@@ -209,6 +209,19 @@ func TestWaitForTheClientsOfAServerThatEnded(t *testing.T) {
 		acked, _, _ := p.Wait(t.Context(), question(), 10*time.Second)
 		if took := time.Since(began); !acked || took < 4*time.Second || took > 4225*time.Millisecond {
 			t.Errorf("acked %v after %v", acked, took)
+		}
+	})
+}
+
+func TestWaitFailsWhileAServerIsSilentAndSaysHowThatEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newServer(t, 1), newServer(t, 2)
+		a.set(drained, gone)
+		b.member.Liveness, b.member.Since = fleet.Dead, time.Now().Add(-time.Minute)
+		acked, _, names := pool(t, a, b).Wait(t.Context(), question(), time.Second)
+		if acked || len(names) != 1 || !strings.Contains(names[0], "or until 00:10:01 UTC") ||
+			!strings.Contains(names[0], "rollcall dismiss silent 10.0.0.2:7946") {
+			t.Errorf("acked %v, behind %q", acked, names)
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 		if !isUnreachable {
 			continue
 		}
-		// A server that has never listed its clients may have some. Nothing waits for them, because their number is unknown.
+		// A server that has never listed its clients may have some. The barrier treats it as a silent server.
 		if s == nil || s.takenAt.IsZero() {
 			gaps.Any = true
 			continue
