@@ -3,9 +3,14 @@ package operator
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,6 +32,54 @@ func (w *waitFlags) recordDrain(change client.Change, result client.HostOverride
 	if state, _ := change["state"].(client.State); takesOut(state) {
 		w.drains = append(w.drains, writtenDrain{service: result.Service, host: result.Host, override: result.Override})
 	}
+}
+
+// recordAppliedDrains remembers the drains of an applied file. A plan lists only what it changes, so the others come from
+// activeBefore.
+func (w *waitFlags) recordAppliedDrains(activeBefore []client.Override, plan client.Plan) {
+	drains := activeBefore
+	for _, step := range plan.Steps {
+		if step.Before != nil {
+			drains = slices.DeleteFunc(drains, func(o client.Override) bool { return o.ID == step.Before.ID })
+		}
+		if step.After != nil && takesOut(step.After.State) {
+			drains = append(drains, *step.After)
+		}
+	}
+	for _, o := range drains {
+		w.drains = append(w.drains, writtenDrain{service: o.Service, host: o.Host, selector: o.Selector, override: &o})
+	}
+}
+
+// activeDrains returns the active drains and exclusions of the endpoints and selectors that the file lists, whoever set them.
+// The server must have accepted the file.
+func (file *stateFile) activeDrains(ctx context.Context, c *client.Client) ([]client.Override, error) {
+	var listed struct {
+		Services map[string]struct {
+			Hosts map[string]any `json:"hosts"`
+		} `json:"services"`
+		Hosts []struct {
+			Selector client.Selector `json:"selector"`
+		} `json:"hosts"`
+	}
+	if err := json.Unmarshal(file.json, &listed); err != nil {
+		return nil, fmt.Errorf("read the drains in %s: %w", file.path, err)
+	}
+	isListed := func(o client.Override) bool {
+		for host := range listed.Services[o.Service].Hosts {
+			if addr, err := netip.ParseAddrPort(host); host == o.Host || (err == nil && addr.String() == o.Host) {
+				return true
+			}
+		}
+		for _, entry := range listed.Hosts {
+			if maps.EqualFunc(entry.Selector, o.Selector, strings.EqualFold) {
+				return true
+			}
+		}
+		return false
+	}
+	all, err := c.Overrides(ctx, "")
+	return slices.DeleteFunc(all.Value, func(o client.Override) bool { return !takesOut(o.State) || !isListed(o) }), err
 }
 
 func takesOut(state client.State) bool { return state == client.Drain || state == client.Exclude }
@@ -98,7 +151,7 @@ func (d writtenDrain) target() string { return cmp.Or(d.host, d.selector.String(
 func (d writtenDrain) endedError() error {
 	how, remedy := "ended or was overruled", "rollcall audit shows why"
 	if d.isPastExpiry() {
-		how, remedy = "expired", "repeat the command with a longer --for"
+		how, remedy = "expired", "repeat the command with a later expiry"
 	}
 	return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the drain of %s %s before --linger had passed, so it may "+
 		"be getting requests again: %s", client.Printable(d.target()), how, remedy)}

@@ -3,6 +3,8 @@ package operator
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,7 +31,7 @@ func TestLingerFailsIfTheDrainExpiresMeanwhile(t *testing.T) {
 func (r *testAPI) interceptAfterWrite(handle http.HandlerFunc) string {
 	var hasWritten atomic.Bool
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		isWrite := req.Method == http.MethodPatch && !req.URL.Query().Has("dry_run")
+		isWrite := req.Method != http.MethodGet && !req.URL.Query().Has("dry_run")
 		if hasWritten.Swap(isWrite) {
 			handle(w, req)
 			return
@@ -81,4 +83,29 @@ func TestLingerGoesByTheKnownExpiryIfNoServerAnswers(t *testing.T) {
 		}
 	}
 	r.runSteps(step{"drain web 1f0c0 --for 1s --linger 1s --server " + server, cli.ExitProblem, "expired " + drainHasEnded})
+}
+
+func TestApplyWithLingerFailsIfAnotherOperatorEndsOneOfItsDrains(t *testing.T) {
+	const hostDrain = `{services: {web: {hosts: {"127.0.0.1:8081": {state: drain}}}}}`
+	for _, tt := range []struct {
+		file, before, other string
+		code                int
+		want                string
+	}{
+		{hostDrain, "status", "undrain web 127.0.0.1:8081", cli.ExitProblem, drainHasEnded},
+		{hostDrain, "drain web 127.0.0.1:8081 --actor bob", "undrain web 127.0.0.1:8081", cli.ExitProblem, drainHasEnded},
+		{hostDrain, "drain web 127.0.0.1:8082 --actor bob --yes", "undrain web 127.0.0.1:8082", 0, acknowledged},
+		{`{hosts: [{selector: {zone: z1}, state: drain}]}`, "status", "undrain --zone z1", cli.ExitProblem, drainHasEnded},
+		{`{hosts: [{selector: {zone: z1}, state: drain}]}`, "drain --zone z1 --yes --actor bob", "undrain --zone z1",
+			cli.ExitProblem, drainHasEnded},
+	} {
+		r := newTestAPI(t)
+		path := filepath.Join(t.TempDir(), "fleet.yaml")
+		if err := os.WriteFile(path, []byte(tt.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r.typeLine(tt.before)
+		server := r.runWhileLingering(tt.other+" --actor bob", func() {})
+		r.runSteps(step{"apply --yes --actor alice --linger 1ms -f " + path + " --server " + server, tt.code, tt.want})
+	}
 }
