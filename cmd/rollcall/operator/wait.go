@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // waitFlags make a command wait until every Envoy has acknowledged its change, so that a script can safely stop the
@@ -32,13 +33,13 @@ const defaultWaitTimeout = draintime.DefaultWait
 
 func (w *waitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
-	fs.BoolVar(&w.wait, "wait", false, "wait until every Envoy has acknowledged the change; on timeout, the exit code "+
-		"is 5 and the change stays active")
+	fs.BoolVar(&w.wait, "wait", false, "wait until every Envoy has acknowledged the change, and a drain's requests have "+
+		"finished; on timeout, the exit code is 5 and the change stays active")
 	fs.DurationVar(&w.waitTimeout, "wait-timeout",
-		0, "how long to wait for acknowledgements, at most 10m; implies --wait "+
+		0, "how long to wait, at most 10m; implies --wait "+
 			"(default 10s)")
-	fs.DurationVar(&w.linger, "linger", 0, "extra time to wait after the acknowledgements, so that requests in flight "+
-		"can finish; fails if a drain ends meanwhile; implies --wait")
+	fs.DurationVar(&w.linger, "linger", 0, "extra time for requests in flight after --wait, which then succeeds even if some "+
+		"are still open; fails if a drain ends meanwhile; implies --wait")
 	for _, name := range []string{"wait-timeout", "linger"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
@@ -86,6 +87,12 @@ func (f *overrideFlags) reportWait(out io.Writer) error {
 		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the change is active, but not every Envoy has "+
 			"acknowledged it within %v: %s", f.effectiveWait(), client.Printable(behind))}
 	}
+	open := plural.Phrase(f.waitResult.InFlight, "request is", "requests are")
+	if f.waitResult.InFlight > 0 && f.linger == 0 {
+		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the drain is active, but %s still open after %v: "+
+			"repeat the command with a longer --wait-timeout, or add --linger to go on in spite of WebSockets and other "+
+			"requests that do not end", open, f.effectiveWait())}
+	}
 	text := "acknowledged by every Envoy"
 	switch {
 	case f.waitResult.By == 0:
@@ -93,5 +100,22 @@ func (f *overrideFlags) reportWait(out io.Writer) error {
 	case f.waitResult.ConnectedOnly:
 		text = "acknowledged by every connected Envoy"
 	}
+	if f.waitResult.InFlight > 0 {
+		f.printWarning(fmt.Sprintf("%s still open after %v, and may outlast --linger", open, f.effectiveWait()))
+	}
 	return f.printDone(out, text)
+}
+
+// combineWaits returns the outcome of two writes of one command, so that the second does not hide what the first left
+// unfinished. Either may be nil.
+func combineWaits(first, second *client.Waited) *client.Waited {
+	if first == nil || second == nil {
+		return cmp.Or(first, second)
+	}
+	combined := *second
+	if !first.Acked {
+		combined = *first
+	}
+	combined.InFlight = first.InFlight + second.InFlight
+	return &combined
 }

@@ -17,6 +17,7 @@ import (
 type situation struct {
 	state      roster.State // Of the other server.
 	isAbsent   bool
+	silentFor  time.Duration // How long the other server may have unknown clients.
 	strandsFor time.Duration // How long an Envoy of the other server takes to reach this one.
 	isCutOff   bool          // Whether some Envoy is cut off.
 
@@ -27,6 +28,9 @@ type situation struct {
 func (s *situation) barrier() barrier.Barrier {
 	s.began = time.Now()
 	other := roster.Server{Member: &fleet.Member{ID: uuid.UUID{2}}, State: s.state, StoppedAt: s.began, Absent: s.isAbsent}
+	if s.silentFor > 0 {
+		other.SilentUntil = s.began.Add(s.silentFor)
+	}
 	return barrier.Barrier{
 		Roster: func() roster.List { return roster.List{other} },
 		Missing: func(string) (gaps barrier.Gaps) {
@@ -73,6 +77,9 @@ func TestEachPolicyWaitsForItsGaps(t *testing.T) {
 		"a server is lost":       {situation{state: roster.Lost}, afterReconnect, afterReconnect, exceptAtOnce},
 		"a server was dismissed": {situation{state: roster.Dismissed}, atOnce, atOnce, atOnce},
 		"a server is absent":     {situation{state: roster.Lost, isAbsent: true}, atOnce, atOnce, atOnce},
+		"a server is silent":     {situation{state: roster.Lost, silentFor: time.Hour}, never, afterReconnect, exceptAtOnce},
+		"an absent server is silent for a while": {situation{state: roster.Lost, isAbsent: true, silentFor: 30 * time.Second},
+			ending{barrier.Confirmed, 30}, atOnce, atOnce},
 		"a lost server's Envoy moves slowly": {situation{state: roster.Lost, strandsFor: 9 * time.Second},
 			ending{barrier.Confirmed, 9}, ending{barrier.Confirmed, 9}, exceptAtOnce},
 		"a lost server's Envoy stays": {situation{state: roster.Lost, strandsFor: time.Hour},
@@ -87,8 +94,9 @@ func TestEachPolicyWaitsForItsGaps(t *testing.T) {
 				if got := (ending{result.Outcome, int(time.Since(s.began).Seconds())}); got != want {
 					t.Errorf("%s, policy %d: got %+v, want %+v", name, policy, got, want)
 				}
+				isOnlySilent := s.silentFor > 0 && want == never
 				hasWarning, hasReasons := result.Gaps.Warning() != "", len(result.WaitingFor()) > 0
-				if hasWarning != (want.outcome != barrier.Confirmed) || hasReasons != (want.outcome == barrier.Pending) {
+				if hasWarning != (want.outcome != barrier.Confirmed && !isOnlySilent) || hasReasons != (want.outcome == barrier.Pending) {
 					t.Errorf("%s, policy %d: the result is %+v", name, policy, result)
 				}
 				if s.rounds > 3 {
@@ -160,5 +168,34 @@ func TestAbsentServerLimitsTheResultToConnectedClients(t *testing.T) {
 	s := situation{state: roster.Lost, isAbsent: true}
 	if gaps := s.barrier().Gaps("shop"); !gaps.Any || len(gaps.Blocking) > 0 {
 		t.Errorf("the gaps are %+v, want missing clients that block nothing", gaps)
+	}
+}
+
+func TestWaitLastsUntilRequestsFinishButDoesNotFailForThem(t *testing.T) {
+	const timeout = 10 * time.Second
+	for _, tt := range []struct {
+		requestsLast, wantWait time.Duration
+		wantInFlight           int
+	}{
+		{0, 0, 0},
+		{3 * time.Second, 3 * time.Second, 0},
+		{time.Hour, timeout, 5},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := situation{state: roster.Active}
+			b, q := s.barrier(), s.query(barrier.WaitForAllGaps)
+			// The Envoys subscribe at this server, and one of them reports to the other.
+			q.Local = func(context.Context, time.Duration) barrier.Answer {
+				return barrier.Answer{Done: true, Busy: time.Since(s.began) < tt.requestsLast, InFlight: 2}
+			}
+			q.Remote = func(context.Context, *fleet.Member, time.Duration) barrier.Answer {
+				return barrier.Answer{Done: true, InFlight: 3}
+			}
+			result := b.Wait(t.Context(), q, timeout)
+			waited := time.Since(s.began).Truncate(time.Second)
+			if result.Outcome != barrier.Confirmed || result.InFlight != tt.wantInFlight || waited != tt.wantWait {
+				t.Errorf("with requests of %v, the result after %v is %+v", tt.requestsLast, waited, result)
+			}
+		})
 	}
 }

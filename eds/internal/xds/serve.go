@@ -69,6 +69,7 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 	defer background.Wait()
 	defer cancel()
 	background.Go(func() { s.feed.run(ctx) })
+	background.Go(func() { s.finishOperatorDrains(ctx) })
 	background.Go(func() { s.authorizer.run(ctx, s.feed.policyChanged.Set) })
 	if s.opts.HasReadyPeer != nil {
 		background.Go(func() { s.startupStreams.run(ctx, s.opts.HasReadyPeer, s.redirectIfWaiting) })

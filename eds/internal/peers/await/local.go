@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -29,6 +30,8 @@ type LocalOptions struct {
 	ServiceAcks func(service string) ServiceAcks
 	Cluster     func(service string) ledger.AckStatus // ACKs for the current version of a service's cluster.
 	Route       func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
+	// OpenRequests returns the requests in flight to a service's drained endpoints.
+	OpenRequests func(service string) loadstats.OpenRequests
 	// StampOf returns the version timestamp of an override, and a store revision that includes that version.
 	StampOf func(id string) (replica.Stamp, uint64)
 	Acked   <-chan struct{} // Acked signals that clients may have acknowledged something.
@@ -153,8 +156,11 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 		default:
 			a = q.evaluate(state.endpoints)
 			a.add(state.resource)
+			if q.Idle {
+				a.addRequests(l.OpenRequests(q.Service), q.NotServed)
+			}
 		}
-		if a.Acked {
+		if a.Acked && !a.Busy {
 			return a
 		}
 		select {

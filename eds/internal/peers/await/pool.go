@@ -44,7 +44,8 @@ func New(opts Options) *Pool {
 func (p *Pool) Close() { p.close() }
 
 // Wait blocks until every client has acknowledged the state that q describes, the timeout has passed, or ctx is done. It
-// waits for every gap, so the result is either confirmed or pending.
+// waits for every gap, so the result is either confirmed or pending. With q.Idle, it also waits for the requests in flight,
+// but those do not keep the result pending after the timeout.
 func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) barrier.Result {
 	if !p.waiting.TryAcquire(1) {
 		return barrier.Result{Reasons: []string{"this EDS server: too many requests are already waiting"}}

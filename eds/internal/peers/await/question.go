@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -53,6 +54,8 @@ type Question struct {
 	Process uuid.UUID `json:"process,omitzero"`
 	// Whether the service's current cluster must be acknowledged too.
 	Cluster bool `json:"cluster,omitempty"`
+	// Whether the requests in flight to NotServed must have finished too.
+	Idle bool `json:"idle,omitempty"`
 
 	// Overrides maps override IDs to stamps (version timestamps). A server must have received these versions, or later
 	// ones, before it can answer yes.
@@ -67,10 +70,24 @@ type Answer struct {
 	AckedClients int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
 	Behind       []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
 	Reason       string   `json:"reason,omitempty"` // Any other reason why Acked is false.
+
+	// For a Question with Idle: whether requests may still be in flight, and how many of them load reports show.
+	Busy     bool `json:"busy,omitempty"`
+	InFlight int  `json:"in_flight,omitempty"`
 }
 
 func (a Answer) forBarrier() barrier.Answer {
-	return barrier.Answer{Done: a.Acked, Acked: a.AckedClients, Behind: a.Behind, Reason: a.Reason}
+	return barrier.Answer{
+		Done: a.Acked, Acked: a.AckedClients, Behind: a.Behind, Reason: a.Reason, Busy: a.Busy, InFlight: a.InFlight,
+	}
+}
+
+// addRequests records the requests in flight to the given endpoints.
+func (a *Answer) addRequests(open loadstats.OpenRequests, addrs []netip.AddrPort) {
+	for _, addr := range addrs {
+		a.Busy = a.Busy || slices.Contains(open.Awaited, addr)
+		a.InFlight += int(min(open.Loads.At(addr).Active, math.MaxInt32))
+	}
 }
 
 // addLagging adds node IDs to Behind, without duplicates and up to maxBehind.

@@ -32,6 +32,7 @@ func (p *Publisher) finishDepartures(now time.Time) {
 	}
 	if len(touched) > 0 {
 		p.publish(touched)
+		p.advanced.Set()
 	}
 	p.scheduleNextDeadline(now)
 }
