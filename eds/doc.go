@@ -36,6 +36,7 @@
 //   - startup*.go opens the ports and the database, and loads the saved state. access.go adds TLS and authentication.
 //   - gossip_pool.go connects to the members and the other EDS servers, and machines*.go lets machines join.
 //   - stores.go replicates overrides and registrations, and health_evidence.go gathers health checks and load reports.
+//     data_loss.go notices if the stores have lost their content.
 //   - decision_loop.go turns those inputs into Snapshots.
 //   - xds*.go, snapshot_readers.go and controllers.go serve the Snapshots, record them and act on them.
 //   - registration*.go accepts endpoints from applications and agents.

@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
           runbook: docs/alerts.md#rollcallsecondfleet
+      - alert: RollcallDataLost
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="wiped"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcalldatalost
       - alert: RollcallServerIsolated
         expr: |-
           rollcall_isolated == 1 and on (job, instance) rollcall_problems{kind="isolated"}

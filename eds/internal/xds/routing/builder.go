@@ -49,6 +49,9 @@ func fillResourceSets(t *Table) *Table {
 			hosts = append(hosts, h.resource)
 		}
 	}
+	if t.isPublic && len(hosts) > 0 {
+		hosts[0] = markHiddenServices(hosts[0], t.services)
+	}
 	t.Clusters, t.moreDraws, t.Hosts = SetOf(clusters), SetOf(moreDraws), SetOf(hosts)
 	t.Routes = RoutesOf(t.Hosts)
 	return t

@@ -34,8 +34,9 @@ func EmptyRoutes(name string) *Resource {
 	return newResource(RoutesURL, name, versionOf(0, b), b)
 }
 
-// newHostResource returns the resource for an encoded virtual host with the given number of rules. A virtual host is
-// never sent by itself, only as part of the result of RoutesOf.
-func newHostResource(name string, rules int, message []byte) *Resource {
-	return &Resource{Name: name, Version: versionOf(rules, message), host: message}
+// newResource returns the resource for an encoding of h. A virtual host is never sent by itself, only as part of the
+// result of RoutesOf.
+func (h *virtualHost) newResource(message []byte) *Resource {
+	version := markVersion(versionOf(len(h.rules), message), h.targets.operatorSince)
+	return &Resource{Name: h.name, Version: version, host: message}
 }
