@@ -99,11 +99,12 @@ func TestRequestsInFlightFinishOnADrainedHost(t *testing.T) {
 		go func() { answers <- h.Client.Get(t.Context()) }()
 		<-arrived
 		h.RequestOverride(200, "PATCH", addr.String(), fmt.Sprintf(`{"state":%q}`, state))
-		h.AwaitRemoval(&localfleet.Upstream{Port: int(addr.Port())})
+		h.AwaitHealthyCount(localfleet.Backend, 0)
 		close(finish)
 		if a := <-answers; a.Status != http.StatusOK || a.Body != "done" {
 			t.Errorf("%s: the request in flight got %d %q, %v", state, a.Status, a.Body, a.Err)
 		}
+		h.AwaitRemoval(&localfleet.Upstream{Port: int(addr.Port())})
 	}
 }
 
