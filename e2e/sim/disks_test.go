@@ -65,9 +65,22 @@ func (w *world) expectBackup() {
 // servers' own machines, because a server that has lost its database accepts no change from an operator's machine.
 func (w *world) confirmLoss(problemKind string) {
 	asksForConfirmation := problemKind == "restored" || problemKind == "revocations_lost"
-	if !w.hasEverLostAll || !asksForConfirmation {
-		return
+	if w.hasEverLostAll && asksForConfirmation {
+		w.dismissAtServers(problemKind)
 	}
+}
+
+// giveUpLostRoutes lets the Envoys drop the routes that no server has any more. It does nothing while a server may be
+// about to get them from another, so that the problem has to end by itself then.
+func (w *world) giveUpLostRoutes() {
+	isLost := func(r *record) bool { return !r.write.at.IsZero() && len(r.write.holders) == 0 }
+	hasLostAll := len(w.round.lostDisks) >= len(w.servers)
+	if len(w.round.lostDisks) > 0 && (hasLostAll || slices.ContainsFunc(w.operator.records, isLost)) {
+		w.dismissAtServers("wiped")
+	}
+}
+
+func (w *world) dismissAtServers(problemKind string) {
 	for _, s := range w.servers {
 		command := w.newProcess(s.machine, "rollcall")
 		err := w.call(command, request{server: s, method: http.MethodPost, path: "/dismissals", body: object{"kind": problemKind}})

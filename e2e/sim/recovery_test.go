@@ -29,6 +29,7 @@ func (w *world) awaitRecovery() {
 			w.hasStopped = true // The next round could not tell its own violations from this one.
 		default:
 			w.confirmLoss(difference.problem.Kind)
+			w.giveUpLostRoutes()
 		}
 		w.sleep(max(time.Second, time.Since(began)/10))
 	}
