@@ -46,7 +46,7 @@ func (h *health) endWrite(began time.Time, err error) {
 		h.writeBegan = time.Time{}
 	}
 	h.writeErr = err
-	if isOutOfSpace(err) {
+	if IsOutOfSpace(err) {
 		h.writeErr, h.spaceErr = nil, err
 	}
 }
@@ -65,8 +65,8 @@ func (h *health) isFull() bool {
 	return h.spaceErr != nil
 }
 
-// isOutOfSpace compares texts, because bbolt does not wrap every error.
-func isOutOfSpace(err error) bool {
+// IsOutOfSpace reports whether err means that the disk is full. It compares texts, because bbolt does not wrap every error.
+func IsOutOfSpace(err error) bool {
 	return err != nil &&
 		(strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error()))
 }
@@ -107,7 +107,7 @@ func (d *DB) WatchSpace(ctx context.Context) {
 // recordSpace records the result of tryToUseSpace. It ignores errors other than a lack of space, because they do not
 // affect the database, whose file is already open.
 func (d *DB) recordSpace(err error) {
-	if !isOutOfSpace(err) {
+	if !IsOutOfSpace(err) {
 		err = nil
 	}
 	switch previous := d.health.swapSpaceErr(err); {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
 // pendingWrite is a change that is waiting to be committed. Writes use group commit: each writer queues its change and
@@ -65,6 +66,9 @@ func (s *Store) commit(queue []*pendingWrite) {
 		for i, w := range queue {
 			// Replaces any earlier error, which may have depended on a change that was not stored.
 			w.err = fmt.Errorf("store the override: %w", err)
+			if database.IsOutOfSpace(err) {
+				w.err = fmt.Errorf("%w: %w", ErrDiskFull, err)
+			}
 			if w.bestEffort {
 				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", replica.ErrUnwritten, err))
 			}
