@@ -18,6 +18,8 @@ type Problem struct {
 	Server string `json:"-"`      // The URL of the server that rejected the request.
 
 	Errors []Mistake `json:"errors,omitempty"` // The individual errors, for a request body that can have several.
+
+	isFromGateway bool // The response was JSON, but no problem document.
 }
 
 // Mistake is one validation error in a request body.
@@ -54,6 +56,8 @@ func responseError(server string, resp *http.Response, body []byte) error {
 		*p = Problem{
 			Title:  http.StatusText(resp.StatusCode),
 			Detail: fmt.Sprintf("%s answered %s and did not say why", server, resp.Status),
+
+			isFromGateway: true,
 		}
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, Printable(p.Detail)
