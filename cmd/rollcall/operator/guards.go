@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/advice"
 )
 
 func newGuards() *cobra.Command {
@@ -45,8 +46,9 @@ func newGuardsRelease() *cobra.Command {
 from the Envoys of the EDS server that you query. "rollcall hosts" shows which
 endpoints the guard is keeping.
 
-Each EDS server has its own guard, so release it on each of them. At a terminal,
-the command asks for confirmation if no other endpoint would be left.`,
+Each EDS server has its own guard, so the command lists the other servers at
+which you must release it too. At a terminal, it asks for confirmation if no
+other endpoint would be left.`,
 		Example:           "  rollcall guards release myservice\n  rollcall guards release myservice --server 10.0.0.5",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
@@ -61,6 +63,7 @@ the command asks for confirmation if no other endpoint would be left.`,
 			if err := c.ReleaseGuard(ctx, args[0]); err != nil {
 				return err
 			}
+			flags.warnOfOtherGuards(ctx, c, args[0])
 			return flags.printDone(out, args[0]+": guard released")
 		}),
 	}
@@ -70,6 +73,40 @@ the command asks for confirmation if no other endpoint would be left.`,
 	c.Flags().BoolVar(&yes, "yes", false, "skip the confirmation before taking a service's last endpoints out of service")
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 	return c
+}
+
+// warnOfOtherGuards names each other EDS server that still has a guard for the service, or that cannot be asked.
+func (r *remoteFlags) warnOfOtherGuards(ctx context.Context, c *client.Client, service string) {
+	status, ok := lookUp(ctx, c.Status)
+	if !ok {
+		return
+	}
+	for _, peer := range status.Value.Servers {
+		guards, isReached := client.Guards{}, false
+		if peer.Reached {
+			guards, isReached = r.lookUpGuardsAt(ctx, peer.ID)
+		}
+		release := r.suggest(advice.New("guards release", service).With("--at", peer.ID))
+		if _, isActive := guards.Guards[service]; isActive {
+			r.printWarning(fmt.Sprintf("the guard is still active at the EDS server %s", peer.Address),
+				"to release it there too: "+release)
+		} else if !isReached {
+			r.printWarning(fmt.Sprintf("the EDS server %s was not reached, so its guard may still be active", peer.Address),
+				"to release it once that server responds: "+release)
+		}
+	}
+}
+
+func (r *remoteFlags) lookUpGuardsAt(ctx context.Context, serverID string) (client.Guards, bool) {
+	forwarded := *r
+	forwarded.forwardTo = serverID
+	c, err := forwarded.newClient()
+	if err != nil {
+		return client.Guards{}, false
+	}
+	defer c.Close()
+	resp, ok := lookUp(ctx, c.Guards)
+	return resp.Value, ok
 }
 
 // isServedOnlyByGuard reports whether every served endpoint of s is kept in service by the guard, which keeps

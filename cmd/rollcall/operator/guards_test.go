@@ -36,3 +36,28 @@ func TestReleaseOfAGuardThatKeepsTheLastEndpointsAsks(t *testing.T) {
 	other = "false"
 	release("n\n", false, 4)
 }
+
+func TestReleaseOfAGuardNamesTheServersThatStillHaveItOrWereNotReached(t *testing.T) {
+	bodies := map[string]string{
+		"/status": `{"servers":[{"id":"a","address":"10.0.0.1:7946","reached":true},{"id":"b","address":"10.0.0.2:7946","reached":true},` +
+			`{"id":"c","address":"10.0.0.3:7946","reached":true},{"id":"d","address":"10.0.0.4:7946"}]}`,
+		"/servers/a/guards": `{"guards":{}}`,
+		"/servers/b/guards": `{"guards":{"web":{}}}`,
+		"/guards/web":       `{}`,
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if bodies[r.URL.Path] == "" {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+		_, _ = w.Write([]byte(bodies[r.URL.Path]))
+	}))
+	defer server.Close()
+	t.Setenv("ROLLCALL_SERVER", server.URL)
+	said, err := runAtTerminal(t, "", "guards", "release", "web", "--yes")
+	for _, want := range []string{"still active at the EDS server 10.0.0.2", "--at b", "10.0.0.3:7946 was not reached", "10.0.0.4:7946 was not reached"} {
+		if err != nil || !strings.Contains(said, want) || strings.Contains(said, "10.0.0.1") {
+			t.Errorf("the command returned %v and said %q, want %q", err, said, want)
+		}
+	}
+}

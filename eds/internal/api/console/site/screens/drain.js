@@ -72,7 +72,7 @@ function undrain(app, place) {
     title: `Undrain ${titleOf(place)}`,
     does: () => 'Undrain',
     ends: () => false,
-    writes: () => place.overrides.map(({ id }) => ({ method: 'DELETE', path: `overrides/${id}` })),
+    writes: () => place.overrides.map(({ id, until }) => ({ method: 'DELETE', path: `overrides/${id}`, query: until ? { temporary: true } : {} })),
     command: (/** @type {Form} */ form) => commandOf(form, ['undrain', flags[place.kind], place.name], false),
   })
 }
