@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // This file holds the overrides that refer to a container or a machine by name, and the renames that they may miss.
@@ -18,8 +20,11 @@ func (s *slot) fullName() string { return s.containerName + "@" + s.machine.agen
 
 // containerDrain returns the drain for the name that a container has now. Its value is drained or absent.
 func (w *world) containerDrain(s *slot) *record {
-	name := s.fullName()
-	path := fmt.Sprintf("/edsservice/%s/hosts/%s?", s.service, name)
+	return w.containerDrainNamed(s.service, s.fullName())
+}
+
+func (w *world) containerDrainNamed(service, name string) *record {
+	path := fmt.Sprintf("/edsservice/%s/hosts/%s?", service, name)
 	return w.drainByName(name, &record{
 		name: "the override of container " + name,
 		request: func(value string) request {
@@ -85,7 +90,16 @@ func (w *world) pinRecord() *record {
 			body := object{"hosts": []object{{"ip_address": addr.Addr(), "port": addr.Port()}}}
 			return request{method: http.MethodPut, path: path + "reason=" + name, body: body}
 		},
-		read:      func(o client.Override) (string, bool) { return o.Reason, o.Mode == "pin" },
+		read: func(o client.Override) (string, bool) {
+			if o.Mode != "pin" {
+				return "", false
+			}
+			// The servers put a renamed machine's new name into the tags.
+			if tagged := agentproto.ContainerKey(o.Hosts[0].Tags.Further); strings.HasPrefix(tagged, o.Reason) {
+				return tagged, true
+			}
+			return o.Reason, true
+		},
 		isApplied: isCheckedByComparison,
 	}
 }
@@ -120,9 +134,43 @@ func (w *world) renameMachine(m *machine) {
 	w.rename("machines", filter(m.slots, func(s *slot) bool { return s.containerName != "" }), func() {
 		m.agent.terminate()
 		w.await(m.agent.exited)
+		from := m.agentName
 		m.agentName += "r"
+		w.expectOverridesToFollow(m, from)
 		w.startAgent(m)
+		w.sleep(20 * time.Second) // The servers move the overrides within a few seconds, or not at all.
 	})
+}
+
+// expectOverridesToFollow allows the overrides for a machine's former name to move to its present one. They do so only if a
+// server sees the name of a running container change, which a fault can prevent.
+func (w *world) expectOverridesToFollow(m *machine, from string) {
+	mayMove := func(name string, to func() *record) {
+		if r := w.operator.drainsByName[name]; r != nil && r.mayBe(drained) {
+			r.possible = append(r.possible, absent)
+			to().possible = append(to().possible, drained)
+			r.isWritten, to().isWritten = true, true
+		}
+	}
+	mayMove(from, func() *record { return w.machineDrain(m) })
+	for _, s := range m.slots {
+		for _, name := range s.formerContainerNames() {
+			mayMove(name+"@"+from, func() *record { return w.containerDrainNamed(s.service, name+"@"+m.agentName) })
+			if pin := w.operator.pin; pin.mayBe(name + "@" + from) {
+				pin.possible = append(pin.possible, name+"@"+m.agentName)
+				pin.isWritten = true
+			}
+		}
+	}
+}
+
+// formerContainerNames returns the names that a container has had, without those of its machine.
+func (s *slot) formerContainerNames() (names []string) {
+	for _, former := range s.formerNames {
+		name, _, _ := strings.Cut(former, "@")
+		names = append(names, name)
+	}
+	return slices.Compact(names)
 }
 
 // rename changes the names of some containers, and records which of them thereby escape their drains.
