@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -26,7 +27,8 @@ func (w *world) containerDrain(s *slot) *record {
 func (w *world) containerDrainNamed(service, name string) *record {
 	path := fmt.Sprintf("/edsservice/%s/hosts/%s?", service, name)
 	return w.drainByName(name, &record{
-		name: "the override of container " + name,
+		name:    "the override of container " + name,
+		service: service,
 		request: func(value string) request {
 			if value == absent {
 				return request{method: http.MethodDelete, path: path}
@@ -145,32 +147,25 @@ func (w *world) renameMachine(m *machine) {
 // expectOverridesToFollow allows the overrides for a machine's former name to move to its present one. They do so only if a
 // server sees the name of a running container change, which a fault can prevent.
 func (w *world) expectOverridesToFollow(m *machine, from string) {
-	mayMove := func(name string, to func() *record) {
-		if r := w.operator.drainsByName[name]; r != nil && r.mayBe(drained) {
-			r.possible = append(r.possible, absent)
-			to().possible = append(to().possible, drained)
-			r.isWritten, to().isWritten = true, true
+	for _, name := range slices.Sorted(maps.Keys(w.operator.drainsByName)) {
+		old := w.operator.drainsByName[name]
+		container, isOnMachine := strings.CutSuffix(name, "@"+from)
+		if !old.mayBe(drained) || (!isOnMachine && name != from) {
+			continue
+		}
+		moved := w.machineDrain(m)
+		if isOnMachine {
+			moved = w.containerDrainNamed(old.service, container+"@"+m.agentName)
+		}
+		old.possible, old.isWritten = append(old.possible, absent), true
+		moved.possible, moved.isWritten = append(moved.possible, drained), true
+	}
+	pin := w.operator.pin
+	for _, name := range pin.possible {
+		if container, isOnMachine := strings.CutSuffix(name, "@"+from); isOnMachine {
+			pin.possible, pin.isWritten = append(pin.possible, container+"@"+m.agentName), true
 		}
 	}
-	mayMove(from, func() *record { return w.machineDrain(m) })
-	for _, s := range m.slots {
-		for _, name := range s.formerContainerNames() {
-			mayMove(name+"@"+from, func() *record { return w.containerDrainNamed(s.service, name+"@"+m.agentName) })
-			if pin := w.operator.pin; pin.mayBe(name + "@" + from) {
-				pin.possible = append(pin.possible, name+"@"+m.agentName)
-				pin.isWritten = true
-			}
-		}
-	}
-}
-
-// formerContainerNames returns the names that a container has had, without those of its machine.
-func (s *slot) formerContainerNames() (names []string) {
-	for _, former := range s.formerNames {
-		name, _, _ := strings.Cut(former, "@")
-		names = append(names, name)
-	}
-	return slices.Compact(names)
 }
 
 // rename changes the names of some containers, and records which of them thereby escape their drains.

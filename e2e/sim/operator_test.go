@@ -35,7 +35,8 @@ type operator struct {
 
 // record is one override, and what the operator may expect of it.
 type record struct {
-	name string
+	name    string
+	service string // Set only for the drain of a container.
 	// request returns the request that sets the record to a value.
 	request func(value string) request
 	// read returns the record's value if an override is this record.
