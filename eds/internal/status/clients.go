@@ -92,6 +92,8 @@ func (s *statusBuilder) checkClients(in Input) {
 		case !since.IsZero() && in.Now.Sub(since) > ackTimeoutOf(e):
 			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
 			behind = append(behind, laggingClient{clientName(e), describeClient(e), because, since})
+		case e.RoutesWithheld != "" && !in.DataLostSince.IsZero(): // checkDataLoss explains it, with other advice.
+			withheld++
 		case e.Withheld || e.RoutesWithheld != "":
 			withheld++
 			s.addNote(withheld, finding.KindClientBehind, client.Finding{Name: clientName(e), Text: describeWithholding(e)})
