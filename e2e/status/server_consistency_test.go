@@ -175,7 +175,7 @@ func TestAllServersGiveTheSameAPIResponses(t *testing.T) {
 	p.Patch(1, a.ID, `{"reason":"try again"}`)
 	p.Patch(1, "10.9.9.9:80", `{"state":"drain"}`)
 	p.AwaitOverrides(a.ID, "10.9.9.9:80")
-	at(1, http.StatusCreated, "POST", "/edsservice/other?reason=more", localfleet.HostList(c.Port, 9))
+	at(1, http.StatusCreated, "POST", "/edsservice/other?reason=more&expires_in=1h", localfleet.HostList(c.Port, 9))
 	p.AwaitOverrides(a.ID, "10.9.9.9:80", "")
 	at(1, http.StatusOK, "PUT", "/edsservice/other?reason=less&expires_in=1s", localfleet.HostList(c.Port))
 	p.AwaitOverrides(a.ID, "10.9.9.9:80") // the list has expired
