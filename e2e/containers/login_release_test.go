@@ -41,7 +41,8 @@ func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	s.assertRefused(listedCaller, forgedIdentity+site, 401)
 	s.AwaitOutput(fleetServer, lan.PrintStatus, "all is well")
 
-	later := harness.PrintedPasswords(s.follow("ann:new"))
+	// The test's machines have other addresses than the guide's.
+	later := harness.PrintedPasswords(s.run(strings.Replace(s.block("sh", "ann:new"), "198.51.100.0/24", listedCaller, 1)))
 	s.awaitResponse(listedCaller, forgedIdentity+site, "user=[] email=[] uri=/ status 200")
 	s.awaitResponse(unlistedCaller, "-d a=b -u ann:"+later["ann"]+site+"/form?x=1", "user=[ann] email=[] uri=/form?x=1 status 200")
 	for _, request := range []string{"-u ann:" + first + site, "-u bob:" + later["bob"] + site, site} {

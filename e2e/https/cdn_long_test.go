@@ -66,8 +66,12 @@ func TestReleaseCertificateIsRenewedBehindACDNThatRedirectsToHTTPS(t *testing.T)
 	f.Script(pebble.FirstServer, "rollcall set shop --forward-auth gate/check --ahead --wait")
 	redirects.Store(true)
 	f.Script(pebble.FirstServer, httpsPageCommand(f, "rollcall certs renew"))
-	awaitCertificate(f, pebble.ShopHost, first, pebble.FirstEdge)
+	second := awaitCertificate(f, pebble.ShopHost, first, pebble.FirstEdge)
 	expectIssued(f, 2)
+	f.Script(pebble.FirstServer, "rollcall set shop --users ann --allow 198.51.100.0/24 --wait")
+	f.Script(pebble.FirstServer, httpsPageCommand(f, "rollcall certs renew"))
+	awaitCertificate(f, pebble.ShopHost, second, pebble.FirstEdge)
+	expectIssued(f, 3)
 	f.Script(pebble.FirstServer, "rollcall set shop --forward-auth auto --wait")
 
 	// The application still gets the challenges of a host with its own certificate. Some CDNs send no server name.

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	benchRounds       = 41
+	benchRounds       = 151
 	benchCallers      = 8
-	requestsPerCaller = 250
+	requestsPerCaller = 25
 )
 
 // benchedService is one side of the comparison, with its results in each round.
@@ -35,6 +35,7 @@ type benchedService struct {
 // application. The services take short turns in a rotating order, and each is compared with the open one of the same round, so
 // a change in the machine's speed affects both sides. A second open service shows the noise.
 func TestBenchAccessLists(t *testing.T) {
+	harness.Alone(t)
 	for _, scheme := range []string{"https", "http"} {
 		t.Run(scheme, func(t *testing.T) { benchAccessLists(t, scheme) })
 	}
