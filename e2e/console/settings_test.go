@@ -127,4 +127,14 @@ func TestConsoleEditsUsersAndNetworksAndItsPasswordOpensTheSiteInABrowser(t *tes
 	// The browser sends the password only after Envoy's challenge.
 	must.NoError(t, c.Page.Do(chromedp.Navigate("http://ann:"+passwords["ann"]+"@"+h.Addresses.Listener+"/")))
 	c.AwaitText("Welcome, ann. Authorization: []")
+	h.AwaitWords("the service uses users (ann) or allow (198.51.100.0/24)", "why", "dash", app.Listener.Addr().String())
+
+	c.Visit("#/services/dash")
+	c.Click("", "Settings")
+	for _, field := range []string{"users", "allow", "forward-auth"} {
+		c.Fill(field, "")
+	}
+	c.AwaitText("Warning: this takes the login from")
+	c.Submit("Save")
+	h.AwaitProxied("dash", "/", http.StatusOK, "")
 }

@@ -98,6 +98,7 @@ func TestReleasePasswordRecipeStaysClosedWhenOneOfTwoServersIsRestored(t *testin
 	harness.AwaitLog(s.T, s.server, "gossip has settled")
 	s.Script(secondServer, "rollcall leave")
 	must.NoError(t, os.RemoveAll(s.DataDir(secondServer)))
+	s.Script(fleetServer, "rollcall dismiss restored")
 	s.AddServer("rollcall", secondServer, fleetServer, "eds-3", flags)
 	time.Sleep(130 * time.Second) // The calls must outlast the two minutes for which Envoy may keep its routes.
 	s.startAgent()

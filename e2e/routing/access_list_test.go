@@ -6,6 +6,9 @@ import (
 	"io/fs"
 	"maps"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,8 +98,8 @@ func TestPasswordsAreGeneratedRevokedAndReplacedWithoutAChangedListener(t *testi
 }
 
 func listenerCounters(f *frontProxy) string {
-	url := "http://" + f.Addresses.Admin + "/stats?filter=listener_manager.listener_(added|modified|in_place)"
-	got := must.Get(harness.ReadResponse(http.DefaultClient.Do(must.Get(http.NewRequestWithContext(f.T.Context(), http.MethodGet, url, http.NoBody))(f.T))))(f.T)
+	stats := "http://" + f.Addresses.Admin + "/stats?filter=listener_manager.listener_(added|modified|in_place)"
+	got := must.Get(harness.ReadResponse(http.DefaultClient.Do(must.Get(http.NewRequestWithContext(f.T.Context(), http.MethodGet, stats, http.NoBody))(f.T))))(f.T)
 	harness.AssertContains(f.T, got.Text, "listener_modified")
 	return got.Text
 }
@@ -281,6 +284,27 @@ func TestPasswordsOutlastExportApplyUndoAndRestoreAndAreStoredNowhere(t *testing
 			return nil
 		}))
 	})
+}
+
+func TestCommandDoesNotAddAUserWhoWasRevokedWhileItRan(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	h.AddEDS()
+	h.SetLogin("dash", "--users", "ann,bob", "--ahead")
+	api := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: h.Addresses.HTTP})
+	slowNetwork := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPatch && !r.URL.Query().Has("dry_run") {
+			h.SetLogin("dash", "--users", "ann")
+		}
+		api.ServeHTTP(w, r)
+	}))
+	defer slowNetwork.Close()
+
+	code, output := harness.Rollcall(t, "set", "dash", "--users", "ann,bob,cy", "--server", slowNetwork.URL)
+	if code == 0 || !strings.Contains(output, "another operator was first") {
+		t.Errorf("exit code %d, want a conflict:\n%s", code, output)
+	}
+	h.AwaitWords("users (ann) ", "overrides")
 }
 
 func TestConcurrentEditsAtTwoServersBringBackNoRevokedUser(t *testing.T) {

@@ -46,10 +46,21 @@ function hintOf({ value, source, declared, agree, of }) {
   return source === 'operator' ? 'Not overridden' : `${value} (${source === 'server' ? 'EDS server' : source})`
 }
 
-/** changesOf returns the settings that were edited, with null for an override that was removed. @param {Form} form */
-const changesOf = ({ settings, before, values }) => settings
-  .map(({ name }) => ({ name, value: values[name].trim() || null }))
-  .filter(({ name, value }) => value !== (before[name] ?? null))
+const accessFields = ['users', 'allow']
+
+/**
+ * changesOf returns the settings that were edited, with null for an override that was removed. A service has one login, so a write
+ * cannot have both forward_auth and a list. The emptied fields of the login that is replaced are therefore left out.
+ * @param {Form} form
+ */
+function changesOf({ settings, before, values }) {
+  const changes = settings
+    .map(({ name }) => ({ name, value: values[name].trim() || null }))
+    .filter(({ name, value }) => value !== (before[name] ?? null))
+  if (!changes.some(({ name }) => name === 'forward_auth')) return changes
+  const replaced = changes.some(({ name, value }) => value && accessFields.includes(name)) ? ['forward_auth'] : accessFields
+  return changes.filter(({ name, value }) => value || !replaced.includes(name))
+}
 
 /**
  * addAccessFields gives the users and the networks a field each. The field forward-auth then only says that there is such a login,
@@ -58,7 +69,7 @@ const changesOf = ({ settings, before, values }) => settings
  */
 function addAccessFields(form) {
   const at = form.settings.findIndex(({ name }) => name === 'forward_auth') + 1
-  form.settings = form.settings.toSpliced(at, 0, ...['users', 'allow'].map((name) => ({ name, value: 'off', source: 'default' })))
+  form.settings = form.settings.toSpliced(at, 0, ...accessFields.map((name) => ({ name, value: 'off', source: 'default' })))
   const list = accessListOf(form.before.forward_auth)
   if (!list) return
   form.before = { ...form.before, forward_auth: 'users and allow' }
