@@ -135,7 +135,7 @@ func TestApplyNamesTheLinesOfMistakes(t *testing.T) {
 	r := newTestAPI(t)
 	for text, want := range map[string]string{
 		"services:\n  web:\n    nera: zone\n  other:\n\n    near: here": `:6: near is "here": want one of zone, region, off`,
-		"services:\n  web:\n    near: zone\n    near: off":              ":4: it is given twice",
+		"services:\n  web:\n    near: zone\n    near: off":              `:4: "near" is given twice`,
 		"hosts:\n- selector: {zone: a}\n  state: drain\n- state: drain": ":4: nothing is selected",
 		"services: &s\n  web: {hosts: *s}":                              ": ",
 		"routes: [":                                                     ":1: a value or a closing bracket is missing",

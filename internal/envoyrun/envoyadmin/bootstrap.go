@@ -28,7 +28,12 @@ func ReadAddress(path string) (netip.AddrPort, error) {
 			Address json.RawMessage `json:"address"`
 		} `json:"admin"`
 	}
-	if err := yaml.Unmarshal(text, &bootstrap); err != nil {
+	if json.Valid(text) { // A YAML parser rejects some valid JSON.
+		err = json.Unmarshal(text, &bootstrap)
+	} else {
+		err = yaml.Unmarshal(text, &bootstrap)
+	}
+	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("%s: %w", path, err)
 	}
 	var address corev3.Address
