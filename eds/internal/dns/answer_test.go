@@ -120,6 +120,10 @@ func TestAnswers(t *testing.T) {
 			"0 65500 80 0a000001.payments.rollcall.internal.", "1 1310 81 0a000001.payments.rollcall.internal.",
 			"1 1310 80 0a000002.payments.rollcall.internal.", "1 1310 8080 20010db8000000000000000000000001.payments.rollcall.internal.",
 		}},
+		{"payments.rollcall.internal.", dns.TypeSRV, dns.RcodeSuccess, []string{
+			"0 65500 80 0a000001.payments.rollcall.internal.", "1 1310 81 0a000001.payments.rollcall.internal.",
+			"1 1310 80 0a000002.payments.rollcall.internal.", "1 1310 8080 20010db8000000000000000000000001.payments.rollcall.internal.",
+		}},
 		{"_payments._tcp.rollcall.internal.", dns.TypeA, dns.RcodeSuccess, nil},
 		{first, dns.TypeA, dns.RcodeSuccess, []string{"10.0.0.1"}},
 		{second, dns.TypeA, dns.RcodeSuccess, []string{"10.0.0.1"}},
