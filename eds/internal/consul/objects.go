@@ -41,6 +41,7 @@ type (
 		Address         string                   `json:"Address"`
 		TaggedAddresses map[string]TaggedAddress `json:"TaggedAddresses,omitempty"`
 		Port            uint16                   `json:"Port"`
+		Ports           []NamedPort              `json:"Ports,omitempty"`
 		Weights         weights                  `json:"Weights"`
 		Locality        *locality                `json:"Locality,omitempty"`
 		indexes
@@ -75,6 +76,7 @@ type (
 		ServiceAddress         string                   `json:"ServiceAddress"`
 		ServiceTaggedAddresses map[string]TaggedAddress `json:"ServiceTaggedAddresses,omitempty"`
 		ServicePort            uint16                   `json:"ServicePort"`
+		ServicePorts           []NamedPort              `json:"ServicePorts,omitempty"`
 		ServiceWeights         weights                  `json:"ServiceWeights"`
 		ServiceLocality        *locality                `json:"ServiceLocality,omitempty"`
 		indexes
@@ -126,6 +128,7 @@ func (conv converter) toHealthEntry(svc string, in instance) healthEntry {
 			Address:         nodeName,
 			TaggedAddresses: in.taggedAddresses(),
 			Port:            in.Addr.Port(),
+			Ports:           in.ports(),
 			Weights:         in.weights(),
 			Locality:        localityOf(in.Locality),
 			indexes:         conv.indexes,
@@ -173,6 +176,7 @@ func (conv converter) toCatalogEntry(svc string, in instance) catalogEntry {
 		ServiceAddress:         nodeName,
 		ServiceTaggedAddresses: in.taggedAddresses(),
 		ServicePort:            in.Addr.Port(),
+		ServicePorts:           in.ports(),
 		ServiceWeights:         in.weights(),
 		ServiceLocality:        localityOf(in.Locality),
 		indexes:                conv.indexes,

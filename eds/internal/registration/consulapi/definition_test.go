@@ -28,6 +28,19 @@ func TestNullsAndDefaultsMeanNotSet(t *testing.T) {
 	})
 }
 
+func TestTheDefaultOfSeveralPortsIsServedAndAllAreReturned(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		const ports = `[{"Name":"metrics","Port":9090,"Default":false},{"Name":"http","Port":80,"Default":true}]`
+		r.put(one, "service/register", `{"Name":"web","Ports":`+ports+`}`)
+		r.serves(webAddr, 1)
+		described, _ := json.Marshal(r.Describe(endpointOf(r.decide(), "web", probe.KeyOf(r.only()))).Ports)
+		_, listed := r.ask(one, http.MethodGet, "services", "")
+		if string(described) != ports || !strings.Contains(listed, `"Port":80,"Ports":`+ports) {
+			t.Errorf("the catalog has %s, and the agent lists %s", described, listed)
+		}
+	})
+}
+
 func TestTagsThatEnvoyCannotUseAreStillReturned(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		var tags []string

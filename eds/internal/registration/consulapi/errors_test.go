@@ -40,6 +40,12 @@ func TestErrorsHaveConsulsStatusAndText(t *testing.T) {
 			{"service/maintenance/?enable=true", "", 400, "Missing service ID"},
 			{"services", "", 405, "method PUT not allowed"},
 
+			{service, `{"Name":"w","Ports":[{"Name":"a","Port":1}]}`, 400, "0 of Ports are marked as Default"},
+			{service, `{"Name":"w","Ports":[{"Name":"a","Port":1,"Default":true},{"Name":"b","Port":2,"Default":true}]}`, 400, "2 of Ports are marked"},
+			{service, `{"Name":"w","Ports":[{"Name":"a","Port":1,"Default":true},{"Name":"a","Port":2}]}`, 400, `needs a Name of its own, but one has "a"`},
+			{service, `{"Name":"w","Ports":[{"Name":"a","Port":65536,"Default":true}]}`, 400, "Ports.Port is 65536"},
+			{service, `{"Name":"w","Port":2,"Ports":[{"Name":"a","Port":1,"Default":true}]}`, 400, "set only one of them"},
+
 			// What Consul has and EDS servers have not.
 			{service, `{"Name":"w"}`, 400, "Port is 0: want 1 to 65535"},
 			{service, `{"Name":"w","Port":1,"Connect":{"SidecarService":{}}}`, 400, `"Connect" is not supported`},

@@ -51,6 +51,7 @@ func (a *Agent) Describe(ep *registry.Endpoint) *consul.Definition {
 		Tags:            s.Tags,
 		Meta:            s.Meta,
 		TaggedAddresses: s.TaggedAddresses,
+		Ports:           s.Ports,
 		PassingWeight:   s.Weights.Passing,
 		WarningWeight:   s.Weights.Warning,
 	}
