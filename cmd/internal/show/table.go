@@ -183,5 +183,14 @@ func age(now, t time.Time) string {
 	}
 }
 
+// abridge joins a list that grows with the fleet, so that its cell does not. The output of -o json has the whole list.
+func abridge(items []string) string {
+	const maxItems = 3
+	if more := len(items) - maxItems; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxItems], ","), more)
+	}
+	return strings.Join(items, ",")
+}
+
 // shortID returns the prefix of a UUID that tables show.
 func shortID(id string) string { return id[:min(len(id), 8)] }
