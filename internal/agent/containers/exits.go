@@ -26,14 +26,15 @@ type Exit struct {
 }
 
 func exitOf(c *container) Exit {
+	// This is the only sign of a completed stop that Podman 4.3 gives. A process that dies of SIGTERM, and a JVM that handles
+	// it, exit with 128 plus its number. SIGKILL proves nothing, because the kernel also sends it when memory runs out.
+	wasTerminated := c.State.Pid == 0 && c.State.ExitCode == 128+int(unix.SIGTERM)
 	return Exit{
-		Instance:  c.instance(),
-		Container: c.name(),
-		Services:  ServicesOf(c.Config.Labels),
-		Code:      c.State.ExitCode,
-		// This is the only sign of a stop that Podman 4.3 gives. A process that dies of SIGTERM, and a JVM that handles it,
-		// exit with 128 plus its number. SIGKILL proves nothing, because the kernel also sends it when memory runs out.
-		Stopped:    c.State.Pid == 0 && c.State.ExitCode == 128+int(unix.SIGTERM),
+		Instance:   c.instance(),
+		Container:  c.name(),
+		Services:   ServicesOf(c.Config.Labels),
+		Code:       c.State.ExitCode,
+		Stopped:    c.wasStopped || wasTerminated,
 		stopSignal: c.Config.StopSignal,
 	}
 }

@@ -44,7 +44,7 @@ ip address add 192.0.2.7/32 dev lo
 // insideDir is the variable with the folder of the test in the namespaces.
 const insideDir = "ROLLCALL_TEST_PODMAN"
 
-// TestPodman runs real containers, behind a filter that lets three kinds of requests through.
+// TestPodman runs real containers, behind a filter that lets four kinds of requests through.
 func TestPodman(t *testing.T) {
 	if dir := os.Getenv(insideDir); dir != "" {
 		testPodman(t, dir)
@@ -176,6 +176,17 @@ func testPodman(t *testing.T, dir string) {
 	await(t, views, "the other one alone after podman stop", named("other"))
 	e.podman("rm", "--force", "--time", "0", "other")
 	await(t, views, "nothing after podman rm", named(""))
+
+	e.podman("run", "--detach", "--name", "slow", "--publish", "8080", "--label", "rollcall.service=shop", "program", "ignore-sigterm")
+	wantResponse(t, await(t, views, "the slow one", named("slow")).endpoints[0].Member.Endpoint.Addr)
+	stop := e.command("stop", "--time", "600", "slow")
+	if err := stop.Start(); err != nil {
+		t.Fatal(err)
+	}
+	stopping := await(t, views, "a drain before the exit", named("slow it was told to stop (signal 15)"))
+	wantResponse(t, stopping.endpoints[0].Member.Endpoint.Addr)
+	_ = stop.Process.Kill()
+	_ = stop.Wait()
 }
 
 func wantResponse(t *testing.T, addr netip.AddrPort) {
@@ -193,7 +204,7 @@ func wantResponse(t *testing.T, addr netip.AddrPort) {
 }
 
 // allowedRequests are the requests that the package may send.
-var allowedRequests = regexp.MustCompile(`^(/events|/containers/json|/containers/[0-9a-f]{64}/json)$`)
+var allowedRequests = regexp.MustCompile(`^(/events|/containers/json|(/v4.0.0/libpod)?/containers/[0-9a-f]{64}/json)$`)
 
 // readOnlyProxy returns a socket that passes on these requests alone, and the number of others.
 func readOnlyProxy(t *testing.T, engine string) (string, *atomic.Int32) {
@@ -212,7 +223,7 @@ func readOnlyProxy(t *testing.T, engine string) (string, *atomic.Int32) {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet || !allowedRequests.MatchString(r.URL.Path) {
 			refused.Add(1)
-			http.Error(w, "only three requests", http.StatusForbidden)
+			http.Error(w, "only four requests", http.StatusForbidden)
 			return
 		}
 		proxy.ServeHTTP(w, r)

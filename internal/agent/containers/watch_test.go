@@ -328,3 +328,30 @@ func TestAContainerInTheNetworkOfAnother(t *testing.T) {
 		t.Errorf("%+v, %+v, %v", endpoints, refusals, err)
 	}
 }
+
+func TestAContainerInTheNetworkOfAnotherGetsAdviceThatTheEngineAccepts(t *testing.T) {
+	noNetwork := func() map[string]any { return map[string]any{"Ports": map[string]any{}, "Networks": map[string]any{}} }
+	for want, breakOwner := range map[string]func(*fakeEngine){
+		"port 8080 is not published by vpn, whose network the container shares: add -p 10.1.0.7::8080 to vpn": func(f *fakeEngine) {
+			f.Set("owner", map[string]any{"NetworkSettings.Ports": map[string]any{}, "HostConfig.PortBindings": nil})
+		},
+		"vpn, which is not running: start vpn": func(f *fakeEngine) {
+			f.Set("owner", map[string]any{"State.Pid": 0, "NetworkSettings": noNetwork()})
+		},
+		"has been removed or recreated: recreate this container too": func(f *fakeEngine) { f.Remove("owner") },
+	} {
+		f := newFakeEngine(t)
+		f.run("owner", "vpn", os.Getpid())
+		f.Set("owner", map[string]any{"Config.Labels": nil})
+		f.run(here, "web", os.Getpid())
+		f.Set(here, map[string]any{
+			"HostConfig.NetworkMode": "container:owner", "NetworkSettings": noNetwork(),
+			"Config.Labels": map[string]any{"rollcall.service": "shop", "rollcall.port": "8080"},
+		})
+		breakOwner(f)
+		_, refusals, err := containers.List(t.Context(), f.options(io.Discard))
+		if len(refusals) != 1 || !strings.Contains(refusals[0].Reason, want) {
+			t.Errorf("%+v, %v, want %q", refusals, err, want)
+		}
+	}
+}

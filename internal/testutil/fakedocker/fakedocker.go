@@ -1,4 +1,4 @@
-// Package fakedocker answers the three requests that an agent sends to Docker or Podman: it lists containers, inspects
+// Package fakedocker answers the three requests of the Docker API that an agent sends: it lists containers, inspects
 // one, and streams events. It is for tests that run without root or in virtual time, or that need an engine to misbehave.
 //
 // Changing a container publishes no event, so a test decides what the agent is told and when.

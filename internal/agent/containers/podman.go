@@ -1,0 +1,78 @@
+package containers
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Podman sends no event when it begins to stop a container, so the watcher polls for that. A request costs Podman about 2 ms of
+// CPU time for each container, and podmanPollSpacing limits the total to about 5% of a core.
+const (
+	podmanPollInterval = 200 * time.Millisecond
+	podmanPollSpacing  = 40 * time.Millisecond
+)
+
+// podmanState is a container's state in Podman's own API. Its Docker API lacks StoppedByUser, and since Podman 5.6 shows the
+// status "stopping" as "running".
+type podmanState struct {
+	Status string `json:"Status"`
+	// Set by podman stop, but also by podman kill with any signal, until the next start. Podman 4.3 does not report it.
+	StoppedByUser bool `json:"StoppedByUser"`
+}
+
+// podmanStops finds out which containers Podman stops on request.
+type podmanStops struct {
+	isUnavailable bool // The engine is not Podman, or a proxy in front of it refuses Podman's own API.
+	// The containers that have survived podman kill, as a reload does, so that StoppedByUser says nothing about their exit.
+	survivors map[string]bool
+}
+
+// readState returns false if the engine does not answer. The next poll repeats the request.
+func (p *podmanStops) readState(ctx context.Context, engine engineClient, id string) (podmanState, bool) {
+	if p.isUnavailable {
+		return podmanState{}, false
+	}
+	var response struct {
+		State podmanState `json:"State"`
+	}
+	// Podman's own API requires a version, and accepts an old one.
+	err := engine.getJSON(ctx, "/v4.0.0/libpod/containers/"+id+"/json", nil, maxInspectBytes, &response)
+	if refusal, ok := errors.AsType[responseError](err); ok {
+		p.isUnavailable = refusal.status < 500 && !refusal.isFromPodman
+	}
+	return response.State, err == nil
+}
+
+// nextPodmanPoll returns a channel that receives when the next poll is due, or nil if there will be none.
+func (w *watcher) nextPodmanPoll() <-chan time.Time {
+	if w.podman.isUnavailable {
+		return nil
+	}
+	return time.After(max(podmanPollInterval, time.Duration(len(w.watched))*podmanPollSpacing))
+}
+
+// pollPodman marks the containers that Podman is stopping. After a failure it leaves the rest to the next poll, so that an
+// engine that hangs delays events by one timeout at most.
+func (w *watcher) pollPodman(ctx context.Context) {
+	survivors := make(map[string]bool)
+	for id := range w.watched {
+		askedAt := time.Now()
+		state, ok := w.podman.readState(ctx, w.engine, id)
+		if !ok {
+			return
+		}
+		if state.Status == "stopping" {
+			w.sendChange(ctx, func(t *containerTable) { t.recordStopping(id, askedAt, time.Now()) })
+		}
+		hasSurvived := state.Status == "running" && state.StoppedByUser
+		survivors[id] = hasSurvived || (state.StoppedByUser && w.podman.survivors[id])
+	}
+	w.podman.survivors = survivors
+}
+
+// wasStoppedByPodman reports whether the exit of a container was requested. An application can exit between two polls.
+func (w *watcher) wasStoppedByPodman(ctx context.Context, id string) bool {
+	state, _ := w.podman.readState(ctx, w.engine, id)
+	return state.StoppedByUser && !w.podman.survivors[id]
+}

@@ -1,0 +1,85 @@
+package containers_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
+)
+
+// servePodmanState adds Podman's own API. set changes its answer, and returns once the agent has got that.
+func (f *fakeEngine) servePodmanState() (set func(status string, stoppedByUser bool)) {
+	var mu sync.Mutex
+	state, served := map[string]any{"Status": "running"}, make(chan struct{}, 100)
+	f.routes.HandleFunc("/v4.0.0/libpod/containers/{id}/json", func(w http.ResponseWriter, _ *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		_ = json.NewEncoder(w).Encode(map[string]any{"State": state})
+		select {
+		case served <- struct{}{}:
+		default:
+		}
+	})
+	return func(status string, stoppedByUser bool) {
+		answered := make(chan struct{}, 1)
+		mu.Lock()
+		state, served = map[string]any{"Status": status, "StoppedByUser": stoppedByUser}, answered
+		mu.Unlock()
+		select {
+		case <-answered:
+		case <-time.After(20 * time.Second):
+			f.Fatal("the agent does not poll")
+		}
+	}
+}
+
+func TestAContainerThatPodmanStopsIsDrainedWithoutAnEvent(t *testing.T) {
+	f := newFakeEngine(t)
+	setState := f.servePodmanState()
+	f.run(here, "web", os.Getpid())
+	views, _, _ := f.watch()
+	await(t, views, "the container", func(v snapshot) bool { return v.String() == "web" })
+	setState("stopping", true)
+	await(t, views, "a drain", func(v snapshot) bool { return v.String() == "web it was told to stop (signal 15)" })
+}
+
+func TestAnExitBetweenTwoPollsIsAStopOnlyIfPodmanCausedIt(t *testing.T) {
+	for name, tt := range map[string]struct{ wasReloaded, stoppedByUser, want bool }{
+		"podman stop":                           {false, true, true},
+		"a crash":                               {false, false, false},
+		"a crash after podman kill with SIGHUP": {true, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFakeEngine(t)
+			setState := f.servePodmanState()
+			f.run(here, "web", os.Getpid())
+			exits := make(chan containers.Exit, 10)
+			options := f.options(io.Discard)
+			options.OnExits = func(all []containers.Exit) { exits <- all[0] }
+			ctx, cancel := context.WithCancel(t.Context())
+			var watching sync.WaitGroup
+			defer watching.Wait()
+			defer cancel()
+			watching.Go(func() { containers.Watch(ctx, options, func([]containers.Endpoint, []containers.Refusal) {}) })
+
+			setState("running", tt.wasReloaded)
+			setState("exited", tt.stoppedByUser)
+			f.Set(here, map[string]any{"State.Pid": 0, "State.Status": "exited", "State.ExitCode": 1})
+			f.sendEvent(here, "die", nil)
+			for exit := range exits {
+				if exit.Code == 1 {
+					if exit.Stopped != tt.want {
+						t.Errorf("the exit is %+v", exit)
+					}
+					return
+				}
+			}
+		})
+	}
+}
