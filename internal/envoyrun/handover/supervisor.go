@@ -33,6 +33,10 @@ type Options struct {
 	Logger    *slog.Logger
 }
 
+// signalDelay postpones the reload after a signal. systemd signals a unit's processes until it finds no new one, and would
+// kill a successor that does not ignore the signal yet.
+const signalDelay = 200 * time.Millisecond
+
 // supervisor is used only by the goroutine that runs Supervise.
 type supervisor struct {
 	Options
@@ -59,11 +63,14 @@ func Supervise(ctx context.Context, o Options) error {
 	if s.current, err = s.start(message{Kind: kindFirst}); err != nil {
 		return err
 	}
+	var signalled <-chan time.Time
 	for {
 		select {
 		case requester := <-requests:
 			answerReload(requester, s.reload(ctx))
 		case <-o.Signals:
+			signalled = time.After(signalDelay)
+		case <-signalled:
 			_ = s.reload(ctx) // It has logged the error.
 		case <-ctx.Done():
 			s.drainAll()
