@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -43,23 +44,82 @@ func (o otelEnv) apply(opts *eds.Options) {
 			"OTEL_EXPORTER_OTLP_CLIENT_KEY")
 		collector.TLS.Cert, collector.TLS.Key = "", ""
 	}
-	collector.Headers, collector.Timeout = o.headers(), o.timeout()
+	collector.Headers, collector.Timeout = o.parsePairs(o.lookup("HEADERS")), o.timeout()
+	_, protocol := o.lookup("PROTOCOL")
+	collector.Protobuf = strings.EqualFold(protocol, "http/protobuf")
+	collector.Gzip, collector.Resource = o.usesGzip(), o.resource()
+	o.warnOfUnsupportedVariables()
 }
+
+// isEnabled reports whether the environment allows traces, and whether it asks for them by naming the exporter.
+func (o otelEnv) isEnabled() (isAllowed, isRequested bool) {
+	isNeverSampled := strings.HasSuffix(o.word("OTEL_TRACES_SAMPLER"), "always_off")
+	if o.word("OTEL_SDK_DISABLED") == "true" || isNeverSampled {
+		return false, false
+	}
+	exporters := strings.FieldsFunc(o.word("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
+	for _, exporter := range exporters {
+		if exporter != "otlp" && exporter != "none" {
+			o.warn("ignoring a trace exporter in OTEL_TRACES_EXPORTER: want otlp or none", "exporter", exporter)
+		}
+	}
+	isRequested = slices.Contains(exporters, "otlp")
+	return isRequested || len(exporters) == 0, isRequested
+}
+
+// word returns the value of a variable that is a choice, in which case does not matter.
+func (o otelEnv) word(name string) string { return strings.ToLower(strings.TrimSpace(o.getenv(name))) }
+
+func (o otelEnv) usesGzip() bool {
+	name, compression := o.lookup("COMPRESSION")
+	if !slices.Contains([]string{"", "none", "gzip"}, strings.ToLower(compression)) {
+		o.warn("traces are sent uncompressed: want gzip or none", "variable", name, "value", compression)
+	}
+	return strings.EqualFold(compression, "gzip")
+}
+
+func (o otelEnv) resource() map[string]string {
+	const variable = "OTEL_RESOURCE_ATTRIBUTES"
+	attributes := o.parsePairs(variable, o.getenv(variable))
+	if name := strings.TrimSpace(o.getenv("OTEL_SERVICE_NAME")); name != "" {
+		attributes["service.name"] = name
+	}
+	return attributes
+}
+
+// warnOfUnsupportedVariables names the settings for traces that have no effect, because every change is traced and sent
+// within a second.
+func (o otelEnv) warnOfUnsupportedVariables() {
+	ignored := slices.DeleteFunc([]string{
+		"OTEL_CONFIG_FILE", "OTEL_BSP_SCHEDULE_DELAY", "OTEL_BSP_EXPORT_TIMEOUT", "OTEL_BSP_MAX_QUEUE_SIZE",
+		"OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "OTEL_ATTRIBUTE_COUNT_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+		"OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
+	}, func(name string) bool { return o.word(name) == "" })
+	if sampler := o.word("OTEL_TRACES_SAMPLER"); sampler != "" && !strings.HasSuffix(sampler, "always_on") {
+		ignored = append(ignored, "OTEL_TRACES_SAMPLER")
+	}
+	if len(ignored) > 0 {
+		o.warn("ignoring unsupported settings for traces; every change is traced", "variables", ignored)
+	}
+}
+
+// defaultCollector is where OpenTelemetry sends traces if an exporter is named without an endpoint.
+const defaultCollector = "http://localhost:4318"
 
 // endpoint returns the collector's URL, or "" if tracing is off. tracesOnly reports whether the URL came from the
 // variable for traces, in which case it is used as is, without appending a path.
 func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
-	exporters := strings.FieldsFunc(o.getenv("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
-	usesOtherExporter := len(exporters) > 0 && !slices.Contains(exporters, "otlp")
-	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") || usesOtherExporter {
-		return false, "", nil
-	}
+	isAllowed, isRequested := o.isEnabled()
 	name, endpointURL := o.lookup("ENDPOINT")
-	if endpointURL == "" {
+	if isRequested {
+		endpointURL = cmp.Or(endpointURL, defaultCollector)
+	}
+	if !isAllowed || endpointURL == "" {
 		return false, "", nil
 	}
-	if protocolVar, protocol := o.lookup("PROTOCOL"); protocol == "grpc" {
-		return false, "", fmt.Errorf("%s is %q: want http/json, and the collector's port for HTTP, usually 4318",
+	protocolVar, protocol := o.lookup("PROTOCOL")
+	if !slices.Contains([]string{"", "http/json", "http/protobuf"}, strings.ToLower(protocol)) {
+		return false, "", fmt.Errorf("%s is %q: want http/json or http/protobuf, and the collector's port for HTTP, usually 4318",
 			protocolVar, protocol)
 	}
 	if err := (eds.Collector{URL: endpointURL}).Check(); err != nil {
@@ -84,11 +144,10 @@ func (o otelEnv) lookup(setting string) (name, value string) {
 	return "", ""
 }
 
-// headers parses the comma-separated name=value pairs, whose values are URL-encoded. Warnings never include a value,
+// parsePairs parses the comma-separated name=value pairs in a variable, whose values are URL-encoded. Warnings never include a value,
 // because it may be a secret.
-func (o otelEnv) headers() map[string]string {
-	name, text := o.lookup("HEADERS")
-	headers := make(map[string]string)
+func (o otelEnv) parsePairs(name, text string) map[string]string {
+	pairs := make(map[string]string)
 	for pair := range strings.SplitSeq(text, ",") {
 		if strings.TrimSpace(pair) == "" {
 			continue
@@ -96,13 +155,13 @@ func (o otelEnv) headers() map[string]string {
 		key, value, found := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
 		if key = strings.TrimSpace(key); !found || key == "" || err != nil {
-			o.warn("ignoring a malformed trace header: want name=value, separated by commas, and % written as %25",
+			o.warn("ignoring a malformed setting for traces: want name=value, separated by commas, and % written as %25",
 				"variable", name)
 			continue
 		}
-		headers[key] = value
+		pairs[key] = value
 	}
-	return headers
+	return pairs
 }
 
 // timeout parses the export timeout, which is given in milliseconds. It returns 0 to select the default.

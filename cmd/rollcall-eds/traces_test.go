@@ -23,10 +23,21 @@ func TestVariablesOfOpenTelemetrySayWhereTracesGo(t *testing.T) {
 		{"EXPORTER_OTLP_ENDPOINT=x EXPORTER_OTLP_TRACES_ENDPOINT=" + collector + "/own", eds.Options{Collector: eds.Collector{URL: collector + "/own"}}, ""},
 		{"EXPORTER_OTLP_ENDPOINT=collector:4317", eds.Options{}, `OTEL_EXPORTER_OTLP_ENDPOINT is "collector:4317": want a URL such as`},
 		{"EXPORTER_OTLP_ENDPOINT=http://collector:4317 EXPORTER_OTLP_PROTOCOL=grpc", eds.Options{}, `OTEL_EXPORTER_OTLP_PROTOCOL is "grpc": want http/json`},
-		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_PROTOCOL=grpc EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf", eds.Options{Traces: collector}, ""},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_PROTOCOL=grpc EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf", eds.Options{Traces: collector, Collector: eds.Collector{Protobuf: true}}, ""},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_PROTOCOL=http", eds.Options{}, `OTEL_EXPORTER_OTLP_PROTOCOL is "http"`},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=OTLP", eds.Options{Traces: collector}, ""},
+		{"TRACES_EXPORTER=otlp", eds.Options{Traces: "http://localhost:4318"}, ""},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=zipkin", eds.Options{}, "zipkin"},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_SAMPLER=parentbased_always_off", eds.Options{}, ""},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_SAMPLER=traceidratio BSP_MAX_QUEUE_SIZE=1", eds.Options{Traces: collector}, "OTEL_BSP_MAX_QUEUE_SIZE OTEL_TRACES_SAMPLER"},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_COMPRESSION=zstd", eds.Options{Traces: collector}, "want gzip or none"},
+		{
+			"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_COMPRESSION=gzip SERVICE_NAME=eds RESOURCE_ATTRIBUTES=service.name=x,site=a%20b",
+			eds.Options{Traces: collector, Collector: eds.Collector{Gzip: true, Resource: map[string]string{"service.name": "eds", "site": "a b"}}}, "",
+		},
 		{"EXPORTER_OTLP_ENDPOINT=collector:4317 SDK_DISABLED=True", eds.Options{}, ""},
 		{"EXPORTER_OTLP_ENDPOINT=collector:4317 TRACES_EXPORTER=none", eds.Options{}, ""},
-		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=console,otlp", eds.Options{Traces: collector}, ""},
+		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=console,otlp", eds.Options{Traces: collector}, "console"},
 		{
 			"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_HEADERS=Authorization=Basic%20YQ==,x-team=a%2Cb, EXPORTER_OTLP_TIMEOUT=2500 EXPORTER_OTLP_CERTIFICATE=ca.pem EXPORTER_OTLP_CLIENT_CERTIFICATE=own.pem EXPORTER_OTLP_TRACES_CLIENT_KEY=key.pem",
 			eds.Options{Traces: collector, Collector: eds.Collector{
@@ -48,6 +59,9 @@ func TestVariablesOfOpenTelemetrySayWhereTracesGo(t *testing.T) {
 		otelEnv{func(name string) string { return env[name] }, func(said string, attrs ...any) { warned = append(warned, said+fmt.Sprint(attrs...)) }}.apply(&got)
 		if len(got.Collector.Headers) == 0 {
 			got.Collector.Headers = nil
+		}
+		if len(got.Collector.Resource) == 0 {
+			got.Collector.Resource = nil
 		}
 		if !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: %+v", tt.env, got)

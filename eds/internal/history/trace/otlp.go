@@ -3,12 +3,14 @@ package trace
 import (
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,8 +23,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// This file implements the subset of OTLP/HTTP JSON that the Tracer needs (see
-// opentelemetry-proto/docs/specification.md). In that encoding, 64-bit numbers are strings and IDs are hexadecimal.
+// This file implements the subset of OTLP/HTTP that the Tracer needs (see
+// opentelemetry-proto/docs/specification.md). In its JSON encoding, 64-bit numbers are strings and IDs are hexadecimal.
 
 const (
 	defaultSendTimeout = 5 * time.Second
@@ -33,10 +35,14 @@ const (
 // Collector describes an OpenTelemetry collector. Its fields correspond to OpenTelemetry's exporter environment
 // variables.
 type Collector struct {
-	URL     string            // The full URL for traces. No path is appended.
-	Headers map[string]string // Added to each request.
-	TLS     certs.Files       // The files are reloaded when they change.
-	Timeout time.Duration     // Limits each request, up to 1 minute. Zero means 5 seconds.
+	URL      string            // The full URL for traces. No path is appended.
+	Headers  map[string]string // Added to each request.
+	TLS      certs.Files       // The files are reloaded when they change.
+	Timeout  time.Duration     // Limits each request, up to 1 minute. Zero means 5 seconds.
+	Protobuf bool              // Whether to send protobuf instead of JSON.
+	Gzip     bool              // Whether to compress each request.
+	// Attributes of the process, which take precedence over the default ones, such as service.name.
+	Resource map[string]string
 }
 
 // Check returns an error, which starts with the URL, if the URL is invalid.
@@ -148,20 +154,51 @@ func formatAddresses(endpoints []ledger.AffectedEndpoint) string {
 	return b.String()
 }
 
+const scopeName = "rollcall"
+
+// resource returns the attributes that describe this EDS server.
+func (t *Tracer) resource() (attributes []attribute) {
+	values := map[string]string{
+		"service.name":        "rollcall-eds",
+		"service.instance.id": t.Self.String(),
+		"service.version":     t.Version,
+	}
+	maps.Copy(values, t.Collector.Resource)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		attributes = append(attributes, stringAttribute(key, values[key]))
+	}
+	return attributes
+}
+
+// encode returns the uncompressed body of a request.
+func (t *Tracer) encode(spans []span) (body []byte, contentType string, err error) {
+	if t.Collector.Protobuf {
+		return encodeProtobuf(t.resource(), spans), "application/x-protobuf", nil
+	}
+	type object map[string]any
+	body, err = json.Marshal(object{"resourceSpans": []object{{
+		"resource":   object{"attributes": t.resource()},
+		"scopeSpans": []object{{"scope": object{"name": scopeName}, "spans": spans}},
+	}}})
+	return body, "application/json", err
+}
+
+func compress(body []byte) []byte {
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, _ = w.Write(body) // Writing to a bytes.Buffer cannot fail.
+	_ = w.Close()
+	return compressed.Bytes()
+}
+
 // send posts spans in one request.
 func (t *Tracer) send(ctx context.Context, spans []span) error {
-	type object map[string]any
-	body, err := json.Marshal(object{"resourceSpans": []object{{
-		"resource": object{
-			"attributes": []attribute{
-				stringAttribute("service.name", "rollcall-eds"), stringAttribute("service.instance.id",
-					t.Self.String()), stringAttribute("service.version", t.Version),
-			},
-		},
-		"scopeSpans": []object{{"scope": object{"name": "rollcall"}, "spans": spans}},
-	}}})
+	body, contentType, err := t.encode(spans)
 	if err != nil {
 		return err
+	}
+	if t.Collector.Gzip {
+		body = compress(body)
 	}
 	client := t.client.Get()
 	if client == nil {
@@ -174,13 +211,16 @@ func (t *Tracer) send(ctx context.Context, spans []span) error {
 	for name, value := range t.Collector.Headers {
 		req.Header.Set(name, value)
 	}
-	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Content-Type", contentType)
+	if t.Collector.Gzip {
+		req.Header.Set("Content-Encoding", "gzip")
+	}
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		return fmt.Errorf("the collector returned %s", resp.Status)
 	}
 	return nil

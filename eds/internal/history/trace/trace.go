@@ -1,4 +1,4 @@
-// Package trace exports a trace of each endpoint change to an OpenTelemetry collector, using OTLP/HTTP with JSON. A
+// Package trace exports a trace of each endpoint change to an OpenTelemetry collector, using OTLP/HTTP. A
 // trace runs from the member's gossip message to the acknowledgements of the slowest clients. The package only reads
 // Snapshots and acknowledgements, and never delays the EDS server.
 package trace

@@ -2,7 +2,9 @@ package trace
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
 	"io"
@@ -12,11 +14,14 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -119,6 +124,53 @@ func TestTracesAreSentWithHeadersToACollectorWithACAOfItsOwn(t *testing.T) {
 	tracer.Files.Poll()
 	if err := tracer.send(t.Context(), tracer.spans(change())); err != nil || got != "/own edge" {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// protobufField returns the last value at a path of field numbers, without its length or tag.
+func protobufField(message []byte, path ...protowire.Number) []byte {
+	for _, wanted := range path {
+		var value []byte
+		for len(message) > 0 {
+			number, kind, tagLength := protowire.ConsumeTag(message)
+			_, _, length := protowire.ConsumeField(message)
+			if number == wanted {
+				if value = message[tagLength:length]; kind == protowire.BytesType {
+					value, _ = protowire.ConsumeBytes(value)
+				}
+			}
+			message = message[length:]
+		}
+		message = value
+	}
+	return message
+}
+
+func TestTracesAreSentAsCompressedProtobufToACollectorThatAnswers202(t *testing.T) {
+	var header http.Header
+	var body []byte
+	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if plain, err := gzip.NewReader(r.Body); err == nil {
+			header = r.Header
+			body, _ = io.ReadAll(plain)
+		}
+		w.WriteHeader(http.StatusAccepted)
+	}))
+	defer collector.Close()
+	to := Collector{URL: collector.URL, Protobuf: true, Gzip: true, Resource: map[string]string{"site": "berlin"}}
+	tracer := tracerWithUpdates(Options{Collector: to})
+	spans := tracer.spans(change())
+	if err := tracer.send(t.Context(), spans); err != nil {
+		t.Fatal(err)
+	}
+	root, sent := spans[len(spans)-1], protobufField(body, 1, 2, 2)
+	end, _ := protowire.ConsumeFixed64(protobufField(sent, 8))
+	got := []string{
+		header.Get("Content-Type"), header.Get("Content-Encoding"), string(protobufField(body, 1, 1, 1, 2, 1)),
+		hex.EncodeToString(protobufField(sent, 1)), string(protobufField(sent, 5)), strconv.FormatUint(end, 10),
+	}
+	if want := []string{"application/x-protobuf", "gzip", "berlin", root.Trace, root.Name, root.End}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
