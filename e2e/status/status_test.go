@@ -10,6 +10,8 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -60,6 +62,22 @@ func TestEnvoyRunSaysWhatItWaitsFor(t *testing.T) {
 	listen, admin := harness.FreePort(t), harness.FreePort(t)
 	p := h.StartRollcall(t.TempDir(), "envoy", "run", "--eds", h.Addresses.HTTP, "--envoy", harness.EnvoyPath, "--listen", localfleet.LoopbackAddr(listen), "--admin", localfleet.LoopbackAddr(admin))
 	harness.AwaitLog(t, p, "Envoy is waiting for endpoints from the EDS server "+h.Addresses.HTTP+": this is an HTTP port (set --eds to the gRPC port")
+}
+
+func TestDoctorWithoutAServiceChecksTheMachine(t *testing.T) {
+	harness.Parallel(t)
+	const server, web, desk = "10.0.0.5", "10.0.0.7", "10.0.0.9"
+	j := lan.New(t, server, web, desk)
+	eds := j.StartFirstServer(server, "rollcall eds --ip "+server)
+	j.Script(web, j.Script(server, "rollcall invite"))
+	j.Script(desk, j.Script(server, "rollcall invite --role operator"))
+	j.AssertOutput(web, "rollcall doctor", "with the role upstream", server+":8080 responds", "accept the endpoint", "nothing is wrong")
+	j.AssertOutput(desk, "rollcall doctor", "with the role operator", server+":8080 responds", "nothing is wrong")
+	if out := j.Script(server, "rollcall services; rollcall status"); strings.Contains(out, "doctor") {
+		t.Errorf("the check has left a trace:\n%s", out)
+	}
+	must.NoError(t, eds.Stop(harness.Context(t)))
+	j.RequireResult(desk, "rollcall doctor", server+":8080 does not respond", "exit code 5")
 }
 
 func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {

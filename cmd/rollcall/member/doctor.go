@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,14 +50,21 @@ gossip pool has an EDS server, and whether that server accepts the endpoint's ad
 keys within its limits. It also detects an application that listens only on 127.0.0.1, and
 a firewall that blocks the gossip port.
 
+Without --service, it checks the machine: its certificate, whether it reaches every EDS
+server, and whether they would accept an endpoint from it.
+
 The exit code is 5 if there is a problem.`,
-		Example: `  rollcall doctor --config /etc/rollcall/web.yaml
+		Example: `  rollcall doctor
+  rollcall doctor --config /etc/rollcall/web.yaml
   rollcall doctor --service db --address 127.0.0.1:5432
   rollcall doctor --service legacy --address 10.0.0.9:80 --health /status --join 10.0.0.5`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := cli.Required(c, "service"); err != nil {
-				return err
+				if port != 0 {
+					return err
+				}
+				return opterr.Rename(diagnoseMachine(c, &flags, address), poolFlagByOption)
 			}
 			if port == 0 {
 				if err := cli.Required(c, "address"); err != nil {
@@ -106,37 +112,48 @@ func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 		"or 10.0.0.7 and --port 9000", address, port)
 }
 
-// diagnose implements `rollcall doctor`. It runs the health check once, registers e as unhealthy for a few seconds to
-// see whether an EDS server accepts it, and prints the results.
-func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
+// diagnose implements `rollcall doctor` for an application. It runs the health check once, and tries a registration.
+func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) error {
 	health, healthErr := runHealthCheck(ctx, e)
-	listenErr := run.CheckListenAddress(ctx, e.Address)
-	reg, err := registerTrial(ctx, e)
+	printRow(out, "health check", health)
+	s, err := diagnoseRegistration(ctx, out, e, run.CheckListenAddress(ctx, e.Address), healthErr)
 	if err != nil {
 		return err
-	}
-	defer func() { err = errors.Join(err, reg.Close()) }()
-	s := awaitAdmission(ctx, reg.Status)
-	// The endpoint was announced as unhealthy on purpose, so do not report that as a problem.
-	s.Health = fleet.Healthy
-	problem := firstProblem(s, listenErr, healthErr)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "health check\t%s\n", health)
-	fmt.Fprintf(w, "gossip key\t%s\n", ifElse(s.Encrypted, "given", "none"))
-	fmt.Fprintf(w, "service key\t%s\n", ifElse(s.Signed, "given", "none"))
-	fmt.Fprintf(w, "pool\t%s\n", ifElse(s.Joined,
-		fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
-	fmt.Fprintf(w, "EDS servers\t%s\n", describeServers(s))
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	if problem != "" {
-		return cli.ExitError{Code: cli.ExitProblem, Cause: errors.New(problem)}
 	}
 	_, err = fmt.Fprintf(out,
 		"nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err
 }
+
+// diagnoseRegistration registers e as unhealthy for a few seconds to see whether an EDS server accepts it, and prints the
+// results. It returns the problem to fix first, which may be listenErr or healthErr.
+func diagnoseRegistration(
+	ctx context.Context,
+	out io.Writer,
+	e run.Endpoint,
+	listenErr, healthErr error,
+) (s upstream.Status, err error) {
+	reg, err := registerTrial(ctx, e)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, reg.Close()) }()
+	s = awaitAdmission(ctx, reg.Status)
+	// The endpoint was announced as unhealthy on purpose, so do not report that as a problem.
+	s.Health = fleet.Healthy
+	printRow(out, "gossip key", ifElse(s.Encrypted, "given", "none"))
+	printRow(out, "service key", ifElse(s.Signed, "given", "none"))
+	printRow(out, "pool", ifElse(s.Joined,
+		fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
+	printRow(out, "EDS servers", describeServers(s))
+	if problem := firstProblem(s, listenErr, healthErr); problem != "" {
+		return s, cli.ExitError{Code: cli.ExitProblem, Cause: errors.New(problem)}
+	}
+	return s, nil
+}
+
+// printRow prints a result as soon as it is known, because the next may take seconds.
+func printRow(out io.Writer, label, result string) { fmt.Fprintf(out, "%-12s  %s\n", label, result) }
 
 // registerTrial registers e as unhealthy, and marks it as a trial so that it does not become part of its service.
 func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration, error) {
