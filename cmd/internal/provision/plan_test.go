@@ -232,7 +232,7 @@ func TestRefusalsSayWhatIsInTheWay(t *testing.T) {
 		"port 443 is in use by nginx (process 7, nginx.service)": {emptyMachine(), func(m *machine) {
 			m.listeners = []listener{{netip.AddrPortFrom(private, 443), "7", "nginx", "nginx"}}
 		}, domain},
-		"port 8080 is in use by docker-proxy (process 8), but rollcall-eds needs it: remove the container": {emptyMachine(), func(m *machine) {
+		"port 8080 is in use by docker-proxy (process 8), but rollcall-eds needs it: publish the container on another port (`docker ps` or `podman ps` shows which one it is), or give the EDS server another port": {emptyMachine(), func(m *machine) {
 			m.listeners = []listener{{netip.MustParseAddrPort("0.0.0.0:8080"), "8", "docker-proxy", ""}}
 		}, Request{}},
 		"running:\n    ip: 10.0.0.5":     {onLoopback, func(m *machine) { m.eds.isEdited = true }, Request{IP: private}},

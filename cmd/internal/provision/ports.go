@@ -59,7 +59,7 @@ func checkFree(listeners []listener, unit string, addr netip.AddrPort) error {
 	for _, l := range listeners {
 		overlaps := l.addr.Addr() == addr.Addr() || l.addr.Addr().IsUnspecified() || addr.Addr().IsUnspecified()
 		if l.addr.Port() == addr.Port() && overlaps && l.unit != unit {
-			return fmt.Errorf("port %d is in use by %s, but %s needs it: %s", addr.Port(), l.holder(), unit, l.advice())
+			return fmt.Errorf("port %d is in use by %s, but %s needs it: %s", addr.Port(), l.holder(), unit, l.advice(unit))
 		}
 	}
 	return nil
@@ -76,9 +76,14 @@ func (l listener) holder() string {
 	}
 }
 
-func (l listener) advice() string {
+// advice says how to make room for unit. Only the EDS server's ports are a matter of choice, because callers expect Envoy's.
+func (l listener) advice(unit string) string {
+	advice := "stop it, or move it to another port"
 	if slices.Contains([]string{"docker-proxy", "dockerd", "conmon", "rootlessport"}, l.program) {
-		return "remove the container that publishes it, which `docker ps` or `podman ps` shows"
+		advice = "publish the container on another port (`docker ps` or `podman ps` shows which one it is)"
 	}
-	return "stop it, or move it to another port"
+	if unit == "rollcall-eds" {
+		advice += ", or give the EDS server another port (see docs/getting-started/troubleshooting.md#port-8080-is-in-use)"
+	}
+	return advice
 }

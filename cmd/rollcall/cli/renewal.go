@@ -12,6 +12,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
 )
 
 // startupRenewalTimeout is how long a long-running command waits for a renewal before it starts without one.
@@ -81,8 +82,23 @@ func WarnIfSystemDirIsUnreadable(c *cobra.Command) {
 }
 
 func warnUnreadable(c *cobra.Command, err error) {
+	dir := MachineDir(c)
+	// Find skips the system-wide directory if it cannot be read, so the error is about that one unless dir has its own.
+	isSystemDir := dir.IsSystem() || dir.CheckReadable() == nil
 	flagLogger(c).Warn("the machine directory cannot be read; continuing as if this machine had not joined",
-		"err", err, "do", "run the command as the user who joined, or pass --joined none")
+		"err", err, "do", accessAdvice(isSystemDir, systemd.IsInUnit()))
+}
+
+// accessAdvice says how a process gets access to a machine directory. The system-wide one belongs to the group rollcall.
+func accessAdvice(isSystemDir, isInUnit bool) string {
+	switch {
+	case isSystemDir && isInUnit:
+		return "add SupplementaryGroups=rollcall to the unit's [Service] section, or pass --joined none"
+	case isSystemDir:
+		return "run the command with sudo or as a member of the group rollcall, or pass --joined none"
+	default:
+		return "run the command as the user who joined, or pass --joined none"
+	}
 }
 
 // renewBeforeStart renews the machine before a long-running command starts, if it has not been renewed lately or has
