@@ -45,7 +45,7 @@ func TestRequestsStayInTheZoneWhileItsEndpointsLeave(t *testing.T) {
 	h.Rollcall("drain", "--tag", "leaves=yes")
 	h.AwaitUpstreams(stay[:2]...)
 	for _, a := range h.AssertNoFailures(load) {
-		if a.Body == other.ID {
+		if a.ID() == other.ID {
 			t.Fatalf("a request left the zone")
 		}
 	}

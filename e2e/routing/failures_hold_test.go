@@ -27,7 +27,7 @@ func TestHeldRequestIsLoggedWithoutAnEndpoint(t *testing.T) {
 	holdUntil := func(service string, end func(), requests ...string) {
 		only := h.AddUpstream("--service", service)
 		h.Rollcall("set", service, "--hold", "60s", "--wait")
-		h.AwaitProxied(service, "/", http.StatusOK, only.ID)
+		h.AwaitProxied(service, "/", http.StatusOK, only.ID+"\n")
 		must.NoError(t, only.Stop(harness.Context(t)))
 		var callers sync.WaitGroup
 		defer callers.Wait()

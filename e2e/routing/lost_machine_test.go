@@ -90,7 +90,7 @@ func assertEnvoyServesDespite(t *testing.T, onGetfd uint32) {
 	useOldKernel(h, onGetfd)
 	proxy := h.AddDynamicEnvoy(envoy.DeltaADS)
 	harness.AwaitLog(t, proxy, warning)
-	h.AwaitProxied(h.Service, "/", http.StatusOK, u.ID)
+	h.AwaitProxied(h.Service, "/", http.StatusOK, u.ID+"\n")
 	must.NoError(t, proxy.Stop(harness.Context(t)))
 	if log := proxy.Log(); strings.Count(log, warning) != 1 || strings.Contains(log, "core dumped") {
 		t.Errorf("want one warning and no core dump:\n%s", log)
@@ -104,7 +104,7 @@ func TestEnvoyServesOnAKernelWithoutTheRetransmitCap(t *testing.T) {
 	h.AddEDS()
 	u := h.AddUpstream()
 	h.AddDynamicEnvoy(envoy.DeltaADS)
-	h.AwaitProxied(h.Service, "/", http.StatusOK, u.ID)
+	h.AwaitProxied(h.Service, "/", http.StatusOK, u.ID+"\n")
 	if hasRetransmitCap(t, localfleet.NewAPI(h.Addresses.Admin)) {
 		t.Errorf("Envoy's configuration has %s", retransmitCap)
 	}

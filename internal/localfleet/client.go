@@ -30,10 +30,11 @@ type Answer struct {
 // ID returns the UUID of the upstream that answered, or "" if no upstream did. The upstreams of a local fleet respond
 // to every request with their UUID as the body.
 func (a Answer) ID() string {
-	if a.Status != http.StatusOK || len(a.Body) != 36 || uuid.Validate(a.Body) != nil {
+	id := strings.TrimSuffix(a.Body, "\n")
+	if a.Status != http.StatusOK || len(id) != 36 || uuid.Validate(id) != nil {
 		return ""
 	}
-	return a.Body
+	return id
 }
 
 // Failure returns nil if an upstream answered with status 200, and otherwise an error that describes the outcome.

@@ -87,7 +87,7 @@ func TestItAnswersWithItsID(t *testing.T) {
 	t.Parallel()
 	r := start(t, hello.Options{Service: upstream.Service{Name: "myservice"}, Listen: loopback})
 	defer r.finish(t)
-	for path, want := range map[string]string{"/": r.id.String(), "/any/path": r.id.String(), "/healthz": "ok"} {
+	for path, want := range map[string]string{"/": r.id.String() + "\n", "/any/path": r.id.String() + "\n", "/healthz": "ok"} {
 		resp, body := r.get(t, path)
 		if resp.StatusCode != 200 || body != want {
 			t.Errorf("%s: %d %q, want 200 %q", path, resp.StatusCode, body, want)
@@ -131,7 +131,7 @@ func TestWhileDrainingItServesButIsNotHealthy(t *testing.T) {
 			t.Fatalf("/healthz: %d %q, want 503 draining", resp.StatusCode, body)
 		}
 	}
-	if resp, body := r.get(t, "/"); resp.StatusCode != 200 || body != r.id.String() {
+	if resp, body := r.get(t, "/"); resp.StatusCode != 200 || body != r.id.String()+"\n" {
 		t.Errorf("/: %d %q, want 200 and the id", resp.StatusCode, body)
 	}
 	for late := time.After(patience); ; { // no Envoy sends requests any more
