@@ -22,6 +22,9 @@ type Crashes struct {
 	// Final is true if the application will not be restarted. The member then leaves the pool, but its endpoint counts
 	// as dead rather than as shut down.
 	Final bool `json:"Final,omitempty"`
+	// BeforeDrain is true if the application has not crashed, but systemd has stopped it before its drain had finished. The
+	// member then leaves the pool normally.
+	BeforeDrain bool `json:"BeforeDrain,omitempty"`
 	// Unit is the systemd unit that runs the member, or "". Sanitise it before displaying it.
 	Unit string `json:"Unit,omitempty"`
 }
@@ -33,7 +36,7 @@ func (c *Crashes) Equal(o *Crashes) bool {
 	}
 	return c.ExitCode == o.ExitCode && c.Restarts == o.Restarts && c.Since.Equal(o.Since) &&
 		c.StartTimedOut == o.StartTimedOut && c.LastCheck == o.LastCheck &&
-		c.NeverHealthy == o.NeverHealthy && c.Final == o.Final && c.Unit == o.Unit
+		c.NeverHealthy == o.NeverHealthy && c.Final == o.Final && c.BeforeDrain == o.BeforeDrain && c.Unit == o.Unit
 }
 
 // IsFinal reports whether the application has crashed and will not be restarted. c may be nil.
@@ -41,3 +44,6 @@ func (c *Crashes) IsFinal() bool { return c != nil && c.Final }
 
 // IsFailedStart reports whether the supervisor has given up on an application that never became healthy. c may be nil.
 func (c *Crashes) IsFailedStart() bool { return c.IsFinal() && c.NeverHealthy }
+
+// IsBeforeDrain reports whether systemd has stopped the application before its drain had finished. c may be nil.
+func (c *Crashes) IsBeforeDrain() bool { return c != nil && c.BeforeDrain }

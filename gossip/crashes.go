@@ -97,7 +97,7 @@ func (ms *memberTable) setCrashes(id uuid.UUID, c *fleet.Crashes, now time.Time)
 	defer ms.mu.Unlock()
 	r := ms.byName[id.String()]
 	isUpstream := r != nil && r.Role == fleet.RoleUpstream
-	if ms.closed || !isUpstream || r.Crashes.IsFinal() {
+	if ms.closed || !isUpstream || isLastReport(r.Crashes) {
 		return
 	}
 	r.crashesAt = now
@@ -108,9 +108,12 @@ func (ms *memberTable) setCrashes(id uuid.UUID, c *fleet.Crashes, now time.Time)
 	}
 }
 
+// isLastReport reports whether the member leaves after sending c, and so cannot repeat it.
+func isLastReport(c *fleet.Crashes) bool { return c.IsFinal() || c.IsBeforeDrain() }
+
 // expireCrashes removes a report that has not been repeated in time. The caller must hold mu.
 func (ms *memberTable) expireCrashes(r *memberRecord, now time.Time) {
-	if r.Crashes != nil && !r.Crashes.Final && now.Sub(r.crashesAt) >= crashReportTTL {
+	if r.Crashes != nil && !isLastReport(r.Crashes) && now.Sub(r.crashesAt) >= crashReportTTL {
 		m := *r.Member
 		m.Crashes = nil
 		ms.replace(r, m)

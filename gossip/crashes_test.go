@@ -53,6 +53,17 @@ func TestCrashReportExpiresUnlessItIsFinal(t *testing.T) {
 	}
 }
 
+func TestReportOfAStopBeforeTheDrainDoesNotExpire(t *testing.T) {
+	ms, n := newTestMembers(t), node(t, 7, fleet.Healthy)
+	id, began := uuid.MustParse(n.Name), time.Now()
+	ms.NotifyJoin(n)
+	ms.setCrashes(id, &fleet.Crashes{BeforeDrain: true}, began)
+	ms.sweep(began.Add(crashReportTTL))
+	if m, _ := ms.find(id); !m.Crashes.IsBeforeDrain() {
+		t.Errorf("the report is %+v", m.Crashes)
+	}
+}
+
 func TestReportOfCrashesSurvivesTheRollbackOfADirectUpdate(t *testing.T) {
 	ms, n := newTestMembers(t), node(t, 7, fleet.Healthy)
 	id := uuid.MustParse(n.Name)

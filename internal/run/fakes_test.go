@@ -19,6 +19,7 @@ import (
 type scenario struct {
 	lives    []programBehavior
 	restart  bool
+	inUnit   bool // whether systemd has started the supervisor
 	register error
 	signals  map[time.Duration]syscall.Signal
 	cancel   time.Duration

@@ -14,6 +14,8 @@ const DefaultReadyTimeout = 20 * time.Second
 // Manager reports an endpoint's state to the service manager (systemd).
 type Manager struct {
 	*systemd.Manager // Nil if there is no service manager.
+	// Whether systemd has started this process. A unit that expects no notifications has no Manager.
+	IsInUnit bool
 
 	// If Serving is set, readiness is reported once every Envoy has the endpoint. Otherwise it is reported on joining
 	// the gossip pool.

@@ -98,7 +98,8 @@ func startProgram(o *Options, nested *nestedRegistrations) (process, error) {
 	if err := o.checkProgram(); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(o.Program[0], o.Program[1:]...)
+	args := withActivatedSockets(o.Program)
+	cmd := exec.Command(args[0], args[1:]...)
 	if o.Stdin != nil {
 		cmd.Stdin = o.Stdin
 	}

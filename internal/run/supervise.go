@@ -75,8 +75,12 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 			lastResult: errors.New("the first health check has not finished yet"),
 		}
 		status := current.run(ctx)
+		s.recordPendingSignals()
 		daemonized := current.hasDaemonized(ctx, status)
 		s.cleanUp(p, status)
+		if current.wasStoppedBySystemd(ctx, status) {
+			s.reportKillMode(status)
+		}
 		if daemonized {
 			current.fatalErr = current.daemonizedError()
 		}

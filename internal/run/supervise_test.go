@@ -44,7 +44,7 @@ func runScenario(t *testing.T, s scenario) (journal []string, code int, err erro
 			Endpoint: Endpoint{
 				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval,
 				HealthTimeout: DefaultHealthTimeout, StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.DiscardHandler),
-				Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
+				Manager: Manager{Manager: systemd.Open(), IsInUnit: s.inUnit, Timeout: DefaultReadyTimeout},
 			},
 			Program: []string{"program"}, Signals: signals, RestartOnFailure: s.restart,
 			StopTimeout: DefaultStopTimeout,

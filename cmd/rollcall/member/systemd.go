@@ -32,5 +32,5 @@ func (s *systemdFlags) add(fs *pflag.FlagSet) {
 
 // open connects to the service manager that started this process. The caller must close the result.
 func (s *systemdFlags) open() run.Manager {
-	return run.Manager{Manager: systemd.Open(), Serving: s.ready == readyServing, Timeout: s.timeout}
+	return run.Manager{Manager: systemd.Open(), IsInUnit: systemd.IsInUnit(), Serving: s.ready == readyServing, Timeout: s.timeout}
 }

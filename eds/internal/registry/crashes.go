@@ -11,7 +11,8 @@ import (
 // crashesOf returns what a member has reported about its application's crashes, or nil. A report about restarts is
 // obsolete once the member that performs them is gone.
 func crashesOf(m *fleet.Member) *fleet.Crashes {
-	if m.Liveness == fleet.Alive || m.Crashes.IsFinal() {
+	isRestarting := m.Liveness == fleet.Alive && !m.Crashes.IsBeforeDrain()
+	if isRestarting || m.Crashes.IsFinal() {
 		return m.Crashes
 	}
 	return nil

@@ -49,6 +49,14 @@ func (m *Manager) Unit() string {
 	if m == nil {
 		return ""
 	}
+	return CurrentUnit()
+}
+
+// IsInUnit reports whether systemd has started this process, or one of its ancestors.
+func IsInUnit() bool { return os.Getenv("INVOCATION_ID") != "" }
+
+// CurrentUnit is like Manager.Unit, but also works in a unit that expects no notifications.
+func CurrentUnit() string {
 	membership, _ := os.ReadFile("/proc/self/cgroup") // Without the file, the unit is unknown.
 	for line := range strings.Lines(string(membership)) {
 		if name := path.Base(strings.TrimSpace(line)); strings.HasSuffix(name, ".service") {
