@@ -77,7 +77,7 @@ func TestDoctorWithoutAServiceChecksTheMachine(t *testing.T) {
 		t.Errorf("the check has left a trace:\n%s", out)
 	}
 	must.NoError(t, eds.Stop(harness.Context(t)))
-	j.RequireResult(desk, "rollcall doctor", server+":8080 does not respond", "exit code 5")
+	j.RequireResult(desk, "rollcall doctor", j.Addr(server)+":8080 does not respond", "exit code 5")
 }
 
 func TestDoctorNamesTheReasonOfARefusal(t *testing.T) {
