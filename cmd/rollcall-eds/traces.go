@@ -91,7 +91,7 @@ func (o otelEnv) resource() map[string]string {
 // within a second.
 func (o otelEnv) warnOfUnsupportedVariables() {
 	ignored := slices.DeleteFunc([]string{
-		"OTEL_CONFIG_FILE", "OTEL_BSP_SCHEDULE_DELAY", "OTEL_BSP_EXPORT_TIMEOUT", "OTEL_BSP_MAX_QUEUE_SIZE",
+		"OTEL_BSP_SCHEDULE_DELAY", "OTEL_BSP_EXPORT_TIMEOUT", "OTEL_BSP_MAX_QUEUE_SIZE",
 		"OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "OTEL_ATTRIBUTE_COUNT_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
 		"OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
 	}, func(name string) bool { return o.word(name) == "" })
@@ -113,6 +113,9 @@ func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 	name, endpointURL := o.lookup("ENDPOINT")
 	if isRequested {
 		endpointURL = cmp.Or(endpointURL, defaultCollector)
+	}
+	if isAllowed && o.word("OTEL_CONFIG_FILE") != "" {
+		o.warn("ignoring OTEL_CONFIG_FILE: configure traces with the variables OTEL_EXPORTER_OTLP_*")
 	}
 	if !isAllowed || endpointURL == "" {
 		return false, "", nil

@@ -26,6 +26,7 @@ func TestVariablesOfOpenTelemetrySayWhereTracesGo(t *testing.T) {
 		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_PROTOCOL=grpc EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf", eds.Options{Traces: collector, Collector: eds.Collector{Protobuf: true}}, ""},
 		{"EXPORTER_OTLP_ENDPOINT=" + collector + " EXPORTER_OTLP_PROTOCOL=http", eds.Options{}, `OTEL_EXPORTER_OTLP_PROTOCOL is "http"`},
 		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=OTLP", eds.Options{Traces: collector}, ""},
+		{"CONFIG_FILE=otel.yaml", eds.Options{}, "OTEL_CONFIG_FILE"},
 		{"TRACES_EXPORTER=otlp", eds.Options{Traces: "http://localhost:4318"}, ""},
 		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_EXPORTER=zipkin", eds.Options{}, "zipkin"},
 		{"EXPORTER_OTLP_ENDPOINT=" + collector + " TRACES_SAMPLER=parentbased_always_off", eds.Options{}, ""},

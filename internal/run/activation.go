@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/activation"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 )
 
@@ -54,11 +55,15 @@ func withActivatedSockets(program []string) []string {
 	return append([]string{"/bin/sh", "-c", `LISTEN_PID=$$ exec "$@"`, "rollcall"}, program...)
 }
 
-// checkActivatedHealth rejects the check tcp for an activated socket.
-func (o *Options) checkActivatedHealth() error {
-	if o.Health.Probe.Kind != fleet.ProbeTCP || !IsActivatedPort(o.Address.Port()) {
+// prepareActivation tells the EDS servers that the endpoint's socket is systemd's, and rejects the check tcp for it.
+func (o *Options) prepareActivation() error {
+	if !IsActivatedPort(o.Address.Port()) {
 		return nil
 	}
-	return opterr.Errorf("with socket activation, %s accepts connections even while the program is down, so the check tcp "+
-		"would always pass: set %s to a path, http, grpc or exec:COMMAND", o.Address, opterr.Name("Health"))
+	if o.Health.Probe.Kind == fleet.ProbeTCP {
+		return opterr.Errorf("with socket activation, %s accepts connections even while the program is down, so the check tcp "+
+			"would always pass: set %s to a path, http, grpc or exec:COMMAND", o.Address, opterr.Name("Health"))
+	}
+	o.Service.Tags = activation.Mark(o.Service.Tags)
+	return nil
 }

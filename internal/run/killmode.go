@@ -2,6 +2,10 @@ package run
 
 import (
 	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/crashloop"
@@ -9,17 +13,33 @@ import (
 )
 
 // wasStoppedBySystemd reports whether the program seems to have got the unit's stop signal too, as it does with systemd's
-// default KillMode. It then exits in an orderly way, although this process has not yet told it to.
+// default KillMode. It then closes its port or exits in an orderly way, although this process has not yet told it to.
 func (a *attempt) wasStoppedBySystemd(ctx context.Context, status exitStatus) bool {
-	exitedUnasked := a.phase <= phaseDraining && !crashloop.IsCrash(status.code)
-	return a.opts.Manager.IsInUnit && a.wasHealthy && a.isStopping(ctx) && exitedUnasked
+	stoppedUnasked := a.phase <= phaseDraining || a.closedPortEarly
+	return a.opts.Manager.IsInUnit && a.wasHealthy && a.isStopping(ctx) && stoppedUnasked && !crashloop.IsCrash(status.code)
+}
+
+// closedPortTimeout limits the delay that hasClosedPort adds to a stop. A local port refuses at once.
+const closedPortTimeout = 100 * time.Millisecond
+
+// hasClosedPort reports whether a program in a unit refuses connections although it was healthy when its drain began.
+func (a *attempt) hasClosedPort(ctx context.Context) bool {
+	if !a.opts.Manager.IsInUnit || a.health.Health != fleet.Healthy {
+		return false
+	}
+	dialer := net.Dialer{Timeout: closedPortTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", a.opts.Address.String())
+	if err == nil {
+		_ = conn.Close() // Nothing was sent.
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // reportKillMode names the remedy in the log, and has the EDS servers name it in the status.
 func (s *supervisor) reportKillMode(status exitStatus) {
 	unit := systemd.CurrentUnit()
-	s.opts.Logger.Warn("program exited before its drain had finished, so requests may have failed", "unit", unit,
-		"do", "add KillMode=mixed to the unit's [Service] section, so that systemd signals only rollcall")
+	s.opts.Logger.Warn("program stopped before its drain had finished, so requests may have failed", "unit", unit,
+		"do", "add KillMode=mixed to the unit's [Service] section and remove any ExecStop=, so that only rollcall stops the program")
 	s.sendCrashes(&fleet.Crashes{ExitCode: status.code, BeforeDrain: true, Unit: unit})
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,6 +20,9 @@ const (
 	machineTrialService = "rollcall-doctor"
 	machineTrialPort    = 9
 )
+
+// unlistedServiceReason is part of the reason that an EDS server gives if it accepts only the services that have keys.
+const unlistedServiceReason = "has no key in --service-keys"
 
 // diagnoseMachine implements `rollcall doctor` without a service. It checks what all of the machine's processes depend on.
 // address is the machine's IP address, or "" for loopback.
@@ -39,7 +43,10 @@ func diagnoseMachine(c *cobra.Command, flags *programFlags, address string) erro
 			return err
 		}
 		defer stop()
-		if _, err := diagnoseRegistration(ctx, out, e, nil, nil); err != nil {
+		s, err := diagnoseRegistration(ctx, out, e, nil, nil)
+		if strings.Contains(s.Refused, unlistedServiceReason) {
+			printRow(out, "", "that is expected, because every service in this fleet needs a key")
+		} else if err != nil {
 			return err
 		}
 	}

@@ -18,8 +18,8 @@ func (s *statusBuilder) checkKillModes(in Input) {
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Since:   m.Since,
-			Text: fmt.Sprintf("%s: %s exited before its drain had finished %s ago, so requests may have failed; add "+
-				"KillMode=mixed to the [Service] section of %s on that machine, so that systemd signals only rollcall",
+			Text: fmt.Sprintf("%s: %s stopped %s ago, before its drain had finished, so requests may have failed; add "+
+				"KillMode=mixed to the [Service] section of %s on that machine, and remove any ExecStop=",
 				m.Service, m.Endpoint.Addr, roundDuration(in.Now.Sub(m.Since)),
 				cmp.Or(sanitize.Clean(m.Crashes.Unit), "its unit")),
 		})

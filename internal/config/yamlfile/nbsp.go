@@ -12,10 +12,10 @@ import (
 const nbsp = '\u00a0'
 
 // nbspAsSyntax matches an unquoted scalar that has swallowed indentation or a separator.
-var nbspAsSyntax = regexp.MustCompile(`^-?\x{a0}|:\x{a0}|\s\x{a0}+$`)
+var nbspAsSyntax = regexp.MustCompile(`^-?\x{a0}|:\x{a0}|\s\x{a0}+($|#)`)
 
 // parseRepairingNBSP is like parseRepairingComments, but accepts non-breaking spaces as indentation and after a separator.
-// Those inside a value stay.
+// Those inside a value stay, except where such a file is ambiguous: at the start of a line, and before a # outside quotes.
 //
 // To learn which are inside a value, it parses two copies, with spaces and with tabs in their place. Both are white space to
 // the syntax, so the values of the two copies differ exactly where they had a non-breaking space.

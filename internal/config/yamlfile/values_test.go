@@ -87,6 +87,7 @@ func TestNonBreakingSpacesInValuesStay(t *testing.T) {
 
 func TestALineOfNonBreakingSpacesIsEmpty(t *testing.T) {
 	wantScalars(t, "a: b\n \u00a0\nc: d\n\u00a0\n", "a", "b", "c", "d")
+	wantScalars(t, "a: b\n \u00a0# a comment\n", "a", "b")
 }
 
 func TestEveryLineMayHaveACommentWithoutASpace(t *testing.T) {
