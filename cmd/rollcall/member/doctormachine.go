@@ -44,9 +44,13 @@ func diagnoseMachine(c *cobra.Command, flags *programFlags, address string) erro
 		}
 		defer stop()
 		s, err := diagnoseRegistration(ctx, out, e, nil, nil)
-		if strings.Contains(s.Refused, unlistedServiceReason) {
+		switch {
+		case strings.Contains(s.Refused, unlistedServiceReason):
 			printRow(out, "", "that is expected, because every service in this fleet needs a key")
-		} else if err != nil {
+		case err != nil && !s.Joined:
+			printRow(out, "", "check that one runs at "+strings.Join(flags.pool.Join, " or "))
+			return err
+		case err != nil:
 			return err
 		}
 	}
@@ -65,7 +69,7 @@ func checkMachineDir(ctx context.Context, out io.Writer, dir joinclient.Dir) (jo
 		return "", fmt.Errorf("this user cannot read the machine directory, so run the command with sudo: %w", unreadable)
 	}
 	if !dir.Joined() {
-		printRow(out, "machine", "has not joined a fleet")
+		printRow(out, "machine", "has run neither rollcall init nor rollcall join")
 		return "", nil
 	}
 	settings, err := dir.Settings()

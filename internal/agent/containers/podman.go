@@ -55,7 +55,6 @@ func (w *watcher) nextPodmanPoll() <-chan time.Time {
 // pollPodman marks the containers that Podman is stopping. After a failure it leaves the rest to the next poll, so that an
 // engine that hangs delays events by one timeout at most.
 func (w *watcher) pollPodman(ctx context.Context) {
-	survivors := make(map[string]bool)
 	for id := range w.watched {
 		askedAt := time.Now()
 		state, ok := w.podman.readState(ctx, w.engine, id)
@@ -65,10 +64,29 @@ func (w *watcher) pollPodman(ctx context.Context) {
 		if state.Status == "stopping" {
 			w.sendChange(ctx, func(t *containerTable) { t.recordStopping(id, askedAt, time.Now()) })
 		}
-		hasSurvived := state.Status == "running" && state.StoppedByUser
-		survivors[id] = hasSurvived || (state.StoppedByUser && w.podman.survivors[id])
+		if state.Status == "running" {
+			w.podman.survivors[id] = state.StoppedByUser
+		}
 	}
-	w.podman.survivors = survivors
+}
+
+// forgetRemoved forgets the survivors that are not in the list of all containers.
+func (p *podmanStops) forgetRemoved(list []containerSummary) {
+	kept := make(map[string]bool)
+	for _, c := range list {
+		if p.survivors[c.ID] {
+			kept[c.ID] = true
+		}
+	}
+	p.survivors = kept
+}
+
+// onProcessExit asks at once why a container has exited, because --rm or a restart erases the answer before Podman's event
+// has been handled.
+func (w *watcher) onProcessExit(ctx context.Context, id string) {
+	if at := time.Now(); w.wasStoppedByPodman(ctx, id) {
+		w.sendChange(ctx, func(t *containerTable) { t.recordStop(id, at) })
+	}
 }
 
 // wasStoppedByPodman reports whether the exit of a container was requested. An application can exit between two polls.

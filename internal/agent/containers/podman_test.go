@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"sync"
 	"testing"
 	"time"
@@ -60,7 +61,8 @@ func TestAnExitBetweenTwoPollsIsAStopOnlyIfPodmanCausedIt(t *testing.T) {
 			setState := f.servePodmanState()
 			f.run(here, "web", os.Getpid())
 			exits := make(chan containers.Exit, 10)
-			options := f.options(io.Discard)
+			options, refresh := f.options(io.Discard), make(chan chan<- struct{})
+			options.Refresh = refresh
 			options.OnExits = func(all []containers.Exit) { exits <- all[0] }
 			ctx, cancel := context.WithCancel(t.Context())
 			var watching sync.WaitGroup
@@ -72,14 +74,51 @@ func TestAnExitBetweenTwoPollsIsAStopOnlyIfPodmanCausedIt(t *testing.T) {
 			setState("exited", tt.stoppedByUser)
 			f.Set(here, map[string]any{"State.Pid": 0, "State.Status": "exited", "State.ExitCode": 1})
 			f.sendEvent(here, "die", nil)
-			for exit := range exits {
-				if exit.Code == 1 {
-					if exit.Stopped != tt.want {
-						t.Errorf("the exit is %+v", exit)
-					}
-					return
-				}
+			exit := <-exits
+			// A resync inspects the container again, and must come to the same conclusion.
+			for range 2 {
+				done := make(chan struct{})
+				refresh <- done
+				<-done
+			}
+			for len(exits) > 0 {
+				exit = <-exits
+			}
+			if exit.Code != 1 || exit.Stopped != tt.want {
+				t.Errorf("the exit is %+v", exit)
 			}
 		})
+	}
+}
+
+func TestAStopIsRecognizedBeforePodmanRemovesTheContainer(t *testing.T) {
+	f := newFakeEngine(t)
+	setState := f.servePodmanState()
+	process := exec.CommandContext(t.Context(), "sleep", "600")
+	if err := process.Start(); err != nil {
+		t.Fatal(err)
+	}
+	f.run(here, "web", process.Process.Pid)
+	stopped := make(chan struct{}, 1)
+	options := f.options(io.Discard)
+	options.OnExits = func(all []containers.Exit) {
+		if all[0].Stopped {
+			stopped <- struct{}{}
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() { containers.Watch(ctx, options, func([]containers.Endpoint, []containers.Refusal) {}) })
+
+	setState("exited", true)
+	f.Remove(here)
+	_ = process.Process.Kill()
+	_ = process.Wait()
+	select {
+	case <-stopped:
+	case <-time.After(20 * time.Second):
+		t.Error("the exit counts as a crash")
 	}
 }

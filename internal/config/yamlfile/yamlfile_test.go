@@ -69,6 +69,8 @@ func TestMistakesAreExplained(t *testing.T) {
 		"```yaml\na: [b]\n```":         "line 1: the line with ``` is a Markdown code fence",
 		"a: [b]\n```":                  "line 2: the line with ``` is a Markdown code fence",
 		"// all\n{\n\"a\": [\"b\"]\n}": "line 1: a comment begins with #",
+		"// all\n{\"a\":[\"b\"]}":      "line 1: a comment begins with #",
+		"a: [[::1]:9001]":              "line 1: an IPv6 address that begins with [",
 		"a: [b]\n*: [c]":               "line 2: a string that begins with * must be quoted",
 		"a: [b]\nc: [*]":               "line 2: a string that begins with * must be quoted",
 		"a: [b]\nc: [*.example.org]":   "line 2: a string that begins with * must be quoted",
