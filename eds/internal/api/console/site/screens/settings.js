@@ -69,7 +69,7 @@ function changesOf({ settings, before, values }) {
  */
 function addAccessFields(form) {
   const at = form.settings.findIndex(({ name }) => name === 'forward_auth') + 1
-  form.settings = form.settings.toSpliced(at, 0, ...accessFields.map((name) => ({ name, value: 'off', source: 'default' })))
+  form.settings.splice(at, 0, ...accessFields.map((name) => ({ name, value: 'off', source: 'default' })))
   const list = accessListOf(form.before.forward_auth)
   if (!list) return
   form.before = { ...form.before, forward_auth: 'users and allow' }
