@@ -109,6 +109,7 @@ def override_host(r: Requests) -> None:
     r.ask("PATCH", HOST, {"none": 1}, name="PATCH a host with an unknown field")
     r.ask("GET", "/overrides/OVERRIDE")
     r.ask("DELETE", "/overrides/OVERRIDE?reason=done")
+    r.ask("DELETE", HOST, name="DELETE the permanent force that has returned")
     r.ask("DELETE", HOST, name="DELETE a host without an override")
     r.ask("PATCH", "/edsservice/users/hosts/ID?wait=acked&timeout=100ms", {"load_balancing_weight": 3})
     r.ask("DELETE", f"{HOST}?reason=done")

@@ -59,6 +59,7 @@ func TestOperatorsRouteMovesRequestsWithoutAFailure(t *testing.T) {
 			h.AwaitServiceUpstreams("shop", old, next)
 			h.Rollcall("route", "set", "shop", "shop-next")
 			h.AwaitServiceUpstreams("shop", next)
+			h.Rollcall("route", "rm", "shop")
 			h.Rollcall("route", "set", "shop", "shop-next", "--for", "1s")
 			h.AwaitServiceUpstreams("shop", old) // by itself
 			h.AssertNoFailures(load)

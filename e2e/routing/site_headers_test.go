@@ -54,7 +54,9 @@ func TestResponseHeadersArriveAsWritten(t *testing.T) {
 		}
 		file := filepath.Join(t.TempDir(), "fleet.yaml")
 		must.NoError(t, os.WriteFile(file, []byte(exported), 0o600))
-		s.AwaitOutput(2, []string{"headers would expire"}, "set", "shop", "--compress", "--for", "1h")
+		s.Rollcall("set", "shop", "--compress", "--for", "1h")
+		s.Rollcall("undo", "shop", "--all", "--temporary", "--wait")
+		assertHeaders(t, "after a temporary setting", s.get("https://example.org/").Header, want)
 		s.AwaitOutput(0, []string{"\n  - X-Share: 100%\n", "\n  + X-Share: 99%\n"}, "set", "shop", "--headers", "X-Share: 99%", "--dry-run")
 		s.Rollcall("set", "shop", "--headers", "auto", "--wait")
 		assertHeaders(t, "after auto", s.get("https://example.org/").Header, map[string]string{"X-Share": ""})
