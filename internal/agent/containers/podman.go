@@ -3,7 +3,10 @@ package containers
 import (
 	"context"
 	"errors"
+	"strconv"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/crashloop"
 )
 
 // Podman sends no event when it begins to stop a container, so the watcher polls for that. A request costs Podman about 2 ms of
@@ -93,4 +96,11 @@ func (w *watcher) onProcessExit(ctx context.Context, id string) {
 func (w *watcher) wasStoppedByPodman(ctx context.Context, id string) bool {
 	state, _ := w.podman.readState(ctx, w.engine, id)
 	return state.StoppedByUser && !w.podman.survivors[id]
+}
+
+// isOrderlyPodmanExit reports whether e is Podman's event about an exit whose code is not that of a crash. If Podman has removed
+// the container, or fails to inspect it because it is doing so, that is the only remaining sign of a stop.
+func (e event) isOrderlyPodmanExit() bool {
+	code, err := strconv.Atoi(e.Actor.Attributes["containerExitCode"])
+	return (e.Action == "die" || e.Action == "died") && err == nil && !crashloop.IsCrash(code)
 }

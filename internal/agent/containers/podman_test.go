@@ -122,3 +122,33 @@ func TestAStopIsRecognizedBeforePodmanRemovesTheContainer(t *testing.T) {
 		t.Error("the exit counts as a crash")
 	}
 }
+
+func TestTheExitCodeDecidesIfPodmanHasAlreadyRemovedTheContainer(t *testing.T) {
+	for code, want := range map[string]bool{"0": true, "143": true, "1": false, "137": false} {
+		f := newFakeEngine(t)
+		f.run(here, "web", os.Getpid())
+		exits, refresh := make(chan containers.Exit, 10), make(chan chan<- struct{})
+		options := f.options(io.Discard)
+		options.Refresh, options.OnExits = refresh, func(all []containers.Exit) { exits <- all[0] }
+		resync := func() {
+			done := make(chan struct{})
+			refresh <- done
+			<-done
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var watching sync.WaitGroup
+		watching.Go(func() { containers.Watch(ctx, options, func([]containers.Endpoint, []containers.Refusal) {}) })
+		resync()
+		f.Remove(here)
+		f.sendEvent(here, "die", map[string]string{"containerExitCode": code})
+		exit := <-exits
+		for resync(); len(exits) > 0; {
+			exit = <-exits
+		}
+		if exit.Stopped != want {
+			t.Errorf("with the code %s, the exit is %+v", code, exit)
+		}
+		cancel()
+		watching.Wait()
+	}
+}
