@@ -5,7 +5,7 @@ import { addressOf, byName, conditionOf } from './words.js'
 
 /** @typedef {{ name: string, key?: string, joined: string, ip_address: string, role: string, until: string, revoked?: string, left?: string }} Machine */
 /** @typedef {{ ip_address: string, port: number, state: string, served: boolean, tags: Record<string, string> }} Host */
-/** @typedef {{ id: string, selector?: Record<string, string> }} Override */
+/** @typedef {{ id: string, until?: string, selector?: Record<string, string> }} Override */
 /**
  * A place is something that can be drained as a whole: a zone, a machine, or an IP address with no known machine.
  * @typedef {object} Place
