@@ -52,6 +52,7 @@ func TestMistakenAccessListsAreRefusedWithTheCommandThatWasMeant(t *testing.T) {
 		`{"allow":[]}`:                             "rollcall set wiki --allow auto",
 		`{"users":""}`:                             "rollcall set wiki --users auto",
 		`{"users":null}`:                           "rollcall set wiki --forward-auth auto",
+		`{"users":"bob:new"}`:                      "rollcall set wiki --users ann,bob:new",
 		`{"users":7}`:                              "not a list of strings",
 		`{"users":"ann,ann:new"}`:                  "listed twice",
 		`{"users":"ann:hunter2"}`:                  "rollcall generates the passwords",

@@ -117,6 +117,9 @@ func (e *AccessEdit) Resolve(p Patch, prev override.Override) (Patch, error) {
 		next.Networks = e.given.Networks
 	}
 	if e.setsUsers {
+		if err := e.checkRenewalRevokesNobody(was); err != nil {
+			return nil, err
+		}
 		next.Users = maps.Clone(e.given.Users)
 		for name := range next.Users {
 			if hash, exists := was.Users[name]; exists && !slices.Contains(e.renewed, name) {
@@ -131,6 +134,18 @@ func (e *AccessEdit) Resolve(p Patch, prev override.Override) (Patch, error) {
 	p = maps.Clone(p)
 	p.replaceListFields(next)
 	return p, nil
+}
+
+// checkRenewalRevokesNobody refuses a list that only asks for new passwords, but leaves out other users. Its author probably
+// does not know that the list replaces all users, and the others' passwords could not be brought back.
+func (e *AccessEdit) checkRenewalRevokesNobody(was fleet.AccessList) error {
+	omitted := slices.DeleteFunc(was.UserNames(), func(name string) bool { return slices.Contains(e.renewed, name) })
+	if len(e.renewed) == 0 || len(e.renewed) < len(e.given.Users) || len(omitted) == 0 {
+		return nil
+	}
+	whole := append(omitted, strings.Join(e.renewed, ":new,")+":new")
+	return fmt.Errorf("users replaces the whole list, so this would also revoke the other users: to keep them, run `%s`; "+
+		"to revoke them, first run `%s`", e.command(fieldUsers, strings.Join(whole, ",")), e.command(fieldUsers, strings.Join(e.renewed, ",")))
 }
 
 // NewPasswords returns the passwords that the edit has put into the stored override, by user.
