@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // setReason returns an edit that stores an override of any kind, which its reason identifies.
@@ -243,5 +246,60 @@ func TestEachServerAuditsTheEndOfATemporaryOverrideOnce(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func setSettings(s ServiceSettings, until time.Time) Edit {
+	return Edit{Key: settingsKey, NamesExtraSetting: s.Hold != "", Change: func(Override, bool) (Override, error) {
+		return Override{ServiceSettings: s, Until: until}, nil
+	}}
+}
+
+func TestTemporarySettingsNeverCoverARestrictionThatTheirServerHasMissed(t *testing.T) {
+	for _, restriction := range []fleet.HTTPSettings{{ForwardAuth: "gate/check"}, {Internal: "true"}} {
+		for _, brief := range []fleet.HTTPSettings{{Hold: "10s"}, {Sticky: "true"}, {Hold: "10s", Sticky: "true"}} {
+			dbs, clock := newDBPool(t, 2), &fakeClock{epoch}
+			a, b := openAt(t, dbs, 0, clock), openAt(t, dbs, 1, clock)
+			applyEdit(t, a, setSettings(ServiceSettings{HTTPSettings: restriction}, time.Time{}))
+			clock.at = epoch.Add(time.Second)
+			applyEdit(t, b, setSettings(ServiceSettings{HTTPSettings: brief}, epoch.Add(time.Hour)))
+			exchangeAll(t, a, b)
+			for _, s := range []*Store{a, b} {
+				if o, _ := s.Get(settingsKey.ID()); o.ForwardAuth != restriction.ForwardAuth || o.Internal != restriction.Internal || o.IsTemporary() {
+					t.Errorf("%+v and then %+v give %q until %v", restriction, brief, o.Describe(), o.Until)
+				}
+			}
+			if a.Digest() != b.Digest() {
+				t.Error("the digests differ")
+			}
+		}
+	}
+}
+
+func TestServerThatStoredATemporaryOverrideBeforeItsUpgradeLeavesThePermanentOne(t *testing.T) {
+	for _, e := range []Edit{revokeTemporary(siteKey), setReason(siteKey, "later", epoch.Add(2*time.Hour))} {
+		dbs, clock := newDBPool(t, 2), &fakeClock{epoch}
+		a, b := openAt(t, dbs, 0, clock), openAt(t, dbs, 1, clock)
+		applyEdit(t, a, setReason(siteKey, "shop", time.Time{}))
+		applyEdit(t, a, setReason(siteKey, "sorry", epoch.Add(time.Hour)))
+		stored, _ := a.Get(siteKey.ID())
+		stored.Then, stored.Basis = nil, nil
+		sendOverWire(t, []Override{stored}, b)
+
+		clock.at = epoch.Add(time.Second)
+		applyEdit(t, b, e)
+		exchangeAll(t, a, b)
+		clock.at = epoch.Add(3 * time.Hour)
+		if atA, atB := activeReason(t, a, siteKey), activeReason(t, b, siteKey); atA != "shop" || atB != "shop" {
+			t.Errorf("after the edit by %s, the servers have %q and %q", e.Actor, atA, atB)
+		}
+	}
+}
+
+func TestLengthIncludesTheAccessList(t *testing.T) {
+	var o Override
+	o.ForwardAuth = fleet.AccessListMarker + strings.Repeat("x", 30_000)
+	if o.Length() < len(o.ForwardAuth) {
+		t.Errorf("the length is %d", o.Length())
 	}
 }
