@@ -462,3 +462,15 @@ func BenchmarkDecideWithOverrides(b *testing.B) {
 		})
 	}
 }
+
+func TestRestoredOverrideKeepsItsPlaceAmongTheOthers(t *testing.T) {
+	everywhere := override.Selection{}
+	restored := &override.Override{State: override.Force, Stamp: replica.Stamp{Wall: 3}, Basis: &replica.Stamp{Wall: 1}}
+	later := &override.Override{State: override.Exclude, Stamp: replica.Stamp{Wall: 2}}
+	if merged := (overrideSources{addr: restored, container: later}).merge(); merged.state != override.Exclude {
+		t.Errorf("the state is %s, want the later exclusion", merged.state)
+	}
+	if got := latestMatching([]selection{{restored, everywhere}, {later, everywhere}}, Endpoint{}); got != later {
+		t.Errorf("the selection %+v applies, want the later one", got)
+	}
+}
