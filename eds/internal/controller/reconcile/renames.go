@@ -81,7 +81,7 @@ func (r *Renames) move(m rename.Machine, snap *registry.Snapshot, now time.Time)
 	return err == nil
 }
 
-// copies returns the edits that give the new name the overrides of the old one, unless it has its own.
+// copies returns the edits that give the new name the overrides of the old one. The fields that it has already take precedence.
 func (r *Renames) copies(m rename.Machine, now time.Time) (edits []override.Edit) {
 	active, _ := r.overrides.Active()
 	for _, o := range active {
@@ -91,10 +91,14 @@ func (r *Renames) copies(m rename.Machine, now time.Time) (edits []override.Edit
 		}
 		edits = append(edits, override.Edit{Key: k, Actor: o.Actor,
 			Change: func(was override.Override, exists bool) (override.Override, error) {
+				next, hasChanged := rename.Copy(o, k), true
 				if exists {
+					next, hasChanged = rename.Complete(was, next)
+				}
+				if !hasChanged {
 					return was, override.ErrSkipped
 				}
-				return rename.Copy(o, k).WithExpiryOf(o, now), nil
+				return next.WithExpiryOf(next, now), nil
 			}})
 	}
 	return edits

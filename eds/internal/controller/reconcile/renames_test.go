@@ -84,3 +84,56 @@ func TestOverridesFollowOnlyAMachineThatWasSeenToChangeItsName(t *testing.T) {
 		})
 	}
 }
+
+func TestOverrideOfTheNewNameIsCompletedWithThatOfTheOld(t *testing.T) {
+	now := time.Now()
+	drain, weight := override.Override{State: override.Drain}, override.Override{Weight: 5}
+	briefly := func(o override.Override) override.Override {
+		o.For, o.Until = time.Hour, now.Add(time.Hour)
+		return o
+	}
+	describe := func(o *override.Override) string {
+		if o == nil {
+			return "nothing"
+		}
+		return fmt.Sprint(o.State, "/", o.Weight)
+	}
+	for _, tt := range []struct {
+		old, own override.Override
+		want     string
+	}{
+		{drain, weight, "drain/5, in the end drain/5"},
+		{drain, briefly(drain), "drain/0, in the end drain/0"},
+		{drain, briefly(weight), "drain/5, in the end drain/0"},
+		{briefly(drain), weight, "drain/5, in the end /5"},
+		{briefly(drain), briefly(weight), "drain/5, in the end nothing"},
+		{drain, override.Override{State: override.Force}, "force/0, in the end force/0"},
+	} {
+		store, err := override.NewStore(databasetest.New(t), override.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, o := range map[string]override.Override{"app@old": tt.old, "app@new": tt.own} {
+			change := func(override.Override, bool) (override.Override, error) { return o, nil }
+			if _, _, err := store.Edit(override.Edit{Key: override.Key{Service: "shop", Endpoint: name}, Change: change}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before, _ := store.Active()
+		atOnce := rename.WithCopies(before, []rename.Machine{{From: "old", To: "new"}})[0]
+		if atOnce.State != before[0].State && atOnce.IsSameVersion(before[0]) {
+			t.Error("the decision loop would not notice the change")
+		}
+		r := NewRenames(store, slog.New(slog.DiscardHandler))
+		r.advance(&registry.Snapshot{Members: []*fleet.Member{containerAt(1, "old")}}, now)
+		for _, later := range []time.Duration{0, rename.SettleTime} {
+			r.advance(&registry.Snapshot{Members: []*fleet.Member{containerAt(1, "new")}}, now.Add(later))
+		}
+		after, _ := store.Active()
+		for _, o := range append([]override.Override{atOnce}, after...) {
+			if got := describe(&o) + ", in the end " + describe(o.Permanent()); got != tt.want || o.Endpoint != "app@new" {
+				t.Errorf("%s has %s, want %s", o.Endpoint, got, tt.want)
+			}
+		}
+	}
+}

@@ -6,6 +6,7 @@
 package rename
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -100,6 +101,45 @@ func Copy(o override.Override, k override.Key) override.Override {
 	return o
 }
 
+// Complete returns own, the override of the new name, with the fields of copied that it does not set, and whether that changes
+// it. The same is done for the permanent overrides below the two. An override has one expiry, so the state's is kept.
+func Complete(own, copied override.Override) (completed override.Override, hasChanged bool) {
+	completed, then := *withFieldsOf(&own, &copied), withFieldsOf(own.Permanent(), copied.Permanent())
+	if hasSameFields(&completed, &own) && hasSameFields(then, own.Permanent()) {
+		return own, false
+	}
+	if copied.IsTemporary() && !hasSameFields(&completed, then) && (!own.IsTemporary() || completed.State != own.State) {
+		copied.State, copied.Weight, copied.Tags = completed.State, completed.Weight, completed.Tags
+		completed = copied // It has the expiry.
+	}
+	completed.Stamp, completed.Then, completed.Uncovered = own.Stamp.Combined(copied.Stamp), nil, nil
+	if completed.IsTemporary() {
+		completed.Then = then
+	}
+	return completed, true
+}
+
+// withFieldsOf returns o with the state, weight and tags of other where it sets none. Either may be nil.
+func withFieldsOf(o, other *override.Override) *override.Override {
+	if o == nil || other == nil {
+		return cmp.Or(o, other)
+	}
+	filled := *o
+	filled.State, filled.Weight = cmp.Or(o.State, other.State), cmp.Or(o.Weight, other.Weight)
+	if len(other.Tags) > 0 {
+		filled.Tags = maps.Clone(other.Tags)
+		maps.Copy(filled.Tags, o.Tags)
+	}
+	return &filled
+}
+
+func hasSameFields(a, b *override.Override) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.State == b.State && a.Weight == b.Weight && maps.Equal(a.Tags, b.Tags)
+}
+
 // Retag returns o with the new name in the entries of its pins, and whether there are such entries.
 func (m Machine) Retag(o override.Override) (retagged override.Override, hasChanged bool) {
 	if o.Then != nil {
@@ -121,8 +161,8 @@ func (m Machine) Retag(o override.Override) (retagged override.Override, hasChan
 	return o, true
 }
 
-// WithCopies returns active, which is sorted by key, with a copy for the new name of each override that has none yet. If there
-// is no such override, it returns active itself.
+// WithCopies returns active, which is sorted by key, with the overrides of each old name under the new name too. If that changes
+// nothing, it returns active itself.
 func WithCopies(active []override.Override, renames []Machine) []override.Override {
 	for _, m := range renames {
 		for _, o := range active {
@@ -133,6 +173,9 @@ func WithCopies(active []override.Override, renames []Machine) []override.Overri
 			i, exists := slices.BinarySearchFunc(active, k, func(o override.Override, k override.Key) int { return o.Compare(k) })
 			if !exists {
 				active = slices.Insert(slices.Clip(active), i, Copy(o, k))
+			} else if completed, hasChanged := Complete(active[i], Copy(o, k)); hasChanged {
+				active = slices.Clone(active)
+				active[i] = completed
 			}
 		}
 	}
