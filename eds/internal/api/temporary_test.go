@@ -133,3 +133,26 @@ func TestWriteToAFullDiskSaysSoWithAStatusThatClientsRetry(t *testing.T) {
 	r.registry.guarded = "held" // The guard has been released by the time that the audit log fails.
 	r.wantProblem(t, r.do("DELETE", "/guards/held", ""), 500, "is full at this EDS server, which may have made the change")
 }
+
+func TestValueThatHasLeftTheFileDoesNotReturnAtAnExpiry(t *testing.T) {
+	until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+	for name, file := range map[string]string{
+		"the file adds an expiry":      `{"routes":{"a.test":{"services":{"myservice":1},"until":"` + until + `"}}}`,
+		"the file drops a covered one": `{"routes":{}}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, author := newCanaryRig(t), "ci"
+			r.mustAs("ci", 200, "PUT", "/declared/ci", `{"routes":{"a.test":"myservice"}}`)
+			if !strings.Contains(file, "until") {
+				author = "ann"
+				r.mustAs(author, 200, "PUT", "/routes/a.test?ahead=true&expires_in=1h", `{"service":"sorry"}`)
+			}
+			for range 2 {
+				r.mustAs("ci", 200, "PUT", "/declared/ci", file)
+				if active, _ := r.store.Active(); len(active) != 1 || active[0].Actor != author || active[0].Permanent() != nil {
+					t.Fatalf("the routes are %+v, want only the temporary one by %s", active, author)
+				}
+			}
+		})
+	}
+}
