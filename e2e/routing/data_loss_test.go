@@ -17,12 +17,13 @@ const dataLost = "it has lost its data"
 // The new database knows neither the routes, nor that wiki has a login and that ledger is internal.
 func TestEnvoyKeepsItsRoutesAndLoginsUntilALossOfDataIsDismissed(t *testing.T) {
 	const ledgerURL, newURL = "https://ledger.example.org/", "https://new.example.org/"
-	forEachADS(t, func(s *loginSite, _ envoy.API) {
+	forEachADS(t, func(s *loginSite, api envoy.API) {
 		s.Rollcall("set", "ledger", "--internal", "--ahead")
 		ledger := s.startProtectedApp()
 		s.register("ledger", ledger, "")
 		s.Rollcall("route", "set", "ledger.example.org", "ledger", "--wait")
 
+		late := s.newProxy()
 		s.callDuring(shopURL, func() {
 			must.NoError(s.T, s.server.Stop(harness.Context(s.T)))
 			must.NoError(s.T, os.RemoveAll(filepath.Dir(harness.DatabaseOf(s.Fleet))))
@@ -46,6 +47,15 @@ func TestEnvoyKeepsItsRoutesAndLoginsUntilALossOfDataIsDismissed(t *testing.T) {
 
 			// A deploy still reaches Envoy.
 			s.Rollcall("weight", "wiki", s.wiki.Listener.Addr().String(), "2", "--wait")
+
+			// An Envoy that starts now would serve wiki without its login.
+			must.Get(late.StartDynamicEnvoy(string(api), "--node-id", "late"))(s.T)
+			s.AwaitOutput(5, []string{"sends no routes to an Envoy that has none"},
+				"route", "set", "new.example.org", "shop", "--wait-timeout", "1s")
+			got, err := late.Proxy(harness.Context(s.T), http.MethodGet, "wiki.example.org", "/")
+			if err == nil && got.StatusCode != http.StatusNotFound {
+				s.T.Errorf("the Envoy that started during the loss responds with %d", got.StatusCode)
+			}
 		}, http.StatusOK)
 
 		s.Rollcall("set", "wiki", "--forward-auth", "gate/check")
@@ -53,6 +63,7 @@ func TestEnvoyKeepsItsRoutesAndLoginsUntilALossOfDataIsDismissed(t *testing.T) {
 		s.Rollcall("dismiss", "wiped")
 		s.awaitStatus(newURL, http.StatusOK)
 		s.awaitStatus(shopURL, http.StatusNotFound)
+		late.AwaitProxied("wiki.example.org", "/", http.StatusUnauthorized, "")
 		if n := s.unapproved.Load(); n > 0 {
 			s.T.Errorf("%d requests have reached a protected or internal application", n)
 		}

@@ -49,7 +49,7 @@ func (s *server) set(field *time.Time, to time.Time) {
 }
 
 func (s *server) connectOldEnvoy() {
-	s.CheckRoutes(s.oldRoute)
+	s.CheckRoutes(s.oldRoute, true)
 	time.Sleep(time.Minute)
 }
 
@@ -86,8 +86,11 @@ func TestLossIsDetectedAndEnds(t *testing.T) {
 	} {
 		withNewServer(t, func(s *server) {
 			tt.events(s)
-			if _, isLost := s.Loss(); isLost != tt.isLost || s.CheckRoutes(s.oldRoute) != tt.isLost {
-				t.Errorf("%s: the data is lost: %v, Envoy keeps its routes: %v", name, isLost, s.CheckRoutes(s.oldRoute))
+			if s.LacksRestrictions() != tt.isLost {
+				t.Errorf("%s: it lacks restrictions: %v", name, !tt.isLost)
+			}
+			if _, isLost := s.Loss(); isLost != tt.isLost || s.CheckRoutes(s.oldRoute, true) != tt.isLost {
+				t.Errorf("%s: the data is lost: %v, Envoy keeps its routes: %v", name, isLost, s.CheckRoutes(s.oldRoute, true))
 			}
 		})
 	}
@@ -104,7 +107,7 @@ func withNewServer(t *testing.T, test func(*server)) {
 
 func TestEnvoyWithoutOlderRoutesShowsNoLoss(t *testing.T) {
 	withNewServer(t, func(s *server) {
-		keepsRoutes := s.CheckRoutes(time.Time{}) || s.CheckRoutes(time.Now())
+		keepsRoutes := s.CheckRoutes(time.Time{}, false) || s.CheckRoutes(time.Now(), true) || s.LacksRestrictions()
 		time.Sleep(time.Minute)
 		if _, isLost := s.Loss(); isLost || keepsRoutes {
 			t.Errorf("the data is lost: %v, Envoy keeps its routes: %v", isLost, keepsRoutes)
@@ -114,7 +117,7 @@ func TestEnvoyWithoutOlderRoutesShowsNoLoss(t *testing.T) {
 
 func TestJoiningServerReportsNoLossIfAnEnvoyIsFasterThanItsPeer(t *testing.T) {
 	withNewServer(t, func(s *server) {
-		s.CheckRoutes(s.oldRoute)
+		s.CheckRoutes(s.oldRoute, true)
 		time.Sleep(time.Second)
 		s.mu.Lock()
 		s.oldest = s.oldRoute

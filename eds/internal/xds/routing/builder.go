@@ -49,10 +49,12 @@ func fillResourceSets(t *Table) *Table {
 			hosts = append(hosts, h.resource)
 		}
 	}
-	if t.isPublic && len(hosts) > 0 {
-		hosts[0] = markHiddenServices(hosts[0], t.services)
+	t.Clusters, t.moreDraws = SetOf(clusters), SetOf(moreDraws)
+	if t.isPublic {
+		t.Hosts = withHiddenServicesMarked(hosts, t.services)
+	} else {
+		t.Hosts = SetOf(hosts)
 	}
-	t.Clusters, t.moreDraws, t.Hosts = SetOf(clusters), SetOf(moreDraws), SetOf(hosts)
 	t.Routes = RoutesOf(t.Hosts)
 	return t
 }

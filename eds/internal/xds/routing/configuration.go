@@ -37,6 +37,6 @@ func EmptyRoutes(name string) *Resource {
 // newResource returns the resource for an encoding of h. A virtual host is never sent by itself, only as part of the
 // result of RoutesOf.
 func (h *virtualHost) newResource(message []byte) *Resource {
-	version := markVersion(versionOf(len(h.rules), message), h.targets.operatorSince)
+	version := h.targets.mark.addTo(versionOf(len(h.rules), message))
 	return &Resource{Name: h.name, Version: version, host: message}
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -74,8 +73,7 @@ func appendBytes[T string | []byte](b []byte, num protowire.Number, content T) [
 // A version has the form "REVISION-SERVICES-DIGEST", like the version of an assignment. When a client connects to
 // another server, its version tells that server how many services the client knows.
 //
-// The version of routes that an operator has set or restricted begins with "REVISION.MILLISECONDS", which is when the oldest
-// of those overrides was set. It tells a server whether it has lost them. 0.10.0 does not read that part.
+// The version of routes that an operator has set or restricted also has a Mark, after the revision.
 const encodingRevision = "1"
 
 // versionOf returns the version of content that stands for the given number of services: 1 for a cluster, the number of
@@ -83,37 +81,6 @@ const encodingRevision = "1"
 func versionOf(services int, content []byte) string {
 	sum := sha256.Sum256(content)
 	return fmt.Sprintf("%s-%d-%s", encodingRevision, services, hex.EncodeToString(sum[:8]))
-}
-
-// markVersion returns a version with the time of an operator's override, or unchanged if that is zero.
-func markVersion(version string, operatorSince time.Time) string {
-	if operatorSince.UnixMilli() <= 0 {
-		return version
-	}
-	_, rest, _ := strings.Cut(version, "-")
-	return fmt.Sprintf("%s.%d-%s", encodingRevision, operatorSince.UnixMilli(), rest)
-}
-
-// OperatorSince returns when an operator set the oldest of the routes with this version, or zero if there is no such route.
-func OperatorSince(version string) time.Time {
-	rest, isMarked := strings.CutPrefix(version, encodingRevision+".")
-	if !isMarked {
-		return time.Time{}
-	}
-	digits, _, _ := strings.Cut(rest, "-")
-	millis, err := strconv.ParseUint(digits, 10, 47)
-	if err != nil {
-		return time.Time{}
-	}
-	return time.UnixMilli(int64(millis))
-}
-
-// olderOf returns the earlier of two times, ignoring a zero one.
-func olderOf(a, b time.Time) time.Time {
-	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
-		return b
-	}
-	return a
 }
 
 // ServiceCount returns the number of services recorded in a version, or 0 if the version has no count.
@@ -144,14 +111,14 @@ func SetOf(resources []*Resource) Set {
 		return Set{resources, resources[0].Version}
 	}
 	var all []byte
-	var operatorSince time.Time
+	var mark Mark
 	services := 0
 	for _, r := range resources {
 		all = append(append(all, r.Version...), r.Name...)
 		services += ServiceCount(r.Version)
-		operatorSince = olderOf(operatorSince, OperatorSince(r.Version))
+		mark = mark.join(MarkOf(r.Version))
 	}
-	return Set{resources, markVersion(versionOf(services, all), operatorSince)}
+	return Set{resources, mark.addTo(versionOf(services, all))}
 }
 
 // SetOfVersions returns a Set for the versions that a client reports, keyed by name. The resources have no content.
