@@ -156,3 +156,19 @@ func TestValueThatHasLeftTheFileDoesNotReturnAtAnExpiry(t *testing.T) {
 		})
 	}
 }
+
+func TestRevocationOfAnExpiredOverrideStillWaits(t *testing.T) {
+	r := newCanaryRig(t)
+	r.mustMergePatch(200, "PATCH", canaryHost, `{"state":"drain","expires_in":"1h"}`)
+	active, _ := r.store.Active()
+	r.must(204, "DELETE", canaryHost, "")
+	r.mu.Lock()
+	r.behind = []string{"a silent server"}
+	r.mu.Unlock()
+	for _, target := range []string{"/" + active[0].ID + "?", "/0123456789abcdef?", "?service=myservice&"} {
+		got := r.must(200, "DELETE", "/overrides"+target+"temporary=true&wait=acked", "")
+		if !strings.Contains(got.body, "a silent server") {
+			t.Errorf("DELETE /overrides%s got %s", target, got.body)
+		}
+	}
+}
