@@ -105,7 +105,7 @@ func TestRoutesAndSettingsWorkInTheDemo(t *testing.T) {
 	shop := h.AddUpstream("--service", "shop")
 	h.AwaitServedCount("shop", 1)
 	h.Rollcall("route", "set", "shop.test", "shop")
-	h.AwaitProxied("shop.test", "/", http.StatusOK, shop.ID)
+	h.AwaitProxied("shop.test", "/", http.StatusOK, shop.ID+"\n")
 	shop.Kill()
 	if err := demo.Stop(harness.Context(t)); err != nil {
 		t.Error(err)

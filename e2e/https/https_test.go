@@ -134,7 +134,7 @@ func isFineForCurl(c *harness.HTTPS, host, id string) {
 	for _, version := range []string{"--http1.1", "--http2"} {
 		out, err := exec.CommandContext(harness.Context(c.T), "curl", "-sS", "--fail", version, "--cacert", authority, "--resolve", host+":"+port+":127.0.0.1",
 			"https://"+host+":"+port+"/").CombinedOutput()
-		if err != nil || string(out) != id {
+		if err != nil || string(out) != id+"\n" {
 			c.T.Errorf("curl %s: %v: %s", version, err, out)
 		}
 	}

@@ -54,7 +54,7 @@ func startUpstream(ctx context.Context, f *fleet, port int) (application, error)
 	if err != nil {
 		return application{}, err
 	}
-	return application{u.ID, func(ctx context.Context) verdict { return stopMember(ctx, u.Process) }}, nil
+	return application{u.ID + "\n", func(ctx context.Context) verdict { return stopMember(ctx, u.Process) }}, nil
 }
 
 func startUnderRun(ctx context.Context, f *fleet, port int) (application, error) {
