@@ -220,6 +220,30 @@ func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
 	s.awaitLoad(t, "web", func(loadstats.Loads) bool { return s.Idle(e, now) })
 }
 
+func TestOperatorsDrainWaitsForANewEnvoyWhoseFirstReportOmitsTheService(t *testing.T) {
+	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
+	isIdle := func(quietSince time.Time) bool {
+		e := loadstats.DrainingEndpoint{
+			Service: "web", Addr: netip.MustParseAddrPort(hostA), ServedSince: quietSince.Add(-time.Hour),
+			QuietSince: quietSince, RequestedAt: quietSince,
+		}
+		return s.Idle(s.sinceNewestEnvoy(e), quietSince)
+	}
+	quietSince := time.Now()
+	if !isIdle(quietSince) {
+		t.Error("the drain waits for an Envoy that sends no reports")
+	}
+	stream, _ := openLoadStream(t, s, envoyProcess(t, "1"))
+	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{}))
+	process := s.ledger.ListSubscribers("web")[0].Process
+	s.awaitLoad(t, "web", func(loadstats.Loads) bool { return s.reportStreams.has(process) })
+	if isIdle(quietSince) {
+		t.Error("a report without the service shows that its requests have finished")
+	}
+	must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("web", "web")}}))
+	s.awaitLoad(t, "web", func(loadstats.Loads) bool { return isIdle(quietSince) })
+}
+
 // The slowest case is a kept stream of an Envoy that does not subscribe here.
 func BenchmarkRedirectCheck(b *testing.B) {
 	for _, envoys := range []int{10, 10_000} {
