@@ -82,6 +82,14 @@ func (f *overrideFlags) withClient(
 
 // reportWait reports the outcome of waiting for ACKs.
 func (f *overrideFlags) reportWait(out io.Writer) error {
+	if f.waitResult.Expired {
+		end := "the wait was over"
+		if f.linger > 0 {
+			end = "--linger had passed"
+		}
+		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the drain expired before %s, so it may be getting "+
+			"requests again: repeat the command with a later expiry", end)}
+	}
 	if !f.waitResult.Acked {
 		behind := cmp.Or(strings.Join(f.waitResult.Behind, "; "), "the timeout was too short to confirm it")
 		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the change is active, but not every Envoy has "+
@@ -116,6 +124,7 @@ func combineWaits(first, second *client.Waited) *client.Waited {
 	if !first.Acked {
 		combined = *first
 	}
+	combined.Expired = first.Expired || second.Expired
 	combined.InFlight = first.InFlight + second.InFlight
 	return &combined
 }
