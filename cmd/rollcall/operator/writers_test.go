@@ -30,7 +30,7 @@ func TestTemporaryPinCoversTheListUntilItIsRevoked(t *testing.T) {
 	r.typeLine("merge web 127.0.0.1:9000 127.0.0.1:9001")
 	r.assertWarning("pin web 127.0.0.1:8081 --for 90m", "")
 	r.assertWarning("pin web 127.0.0.1:8082", "the list of web keeps its earlier expiry")
-	r.assertWarning("unpin web", "the permanent list of web is in effect again")
+	r.assertWarning("unpin web", "this brings back the permanent list of web")
 	r.runSteps(step{"hosts web", 0, "127.0.0.1:9001"})
 }
 
@@ -95,5 +95,33 @@ func TestPinUnderASplitStoresTheEndpointsOwnWeights(t *testing.T) {
 	r.typeLine("split web auto")
 	if hosts := r.overrides()[0].Hosts; len(hosts) != 2 || hosts[0].Tags.Weight != 10 || hosts[1].Tags.Weight != 10 {
 		t.Errorf("the pin lists %+v, want two endpoints of weight 10", hosts)
+	}
+}
+
+func TestTemporaryWeightCannotEndATemporaryStateEarly(t *testing.T) {
+	for _, state := range []string{"drain", "exclude", "force"} {
+		r := newTestAPI(t)
+		r.typeLine(state + " web 127.0.0.1:8081 --for 1h --yes")
+		r.runSteps(
+			step{"weight web 127.0.0.1:8081 2 --for 3s", 2, "rollcall weight web 127.0.0.1:8081 2 --for 60m"},
+			step{"weight web 127.0.0.1:8081 2 --for 60m", 0, state + " weight 2"},
+			step{"weight web 127.0.0.1:8081 3", 0, state + " weight 3"},
+			step{state + " web 127.0.0.1:8081 --for 1m --yes", 0, state + " weight 3"},
+		)
+	}
+}
+
+func TestTemporaryOverrideDoesNotInheritThePermanentReason(t *testing.T) {
+	for permanent, temporary := range map[string]string{
+		"route set a.test web":        "route set a.test other",
+		"merge web 127.0.0.1:9000":    "pin web 127.0.0.1:8081",
+		"weight web 127.0.0.1:8081 2": "drain web 127.0.0.1:8081",
+	} {
+		r := newTestAPI(t)
+		r.typeLine(permanent + " --reason old --yes")
+		r.typeLine(temporary + " --for 1h --yes")
+		if o := r.overrides()[0]; o.Reason != "" || o.Then == nil || o.Then.Reason != "old" {
+			t.Errorf("%s has the reason %q, and is followed by %+v", temporary, o.Reason, o.Then)
+		}
 	}
 }
