@@ -78,6 +78,11 @@ func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testin
 	by := func(state override.State, mode override.Mode) *override.Override {
 		return &override.Override{State: state, Mode: mode, Actor: "ann", Until: until, Reason: "disk errors"}
 	}
+	covering := func(state override.State) *override.Override {
+		o := by(override.Drain, "")
+		o.Then = &override.Override{State: state}
+		return o
+	}
 	const ann = " by ann until 2026-01-02 15:04:05 UTC: disk errors"
 	pinned, auto := Service{Mode: override.Pin, List: by("", override.Pin)}, Service{Mode: override.Auto}
 	for _, tt := range []struct {
@@ -87,6 +92,9 @@ func TestEndpointExplanationDescribesTheDecidingOverrideOrHealthResult(t *testin
 	}{
 		{auto, Endpoint{State: StateHealthy, Served: true}, "it answers"},
 		{auto, Endpoint{State: StateHealthy, Override: by(override.Drain, "")}, "drained" + ann},
+		{auto, Endpoint{State: StateHealthy, Override: covering("")}, "drained" + ann},
+		{auto, Endpoint{State: StateHealthy, Override: covering(override.Drain)}, "drained by ann: disk errors"},
+		{auto, Endpoint{State: StateHealthy, Override: covering(override.Exclude)}, "drained by ann until 2026-01-02 15:04:05 UTC, then excluded: disk errors"},
 		{auto, Endpoint{State: StateHealthy, Override: by(override.Exclude, "")}, "excluded" + ann},
 		{auto, Endpoint{State: StateUnhealthy, basis: basisSelfReported, Override: by(override.Force, "")}, "forced into service" + ann + "; it reports that it is unhealthy"},
 		{auto, Endpoint{State: StateDead, Override: by(override.Force, "")}, "its ports refuse connections; the force has no effect until a process registers this address again, because another program may have its port by now"},

@@ -6,7 +6,7 @@ import { h } from '../lib/dom.js'
 import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { addressOf, age, count, overrideOf, percent } from '../lib/words.js'
+import { addressOf, age, count, overrideOf, percent, thenOf } from '../lib/words.js'
 import { listActions, may, release } from './actions.js'
 import { assignment } from './assignment.js'
 import { badge, card, pageHeading, withCommas } from './blocks.js'
@@ -135,7 +135,7 @@ function overrideBanner(app, override) {
     actor ? `Override by ${actor}: ` : 'Override: ',
     overrideOf(override),
     reason && ` (${reason})`,
-    until ? `. Expires in ${age(app.now, until)}. ` : '. No expiry. ',
+    until ? `. Expires in ${age(app.now, until)}${thenOf(override)}. ` : '. No expiry. ',
     may(app) && h('button', { onclick: () => end(app, override) }, 'Revoke'))
 }
 

@@ -1,7 +1,7 @@
 // The one banner for a service's split. It says what the split does now, and what to do next.
 
 import { h } from '../lib/dom.js'
-import { age, conditionOf, count, shareOf, systemActor } from '../lib/words.js'
+import { age, conditionOf, count, shareOf, systemActor, thenOf } from '../lib/words.js'
 import { may } from './actions.js'
 import { end } from './overrides.js'
 import { editSplit, isInRampedGroup, rampActions, rampOf } from './split.js'
@@ -72,7 +72,7 @@ function describeSplit(app, service, split) {
     ramp && rampOf(ramp, app.now),
   ]
   const origin = [override.actor ? `Override by ${override.actor}` : 'Override', override.reason && `(${override.reason})`]
-  const expiry = override.until ? `Expires in ${age(app.now, override.until)}` : 'No expiry'
+  const expiry = override.until ? `Expires in ${age(app.now, override.until)}${thenOf(override)}` : 'No expiry'
   return [`Traffic split: ${parts.filter(Boolean).join(' · ')}`, `${origin.filter(Boolean).join(' ')}. ${expiry}.`]
 }
 
