@@ -199,3 +199,14 @@ func TestWaitLastsUntilRequestsFinishButDoesNotFailForThem(t *testing.T) {
 		})
 	}
 }
+
+func TestOperatorIsToldOnceOfAServerThatHasJustFallenSilent(t *testing.T) {
+	paused, other := uuid.UUID{1}, uuid.UUID{2}
+	gaps := barrier.Gaps{
+		Blocking: []barrier.Gap{{Text: "stopped", Server: paused}, {Text: "other", Server: other}},
+		Silent:   []barrier.Gap{{Text: "silent", Server: paused}},
+	}
+	if got := gaps.ForOperators().Blocking; len(got) != 2 || got[0].Text != "other" || got[1].Text != "silent" {
+		t.Errorf("the gaps are %+v", got)
+	}
+}
