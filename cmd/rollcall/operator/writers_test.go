@@ -103,7 +103,7 @@ func TestTemporaryWeightCannotEndATemporaryStateEarly(t *testing.T) {
 		r := newTestAPI(t)
 		r.typeLine(state + " web 127.0.0.1:8081 --for 1h --yes")
 		r.runSteps(
-			step{"weight web 127.0.0.1:8081 2 --for 3s", 2, "rollcall weight web 127.0.0.1:8081 2 --for 60m"},
+			step{"weight web 127.0.0.1:8081 2 --for 3s", 2, "rollcall weight web 127.0.0.1:8081 2 --for 60m; to set"},
 			step{"weight web 127.0.0.1:8081 2 --for 60m", 0, state + " weight 2"},
 			step{"weight web 127.0.0.1:8081 3", 0, state + " weight 3"},
 			step{state + " web 127.0.0.1:8081 --for 1m --yes", 0, state + " weight 3"},
