@@ -108,7 +108,7 @@ func answeredBy(h *harness.Fleet, tags string, n int) map[string]int {
 		}
 		id, err := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
-		answers[string(must.Get(id, err)(h.T))]++
+		answers[strings.TrimSuffix(string(must.Get(id, err)(h.T)), "\n")]++
 	}
 	return answers
 }

@@ -20,7 +20,7 @@ func TestReleaseReadmeGoProgramInAContainerIsReplacedWithoutAFailedRequest(t *te
 	f := newContainerFleet(t, "docker")
 	program := docs.BuildGoProgram(t, "README.md", "WithMachine")
 	must.NoError(t, harness.WriteScript(filepath.Join(f.Home, "hello"), harness.ReadFile(t, program)))
-	f.Sh(`for tag in 1 2; do tar -c hello | docker import -c "ENTRYPOINT [\"/hello\"]" - my/hello:$tag; done`)
+	f.Sh(`for tag in 1 2; do tar -c hello | docker import -c "ENTRYPOINT [\"/hello\", \"-listen\", \":9001\"]" - my/hello:$tag; done`)
 	const run = "docker run -d -p 9001 --label rollcall.service=shop --label rollcall.health=/healthz "
 	failure := func(a localfleet.Answer) error {
 		if a.Err != nil || a.Status != http.StatusOK || a.Body != "hello\n" {

@@ -280,5 +280,6 @@ func (f *jobFleet) loseServerAndDrainFirst() {
 			f.T.Fatalf("the wait for %s succeeded, but Envoy still uses the endpoint for %v", service, stale)
 		}
 	}
+	f.AwaitCommandAt(1-lost, 0, "dismiss silent "+f.At[lost].Gossip) // The stopped server might have other Envoys.
 	f.AwaitCommandAt(1-lost, 0, f.DrainCommand(f.first)+" --yes", "acknowledged by every Envoy")
 }
