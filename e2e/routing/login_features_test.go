@@ -71,7 +71,7 @@ func (s *loginSite) assertWebSocketIsReportedAndOutlastsADrain(app *httptest.Ser
 		}
 		return err
 	})
-	s.Rollcall("drain", "dash", app.Listener.Addr().String(), "--wait")
+	s.Rollcall("drain", "dash", app.Listener.Addr().String(), "--wait", "--linger", "1ms")
 	for range 10 {
 		if got := mustProxy(s.Fleet, http.MethodGet, "dash", "/"); got.Text != "other" {
 			s.T.Fatalf("after the drain, the response is %d %q", got.StatusCode, got.Text)
