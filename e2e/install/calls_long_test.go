@@ -79,7 +79,7 @@ func newCallsFleet(t *testing.T) callsFleet {
 	server.importProgram("caddy:2", "caddy", "")
 	server.importProgram("redis:7", "redis-server", "")
 	worker.importProgram("my/curl", "curl", "")
-	worker.importProgram("python:3.13-slim", "python3", "--exclude='config-*' --exclude=sitecustomize.py /usr/lib/python3.*")
+	worker.importProgram("python:3.15-slim", "python3", "--exclude='config-*' --exclude=sitecustomize.py /usr/lib/python3.*")
 
 	f := callsFleet{server.fleet, server, worker}
 	server.sh("rollcall init --ip 10.0.0.5 --domain example.org")

@@ -17,8 +17,8 @@ const bases = `mkdir /root/base; cd /root/base
 programs="/usr/bin/sh /usr/bin/hostname /usr/bin/python3 /usr/bin/node /usr/bin/envoy"
 cp --parents -L $(ldd $programs | grep -o '/[^ ]*[^ :]' | sort -u) .
 cp --parents -r $(python3 -c 'import os; print(os.path.dirname(os.__file__))') .
-tar -c . | podman import - docker.io/library/python:3.13-slim
-podman tag python:3.13-slim docker.io/library/node:24-slim docker.io/envoyproxy/envoy:v1.40.2
+tar -c . | podman import - docker.io/library/python:3.15-slim
+podman tag python:3.15-slim docker.io/library/node:26-slim docker.io/envoyproxy/envoy:v1.40.2
 printf 'FROM scratch\nCOPY server /server\nUSER 65532\n' | podman build -t docker.io/library/rollcall-go -f - /root/go`
 
 // TestComposeExampleRunsWithTheReleaseImage has Podman and Compose run the example. Nothing runs it but a person, after

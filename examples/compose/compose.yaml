@@ -23,7 +23,7 @@ services:
     build: &wrapped
       context: python
       dockerfile: ../Dockerfile
-      args: {BASE: "python:3.13-slim", ROLLCALL_VERSION: "${ROLLCALL_VERSION}"}
+      args: {BASE: "python:3.15-slim", ROLLCALL_VERSION: "${ROLLCALL_VERSION}"}
     command: [--service, python, --port, "9000", --health, /healthz, --join, 10.77.0.254, --, python3, server.py]
     environment: *open
     stop_grace_period: 30s # it drains first
@@ -34,7 +34,7 @@ services:
     build:
       <<: *wrapped
       context: node
-      args: {BASE: "node:24-slim", ROLLCALL_VERSION: "${ROLLCALL_VERSION}"}
+      args: {BASE: "node:26-slim", ROLLCALL_VERSION: "${ROLLCALL_VERSION}"}
     command: [--service, node, --port, "9000", --health, /healthz, --join, 10.77.0.254, --, node, server.js]
     environment: *open
     stop_grace_period: 30s

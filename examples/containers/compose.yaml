@@ -15,7 +15,7 @@ services:
     restart: always
 
   web:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, -m, http.server, "8000"]
     stop_signal: SIGINT # As a container's first process, Python ignores SIGTERM.
     # The engine publishes this on a free port, and only on the machine's private address.
@@ -25,7 +25,7 @@ services:
       rollcall.health: /
 
   api:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, -m, http.server, "8000"]
     stop_signal: SIGINT
     ports: ["${PRIVATE_IP}::8000"]

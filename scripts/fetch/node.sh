@@ -6,7 +6,7 @@ set -eu
 project=$1
 
 install_packages() { # directory
-	command -v npm >/dev/null || { echo "$project needs Node.js 18 or later: install nodejs and npm"; exit 1; }
+	command -v npm >/dev/null || { echo "$project needs Node.js 26 or later, with npm"; exit 1; }
 	cp "$project/package.json" "$project/package-lock.json" "$1"
 	npm ci --prefix "$1" --ignore-scripts --no-audit --no-fund --prefer-offline --fetch-retries 5 --loglevel=error
 }

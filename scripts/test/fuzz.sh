@@ -25,14 +25,6 @@ run() { # target dir
 		-test.parallel "$workers" -test.fuzzcachedir "$corpus/$2" </dev/null 2>&1) | tee "$(output_file "$@")" | sed -u "s/^/$1: /"
 }
 
-# Before version 1.27, Go sometimes reports the end of the fuzzing time as a failure, especially on a busy machine
-# (go.dev/issue/75804). The fuzzer has found nothing in that case, so the target runs once more.
-failed_spuriously() { # target dir
-	local output
-	output=$(output_file "$@")
-	grep -q '^    context deadline exceeded$' "$output" && ! grep -q 'Failing input written' "$output"
-}
-
 # Prints a failed target's output and the input that it saved. A CI run discards its checkout, so the log is the only
 # place where that input survives.
 report_failure() { # target dir
@@ -46,12 +38,12 @@ report_failure() { # target dir
 
 try() { # target dir
 	echo "fuzz: $1 in $2"
-	run "$@" || { failed_spuriously "$@" && run "$@"; } || failed_spuriously "$@" || {
+	run "$@" || {
 		report_failure "$@" >"$work/failure.$$"
 		return 1
 	}
 }
-export -f build output_file run failed_spuriously report_failure try
+export -f build output_file run report_failure try
 
 dirs=$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u)
 xargs -P "$parallel_targets" -n 1 bash -c 'build "$@"' build <<<"$dirs"

@@ -13,7 +13,7 @@ skip() { skipped+="${skipped:+ and }$1 ($2)"; } # linter reason
 #   G204, G304  the operator chooses the programs and files
 #   G404        random delays and orderings need not be secret
 #   G705        every response has a content type and the header nosniff
-gosec=github.com/securego/gosec/v2/cmd/gosec@v2.30.0
+gosec=github.com/securego/gosec/v2/cmd/gosec@v2.31.0
 if go run "$gosec" -version >/dev/null 2>&1; then
 	go run -exec scripts/as-built.sh "$gosec" -quiet -exclude=G104,G115,G204,G304,G404,G705 \
 		-exclude-dir={compat,e2e,demo,localfleet,fanout} ./... || fail "gosec has found the above"
@@ -21,7 +21,7 @@ else
 	skip gosec "cannot download it"
 fi
 
-vulncheck=golang.org/x/vuln/cmd/govulncheck@v1.9.0
+vulncheck=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 if ! go run "$vulncheck" -version >/dev/null 2>&1; then
 	skip govulncheck "cannot download it"
 elif ! found=$(go run "$vulncheck" ./... 2>&1); then

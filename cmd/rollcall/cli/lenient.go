@@ -32,6 +32,16 @@ func useLenientParsers(c *cobra.Command) {
 	}
 }
 
+// hideBoolValues wraps the flags that cobra adds after useLenientParsers has run. pflag would otherwise list them as
+// --help[=true|false].
+func hideBoolValues(c *cobra.Command) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Annotations[cobra.FlagSetByCobraAnnotation] != nil {
+			f.Value = lenientValue(f)
+		}
+	})
+}
+
 // lenientValue wraps the value of f in a more forgiving parser, or returns nil if pflag's own is good enough.
 func lenientValue(f *pflag.Flag) pflag.Value {
 	slice, isList := f.Value.(sliceValue)

@@ -20,7 +20,7 @@ type LogFlags struct {
 
 // Add adds --log-level and --log-format.
 func (l *LogFlags) Add(fs *pflag.FlagSet) {
-	fs.TextVar(&l.level, "log-level", new(slog.LevelVar), "minimum level to log: debug, info, warn or error")
+	fs.TextVar(&l.level, "log-level", new(slog.LevelVar), "minimum `level` to log: debug, info, warn or error")
 	ChoiceVar(fs, &l.format, "log-format", "text", "log format: text or json", "text", "json")
 }
 

@@ -12,12 +12,12 @@ import (
 // expectedValues describes what the flags of pflag's built-in types accept, to replace Go's parse errors. rollcall's
 // own flag types produce readable errors themselves.
 var expectedValues = map[string]string{
-	"":        "debug, info, warn or error", // A TextVar has no type name, and --log-level is the only one.
-	"bool":    "true or false",
-	"float64": "a number, such as 0.5",
-	"int":     "a whole number, such as 10",
-	"uint16":  "a port from 0 to 65535, such as 8081",
-	"uint32":  "a whole number, such as 50",
+	"*slog.LevelVar": "debug, info, warn or error",
+	"bool":           "true or false",
+	"float64":        "a number, such as 0.5",
+	"int":            "a whole number, such as 10",
+	"uint16":         "a port from 0 to 65535, such as 8081",
+	"uint32":         "a whole number, such as 50",
 }
 
 // FlagError turns a flag parsing error into a usage error. It describes the accepted values for an invalid value, and

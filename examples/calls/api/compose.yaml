@@ -1,7 +1,7 @@
 # The internal API, for the second machine.
 services:
   api:
-    image: python:3.13-slim
+    image: python:3.15-slim
     command: [python3, /app/api.py]
     stop_signal: SIGINT # As a container's first process, Python ignores SIGTERM.
     volumes: ["./api.py:/app/api.py:ro"]

@@ -2,11 +2,10 @@ package consulapi
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"net/http"
 	"net/http/httptest"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )

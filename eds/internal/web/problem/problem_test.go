@@ -10,9 +10,8 @@ func TestProblemIsWrittenAsADocument(t *testing.T) {
 	for status, retry := range map[int]string{400: "", 429: "1", 503: "1"} {
 		w := httptest.NewRecorder()
 		Errorf(status, "weight is %d & <too large>\xff", 7).Write(w)
-		// Invalid UTF-8 is replaced with U+FFFD, which Go 1.26 escapes and Go 1.27 does not.
-		const want = `,"detail":"weight is 7 & <too large>\ufffd"}` + "\n"
-		got := strings.ReplaceAll(w.Body.String(), "\ufffd", `\ufffd`)
+		const want = `,"detail":"weight is 7 & <too large>` + "\ufffd\"}\n" // U+FFFD replaces invalid UTF-8.
+		got := w.Body.String()
 		if w.Code != status || w.Header().Get("Content-Type") != contentType || w.Header().Get("Retry-After") != retry || !strings.HasSuffix(got, want) {
 			t.Errorf("%d: %d %v %s", status, w.Code, w.Header(), got)
 		}
