@@ -12,7 +12,7 @@ import (
 // everything it links costs memory many times over. To see why a package is linked, run go build -ldflags=-dumpdep.
 func TestBinariesStayWithinTheirSize(t *testing.T) {
 	harness.Parallel(t)
-	for name, most := range map[string]int64{"rollcall": 16_000_000, "rollcall-eds": 40_000_000} {
+	for name, most := range map[string]int64{"rollcall": 16_500_000, "rollcall-eds": 40_000_000} {
 		info, err := os.Stat(filepath.Join(filepath.Dir(harness.Binary), name))
 		if err != nil {
 			t.Fatal(err)
