@@ -161,7 +161,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	})
 	files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
-		Options:     admit.Options{Fleet: cmp.Or(opts.Fleet, gossip.DefaultFleet), Allow: w.trust.AllowAddresses, OnLoopback: true, MaxServices: w.trust.MaxServices, MaxEndpoints: w.trust.MaxEndpoints},
+		Fleet: cmp.Or(opts.Fleet, gossip.DefaultFleet), Allow: w.trust.AllowAddresses, OnLoopback: true, MaxServices: w.trust.MaxServices, MaxEndpoints: w.trust.MaxEndpoints,
 		ServiceKeys: w.trust.ServiceKeys, Files: files, Challenge: s.pool.VouchPatiently, Known: slices.Concat(remembered, departed), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

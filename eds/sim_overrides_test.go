@@ -112,7 +112,7 @@ func TestWaitingForARevisionBlocksUntilItsEndpointChangeIsServed(t *testing.T) {
 		s := w.eds(gossip.Options{}, db)
 		_, revision, err := s.Overrides.Edit(override.Edit{Key: override.Key{Service: service}, Change: func(o override.Override, _ bool) (override.Override, error) {
 			o.Mode = override.Merge
-			o.Endpoints = []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("127.0.0.1:18080"), Weight: 1, Health: fleet.Healthy}}}
+			o.Endpoints = []override.Endpoint{{Addr: netip.MustParseAddrPort("127.0.0.1:18080"), Weight: 1, Health: fleet.Healthy}}
 			return o, nil
 		}})
 		if err != nil {

@@ -41,7 +41,7 @@ func TestOversizedMetadataIsQuarantined(t *testing.T) {
 
 func TestJoinsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := Options{Bounds: Bounds{MaxMembers: 10}}
+		o := Options{MaxMembers: 10}
 		if err := o.Bounds.prepare(); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestJoinsAreRateLimited(t *testing.T) {
 
 func TestMembersPerAddressAreLimited(t *testing.T) {
 	t.Parallel()
-	o := Options{Bounds: Bounds{MaxMembersPerAddr: 3}}
+	o := Options{MaxMembersPerAddr: 3}
 	if err := o.Bounds.prepare(); err != nil {
 		t.Fatal(err)
 	}
@@ -106,13 +106,13 @@ func TestMembersPerAddressAreLimited(t *testing.T) {
 
 func TestMembersOutsideTheAllowedCIDRsAreRejected(t *testing.T) {
 	t.Parallel()
-	p := open(t, Options{Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}})
+	p := open(t, Options{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})
 	open(t, Options{Seeds: seedOf(p)})
 	eventually(t, func() bool { return p.Refused().Strangers > 0 }, "no member is refused")
 	if n := len(p.Members()); n != 1 {
 		t.Errorf("the pool has %d members, want 1", n)
 	}
-	near := open(t, Options{Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}})
+	near := open(t, Options{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
 	q := open(t, Options{Seeds: seedOf(near)})
 	awaitMember(t, near, q.Self().ID, hasLiveness(fleet.Alive))
 }

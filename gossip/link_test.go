@@ -212,7 +212,7 @@ func TestLinksWorkThroughARotationOfKeys(t *testing.T) {
 // A peer that opens connections and sends nothing, or abandons its handshakes, must not block other peers.
 func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	t.Parallel()
-	server, member, _ := openLink(t, Options{Bounds: Bounds{MaxConnections: 40}})
+	server, member, _ := openLink(t, Options{MaxConnections: 40})
 	m, _ := find(server, member.Self().ID)
 	addr := m.Gossip.String()
 	const most = 40

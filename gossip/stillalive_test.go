@@ -149,7 +149,7 @@ func TestInvalidStillAliveMessagesCauseNoJoin(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := newSimNetwork(t, 1)
-		server := w.open(Options{Member: edsMember(), Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}}})
+		server := w.open(Options{Member: edsMember(), AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}})
 		upstream := w.open(Options{Seeds: seedOf(server)})
 		w.within(time.Second, "the server knows the upstream", func() bool { return server.members.countOthers() == 1 })
 		queued := func(p *Pool, id uuid.UUID, b []byte) int {

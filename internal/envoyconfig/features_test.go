@@ -27,7 +27,7 @@ func TestKeepForwardedProtoDoesNotOverrideStricterSettings(t *testing.T) {
 
 func TestListenerWithJSONLogsAlwaysHasTheSameBytes(t *testing.T) {
 	var b Builder
-	l := Listener{ListenerSettings: ListenerSettings{AccessLog: true, JSONLog: true, Features: Features{FailureLog: true}}}
+	l := Listener{AccessLog: true, JSONLog: true, FailureLog: true}
 	first := b.Listener(l)
 	for range 10 {
 		if !proto.Equal(first, b.Listener(l)) { // This compares the bytes of each Any.

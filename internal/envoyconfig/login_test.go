@@ -25,8 +25,8 @@ func TestOnlyAListenerThatAsksForLoginsGetsTheFilterAndTheMark(t *testing.T) {
 		"does not ask":       {},
 		"has its own routes": {asks: true, routes: &routev3.RouteConfiguration{}},
 	} {
-		l := envoyconfig.Listener{Address: netip.MustParseAddrPort("127.0.0.1:80"), Routes: tt.routes}
-		l.ForwardAuth = tt.asks
+		l := envoyconfig.Listener{Address: netip.MustParseAddrPort("127.0.0.1:80"), Routes: tt.routes,
+			ForwardAuth: tt.asks}
 		filters := b.Listener(l).GetFilterChains()[0].GetFilters()
 		hasMark := len(filters) == 2 && bytes.Contains(filters[0].GetTypedConfig().GetValue(), key)
 		hasFilter := bytes.Contains(filters[len(filters)-1].GetTypedConfig().GetValue(), []byte("ext_authz"))

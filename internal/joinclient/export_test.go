@@ -14,7 +14,7 @@ func (f Dir) Writable() bool                          { return f.IsWritable() }
 func (f Dir) Until() time.Time                        { return f.certExpiry() }
 func (s Settings) Since() int64                       { return s.keysVersion() }
 func (f Dir) KeepAnswer(a Response, key []byte) error {
-	return f.save(update{reply: reply{Response: a}, key: key})
+	return f.save(update{Response: a, key: key})
 }
 
 // Renewals returns what renews again and again, as long as a program runs, and what ends that.

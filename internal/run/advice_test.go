@@ -89,7 +89,7 @@ func TestPortIsDoubtedOnlyWhileItHasRefusedEveryCheck(t *testing.T) {
 func TestPortThatHasWorkedIsNotDoubtedDuringASlowRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lives := []programBehavior{{lasts: time.Second, code: 1}, {sick: []span{{0, 2 * reminderInterval}}}}
-		w := &simulation{scenario: scenario{lives: lives}, began: time.Now()}
+		w := &simulation{lives: lives, began: time.Now()}
 		check := func(ctx context.Context) error {
 			if w.check(ctx) != nil {
 				return refusedAt(9000)
@@ -97,16 +97,15 @@ func TestPortThatHasWorkedIsNotDoubtedDuringASlowRestart(t *testing.T) {
 			return nil
 		}
 		var log strings.Builder
-		o := &Options{Program: []string{"program"}, RestartOnFailure: true, StopTimeout: DefaultStopTimeout, Endpoint: Endpoint{
+		o := &Options{Program: []string{"program"}, RestartOnFailure: true, StopTimeout: DefaultStopTimeout,
 			Address: netip.MustParseAddrPort("127.0.0.1:9000"), Logger: slog.New(slog.NewTextHandler(&log, nil)),
 			Health: Health{Check: withoutBody(check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
-			StartTimeout: DefaultStartTimeout, Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
-		}}
+			StartTimeout: DefaultStartTimeout, Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout}}
 		defer o.Manager.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		register := func(context.Context, fleet.Health) (registration, error) { return fakeRegistration{simulation: w}, nil }
-		s := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
+		s := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, endpoint: &o.Endpoint, register: register}
 		if _, err := s.run(ctx); err != nil {
 			t.Fatal(err)
 		}

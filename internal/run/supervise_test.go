@@ -41,11 +41,9 @@ func runScenario(t *testing.T, s scenario) (journal []string, code int, err erro
 			defer time.AfterFunc(s.failed, func() { w.failure <- errors.New("gossip is wedged") }).Stop()
 		}
 		o := &Options{
-			Endpoint: Endpoint{
-				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval,
-				HealthTimeout: DefaultHealthTimeout, StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.DiscardHandler),
-				Manager: Manager{Manager: systemd.Open(), IsInUnit: s.inUnit, Timeout: DefaultReadyTimeout},
-			},
+			Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval,
+			HealthTimeout: DefaultHealthTimeout, StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.DiscardHandler),
+			Manager: Manager{Manager: systemd.Open(), IsInUnit: s.inUnit, Timeout: DefaultReadyTimeout},
 			Program: []string{"program"}, Signals: signals, RestartOnFailure: s.restart,
 			StopTimeout: DefaultStopTimeout,
 		}
@@ -54,7 +52,7 @@ func runScenario(t *testing.T, s scenario) (journal []string, code int, err erro
 			w.note("register%s", map[fleet.Health]string{fleet.Unhealthy: " unhealthy"}[health])
 			return fakeRegistration{simulation: w}, s.register
 		}
-		v := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
+		v := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, endpoint: &o.Endpoint, register: register}
 		code, err = v.run(ctx)
 		journal = w.journal
 	})
@@ -69,19 +67,18 @@ func logsOf(t *testing.T, life programBehavior) map[string]string {
 		synctest.Test(t, func(t *testing.T) {
 			t.Setenv("NOTIFY_SOCKET", socket) // which the first of them takes
 			var log bytes.Buffer
-			w := &simulation{scenario: scenario{lives: []programBehavior{life}}, began: time.Now(), failure: make(chan error, 1)}
-			o := &Options{Program: []string{"program"}, StopTimeout: DefaultStopTimeout, Endpoint: Endpoint{
+			w := &simulation{lives: []programBehavior{life}, began: time.Now(), failure: make(chan error, 1)}
+			o := &Options{Program: []string{"program"}, StopTimeout: DefaultStopTimeout,
 				Health: Health{Check: withoutBody(w.check)}, HealthInterval: DefaultHealthInterval, HealthTimeout: DefaultHealthTimeout,
 				StartTimeout: DefaultStartTimeout, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-				Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout},
-			}}
+				Manager: Manager{Manager: systemd.Open(), Timeout: DefaultReadyTimeout}}
 			defer o.Manager.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			register := func(context.Context, fleet.Health) (registration, error) { return fakeRegistration{simulation: w}, nil }
 			var err error
 			if name == "run" {
-				_, err = (&supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}).run(ctx)
+				_, err = (&supervisor{opts: o, start: w.start, checkAddressFree: w.free, endpoint: &o.Endpoint, register: register}).run(ctx)
 			} else {
 				_, _ = w.start()
 				err = o.Endpoint.monitor(ctx, &membership{endpoint: &o.Endpoint, register: register}, &parentRun{})

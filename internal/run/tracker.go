@@ -37,7 +37,7 @@ func (t *healthTracker) observe(now time.Time, err error) bool {
 	t.failures++
 	switch {
 	case err == nil:
-		*t = healthTracker{Verdict: Verdict{Health: fleet.Healthy}}
+		*t = healthTracker{Health: fleet.Healthy}
 	case t.failures < unhealthyThreshold || t.Health == "": // Too few failures, or no check has passed yet.
 	// A timeout is weaker evidence than a failure, so an unhealthy endpoint stays unhealthy. Otherwise its health would
 	// flap when the results alternate between the two.

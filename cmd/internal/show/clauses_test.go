@@ -7,7 +7,7 @@ import (
 )
 
 func TestEffectLosesOnlyWholeClausesThatItsCauseHas(t *testing.T) {
-	about := func(text string) client.Seen { return client.Seen{Finding: client.Finding{Service: "web", Text: text}} }
+	about := func(text string) client.Seen { return client.Seen{Service: "web", Text: text} }
 	cause := findingGroup{Seen: about("web is drained (by ann; disk); check the logs")}
 	got := cause.withoutRepeatedClauses(about("requests fail (a drain; disk); check the logs"))
 	if want := "requests fail (a drain; disk)"; got != want {

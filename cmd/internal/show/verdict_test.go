@@ -9,7 +9,7 @@ import (
 )
 
 func finding(kind, service, name, because, command, then string) client.Seen {
-	return client.Seen{Finding: client.Finding{Kind: kind, Service: service, Name: name, Because: because, Command: command, Then: then, Text: strings.TrimSpace(service+" "+name) + " is wrong"}}
+	return client.Seen{Kind: kind, Service: service, Name: name, Because: because, Command: command, Then: then, Text: strings.TrimSpace(service+" "+name) + " is wrong"}
 }
 
 func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
@@ -25,13 +25,13 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		{"a note of what a problem says", client.Verdict{Problems: []client.Seen{zone}, Notes: []client.Seen{finding("lost", "web", "10.0.0.1:80", "zone b", "", "")}},
 			"problem: b is wrong → rollcall hosts\n"},
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
-			zone, finding("part", "cart", "", "zone b", "", ""), {Finding: client.Finding{Kind: "part", Because: "zone b", Text: "7 more services have lost a third"}},
+			zone, finding("part", "cart", "", "zone b", "", ""), {Kind: "part", Because: "zone b", Text: "7 more services have lost a third"},
 		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
 		{"a site is down because of a problem", client.Verdict{Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
 			"problem: a.test is down\n\n  b is wrong\n    → rollcall hosts\n    and web a.test is wrong\n"},
 		{"callers suffer from a problem of their service", client.Verdict{Problems: []client.Seen{
 			finding("lying", "web", "", "", "", ""),
-			{Finding: client.Finding{Service: "web", Because: "lying web", Dismiss: client.Subject{Kind: "failing"}, Text: "53 of 60 fail"}},
+			{Service: "web", Because: "lying web", Dismiss: client.Subject{Kind: "failing"}, Text: "53 of 60 fail"},
 		}}, "problem: requests to web fail\n\n  web is wrong\n    and 53 of 60 fail\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
@@ -91,11 +91,11 @@ func TestVerdictCountsEachSilentServerOnce(t *testing.T) {
 func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 	const retire = "rollcall retire web"
 	v := client.Verdict{Problems: []client.Seen{
-		{Finding: client.Finding{Kind: "empty", Service: "web", Text: "web is empty; it shut down", IfIntended: retire}},
-		{Finding: client.Finding{Kind: "site_down", Service: "web", Name: "a.test", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire}},
+		{Kind: "empty", Service: "web", Text: "web is empty; it shut down", IfIntended: retire},
+		{Kind: "site_down", Service: "web", Name: "a.test", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire},
 	}}
 	for i := range maxEndingsListed + 1 {
-		v.Notes = append(v.Notes, client.Seen{Finding: client.Finding{IfIntended: "rollcall dismiss envoy " + strconv.Itoa(i)}})
+		v.Notes = append(v.Notes, client.Seen{IfIntended: "rollcall dismiss envoy " + strconv.Itoa(i)})
 	}
 	var b strings.Builder
 	if err := Verdict(&b, v, VerdictOptions{}); err != nil {
@@ -112,9 +112,9 @@ func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 
 func TestEffectsDoNotRepeatAnExplanationThatTheirCauseLacks(t *testing.T) {
 	groups := groupByCause([]client.Seen{
-		{Finding: client.Finding{Kind: "pinned", Service: "web", Text: "web is pinned"}},
-		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "pinned web", Text: "a.test is down; it shut down"}},
-		{Finding: client.Finding{Kind: "site_down", Service: "web", Because: "pinned web", Text: "b.test is down; it shut down"}},
+		{Kind: "pinned", Service: "web", Text: "web is pinned"},
+		{Kind: "site_down", Service: "web", Because: "pinned web", Text: "a.test is down; it shut down"},
+		{Kind: "site_down", Service: "web", Because: "pinned web", Text: "b.test is down; it shut down"},
 	})
 	if got := strings.Join(groups[0].summaries, "\n"); got != "a.test is down; it shut down\nb.test is down" {
 		t.Errorf("the effects are:\n%s", got)
@@ -126,12 +126,12 @@ func TestFooterWarnsOfCommandsWithLastingEffects(t *testing.T) {
 		"rollcall dismiss unanswered --service web": "hides every later hang",
 		"rollcall machines revoke web-2":            "locks the machine out",
 	} {
-		lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: command}}})
+		lines := listEndings([]client.Seen{{IfIntended: command}})
 		if len(lines) != 2 || lines[0] != command || !strings.Contains(lines[1], warning) {
 			t.Errorf("the footer is %q, want the warning %q", lines, warning)
 		}
 	}
-	if lines := listEndings([]client.Seen{{Finding: client.Finding{IfIntended: "rollcall dismiss failing --service web"}}}); len(lines) != 1 {
+	if lines := listEndings([]client.Seen{{IfIntended: "rollcall dismiss failing --service web"}}); len(lines) != 1 {
 		t.Errorf("the footer is %q, want no warning", lines)
 	}
 }

@@ -34,7 +34,7 @@ func allSetups() []stack {
 		line("own-routes", "Your own routes, rollcall's clusters", setup{bootstrap: "envoy/own-routes.yaml"}),
 		line("static", "A static Envoy", setup{isStatic: true}),
 		line("weights", "Unequal weights", setup{hasUnequalWeights: true}),
-		line("tcp", "The health check `tcp`", setup{rollcall: rollcall{health: "tcp"}}),
+		line("tcp", "The health check `tcp`", setup{health: "tcp"}),
 	}
 }
 

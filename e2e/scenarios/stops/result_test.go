@@ -13,8 +13,8 @@ import (
 func TestOnlyLossesAtAnUnconfirmedStopAreExcused(t *testing.T) {
 	stops := []stop{
 		{addr: "127.0.0.1:1"},
-		{addr: "127.0.0.1:2", verdict: verdict{warning: "an Envoy is cut off"}},
-		{addr: "127.0.0.1:3", verdict: verdict{unconfirmed: context.DeadlineExceeded}},
+		{addr: "127.0.0.1:2", warning: "an Envoy is cut off"},
+		{addr: "127.0.0.1:3", unconfirmed: context.DeadlineExceeded},
 	}
 	answers := localfleet.Answers{{Status: http.StatusOK}, {Status: http.StatusOK, Err: context.DeadlineExceeded}}
 	var log strings.Builder

@@ -17,15 +17,14 @@ import (
 
 func TestAuditPageSizeIsLimitedInBytes(t *testing.T) {
 	r := newRig(t)
-	list := override.Override{Key: override.Key{Service: "myservice"}, Mode: override.Pin}
+	list := override.Override{Service: "myservice", Mode: override.Pin}
 	tags := make(map[string]string) // Long tags make the list large with few endpoints.
 	for i := range 10 {
 		tags[fmt.Sprint("notes-", i)] = strings.Repeat("x", 200)
 	}
 	for port := range 250 {
-		list.Endpoints = append(list.Endpoints, override.Endpoint{Endpoint: fleet.Endpoint{
-			Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(1+port)), Weight: 1, Health: fleet.Healthy, Tags: tags,
-		}})
+		list.Endpoints = append(list.Endpoints, override.Endpoint{
+			Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(1+port)), Weight: 1, Health: fleet.Healthy, Tags: tags})
 	}
 	const lists = 6 // Each list is in the audit log twice: as the new override, and as the previous override.
 	for range lists {

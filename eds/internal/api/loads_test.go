@@ -17,8 +17,8 @@ func TestResponsesIncludeTheLoadThatClientsReport(t *testing.T) {
 	zone := fleet.Locality{Region: "eu", Zone: "a"}
 	host := netip.MustParseAddrPort(memberAddr)
 	r.opts.Loads.Join("envoy-1", zone, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
-		{Target: loadstats.Target{Addr: host}, Count: loadstats.Count{Done: 10, Failed: 1, Active: 3}},
-		{Target: loadstats.Target{Locality: zone}, Count: loadstats.Count{Done: 5}},
+		{Addr: host, Done: 10, Failed: 1, Active: 3},
+		{Locality: zone, Done: 5},
 	}}}, time.Now())
 	check := r.openAPIChecker()
 	const failing = `"failing":"10% of attempts fail"`
@@ -38,7 +38,7 @@ func TestResponsesIncludeTheLoadThatClientsReport(t *testing.T) {
 func TestUnprintableCharactersInLoadReportNamesAreSanitized(t *testing.T) {
 	r := newRig(t)
 	r.opts.Loads.Join("a\u202eb", fleet.Locality{Region: "\x1b[2J", Zone: "\u202ea"}, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
-		{Target: loadstats.Target{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Done: 1}},
+		{Addr: netip.MustParseAddrPort(memberAddr), Done: 1},
 	}}}, time.Now())
 	const want = `"loads":[{"node":"a\\u{202e}b","region":"` + "\ufffd" + `[2J","az":"` + "\ufffd" + `a",`
 	if got := r.must(200, "GET", "/why/myservice/"+memberAddr, "").body; !strings.Contains(got, want) {
@@ -51,8 +51,8 @@ func TestRequestCountsCompareAHostWithTheRestOfItsService(t *testing.T) {
 	const path = "/requests/myservice/" + memberAddr
 	r.must(200, "GET", path, "") // Counting starts with the first request.
 	r.opts.Loads.Join("envoy", fleet.Locality{}, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
-		{Target: loadstats.Target{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Issued: 9, Done: 5, Failed: 1, Active: 3}},
-		{Target: loadstats.Target{Addr: netip.MustParseAddrPort("10.0.0.8:80")}, Count: loadstats.Count{Issued: 2, Done: 2}},
+		{Addr: netip.MustParseAddrPort(memberAddr), Issued: 9, Done: 5, Failed: 1, Active: 3},
+		{Addr: netip.MustParseAddrPort("10.0.0.8:80"), Issued: 2, Done: 2},
 	}}}, time.Now())
 	const want = `"served":true,"down":false,"reported":true,"host":{"sent":9,"done":5,"failed":1,"in_flight":3},"others":{"sent":2,"done":2,"failed":0,"in_flight":0}`
 	if got := r.must(200, "GET", path, "").body; !strings.Contains(got, want) {

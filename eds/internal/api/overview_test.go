@@ -61,7 +61,7 @@ func TestOverviewIncludesRequestCountsZonesAndOverrides(t *testing.T) {
 	}
 	edge := r.opts.Loads.Join("edge-1", fleet.Locality{}, netip.MustParseAddr("10.0.0.1"), func(time.Duration) {}, time.Now())
 	edge.Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
-		{Target: loadstats.Target{Addr: upstream().Endpoint.Addr}, Count: loadstats.Count{Done: 160, Failed: 70}},
+		{Addr: upstream().Endpoint.Addr, Done: 160, Failed: 70},
 	}}}, time.Now())
 	r.opts.TimeSeries.Observe(r.registry.Snapshot(), time.Now())
 	r.opts.TimeSeries.AddPoint(t.Context())

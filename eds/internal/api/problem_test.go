@@ -10,7 +10,7 @@ import (
 )
 
 func TestInternalErrorOnAWriteWarnsThatTheChangeMayHaveBeenMade(t *testing.T) {
-	a := &apiHandler{Options: Options{OnLimitReached: func(string) {}, Logger: slog.New(slog.DiscardHandler)}}
+	a := &apiHandler{OnLimitReached: func(string) {}, Logger: slog.New(slog.DiscardHandler)}
 	for method, want := range map[string]string{http.MethodGet: "the server failed: see its log", http.MethodPost: "may have made the change", http.MethodDelete: "may have made the change"} {
 		w := httptest.NewRecorder()
 		a.handleErrors(func(http.ResponseWriter, *http.Request) error { return errors.New("disk") }).ServeHTTP(w, httptest.NewRequest(method, "/keys", nil))

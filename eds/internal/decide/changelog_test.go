@@ -74,7 +74,7 @@ func TestMassRemovalGuardIsLoggedOneProbeRoundAfterItActivates(t *testing.T) {
 // The removal of a service's last endpoint also logs a warning.
 func TestEndpointRemovalIsLoggedWithItsReason(t *testing.T) {
 	endpoint := func(port uint16, state string, served bool) *registry.Endpoint {
-		return &registry.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)}, Source: registry.Gossip, State: state, Served: served}
+		return &registry.Endpoint{Addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port), Source: registry.Gossip, State: state, Served: served}
 	}
 	n := newLogRecorder()
 	one, two := endpoint(1, registry.StateHealthy, true), endpoint(2, registry.StateHealthy, true)
@@ -104,7 +104,7 @@ func TestRejectedRouteClaimIsLoggedOnce(t *testing.T) {
 		n.before = now
 		return n.log.String()
 	}
-	c := route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/api"}, Service: "cart", HeldBy: "shop", Reason: "shop has h already"}
+	c := route.Conflict{Host: "h", Prefix: "/api", Service: "cart", HeldBy: "shop", Reason: "shop has h already"}
 	want := `level=WARN msg="route claim rejected" route=h/api service=cart reason="shop has h already" settle="rollcall route set h/api SERVICE"` + "\n"
 	if log := decided(c); log != want {
 		t.Errorf("the log has %s, want %s", log, want)

@@ -29,7 +29,7 @@ func newLoop(t testing.TB, opts Options, known []*fleet.Member) *Loop {
 	opts.Logger, opts.Outliers, opts.StoresBehind = slog.New(slog.DiscardHandler), noOutliers{}, func() bool { return false }
 	opts.SyncStores = func() {}
 	admission, err := admit.NewAdmission(admit.AdmissionOptions{
-		Options: admit.Options{OnLoopback: true}, Challenge: func(context.Context, *fleet.Member) bool { return true }, Known: known, Logger: opts.Logger,
+		OnLoopback: true, Challenge: func(context.Context, *fleet.Member) bool { return true }, Known: known, Logger: opts.Logger,
 	})
 	if err != nil {
 		t.Fatal(err)

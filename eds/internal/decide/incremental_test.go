@@ -186,11 +186,11 @@ func changeMember(rt *rapid.T, members map[uuid.UUID]*fleet.Member, isRegistered
 // changeList gives a service a merged list of one address, or removes its list.
 func (f *randomFleet) changeList(rt *rapid.T) {
 	list := override.Override{
-		Key:  override.Key{Service: rapid.SampledFrom(randomServices).Draw(rt, "service")},
-		Mode: override.Merge,
+		Service: rapid.SampledFrom(randomServices).Draw(rt, "service"),
+		Mode:    override.Merge,
 		Endpoints: []override.Endpoint{{
-			Endpoint: fleet.Endpoint{Addr: randomAddr(rt), Weight: 1, Health: fleet.Healthy},
-			Probe:    rapid.Bool().Draw(rt, "probed"),
+			Addr: randomAddr(rt), Weight: 1, Health: fleet.Healthy,
+			Probe: rapid.Bool().Draw(rt, "probed"),
 		}},
 	}
 	var err error

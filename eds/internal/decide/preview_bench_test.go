@@ -28,7 +28,7 @@ func BenchmarkPreview(b *testing.B) {
 	l.decide()
 	poll := httptest.NewRequest("POST", "/v3/discovery:endpoints", strings.NewReader(`{"node":{"id":"n"},"resource_names":["myservice"]}`))
 	discovery.ServeRESTv3(httptest.NewRecorder(), poll)
-	drained := []override.Override{{Key: override.Key{Service: "myservice", Endpoint: c.members[5].ID.String()}, State: override.Drain}}
+	drained := []override.Override{{Service: "myservice", Endpoint: c.members[5].ID.String(), State: override.Drain}}
 	copying := time.Duration(0)
 	b.ReportAllocs()
 	for b.Loop() {

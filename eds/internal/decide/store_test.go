@@ -13,7 +13,7 @@ func TestSnapshotsStopWaitingForASlowDiskAfterOneTimeout(t *testing.T) {
 		slow, quick := make(chan struct{}), make(chan struct{})
 		close(quick)
 		var next <-chan struct{}
-		l := &Loop{Options: Options{Store: func(*registry.Snapshot) <-chan struct{} { return next }}}
+		l := &Loop{Store: func(*registry.Snapshot) <-chan struct{} { return next }}
 		took := func() time.Duration {
 			start := time.Now()
 			l.persist(nil)

@@ -105,9 +105,9 @@ func changeTarget(t *rapid.T, now time.Time, pool map[byte]*fleet.Member, eviden
 
 // probedList returns a manual list of n endpoints with probes enabled.
 func probedList(n int) []override.Override {
-	o := override.Override{Key: override.Key{Service: "manual"}, Mode: override.Merge}
+	o := override.Override{Service: "manual", Mode: override.Merge}
 	for i := range n {
-		o.Endpoints = append(o.Endpoints, override.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(i)}), 80), Weight: 1}, Probe: true})
+		o.Endpoints = append(o.Endpoints, override.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(i)}), 80), Weight: 1, Probe: true})
 	}
 	return []override.Override{o}
 }
@@ -202,8 +202,8 @@ func TestProberLearnsThatAContainerHangsOrIsPaused(t *testing.T) {
 func TestManualEndpointsAreProbedOnRequestWithTheirServicesProtocol(t *testing.T) {
 	overrides := probedList(2)
 	overrides[0].Endpoints[1].Probe = false
-	settings := override.Override{Key: override.Key{Service: "manual", Endpoint: override.SettingsKey}}
-	settings.Protocol = override.HTTPS
+	settings := override.Override{Service: "manual", Endpoint: override.SettingsKey,
+		Protocol: override.HTTPS}
 	overrides = append(overrides, settings)
 	var kept targetSet
 	var servers []*fleet.Member

@@ -12,7 +12,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // BenchmarkFlapping is a second in which 100 of 10,000 endpoints flap, in as many Snapshots
@@ -29,7 +28,7 @@ func BenchmarkFlapping(b *testing.B) {
 	list := make([]*registry.Endpoint, endpoints)
 	for i := range list {
 		addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80)
-		list[i] = &registry.Endpoint{Endpoint: fleet.Endpoint{Addr: addr}, ID: uuid.New(), State: registry.StateHealthy, Served: true}
+		list[i] = &registry.Endpoint{Addr: addr, ID: uuid.New(), State: registry.StateHealthy, Served: true}
 	}
 	var spent time.Duration // in the history
 	publish := func(from, to int) {

@@ -22,7 +22,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
@@ -32,8 +31,8 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 // endpoint is 10.0.0.N:80, of the process with this id.
 func endpoint(n, id byte, state string, served bool) *registry.Endpoint {
 	return &registry.Endpoint{
-		Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), 80)},
-		ID:       uuid.UUID{id}, State: state, Served: served, Since: epoch,
+		Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), 80),
+		ID:   uuid.UUID{id}, State: state, Served: served, Since: epoch,
 	}
 }
 

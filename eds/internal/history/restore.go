@@ -9,7 +9,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // lastEntries contains the last entry for each process, service and guard from before this server started.
@@ -46,11 +45,11 @@ func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapsh
 			}
 			serviceNamed(e.Service).Endpoints = append(serviceNamed(e.Service).Endpoints,
 				&registry.Endpoint{
-					Endpoint: fleet.Endpoint{Addr: e.Host},
-					ID:       key.id,
-					Source:   source,
-					State:    e.State,
-					Served:   e.Served,
+					Addr:   e.Host,
+					ID:     key.id,
+					Source: source,
+					State:  e.State,
+					Served: e.Served,
 				})
 		}
 	}

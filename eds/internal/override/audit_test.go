@@ -194,7 +194,7 @@ func TestReplicatedChangeIsAuditedWithItsOriginalTime(t *testing.T) {
 	}
 	changedAt := WallTime(time.Now().Add(-72 * time.Hour))
 	synced := Override{
-		Key: Key{Service: "shop", Endpoint: "10.0.0.7:9000"}, Weight: 5, Actor: "elsewhere", Since: changedAt,
+		Service: "shop", Endpoint: "10.0.0.7:9000", Weight: 5, Actor: "elsewhere", Since: changedAt,
 		Stamp: replica.Stamp{Wall: changedAt.UnixMilli(), Server: uuid.Max},
 	}
 	if _, err := fixture.store.Merge([]Override{synced}); err != nil {

@@ -31,7 +31,7 @@ func claimsAreShared(t *testing.T) {
 		}
 	}
 	recordClaim(a, "h/api", "shop")
-	set(t, a, Override{Key: Key{Route: "h/api"}, To: []Target{{"other", 1}}})
+	set(t, a, Override{Route: "h/api", To: []Target{{"other", 1}}})
 	time.Sleep(time.Second)
 	recordClaim(a, "h", "web")
 	if revision := a.revision; services(a) != "h=web h/api=shop " {

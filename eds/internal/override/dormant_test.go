@@ -165,7 +165,7 @@ func TestClaimsAndControlRecordsAreRefreshedAfter15DaysAndDeletedAfter30(t *test
 	records := []Override{s.Claims()[0]}
 	for i, name := range []string{CourseKey, RollbackKey} {
 		records = append(records, Override{
-			Key: Key{Service: "shop", Endpoint: name}, Revoked: true, Control: new(RampControl), Since: epoch,
+			Service: "shop", Endpoint: name, Revoked: true, Control: new(RampControl), Since: epoch,
 			Stamp: replica.Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}},
 		})
 	}

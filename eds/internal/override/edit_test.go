@@ -250,7 +250,7 @@ func TestOverrideLimitAppliesToLocalAndReplicatedWrites(t *testing.T) {
 	many := func(host int, revoked bool, n int) []Override {
 		var list []Override
 		for i := range n {
-			o := Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.%d.%d.%d:80", host, i>>8, i&255)}, State: Drain, Revoked: revoked, Since: epoch}
+			o := Override{Service: "s", Endpoint: fmt.Sprintf("10.%d.%d.%d:80", host, i>>8, i&255), State: Drain, Revoked: revoked, Since: epoch}
 			o.Stamp = replica.Stamp{Wall: time.Now().UnixMilli(), Server: uuid.UUID{1}}
 			list = append(list, o)
 		}

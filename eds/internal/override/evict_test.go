@@ -101,7 +101,7 @@ func TestRevokedOverrideIsNotResurrectedAfterItsTombstoneIsEvicted(t *testing.T)
 func TestServersEvictTheSameTombstonesInAnyMergeOrder(t *testing.T) {
 	var all []Override
 	for i := range 60 {
-		all = append(all, Override{Key: Key{Service: "s", Endpoint: fmt.Sprintf("10.0.0.%d:80", i)}, Revoked: true, Actor: "ann", Stamp: replica.Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}}})
+		all = append(all, Override{Service: "s", Endpoint: fmt.Sprintf("10.0.0.%d:80", i), Revoked: true, Actor: "ann", Stamp: replica.Stamp{Wall: epoch.UnixMilli() + int64(i), Server: uuid.UUID{1}}})
 	}
 	var want replica.Digest
 	for round := range 10 {

@@ -19,13 +19,13 @@ func TestOverridesKeepTheirFormatOnDiskAndOnTheWire(t *testing.T) {
 	l.Endpoints[0].Probe, l.Endpoints[0].Tags = true, map[string]string{"version": "2"}
 	l.Stamp = replica.Stamp{Wall: 1, Count: 2, Server: uuid.UUID{3}}
 	one := Override{
-		Key: Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: Drain, Weight: 5, Tags: map[string]string{"az": "a"},
+		Service: "web", Endpoint: "10.0.0.1:80", State: Drain, Weight: 5, Tags: map[string]string{"az": "a"},
 		Actor: "ann", Reason: "disk", Since: made, Until: made.Add(time.Hour), For: time.Hour, Remaining: time.Minute, Revoked: true,
 	}
 	route := Override{Key: shop, To: []Target{{"a", 95}, {"b", 5}}, Since: made}
-	h2 := Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2, Policy: "ring_hash"}, Since: made}
+	h2 := Override{Key: settings, Protocol: HTTP2, Policy: "ring_hash", Since: made}
 	zone := Override{Key: Selection{InZone: "a", InRegion: "eu"}.Key(), State: Drain, Since: made}
-	shared := Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves, Owner: "ci", Actor: "ann", Since: made}
+	shared := Override{Service: "web", Endpoint: SplitKey, Split: halves, Owner: "ci", Actor: "ann", Since: made}
 	sent, err := Encode([]Override{l, one, route, h2, zone, shared})
 	if err != nil {
 		t.Fatal(err)

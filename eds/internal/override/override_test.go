@@ -10,11 +10,11 @@ import (
 )
 
 func host(addr string) Endpoint {
-	return Endpoint{Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort(addr), Weight: 1, Health: fleet.Healthy}}
+	return Endpoint{Addr: netip.MustParseAddrPort(addr), Weight: 1, Health: fleet.Healthy}
 }
 
 func list(service string, mode Mode, addrs ...string) Override {
-	o := Override{Key: Key{Service: service}, Mode: mode, Since: time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC)}
+	o := Override{Service: service, Mode: mode, Since: time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC)}
 	for _, a := range addrs {
 		o.Endpoints = append(o.Endpoints, host(a))
 	}
@@ -41,8 +41,8 @@ func TestInvalidListsOfManuallyAddedEndpointsAreRejected(t *testing.T) {
 		"pin":               {list("s", Pin, "10.0.0.1:80"), ""},
 		"empty pin":         {list("s", Pin), ""},
 		"one ip, two ports": {list("s", Pin, "10.0.0.1:80", "10.0.0.1:81"), ""},
-		"10000 hosts":       {Override{Key: Key{Service: "s"}, Mode: Pin, Endpoints: many[:MaxEndpoints]}, ""},
-		"10001 hosts":       {Override{Key: Key{Service: "s"}, Mode: Pin, Endpoints: many}, "hosts has 10001 entries"},
+		"10000 hosts":       {Override{Service: "s", Mode: Pin, Endpoints: many[:MaxEndpoints]}, ""},
+		"10001 hosts":       {Override{Service: "s", Mode: Pin, Endpoints: many}, "hosts has 10001 entries"},
 		"no service":        {list("", Pin), "service name is empty"},
 		"service slash":     {list("a/b", Pin), "slash"},
 		"service too long":  {list(strings.Repeat("a", 201), Pin), "201 bytes"},

@@ -13,7 +13,7 @@ import (
 
 // rampOverride returns a ramp of 5% for a minute, 25% for a minute, and then 100%.
 func rampOverride() Override {
-	return Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{
+	return Override{Service: "web", Endpoint: SplitKey, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}},
 		Ramp: &split.Ramp{Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}},
 	}}

@@ -34,28 +34,28 @@ func TestInvalidOverridesOfRoutesOrServiceSettingsAreRejected(t *testing.T) {
 		want string // Empty if the override is valid.
 	}{
 		"shares":                 {Override{Key: shop, To: to}, ""},
-		"a host":                 {Override{Key: Key{Route: "shop"}, To: to[:1]}, ""},
+		"a host":                 {Override{Route: "shop", To: to[:1]}, ""},
 		"no service":             {Override{Key: shop}, "services has 0 entries"},
 		"many services":          {Override{Key: shop, To: make([]Target, MaxTargets+1)}, "services has 101 entries"},
 		"weight 0":               {Override{Key: shop, To: []Target{{"a", 0}}}, `services: "a": weight is 0`},
 		"weight 65536":           {Override{Key: shop, To: []Target{{"a", 65536}}}, `services: "a": weight is 65536`},
 		"a bad name":             {Override{Key: shop, To: []Target{{"a/b", 1}}}, "slash"},
 		"a service twice":        {Override{Key: shop, To: []Target{{"a", 1}, {"a", 1}}}, `"a" is given twice`},
-		"a non-canonical route":  {Override{Key: Key{Route: "Shop/"}, To: to}, "canonical"},
+		"a non-canonical route":  {Override{Route: "Shop/", To: to}, "canonical"},
 		"state on a route":       {Override{Key: shop, To: to, State: Drain}, "for a host, not for a service as a whole, its list or a route"},
-		"service in a route key": {Override{Key: Key{Service: "web", Route: "shop"}, To: to}, "canonical"},
+		"service in a route key": {Override{Service: "web", Route: "shop", To: to}, "canonical"},
 		"targets on an endpoint": {Override{Key: drained, State: Drain, To: to}, "only for a route"},
-		"h2":                     {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, ""},
-		"both settings":          {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP1, Policy: "ring_hash"}}, ""},
+		"h2":                     {Override{Key: settings, Protocol: HTTP2}, ""},
+		"both settings":          {Override{Key: settings, Protocol: HTTP1, Policy: "ring_hash"}, ""},
 		"no setting":             {Override{Key: settings}, "nothing is set"},
-		"an unknown protocol":    {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1, h2 or https`},
-		"an unknown policy":      {Override{Key: settings, ServiceSettings: ServiceSettings{Policy: "best"}}, `lb_policy is "best"`},
-		"a split":                {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
-		"an empty split":         {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},
-		"half a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
-		"a split of a list":      {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "only for the split of a service"},
-		"state on settings":      {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, State: Drain}, "for a host, not for a service as a whole"},
-		"endpoint with protocol": {Override{Key: drained, State: Drain, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, "service as a whole"},
+		"an unknown protocol":    {Override{Key: settings, Protocol: "h3"}, `protocol is "h3": want http1, h2 or https`},
+		"an unknown policy":      {Override{Key: settings, Policy: "best"}, `lb_policy is "best"`},
+		"a split":                {Override{Service: "web", Endpoint: SplitKey, Split: halves}, ""},
+		"an empty split":         {Override{Service: "web", Endpoint: SplitKey}, "want shares"},
+		"half a split":           {Override{Service: "web", Endpoint: SplitKey, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
+		"a split of a list":      {Override{Service: "web", Mode: Pin, Split: halves}, "only for the split of a service"},
+		"state on settings":      {Override{Key: settings, Protocol: HTTP2, State: Drain}, "for a host, not for a service as a whole"},
+		"endpoint with protocol": {Override{Key: drained, State: Drain, Protocol: HTTP2}, "service as a whole"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := tt.o.Check()
@@ -70,7 +70,7 @@ func TestRoutesAndSettingsOutliveARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
 	route := set(t, s, Override{Key: shop, To: []Target{{"a", 95}, {"b", 5}}})
-	h2 := set(t, s, Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}})
+	h2 := set(t, s, Override{Key: settings, Protocol: HTTP2})
 	set(t, s, list("web", Merge, "10.0.0.1:80"))
 	digest, tag := s.Digest(), s.ServiceETag("web")
 	if err := db.Close(); err != nil {
@@ -120,7 +120,7 @@ func TestOverrideThatExpiredWhileTheServerWasDownIsInactiveAtStartup(t *testing.
 	s, db := open(t, path)
 	now := time.Now().UTC()
 	set(t, s, Override{Key: shop, To: []Target{{"a", 1}}, Since: now, Until: now.Add(time.Hour), For: time.Hour})
-	set(t, s, Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, Since: now, Until: now.Add(time.Hour)})
+	set(t, s, Override{Key: settings, Protocol: HTTP2, Since: now, Until: now.Add(time.Hour)})
 	s, err := NewStore(db, Options{Now: func() time.Time { return now.Add(2 * time.Hour) }})
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func TestServiceSettingsAreIgnoredWhenFindingTheOldestPermanentOverride(t *testi
 		}
 	}
 	set(Key{Service: "web"}, Override{Mode: Merge, Endpoints: []Endpoint{}})
-	set(Key{Service: "web", Endpoint: SettingsKey}, Override{ServiceSettings: ServiceSettings{Protocol: HTTP2}})
+	set(Key{Service: "web", Endpoint: SettingsKey}, Override{Protocol: HTTP2})
 	set(Key{Service: "web", Endpoint: "10.0.0.9:80"}, Override{State: Drain, Until: epoch.Add(24 * time.Hour)})
 	set(Key{Service: "web", Endpoint: "10.0.0.8:80"}, Override{State: Drain, Owner: "ci"})
 	clock.at = epoch.Add(time.Hour)

@@ -123,10 +123,9 @@ func TestOverridesSurviveReopeningTheStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
 	full := list("a", Merge, "10.0.0.1:80", "[fd00::1]:80")
-	full.Endpoints[0] = Endpoint{Probe: true, Endpoint: fleet.Endpoint{
+	full.Endpoints[0] = Endpoint{Probe: true,
 		Addr: full.Endpoints[0].Addr, Weight: 65535, Canary: true, Health: fleet.Healthy,
-		Locality: fleet.Locality{Region: "r", Zone: "z"}, Tags: map[string]string{"version": "v2"},
-	}}
+		Locality: fleet.Locality{Region: "r", Zone: "z"}, Tags: map[string]string{"version": "v2"}}
 	none := list("b", Pin)
 	for _, o := range []Override{full, none, list("c", Pin)} {
 		if _, err := s.Replace(o); err != nil {

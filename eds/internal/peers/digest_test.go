@@ -52,7 +52,7 @@ func TestCachedDigestEqualsThatOfTheLastRelease(t *testing.T) {
 func randomService(random *rand.Rand, name string) registry.Service {
 	s := registry.Service{Name: name}
 	if random.IntN(4) == 0 {
-		s.Split = &registry.Split{Result: split.Result{Dropped: split.Share(random.IntN(100))}}
+		s.Split = &registry.Split{Dropped: split.Share(random.IntN(100))}
 	}
 	for port := range random.UintN(4) {
 		e := &registry.Endpoint{Served: random.IntN(4) > 0}

@@ -82,7 +82,7 @@ func newPair() *pair {
 func serving(ports ...uint16) *registry.Snapshot {
 	s := registry.Service{Name: "web"}
 	for _, port := range ports {
-		s.Endpoints = append(s.Endpoints, &registry.Endpoint{Served: true, Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, 9}), port), Weight: 1}})
+		s.Endpoints = append(s.Endpoints, &registry.Endpoint{Served: true, Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, 9}), port), Weight: 1})
 	}
 	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{s}}
 }

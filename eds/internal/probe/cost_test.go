@@ -35,7 +35,7 @@ func BenchmarkCost(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			targets = append(targets, Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"})
+			targets = append(targets, Target{ID: ownID, Addr: addr, Kind: fleet.ProbeHTTP, Path: "/healthz"})
 		}
 	}
 	runtime.GC()

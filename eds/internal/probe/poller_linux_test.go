@@ -42,7 +42,7 @@ func TestProbeConnectionUsesOneFileDescriptor(t *testing.T) {
 	go func() { served <- server.Serve(ln) }()
 	defer func() { server.Close(); <-served }()
 	t.Run("while the connection is open", func(t *testing.T) {
-		target := Target{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}
+		target := Target{Addr: addr, Kind: fleet.ProbeHTTP, Path: "/"}
 		await(t, onRealSockets(t, false, target), target.Key, Good, 5*time.Second)
 		if n := connectionsTo(t, addr); n != 1 {
 			t.Errorf("the connection uses %d descriptors, want 1", n)

@@ -16,7 +16,7 @@ func TestEndpointStaysMarkedDeadWhenLaterProbesTimeOut(t *testing.T) {
 		"start dark": {Verdict: Silent, Responded: true},
 	} {
 		inVirtualTime(t, 1, func(t *testing.T, s *testbed) {
-			s.targets[0] = Target{Key: Key{Addr: s.targets[0].Addr}, Kind: fleet.ProbeTCP, ThirdParty: true}
+			s.targets[0] = Target{Addr: s.targets[0].Addr, Kind: fleet.ProbeTCP, ThirdParty: true}
 			for action := range strings.FieldsSeq(script) {
 				s.do(0, action)
 				s.watch(s.targets...)

@@ -127,7 +127,7 @@ func startMember(t testing.TB, id uuid.UUID) (*process, Target) {
 		}
 		*to = addr
 	}
-	return p, Target{Key: Key{ID: id, Addr: port}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossip}
+	return p, Target{ID: id, Addr: port, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossip}
 }
 
 // runMember imitates a member whose death is as hard to detect as possible. The kernel closes descriptors in numerical
@@ -236,7 +236,7 @@ func runProber(arg string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	p := New(Options{Dial: descriptors.New(descriptors.Options{Logger: slog.New(slog.DiscardHandler)}).Dial}) // An EDS server dials this way.
-	p.Watch(sortedTargets([]Target{{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}}))
+	p.Watch(sortedTargets([]Target{{Addr: addr, Kind: fleet.ProbeHTTP, Path: "/"}}))
 	go func() {
 		untilStdinEnds()
 		stop()

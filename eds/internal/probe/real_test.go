@@ -130,7 +130,7 @@ func TestStoppedProcessIsUnhealthyUntilSIGCONT(t *testing.T) {
 func TestListeningPortIsUnhealthyUntilTheApplicationServesIt(t *testing.T) {
 	t.Parallel()
 	ln, addr := listen(t)
-	target := Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz"}
+	target := Target{ID: ownID, Addr: addr, Kind: fleet.ProbeHTTP, Path: "/healthz"}
 	p := onRealSockets(t, false, target)
 	await(t, p, target.Key, Silent, waitLimit)
 	server := &http.Server{Handler: healthHandler(ownID)}
@@ -149,7 +149,7 @@ func TestEndpointRefusingConnectionsIsMarkedDeadOnlyAfterItsGossipPortCloses(t *
 	server := &http.Server{Handler: healthHandler(ownID)}
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()
-	target := Target{Key: Key{ID: ownID, Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossipAddr}
+	target := Target{ID: ownID, Addr: addr, Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: gossipAddr}
 	p := onRealSockets(t, true, target)
 	await(t, p, target.Key, Good, waitLimit)
 	server.Close()
@@ -203,7 +203,7 @@ func TestHTTPServerThatClosesConnectionsStaysHealthy(t *testing.T) {
 			configure(server)
 			served := make(chan error)
 			go func() { served <- server.Serve(ln) }()
-			target := Target{Key: Key{Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/"}
+			target := Target{Addr: addr, Kind: fleet.ProbeHTTP, Path: "/"}
 			p := onRealSockets(t, false, target)
 			await(t, p, target.Key, Good, waitLimit)
 			since := p.Evidence(target.Key).Since
@@ -294,7 +294,7 @@ func TestHealthCheckIsSentToTheConfiguredPort(t *testing.T) {
 			w.WriteHeader(code)
 		}))
 	}()
-	application := Target{Key: Key{ID: uuid.New(), Addr: addr}, Kind: fleet.ProbeHTTP, Path: "/", Port: healthAddr.Port(), ThirdParty: true, Registered: true, Interval: 100 * time.Millisecond}
+	application := Target{ID: uuid.New(), Addr: addr, Kind: fleet.ProbeHTTP, Path: "/", Port: healthAddr.Port(), ThirdParty: true, Registered: true, Interval: 100 * time.Millisecond}
 	p := onRealSockets(t, false, application)
 	await(t, p, application.Key, Good, waitLimit)
 	<-status

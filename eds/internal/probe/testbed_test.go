@@ -41,7 +41,7 @@ const (
 func target(i int) Target {
 	addr := netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
 	return Target{
-		Key:  Key{ID: ownID, Addr: netip.AddrPortFrom(addr, servingPort)},
+		ID: ownID, Addr: netip.AddrPortFrom(addr, servingPort),
 		Kind: fleet.ProbeHTTP, Path: "/healthz", Gossip: netip.AddrPortFrom(addr, gossipPort),
 	}
 }

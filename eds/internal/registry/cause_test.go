@@ -47,7 +47,7 @@ func TestServiceWithNoServedEndpointReportsTheLastEndpointRemoved(t *testing.T) 
 }
 
 func TestServiceWithoutEndpointsIsListedWhileAnAddressIsDrained(t *testing.T) {
-	o := override.Override{Key: override.Key{Service: "myservice", Endpoint: "10.0.0.9:80"}, State: override.Drain}
+	o := override.Override{Service: "myservice", Endpoint: "10.0.0.9:80", State: override.Drain}
 	r := New(defaults)
 	for _, overrides := range [][]override.Override{{o}, nil} {
 		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Overrides: overrides})
@@ -59,7 +59,7 @@ func TestServiceWithoutEndpointsIsListedWhileAnAddressIsDrained(t *testing.T) {
 
 func TestPinnedEndpointShowsItsProbedHealthButStaysInService(t *testing.T) {
 	m := upstream(1)
-	list := []override.Override{{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{
+	list := []override.Override{{Service: "myservice", Mode: override.Pin, Endpoints: []override.Endpoint{
 		{Endpoint: m.Endpoint}, {Endpoint: upstream(2).Endpoint},
 	}}}
 	for verdict, want := range map[probe.Verdict]string{probe.Good: StateHealthy, probe.Dead: StateDead} {
@@ -146,7 +146,7 @@ func TestEndpointExplanationHasTheSameCodeWhetherTheEndpointIsHealthyOrRefusing(
 func TestEndpointExplanationReportsAManualRemovalAfterThePinIsDeleted(t *testing.T) {
 	m := upstream(1)
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{m}, Overrides: []override.Override{
-		{Key: override.Key{Service: "myservice"}, Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}},
+		{Service: "myservice", Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}},
 	}}
 	r := New(defaults)
 	before, _ := r.Decide(in)

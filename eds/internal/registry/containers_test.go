@@ -20,7 +20,7 @@ func unconfirmed(m *fleet.Member) { m.Liveness, m.Registered.Unconfirmed = fleet
 
 // overrideFor returns an override of myservice for an address, an ID or a container.
 func overrideFor(endpoint string, state override.State) override.Override {
-	return override.Override{Key: override.Key{Service: "myservice", Endpoint: endpoint}, State: state}
+	return override.Override{Service: "myservice", Endpoint: endpoint, State: state}
 }
 
 func TestOverridesApplyToAContainersPortOnlyWhileTheContainerMayHaveIt(t *testing.T) {

@@ -36,9 +36,9 @@ func decide(in Input) *Snapshot {
 }
 
 func manual(mode override.Mode, ports ...uint16) override.Override {
-	o := override.Override{Key: override.Key{Service: "myservice"}, Mode: mode, Since: epoch}
+	o := override.Override{Service: "myservice", Mode: mode, Since: epoch}
 	for _, p := range ports {
-		o.Endpoints = append(o.Endpoints, override.Endpoint{Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), p), Weight: 1, Health: fleet.Healthy}})
+		o.Endpoints = append(o.Endpoints, override.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), p), Weight: 1, Health: fleet.Healthy})
 	}
 	return o
 }

@@ -66,7 +66,7 @@ func BenchmarkFork(b *testing.B) {
 	if m := r.states["myservice"]; len(m.silences) != 10_000 || len(m.damping) != 10_000 {
 		b.Fatalf("%d are silent, %d damped", len(m.silences), len(m.damping))
 	}
-	in.Overrides = []override.Override{{Key: override.Key{Service: "myservice", Endpoint: in.Members[0].ID.String()}, State: override.Drain}}
+	in.Overrides = []override.Override{{Service: "myservice", Endpoint: in.Members[0].ID.String(), State: override.Drain}}
 	b.Run("copy", func(b *testing.B) {
 		for b.Loop() {
 			r.Fork()

@@ -56,15 +56,15 @@ func TestCanaryOrEndpointThatIsTakenOutDoesNotDecideTheHTTPSettings(t *testing.T
 	}
 	canaryAt := func(percent split.Share) override.Override {
 		share := percent * split.Whole / 100
-		return override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: &split.Split{
+		return override.Override{Service: "web", Endpoint: override.SplitKey, Split: &split.Split{
 			Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}},
 		}}
 	}
 	set := func(m *fleet.Member, state override.State) override.Override {
-		return override.Override{Key: override.Key{Service: "web", Endpoint: m.Endpoint.Addr.String()}, State: state}
+		return override.Override{Service: "web", Endpoint: m.Endpoint.Addr.String(), State: state}
 	}
 	list := func(mode override.Mode, m *fleet.Member) override.Override {
-		return override.Override{Key: override.Key{Service: "web"}, Mode: mode, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
+		return override.Override{Service: "web", Mode: mode, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
 	}
 	type overrides = []override.Override
 	for _, tt := range []struct {
@@ -110,7 +110,7 @@ func TestCanaryOrEndpointThatIsTakenOutDoesNotDecideTheHTTPSettings(t *testing.T
 // The explanation of each setting shows whether an operator or the endpoints chose it.
 func TestOverridingOneHTTPSettingLeavesOtherSettingsUnchanged(t *testing.T) {
 	declared := fleet.HTTPSettings{Sticky: "true", StripPrefix: "true"}
-	set := stamped(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
+	set := stamped(1, override.Override{Service: "web", Endpoint: override.SettingsKey})
 	set.StripPrefix = "false"
 	snap, _ := New(Options{}).Decide(Input{
 		Now: epoch, Settled: true, Overrides: []override.Override{set},
@@ -135,8 +135,8 @@ func TestOverridingOneHTTPSettingLeavesOtherSettingsUnchanged(t *testing.T) {
 
 func TestWeightedRouteUsesTheHTTPSettingsOfTheServiceWithTheHighestWeight(t *testing.T) {
 	split := stamped(1, override.Override{
-		Key: override.Key{Route: "a.example"},
-		To:  []override.Target{{Service: "next", Weight: 5}, {Service: "shop", Weight: 95}},
+		Route: "a.example",
+		To:    []override.Target{{Service: "next", Weight: 5}, {Service: "shop", Weight: 95}},
 	})
 	snap, _ := New(Options{}).Decide(Input{
 		Now: epoch, Settled: true, Overrides: []override.Override{split},

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Readers skip endpoints whose pointers are unchanged. Otherwise one death would make them process a list of thousands.
@@ -15,8 +14,8 @@ func TestSnapshotReusesUnchangedEndpointsWhenAManuallyAddedEndpointDies(t *testi
 	now := time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 	stays, dies := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
 	in := Input{Now: now, Settled: true, Overrides: []override.Override{{
-		Key: override.Key{Service: "shop"}, Mode: override.Merge, Since: now,
-		Endpoints: []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: stays, Weight: 1}}, {Endpoint: fleet.Endpoint{Addr: dies, Weight: 1}, Probe: true}},
+		Service: "shop", Mode: override.Merge, Since: now,
+		Endpoints: []override.Endpoint{{Addr: stays, Weight: 1}, {Addr: dies, Weight: 1, Probe: true}},
 	}}}
 	r := New(Options{})
 	before, _ := r.Decide(in)

@@ -287,7 +287,7 @@ func TestFleetWideDrainAppliesToEndpointsOfEveryService(t *testing.T) {
 func TestZoneDrainAppliesToAnEndpointThatAnOperatorMovedIntoTheZone(t *testing.T) {
 	m := upstream(1, func(m *fleet.Member) { m.Endpoint.Locality = fleet.Locality{Region: "eu", Zone: "a"} })
 	drain := stamped(1, override.Override{Key: override.Selection{override.InZone: "b"}.Key(), State: override.Drain})
-	own := stamped(2, override.Override{Key: override.Key{Service: m.Service, Endpoint: m.ID.String()}, Weight: 7, Tags: map[string]string{"az": "b"}})
+	own := stamped(2, override.Override{Service: m.Service, Endpoint: m.ID.String(), Weight: 7, Tags: map[string]string{"az": "b"}})
 	svc, _ := decide(Input{Members: []*fleet.Member{m}, Overrides: []override.Override{drain}}).Find(m.Service)
 	if !svc.Endpoints[0].Served || svc.Endpoints[0].Override != nil {
 		t.Errorf("an endpoint of another zone is drained: %+v", svc.Endpoints[0])
@@ -434,7 +434,7 @@ func TestOperatorOverridesDecideWhetherAnEndpointIsServedAfterAnyEventSequence(t
 func BenchmarkDecideWithOverrides(b *testing.B) {
 	in := manyMembers(10_000, func(int) string { return "myservice" })
 	for i := range in.Members {
-		o := override.Override{Key: override.Key{Service: "myservice", Endpoint: in.Members[i].ID.String()}, Stamp: replica.Stamp{Wall: int64(i + 1)}, Weight: uint32(i%100 + 1)}
+		o := override.Override{Service: "myservice", Endpoint: in.Members[i].ID.String(), Stamp: replica.Stamp{Wall: int64(i + 1)}, Weight: uint32(i%100 + 1)}
 		if i%2 == 0 {
 			o.Key.Endpoint, o.Tags = in.Members[i].Endpoint.Addr.String(), map[string]string{"az": "z", "stage": "prod"}
 		}

@@ -131,7 +131,7 @@ func (s *script) setManualList(verb string, names []string) {
 		clear(s.manual)
 	}
 	for _, name := range names {
-		s.manual[name] = override.Endpoint{Probe: verb == "probe", Endpoint: fleet.Endpoint{Addr: addrOf(name), Weight: 1, Health: fleet.Healthy}}
+		s.manual[name] = override.Endpoint{Probe: verb == "probe", Addr: addrOf(name), Weight: 1, Health: fleet.Healthy}
 	}
 }
 
@@ -196,7 +196,7 @@ func (s *script) warmup(d string) {
 		s.t.Errorf("%v", err)
 	}
 	s.stamp++
-	s.overrides[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, ServiceSettings: override.ServiceSettings{Warmup: warmup}}
+	s.overrides[k] = override.Override{Key: k, Stamp: replica.Stamp{Wall: s.stamp}, Since: s.in.Now, Warmup: warmup}
 }
 
 func (s *script) gossip(names []string, service string, change func(*fleet.Member)) {

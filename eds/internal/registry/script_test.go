@@ -193,7 +193,7 @@ func (s *script) decide() {
 func (s *script) activeOverrides() []override.Override {
 	var list []override.Override
 	if s.mode != "" {
-		o := override.Override{Key: override.Key{Service: "s"}, Mode: s.mode, Since: epoch}
+		o := override.Override{Service: "s", Mode: s.mode, Since: epoch}
 		o.Endpoints = slices.SortedFunc(maps.Values(s.manual), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
 		list = append(list, o)
 	}

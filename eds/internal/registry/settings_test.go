@@ -18,7 +18,7 @@ func stamped(stamp int64, o override.Override) override.Override {
 func TestRouteOverridesAppearInTheRouteTable(t *testing.T) {
 	r := New(defaults)
 	to := func(stamp int64, service string) []override.Override {
-		return []override.Override{stamped(stamp, override.Override{Key: override.Key{Route: "shop/api"}, To: []override.Target{{Service: service, Weight: 1}}})}
+		return []override.Override{stamped(stamp, override.Override{Route: "shop/api", To: []override.Target{{Service: service, Weight: 1}}})}
 	}
 	has := func(snap *Snapshot, want ...string) {
 		t.Helper()
@@ -36,7 +36,7 @@ func TestRouteOverridesAppearInTheRouteTable(t *testing.T) {
 	if len(first.Services) > 0 {
 		t.Errorf("the route created the services %+v, want none", first.Services)
 	}
-	in.Overrides = append(to(1, "a"), stamped(2, override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:80"}, State: override.Drain}))
+	in.Overrides = append(to(1, "a"), stamped(2, override.Override{Service: "web", Endpoint: "10.0.0.1:80", State: override.Drain}))
 	second, _ := r.Decide(in)
 	has(second, "shop/api a", "web web")
 	in.Overrides = append(to(1, "a"), stamped(3, in.Overrides[1]))
@@ -58,9 +58,9 @@ func TestServiceUsesTheProtocolAndBalancingPolicyThatAnOperatorSets(t *testing.T
 		set              override.Override
 		protocol, policy string
 	}{
-		{override.Override{Key: key, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}, fleet.ProtocolH2, ""},
-		{override.Override{Key: key, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1, Policy: "random"}}, "", "random"},
-		{override.Override{Key: key, ServiceSettings: override.ServiceSettings{Policy: "maglev", Near: "zone"}}, "", "maglev"},
+		{override.Override{Key: key, Protocol: override.HTTP2}, fleet.ProtocolH2, ""},
+		{override.Override{Key: key, Protocol: override.HTTP1, Policy: "random"}, "", "random"},
+		{override.Override{Key: key, Policy: "maglev", Near: "zone"}, "", "maglev"},
 	} {
 		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Overrides: []override.Override{stamped(int64(i+1), tt.set)}})
 		if s, _ := snap.Find("web"); s.Protocol != tt.protocol || s.Policy != tt.policy || s.Near != tt.set.Near || s.Settings == nil || s.Settings.Stamp.Wall != int64(i+1) {

@@ -21,12 +21,12 @@ func TestOutageCausedByAnOverrideIsNotBlamedOnDepartedEndpoints(t *testing.T) {
 	key := override.Key{Service: "myservice"}
 	for name, overrides := range map[string][]override.Override{
 		"an empty pin": {{Key: key, Mode: override.Pin, Since: acted}},
-		"a split":      {{Key: override.Key{Service: "myservice", Endpoint: override.SplitKey}, Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}}}, Since: acted}},
+		"a split":      {{Service: "myservice", Endpoint: override.SplitKey, Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}}}, Since: acted}},
 		"overrides for each address": {
-			{Key: override.Key{Service: "myservice", Endpoint: left.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},
-			{Key: override.Key{Service: "myservice", Endpoint: serving.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},
-			{Key: override.Key{Service: "myservice", Endpoint: dead.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},
-			{Key: override.Key{Service: "myservice", Endpoint: later.Endpoint.Addr.String()}, State: override.Exclude, Since: acted},
+			{Service: "myservice", Endpoint: left.Endpoint.Addr.String(), State: override.Exclude, Since: acted},
+			{Service: "myservice", Endpoint: serving.Endpoint.Addr.String(), State: override.Exclude, Since: acted},
+			{Service: "myservice", Endpoint: dead.Endpoint.Addr.String(), State: override.Exclude, Since: acted},
+			{Service: "myservice", Endpoint: later.Endpoint.Addr.String(), State: override.Exclude, Since: acted},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestOutageIsBlamedOnTheLastEndpointToDieRatherThanAnEarlierDrain(t *testing
 	dead.Liveness, dead.Since = fleet.Dead, epoch.Add(20*time.Second)
 	s := decideOnce(Input{
 		Members: []*fleet.Member{drained, dead}, FinalEvidence: evidenceOf(dead, probe.Dead, dead.Since),
-		Overrides: []override.Override{{Key: override.Key{Service: "myservice", Endpoint: drained.Endpoint.Addr.String()}, State: override.Drain, Since: epoch.Add(time.Second)}},
+		Overrides: []override.Override{{Service: "myservice", Endpoint: drained.Endpoint.Addr.String(), State: override.Drain, Since: epoch.Add(time.Second)}},
 	})
 	if s.Last == nil || s.Last.ID != dead.ID || !s.OutSince.Equal(dead.Since) || len(s.Endpoints) != 2 {
 		t.Errorf("the last of %d is %+v since %v, want the one that died", len(s.Endpoints), s.Last, s.OutSince)

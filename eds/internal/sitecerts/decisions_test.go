@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
@@ -23,7 +22,7 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 
 func TestOnlyPublicRoutesToDomainNamesGetACertificate(t *testing.T) {
 	rule := func(host, prefix string, source route.Source) route.Rule {
-		return route.Rule{Route: fleet.Route{Host: host, Prefix: prefix}, Source: source}
+		return route.Rule{Host: host, Prefix: prefix, Source: source}
 	}
 	table := &route.Table{
 		Rules: []route.Rule{rule("internal.example.org", "/", route.Operator)},
@@ -70,8 +69,8 @@ func TestAttemptFromAWrongClockDoesNotBlockTheHost(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	future := now.AddDate(5, 0, 0)
 	for _, phase := range []Phase{phaseOrdering, phaseFailed, phaseUnavailable} {
-		in := hostInput{now: now, check: &CheckResult{}}
-		in.Attempt = &Attempt{Phase: phase, At: future, Failures: 4, Recent: slices.Repeat([]time.Time{future}, 4)}
+		in := hostInput{now: now, check: &CheckResult{},
+			Attempt: &Attempt{Phase: phase, At: future, Failures: 4, Recent: slices.Repeat([]time.Time{future}, 4)}}
 		if !in.isReady() {
 			t.Errorf("in the phase %s, the host waits until %s", phase, in.allowedAt())
 		}
@@ -107,7 +106,7 @@ func TestRecordsMergeToTheSameResultInAnyOrder(t *testing.T) {
 		for _, server := range []string{"a", "b", "c", "d"} {
 			var r Record
 			if rapid.Bool().Draw(t, "has a certificate") {
-				r.Certificate = &Certificate{Certificate: sitekeys.Certificate{Chain: server, IssuedAt: moment.Draw(t, "issued")}}
+				r.Certificate = &Certificate{Chain: server, IssuedAt: moment.Draw(t, "issued")}
 			}
 			if rapid.Bool().Draw(t, "has an attempt") {
 				r.Attempt = &Attempt{

@@ -22,7 +22,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
@@ -89,7 +88,7 @@ func simulate(t *testing.T, test func(t *testing.T, f *testFleet)) {
 		}
 		f := &testFleet{
 			t: t, authority: authority, spareDisk: disks[2],
-			world:  world{address: rightAddress, hasEnvoy: true, lifetime: 90 * day},
+			address: rightAddress, hasEnvoy: true, lifetime: 90 * day,
 			issued: make(map[string]int), served: make(map[string]sitekeys.Certificate),
 		}
 		for i, name := range []string{"a", "b"} {
@@ -124,7 +123,7 @@ func (f *testFleet) current() world {
 func (f *testFleet) setRoutes(hosts ...string) {
 	table := &route.Table{}
 	for _, host := range hosts {
-		table.Rules = append(table.Rules, route.Rule{Route: fleet.Route{Host: host, Prefix: "/"}, Source: route.Operator})
+		table.Rules = append(table.Rules, route.Rule{Host: host, Prefix: "/", Source: route.Operator})
 	}
 	f.change(func(w *world) { w.routes = table })
 }

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -121,7 +120,7 @@ func (in hostInput) successor(chainPEM, keyPEM []byte, now time.Time) (*Certific
 	// The new certificate must supersede the old one even if a clock is wrong.
 	issuedAt := cmpx.Later(now.UTC(), in.Certificate.issuedAt().Add(time.Millisecond))
 	c := &Certificate{
-		Certificate:     sitekeys.Certificate{Host: in.Host, Chain: string(chainPEM), Key: string(keyPEM), IssuedAt: issuedAt},
+		Host: in.Host, Chain: string(chainPEM), Key: string(keyPEM), IssuedAt: issuedAt,
 		Directory:       in.directory,
 		AfterRevocation: in.lastRevocation,
 	}

@@ -153,7 +153,7 @@ func (w *world) decide() {
 
 func (w *world) setRoute(host string) {
 	w.operator = append(w.operator, route.Rule{
-		Route:  fleet.Route{Host: host, Prefix: "/"},
+		Host: host, Prefix: "/",
 		To:     []route.Target{{Service: "shop", Weight: 1}},
 		Source: route.Operator,
 	})

@@ -57,7 +57,7 @@ func TestFindingsTellAMachinesEnvoysApart(t *testing.T) {
 		{"envoy", "Envoy envoy", "Envoy on web-1 rejected"},
 		{"calls", "Envoy calls on web-1", "Envoy calls on web-1 rejected"},
 	} {
-		e := ledger.Envoy{Refusing: true, Client: ledger.Client{Node: c.node, Host: "web-1", NACK: new(ledger.NACK)}}
+		e := ledger.Envoy{Refusing: true, Node: c.node, Host: "web-1", NACK: new(ledger.NACK)}
 		got := status.Evaluate(status.Input{Now: time.Now(), Snapshot: new(registry.Snapshot), Envoys: []ledger.Envoy{e}})
 		isWanted := func(f client.Finding) bool { return f.Name == c.name && strings.HasPrefix(f.Text, c.text) }
 		if !slices.ContainsFunc(got.Problems, isWanted) {

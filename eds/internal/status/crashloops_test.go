@@ -16,12 +16,11 @@ func (p *pool) loopContainer(exitCode int, outOfMemory bool) {
 	p.updateMember(webMembers[0], func(m *fleet.Member) {
 		m.Endpoint.Tags = map[string]string{agentproto.TagMachine: "web-1", agentproto.TagContainer: "app"}
 	})
-	p.in.Agents = []observed.AgentReport{{MachineReport: agentproto.MachineReport{
+	p.in.Agents = []observed.AgentReport{{
 		Name: "web-1",
 		CrashLoops: []agentproto.CrashLoop{
 			{Container: "app", Service: "web", Restarts: 4, ExitCode: exitCode, OutOfMemory: outOfMemory, Since: p.in.Now},
-		},
-	}}}
+		}}}
 }
 
 func TestContainersCrashLoopIsAProblemWhileItIsUpUnlessDismissed(t *testing.T) {

@@ -89,9 +89,8 @@ func TestDismissedServerDisappearsFromTheVerdictWhoeverReportsIt(t *testing.T) {
 		Now: outageBegan, Server: client.Server{ID: "2"}, Snapshot: &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()},
 		Servers: []observed.Server{{Address: address, LastContact: outageBegan}},
 	}
-	earlierRelease := Report{Status: client.Status{
-		Server: client.Server{ID: "1"}, Settled: true, Problems: []client.Finding{{Kind: "silent", Name: address}},
-	}}
+	earlierRelease := Report{
+		Server: client.Server{ID: "1"}, Settled: true, Problems: []client.Finding{{Kind: "silent", Name: address}}}
 	verdict := func() client.Verdict {
 		return MergeReports([]Report{ReportOf(in), earlierRelease}, []client.Server{{Address: address}})
 	}
@@ -115,10 +114,9 @@ func TestDismissCommandQuotesUntrustedNames(t *testing.T) {
 
 func TestRESTClientMayAcknowledgeInItsNextPoll(t *testing.T) {
 	for age, want := range map[time.Duration]string{31 * time.Second: "", 33 * time.Second: "problem"} {
-		envoy := ledger.Envoy{Client: ledger.Client{
+		envoy := ledger.Envoy{
 			Transport: ledger.TransportREST, PollInterval: 30 * time.Second,
-			Services: []ledger.Progress{{Name: "web", BehindSince: outageBegan}},
-		}}
+			Services: []ledger.Progress{{Name: "web", BehindSince: outageBegan}}}
 		if got, _ := severityOf(Input{Now: outageBegan.Add(age), Envoys: []ledger.Envoy{envoy}}, finding.KindClientBehind); got != want {
 			t.Errorf("after %v: got %q, want %q", age, got, want)
 		}

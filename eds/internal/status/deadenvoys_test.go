@@ -20,7 +20,7 @@ var (
 )
 
 func deadEdge(since time.Time, supervision observed.Supervision) []observed.DeadEnvoy {
-	d := observed.DeadEnvoy{Death: ledger.Death{Host: "web-1", Since: since}, Supervision: supervision}
+	d := observed.DeadEnvoy{Host: "web-1", Since: since, Supervision: supervision}
 	d.Node, d.Addr = "edge", edgeAddr
 	return []observed.DeadEnvoy{d}
 }
@@ -85,7 +85,7 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 	const notConnected = "; its Envoy is not connected; run `journalctl -u rollcall-envoy` on web-1"
 	const unknown = generalAddressAdvice + "; run `journalctl -u rollcall-envoy` on web-1"
 	envoyOn := func(host string, isEdge bool) []ledger.Envoy {
-		return []ledger.Envoy{{Client: ledger.Client{Node: "edge", Host: host, IsEdge: isEdge}}}
+		return []ledger.Envoy{{Node: "edge", Host: host, IsEdge: isEdge}}
 	}
 	for name, tt := range map[string]struct {
 		elsewhere                          []ledger.Envoy

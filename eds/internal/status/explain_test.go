@@ -41,7 +41,7 @@ func (c incident) input() Input {
 		Server:   client.Server{ID: "2"},
 		Snapshot: settled(service("shop", old)),
 		Envoys:   []ledger.Envoy{envoySubscribedTo("edge", "shop")},
-		Agents:   []observed.AgentReport{{MachineReport: agentproto.MachineReport{Name: "m1"}}},
+		Agents:   []observed.AgentReport{{Name: "m1"}},
 		Outcomes: outcomes.Verdict{Outages: []outcomes.Outage{{Service: "shop", Failing: symptomSince(now)}}},
 	}
 	in.Snapshot.Members = []*fleet.Member{{Role: fleet.RoleAgent, Liveness: fleet.Alive, Endpoint: fleet.Endpoint{Tags: old.Tags}}}
@@ -318,7 +318,7 @@ func TestRollbackNeverAdvisesStoppingTheLastEndpoints(t *testing.T) {
 	for oldState, isServed := range map[string]bool{registry.StateHealthy: true, registry.StateDead: false} {
 		in := Input{Now: now, Snapshot: settled(service("web", endpoint("10.0.0.1:80", oldState, isServed), canary))}
 		in.Ramps = []override.Ramp{{
-			Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: by},
+			Service: "web", Endpoint: override.SplitKey, Split: by,
 			Rollback: &override.Override{Actor: override.SystemActor, Since: now},
 		}}
 		problems := Evaluate(in).Problems

@@ -41,7 +41,7 @@ func TestForgottenServiceIsAProblemWhileItIsAskedForByName(t *testing.T) {
 
 func TestServiceWithAPlaceholderClusterIsStillAskedFor(t *testing.T) {
 	routeTo := func(service string) func(*pool) {
-		route := override.Override{Key: override.Key{Route: "example.org"}, To: []override.Target{{Service: service, Weight: 1}}}
+		route := override.Override{Route: "example.org", To: []override.Target{{Service: service, Weight: 1}}}
 		return together(overrideIs(route), func(p *pool) { p.in.Overrides = p.overrides })
 	}
 	crash := func(p *pool) { p.setVerdict("web", probe.Dead, 1, 2, 3) }

@@ -198,7 +198,7 @@ func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
 
 func TestWhatWasAskedForIsNoProblem(t *testing.T) {
 	p := newPool(t)
-	drain := override.Override{Key: override.Key{Service: "web", Endpoint: "10.0.0.1:81"}, State: override.Drain, Stamp: replica.Stamp{Wall: 1}}
+	drain := override.Override{Service: "web", Endpoint: "10.0.0.1:81", State: override.Drain, Stamp: replica.Stamp{Wall: 1}}
 	p.overrides = []override.Override{drain}
 	p.updateMember(4, func(m *fleet.Member) { m.Endpoint.Health = fleet.Draining })
 	p.expectProblem(time.Second, "")
@@ -299,7 +299,7 @@ func TestVersionFails(t *testing.T) {
 func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 	p := newPool(t)
 	p.overrides = []override.Override{{
-		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Reason: "bad deploy", Since: now, Stamp: replica.Stamp{Wall: 1},
+		Service: "web", Mode: override.Pin, Actor: "ann", Reason: "bad deploy", Since: now, Stamp: replica.Stamp{Wall: 1},
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}},
 	}}
 	p.expectProblem(time.Minute, "")
@@ -313,7 +313,7 @@ func TestPinnedEndpointsAreGoneWhileOthersAreHealthy(t *testing.T) {
 func TestPinnedEndpointsLeave(t *testing.T) {
 	p := newPool(t)
 	p.overrides = []override.Override{{
-		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Since: now, Stamp: replica.Stamp{Wall: 1},
+		Service: "web", Mode: override.Pin, Actor: "ann", Since: now, Stamp: replica.Stamp{Wall: 1},
 		Endpoints: []override.Endpoint{{Endpoint: p.members[3].Endpoint}, {Endpoint: p.members[4].Endpoint}},
 	}}
 	leave := func(m *fleet.Member) { m.Liveness, m.Endpoint.Health, m.Since = fleet.Left, fleet.Draining, p.in.Now }
@@ -358,7 +358,7 @@ func TestCanaryIsTakenBack(t *testing.T) {
 	p := newPool(t)
 	by := &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{}}
 	p.in.Ramps = []override.Ramp{{
-		Override: override.Override{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Split: by},
+		Service: "web", Endpoint: override.SplitKey, Split: by,
 		Rollback: &override.Override{Actor: override.SystemActor, Since: now, Reason: "endpoint 10.0.0.3:81 is dead"},
 	}}
 	p.expectProblem(time.Minute, "ramp", "web: version=2 no longer gets traffic: its ramp was rolled back 1m0s ago because endpoint 10.0.0.3:81 is dead", "rollcall hosts web")

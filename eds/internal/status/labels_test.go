@@ -11,13 +11,12 @@ import (
 )
 
 func TestLabelMistakesOfAContainerShareOneNote(t *testing.T) {
-	agent := observed.AgentReport{MachineReport: agentproto.MachineReport{
+	agent := observed.AgentReport{
 		Name: "web-1",
 		LabelMistakes: []agentproto.LabelMistake{
 			{Container: "shop-1", Service: "shop", Reason: "first"},
 			{Container: "shop-1", Service: "shop", Reason: "second"},
-		},
-	}}
+		}}
 	notes := status.Evaluate(status.Input{Snapshot: new(registry.Snapshot), Agents: []observed.AgentReport{agent}}).Notes
 	const want = "shop: container shop-1 on machine web-1: first; second"
 	if len(notes) != 1 || notes[0].Kind != string(finding.KindLabel) || notes[0].Text != want {

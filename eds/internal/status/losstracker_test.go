@@ -14,7 +14,7 @@ import (
 
 func drainOf(service, addr string) []override.Override {
 	return []override.Override{{
-		Key: override.Key{Service: service, Endpoint: addr}, State: override.Drain, Stamp: replica.Stamp{Wall: 1},
+		Service: service, Endpoint: addr, State: override.Drain, Stamp: replica.Stamp{Wall: 1},
 	}}
 }
 

@@ -89,7 +89,7 @@ func (s *statusBuilder) checkLostMachines(now time.Time, lost []lostMachine) {
 		if hadOnlyAgent || s.causes.keyForIP(m.ip) != "" {
 			continue
 		}
-		c := &cause{causeKey: causeKey{kind: finding.KindMachineDown, name: m.name}}
+		c := &cause{kind: finding.KindMachineDown, name: m.name}
 		s.causes.lostMachines[m.ip] = c
 		for _, d := range unexplained[m.ip] {
 			s.causes.byEndpoint[d.Endpoint] = c

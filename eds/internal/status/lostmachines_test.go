@@ -40,9 +40,8 @@ func (p *pool) killContainers() {
 }
 
 func (p *pool) stopServer() {
-	p.in.MissingServers = []roster.Missing{{JoinedAs: "web-2", Record: roster.Record{
-		Address: netip.MustParseAddrPort("10.0.0.2:7946"), AgentMachine: "web-2", StoppedAt: p.in.Now,
-	}}}
+	p.in.MissingServers = []roster.Missing{{JoinedAs: "web-2",
+		Address: netip.MustParseAddrPort("10.0.0.2:7946"), AgentMachine: "web-2", StoppedAt: p.in.Now}}
 }
 
 // expectOnlyMachine expects that web-2 is the first finding, and the cause of all others.

@@ -19,7 +19,7 @@ import (
 )
 
 func TestRemedyForARenameDoesNotTurnAServiceIntoAFlag(t *testing.T) {
-	drain := override.Override{Key: override.Key{Service: "--all", Endpoint: "a@m1"}, State: override.Drain}
+	drain := override.Override{Service: "--all", Endpoint: "a@m1", State: override.Drain}
 	f := describeRenamedContainer(time.Now(), RenamedContainer{Override: drain, Name: "a@m1", NewName: "b@m1"})
 	if want := "rollcall drain -- '--all' b@m1"; f.Then != want {
 		t.Errorf("the remedy is %q, want %q", f.Then, want)
@@ -52,7 +52,7 @@ func TestOutageOfAPinnedContainerOnARenamedMachineOffersOnlyAnUndoThatEndsIt(t *
 				Probe: fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true}, Registered: fleet.Registered{By: "10.0.0.7", Watched: !tt.isUnwatched},
 			}
 			pin := override.Override{
-				Key: override.Key{Service: "cart"}, Mode: override.Pin,
+				Service: "cart", Mode: override.Pin,
 				Endpoints: []override.Endpoint{{Endpoint: onMachine("m1"), IsAway: tt.isAway}},
 			}
 			r := registry.New(registry.Options{})

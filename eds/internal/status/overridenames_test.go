@@ -51,10 +51,10 @@ func TestOverrideThatLosesItsContainerIsReported(t *testing.T) {
 	page.Endpoint.Tags = nil
 
 	byName := func(key string, state override.State) override.Override {
-		return override.Override{Key: override.Key{Service: "web", Endpoint: key}, State: state}
+		return override.Override{Service: "web", Endpoint: key, State: state}
 	}
 	list := func(mode override.Mode, members ...*fleet.Member) []override.Override {
-		o := override.Override{Key: override.Key{Service: "web"}, Mode: mode}
+		o := override.Override{Service: "web", Mode: mode}
 		for _, m := range members {
 			o.Endpoints = append(o.Endpoints, override.Endpoint{Endpoint: m.Endpoint})
 		}

@@ -13,7 +13,7 @@ import (
 
 func TestNoteAboutAnExpirySaysWhatReturns(t *testing.T) {
 	route := override.Override{
-		Key: override.Key{Route: "shop"}, To: []override.Target{{Service: "sorry"}}, Until: now.Add(time.Minute),
+		Route: "shop", To: []override.Target{{Service: "sorry"}}, Until: now.Add(time.Minute),
 		Then: &override.Override{To: []override.Target{{Service: "web"}}},
 	}
 	notes := Evaluate(Input{Now: now, Snapshot: settled(), Overrides: []override.Override{route}}).Notes
@@ -24,7 +24,7 @@ func TestNoteAboutAnExpirySaysWhatReturns(t *testing.T) {
 
 func TestNotesAboutOverridesAgreeWithTheirCounts(t *testing.T) {
 	note := func(kind finding.Kind, service string) client.Seen {
-		return client.Seen{Finding: client.Finding{Kind: string(kind), Service: service}}
+		return client.Seen{Kind: string(kind), Service: service}
 	}
 	current, stale, other := note(finding.KindOverridePermanent, "a"), note(finding.KindOverridePermanent, "b"), note(finding.KindUnused, "b")
 	got := dropOtherOverrideNotes([]client.Seen{current, stale, other}, []client.Finding{current.Finding})

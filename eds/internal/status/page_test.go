@@ -18,9 +18,9 @@ import (
 func poolWithPage(t *testing.T) *pool {
 	p := poolOf(t, "web")
 	p.overrides = []override.Override{{
-		Key: override.Key{Service: "web"}, Mode: override.Pin, Actor: "ann", Stamp: replica.Stamp{Wall: 1},
+		Service: "web", Mode: override.Pin, Actor: "ann", Stamp: replica.Stamp{Wall: 1},
 		Since: now, Until: now.Add(24 * time.Hour),
-		Endpoints: []override.Endpoint{{Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.9:9100"), Weight: 1}}},
+		Endpoints: []override.Endpoint{{Addr: netip.MustParseAddrPort("10.0.0.9:9100"), Weight: 1}},
 	}}
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 100, Failed: 100}}}
 	return p
@@ -41,7 +41,7 @@ func TestErrorsOfAPlannedMaintenancePageAreOnlyANoteFor12Hours(t *testing.T) {
 func TestErrorsUnderAnyOtherPinAreAProblem(t *testing.T) {
 	addEntry := func(p *pool, addr netip.AddrPort) *override.Endpoint {
 		list := &p.overrides[0].Endpoints
-		*list = append([]override.Endpoint{{Endpoint: fleet.Endpoint{Addr: addr, Weight: 1}}}, *list...)
+		*list = append([]override.Endpoint{{Addr: addr, Weight: 1}}, *list...)
 		return &(*list)[0]
 	}
 	other := netip.MustParseAddrPort("10.0.0.8:9100")
@@ -92,7 +92,7 @@ func TestGroupThatAPageLeavesEmptyIsNoProblemUnlessRequestsFail(t *testing.T) {
 	for share, want := range map[split.Share]string{10_000: "", 90_000: "split"} {
 		p := poolWithPage(t)
 		p.overrides = append(p.overrides, override.Override{
-			Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Stamp: replica.Stamp{Wall: 2}, Since: now,
+			Service: "web", Endpoint: override.SplitKey, Stamp: replica.Stamp{Wall: 2}, Since: now,
 			Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: share}, {Rest: true, Share: split.Whole - share}}},
 		})
 		p.expectProblem(time.Hour, want)

@@ -64,7 +64,7 @@ func TestContainerThatHasStartedAfterARebootButIsNotReadyGetsItsLog(t *testing.T
 	p := newPool(t)
 	p.shutDownMachine(0, 1, 2)
 	p.setAgent(fleet.Alive)
-	p.in.Agents = []observed.AgentReport{{MachineReport: agentproto.MachineReport{Name: "m1"}}}
+	p.in.Agents = []observed.AgentReport{{Name: "m1"}}
 	withUnserved("cart", "not ready", false)(&p.in)
 	s := p.expectProblem(0, "empty", "its machine has rebooted", "not ready", "docker logs")
 	if strings.Contains(s.Problems[0].Text, "docker start") {

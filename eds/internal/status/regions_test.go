@@ -69,9 +69,9 @@ func TestCutOffEnvoyIsAttributedToARegionOnlyIfBothWereLostTogether(t *testing.T
 	for silentFor, want := range map[time.Duration]string{15 * time.Second: "zone us", 5 * time.Minute: ""} {
 		p := newPoolWithTwoRegions(t)
 		p.in.CutOff = []ledger.Vanished{{
-			ClientKey: ledger.ClientKey{Kind: ledger.KindEnvoy, Node: "edge", Addr: netip.MustParseAddr("10.9.0.1")},
-			Heard:     p.in.Now.Add(-silentFor),
-			Since:     p.in.Now,
+			Kind: ledger.KindEnvoy, Node: "edge", Addr: netip.MustParseAddr("10.9.0.1"),
+			Heard: p.in.Now.Add(-silentFor),
+			Since: p.in.Now,
 		}}
 		p.setVerdict("web", probe.Silent, 1, 2)
 		p.setVerdict("cart", probe.Silent, 1, 2)

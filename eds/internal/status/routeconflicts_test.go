@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 func TestRouteConflictOffersACommandForEachService(t *testing.T) {
@@ -18,7 +17,7 @@ func TestRouteConflictOffersACommandForEachService(t *testing.T) {
 	} {
 		snap := settled()
 		snap.Routes = &route.Table{Conflicts: []route.Conflict{{
-			Route:        fleet.Route{Host: "*.example.org", Prefix: "/"},
+			Host: "*.example.org", Prefix: "/",
 			Service:      "staging",
 			HeldBy:       "shop",
 			Reason:       "shop has it",
@@ -31,7 +30,7 @@ func TestRouteConflictOffersACommandForEachService(t *testing.T) {
 }
 
 func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
-	text := routeConflictText(route.Conflict{Route: fleet.Route{Host: "h", Prefix: "/"}, HeldBy: "--yes", IsNextInLine: true})
+	text := routeConflictText(route.Conflict{Host: "h", Prefix: "/", HeldBy: "--yes", IsNextInLine: true})
 	if want := "`rollcall route set -- h --yes`"; !strings.Contains(text, want) {
 		t.Errorf("the text is %q, want it to contain %s", text, want)
 	}
@@ -39,7 +38,7 @@ func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
 
 func TestStatusSaysThatAStandInServesARoute(t *testing.T) {
 	snap := settled()
-	snap.Routes = &route.Table{StandIns: []route.Conflict{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "blog", HeldBy: "chat"}}}
+	snap.Routes = &route.Table{StandIns: []route.Conflict{{Host: "h", Prefix: "/", Service: "blog", HeldBy: "chat"}}}
 	const want = "blog serves the route h while no copy of chat is running, and keeps it unless chat returns within 10 minutes " +
 		"of its stop; to give it back, run `rollcall route set h chat`"
 	if notes := Evaluate(Input{Snapshot: snap}).Notes; len(notes) != 1 || notes[0].Text != want {

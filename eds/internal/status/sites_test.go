@@ -95,7 +95,7 @@ func TestAddressThatNeverPassedIsNamedOnceInTheNote(t *testing.T) {
 		t.Errorf("the problems are %+v", got.Problems)
 	}
 
-	typo := sitecheck.Report{Site: client.Site{Host: "a.test", Reason: "not in DNS"}, UnwatchedSince: earlier}
+	typo := sitecheck.Report{Host: "a.test", Reason: "not in DNS", UnwatchedSince: earlier}
 	in.Sites = append(in.Sites, typo)
 	requireOnlySiteFinding(t, Evaluate(in).Notes, "a.test, 192.0.2.2: not watched")
 	requireOnlySiteFinding(t, Evaluate(in).Notes, "(a.test: not in DNS; b.test at 192.0.2.2: refused)")

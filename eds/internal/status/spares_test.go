@@ -25,7 +25,7 @@ func addSpare(in *Input) *registry.Endpoint {
 func withDrainedSpare(reason string) func(*Input) {
 	return func(in *Input) {
 		addSpare(in).Override = &override.Override{
-			Key: override.Key{Service: "shop", Endpoint: spareAddr}, State: override.Drain, Actor: "ann", Reason: reason,
+			Service: "shop", Endpoint: spareAddr, State: override.Drain, Actor: "ann", Reason: reason,
 		}
 	}
 }
@@ -33,7 +33,7 @@ func withDrainedSpare(reason string) func(*Input) {
 // splitOfShop returns a split that gives one version a share, and the rest the remainder.
 func splitOfShop(version string, share split.Share, served ...int) *registry.Split {
 	return &registry.Split{Served: served, Override: &override.Override{
-		Key: override.Key{Service: "shop", Endpoint: override.SplitKey}, Actor: "git", Owner: "git",
+		Service: "shop", Endpoint: override.SplitKey, Actor: "git", Owner: "git",
 		Split: &split.Split{Tag: "version", Groups: []split.Group{{Value: version, Share: share}, {Rest: true, Share: split.Whole - share}}},
 	}}
 }
@@ -97,7 +97,7 @@ func TestOutageNamesTheOverrideThatKeepsAHealthyEndpointOut(t *testing.T) {
 func TestDrainOfTheLastEndpointIsMentionedOnce(t *testing.T) {
 	in := incident{state: registry.StateHealthy}.input()
 	last := in.Snapshot.Services[0].Last
-	last.Override = &override.Override{Key: override.Key{Service: "shop", Endpoint: "old@m1"}, State: override.Drain}
+	last.Override = &override.Override{Service: "shop", Endpoint: "old@m1", State: override.Drain}
 	if f := Evaluate(in).Problems[0]; strings.Count(f.Text, "drained") != 1 || f.Then != "rollcall undrain shop old@m1" || f.IfIntended != "" {
 		t.Errorf("the first problem is %+v", f)
 	}
@@ -106,7 +106,7 @@ func TestDrainOfTheLastEndpointIsMentionedOnce(t *testing.T) {
 func TestOutageMentionsASplitThatWouldStillKeepTheDrainedLastEndpointOut(t *testing.T) {
 	in := incident{state: registry.StateHealthy}.input()
 	shop := &in.Snapshot.Services[0]
-	shop.Last.Override = &override.Override{Key: override.Key{Service: "shop", Endpoint: "old@m1"}, State: override.Drain}
+	shop.Last.Override = &override.Override{Service: "shop", Endpoint: "old@m1", State: override.Drain}
 	shop.Split = splitOfShop("2", split.Whole, 0, 0)
 	if f := Evaluate(in).Problems[0]; !strings.Contains(f.Text, "drained, and kept out by the split") {
 		t.Errorf("the first problem is %+v", f)
@@ -225,7 +225,7 @@ func TestRampGetsTheNoteAboutItsExpiryOnlyOnceItHasStopped(t *testing.T) {
 
 func TestNoteSaysThatAnOverrideHasOutlivedItsPurpose(t *testing.T) {
 	drainOf := func(addr string) override.Override {
-		return override.Override{Key: override.Key{Service: "shop", Endpoint: addr}, State: override.Drain, Actor: "ann"}
+		return override.Override{Service: "shop", Endpoint: addr, State: override.Drain, Actor: "ann"}
 	}
 	for want, o := range map[string]override.Override{
 		"by ann; no endpoint has that address now": drainOf(spareAddr),

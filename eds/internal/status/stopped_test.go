@@ -22,7 +22,7 @@ func TestAStoppedServiceIsDescribedByTheServerThatHasItsEnvoy(t *testing.T) {
 	for hold, ending := range map[time.Duration]string{0: "", 30 * time.Second: "; requests will wait for up to 30s"} {
 		in := inputWithStoppedService(hold)
 		idle := ReportOf(in)
-		in.Envoys = []ledger.Envoy{{Client: ledger.Client{All: true, CanHold: true, Services: []ledger.Progress{{Name: "web"}}}}}
+		in.Envoys = []ledger.Envoy{{All: true, CanHold: true, Services: []ledger.Progress{{Name: "web"}}}}
 		for _, reports := range [][]Report{{idle, ReportOf(in)}, {ReportOf(in), idle}} {
 			notes := MergeReports(reports, nil).Notes
 			if len(notes) != 1 || notes[0].Then != "" || !strings.HasSuffix(notes[0].Text, " ago"+ending) {

@@ -10,10 +10,9 @@ import (
 )
 
 func TestNoteGivesAStrandedContainerAndItsPolicy(t *testing.T) {
-	agent := observed.AgentReport{MachineReport: agentproto.MachineReport{
+	agent := observed.AgentReport{
 		Name:     "web-1",
-		Stranded: []agentproto.StrandedContainer{{Container: "shop-2", Service: "shop", RestartPolicy: "no"}},
-	}}
+		Stranded: []agentproto.StrandedContainer{{Container: "shop-2", Service: "shop", RestartPolicy: "no"}}}
 	got := status.Evaluate(status.Input{Snapshot: new(registry.Snapshot), Agents: []observed.AgentReport{agent}})
 	const want = `shop: container shop-2 on machine web-1 stopped with its container engine, and its restart policy "no" ` +
 		"has not brought it back; start, replace or remove it"

@@ -28,13 +28,11 @@ func unrequestedNotes(local Report, reports []Report, unknown []string) (notes [
 			advice = fmt.Sprintf("an Envoy asks for %q, which does not exist, so check the spelling of both names", asked)
 		}
 		notes = append(notes, client.Seen{
-			Finding: client.Finding{
-				Kind:    string(finding.KindUnrequested),
-				Service: name,
-				Command: "rollcall clients",
-				Text:    name + ": in service, but no Envoy asks for it; " + advice,
-			},
-			SeenBy: []string{local.Server.ID},
+			Kind:    string(finding.KindUnrequested),
+			Service: name,
+			Command: "rollcall clients",
+			Text:    name + ": in service, but no Envoy asks for it; " + advice,
+			SeenBy:  []string{local.Server.ID},
 		})
 	}
 	return notes

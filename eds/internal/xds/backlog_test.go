@@ -19,7 +19,7 @@ func TestDelayedLoadReportsDoNotMarkADrainingEndpointIdle(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, _ func() *envoy) {
 		publishServices(s, "web")
 		synctest.Wait()
-		r := loadReporter{server: s, requestInterval: func(time.Duration) {}, loadReport: loadReport{buffers: &s.reportBuffers}}
+		r := loadReporter{server: s, requestInterval: func(time.Duration) {}, buffers: &s.reportBuffers}
 		defer r.leave()
 		deliver := func(message *loadstatsv3.LoadStatsRequest) {
 			b, err := proto.Marshal(message)

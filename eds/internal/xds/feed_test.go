@@ -188,7 +188,7 @@ func TestRejectingOneClusterOfAWeightedRouteLeavesTheOtherClusterReachable(t *te
 		e.answer(t, routing.ClusterURL, false)
 		e.answer(t, routing.RoutesURL, false)
 		snap := settled(service("a", hostA), service("bad", hostA))
-		both := route.Rule{Route: fleet.Route{Host: "both", Prefix: "/"}, To: []route.Target{{Service: "a", Weight: 1}, {Service: "bad", Weight: 1}}}
+		both := route.Rule{Host: "both", Prefix: "/", To: []route.Target{{Service: "a", Weight: 1}, {Service: "bad", Weight: 1}}}
 		snap.Routes = &route.Table{Rules: append(slices.Clone(snap.Routes.Rules), both)}
 		s.Update(snap)
 		e.answer(t, routing.ClusterURL, true)

@@ -53,9 +53,9 @@ func TestLoadReportIsDecodedIntoEndpointAndLocalityCounts(t *testing.T) {
 	at := func(addr string) loadstats.Target { return loadstats.Target{Addr: netip.MustParseAddrPort(addr)} }
 	want := []loadstats.ServiceReport{
 		{Name: "web", Targets: []loadstats.TargetCount{
-			{Target: at(hostA), Count: loadstats.Count{Done: 8, Failed: 3, Active: 2, Issued: 7}}, {Target: at("[2001:db8::1]:80"), Count: loadstats.Count{Done: 1, Failed: 1}},
+			{Target: at(hostA), Done: 8, Failed: 3, Active: 2, Issued: 7}, {Target: at("[2001:db8::1]:80"), Done: 1, Failed: 1},
 		}},
-		{Name: "api", Targets: []loadstats.TargetCount{{Target: loadstats.Target{Locality: fleet.Locality{Region: "eu", Zone: "a"}}, Count: loadstats.Count{Done: 4, Active: 1}}}},
+		{Name: "api", Targets: []loadstats.TargetCount{{Locality: fleet.Locality{Region: "eu", Zone: "a"}, Done: 4, Active: 1}}},
 		{Name: "idle", Targets: []loadstats.TargetCount{}},
 	}
 	if r.node.GetId() != "envoy-1" || !reflect.DeepEqual(r.services, want) {

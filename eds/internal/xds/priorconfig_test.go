@@ -57,7 +57,7 @@ func newReturningEnvoy(t *testing.T, s *Server, transport string, earlier *regis
 	must(t, err)
 	account, _ := s.ledger.Open(transport, "10.0.0.1:1", time.Now())
 	e := &returningEnvoy{t: t, stream: s.newStream(account, ""), earlier: earlier, table: table}
-	e.stream.config = &configStream{configSubscriber: configSubscriber{feed: s.feed, client: account}}
+	e.stream.config = &configStream{feed: s.feed, client: account}
 	e.envoy = &envoy{&e.stream.config.configSubscriber, make(map[string]routing.Set)}
 	if clusters := e.subscriptionFor(routing.ClusterURL); transport == ledger.TransportADS {
 		clusters.initialVersion = table.Clusters.Version

@@ -111,8 +111,8 @@ func TestOneRejectedResourceAmongAThousandIsIsolatedInFewResponses(t *testing.T)
 
 // The server does not know which resources the client got from another server, so a partial set could remove some.
 func TestClientWithAnUnknownVersionIsNeverSentAPartialResourceSet(t *testing.T) {
-	c := rejectingClient{rejects: []string{"b 1"}}
-	c.initialVersion = "1-2-another"
+	c := rejectingClient{rejects: []string{"b 1"},
+		initialVersion: "1-2-another"}
 	for _, want := range []routing.Set{set("a 1", "b 1"), set("a 1", "b 1", "c 1")} {
 		c.responses = 0
 		c.syncTo(t, want)

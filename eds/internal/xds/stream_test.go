@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -52,7 +51,7 @@ func TestDropPercentageChangeIsPushedEvenIfEndpointsAreUnchanged(t *testing.T) {
 		c.ack(next(t, c, "1", "web: "+hostA))
 		s.eventually(t, "acknowledged", acked("web"))
 		dropping := service("web", hostA)
-		dropping.Split = &registry.Split{Result: split.Result{Dropped: 5_000}}
+		dropping.Split = &registry.Split{Dropped: 5_000}
 		s.Update(settled(dropping))
 		c.ack(next(t, c, "2", "web: "+hostA))
 		s.Update(settled())

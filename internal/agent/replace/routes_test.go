@@ -29,7 +29,7 @@ func TestEachDroppedRouteComesWithTheCommandThatRestoresIt(t *testing.T) {
 		{"", "route=a.example", ""},
 	} {
 		var out strings.Builder
-		r := &replacer{Options: Options{Out: &out}}
+		r := &replacer{Out: &out}
 		r.warnOfDroppedRoutes(shopWith("old", strings.Fields(tt.old)...), shopWith("new", strings.Fields(tt.fresh)...), "[1/1]")
 		if _, got, _ := strings.Cut(strings.TrimSpace(out.String()), "EDS server: "); got != tt.want {
 			t.Errorf("from %q to %q it prints %q, want the command %q", tt.old, tt.fresh, &out, tt.want)
@@ -39,7 +39,7 @@ func TestEachDroppedRouteComesWithTheCommandThatRestoresIt(t *testing.T) {
 
 func TestDroppedRouteEndsAnErrorUnlessItsStepWasUndone(t *testing.T) {
 	old, fresh := shopWith("old", "route=shop.example"), shopWith("new")
-	r := &replacer{Options: Options{Out: t.Output()}}
+	r := &replacer{Out: t.Output()}
 	r.warnOfDroppedRoutes(old, fresh, "[1/1]")
 	if err := r.repeatDroppedRoutes(errInterrupted); err.Error() != errInterrupted.Error() {
 		t.Errorf("after an undone step, the error is %v", err)

@@ -45,7 +45,7 @@ func newTestReplacer(t *testing.T, details map[string]string) (r *replacer, remo
 	})
 	engine := httptest.NewServer(mux)
 	t.Cleanup(engine.Close)
-	r = &replacer{Options: Options{Service: "shop", Out: t.Output()}}
+	r = &replacer{Service: "shop", Out: t.Output()}
 	r.Stop.Engine = "tcp://" + engine.Listener.Addr().String()
 	return r, func() string {
 		mu.Lock()

@@ -18,7 +18,7 @@ func TestReplacingDifferentApplicationsGetsAWarning(t *testing.T) {
 		a.Labels[containers.ComposeProjectLabel] = "shop"
 		b.Labels[containers.ComposeProjectLabel] = tt.project
 		var out strings.Builder
-		r := &replacer{Options: Options{Out: &out}}
+		r := &replacer{Out: &out}
 		r.warnOfUnrelated([]containers.Info{a, b})
 		if got := out.String(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%+v: it prints %q", tt, got)

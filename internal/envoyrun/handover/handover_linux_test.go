@@ -124,13 +124,12 @@ func newFixture(t *testing.T) *fixture {
 	check(t, err)
 	path := filepath.Join(dir, "binary")
 	check(t, os.Symlink(self, path))
-	return &fixture{t: t, puppets: puppets, Options: handover.Options{
+	return &fixture{t: t, puppets: puppets,
 		Socket: filepath.Join(dir, "reload"),
 		Path:   path,
 		Args:   []string{puppets.Addr().String()},
-		Limits: handover.Limits{Start: time.Hour, Obey: time.Hour, Linger: time.Hour, MaxOld: 2},
-		Logger: slog.New(slog.DiscardHandler),
-	}}
+		Start:  time.Hour, Obey: time.Hour, Linger: time.Hour, MaxOld: 2,
+		Logger: slog.New(slog.DiscardHandler)}
 }
 
 // supervise starts the supervisor, and returns the first generation.

@@ -55,7 +55,7 @@ func TestInternalAccessRestrictionCannotInheritTheExpiryOfAnotherSetting(t *test
 			}
 			return p.Apply(o, "ann", time.Now())
 		}
-		o, err := apply(tt.first, override.Override{Key: override.Key{Service: "admin", Endpoint: override.SettingsKey}})
+		o, err := apply(tt.first, override.Override{Service: "admin", Endpoint: override.SettingsKey})
 		if err != nil {
 			t.Fatalf("%s: %v", tt.first, err)
 		}

@@ -22,7 +22,7 @@ func TestAdviceOnLeftoversSparesOtherServicesAndFiles(t *testing.T) {
 }
 
 func TestOverrideOfAProcessIsNotALeftover(t *testing.T) {
-	o := override.Override{Key: override.Key{Service: "web", Endpoint: "1f0c8d52-6a3e-4b7d-9c41-5e2f7a80b913"}, State: override.Drain}
+	o := override.Override{Service: "web", Endpoint: "1f0c8d52-6a3e-4b7d-9c41-5e2f7a80b913", State: override.Drain}
 	if got := AboutRetiredService("web", []override.Override{o}); len(got) != 0 {
 		t.Errorf("the warnings are %q, want none", got)
 	}

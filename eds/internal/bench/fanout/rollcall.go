@@ -81,11 +81,11 @@ func (r *rollcallServer) load(size dataSize) error {
 		}
 		for j := range size.Endpoints {
 			endpoint := &registry.Endpoint{
-				Endpoint: fleet.Endpoint{Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy},
-				ID:       uuid.MustParse(memberID),
-				Source:   registry.Gossip,
-				State:    registry.StateHealthy,
-				Served:   true,
+				Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy,
+				ID:     uuid.MustParse(memberID),
+				Source: registry.Gossip,
+				State:  registry.StateHealthy,
+				Served: true,
 			}
 			if r.zoned {
 				endpoint.Locality.Zone = zoneOf(j)

@@ -34,8 +34,8 @@ func TestOutageRecordsOfAnEarlierReleaseOpenComplete(t *testing.T) {
 		HasAnswered: true, FailingSince: at(1), UnansweredSince: at(2), LastingShare: 0.25, ConfirmedAt: at(3),
 	})
 	assertLoads(t, NewCutOffClients, "cut-off", "cut-off-0.6.0.json", &ledger.Vanished{
-		ClientKey: ledger.ClientKey{Node: "calls", Addr: ip, Kind: ledger.KindEnvoy},
-		Host:      "web-1", Process: "5f3a", Heard: at(1), Since: at(2), Services: []string{"shop"}, Routes: true, AfterCrash: true,
+		Node: "calls", Addr: ip, Kind: ledger.KindEnvoy,
+		Host: "web-1", Process: "5f3a", Heard: at(1), Since: at(2), Services: []string{"shop"}, Routes: true, AfterCrash: true,
 	})
 }
 

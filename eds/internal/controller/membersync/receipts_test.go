@@ -407,7 +407,7 @@ func TestDrainAtAMergedAddressWaitsUntilClientsHaveRemovedIt(t *testing.T) {
 	o := newReceiptFixture(t)
 	snapshotOf := func(m fleet.Member) *registry.Snapshot {
 		list := override.Override{
-			Key: override.Key{Service: m.Service}, Mode: override.Merge,
+			Service: m.Service, Mode: override.Merge,
 			Endpoints: []override.Endpoint{{Endpoint: backend(1).Endpoint}},
 		}
 		snap, _ := registry.New(registry.Options{}).

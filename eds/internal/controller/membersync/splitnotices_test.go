@@ -51,7 +51,7 @@ func TestUpstreamIsToldWhatTheSplitMeansForItWheneverThatChanges(t *testing.T) {
 			fleet.SortMembers(members)
 			snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
 				Now: time.Now(), Settled: true, Members: members,
-				Overrides: []override.Override{{Key: override.Key{Service: "myservice", Endpoint: override.SplitKey}, Split: &split.Split{
+				Overrides: []override.Override{{Service: "myservice", Endpoint: override.SplitKey, Split: &split.Split{
 					Tag: "version", Groups: []split.Group{{Value: "2", Share: canaryShare}, {Rest: true, Share: split.Whole - canaryShare}},
 				}}},
 			})
@@ -96,7 +96,7 @@ func TestNoticeGoesOnlyToALiveMemberThatTheSplitKeepsOutAndOnlyFromASettledServe
 		"the canary is unhealthy":    {func(_ *registry.Input, m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, 0},
 		"gossip has lost the canary": {func(_ *registry.Input, m *fleet.Member) { m.Liveness = fleet.Dead }, 0},
 		"the canary is only listed": {func(in *registry.Input, m *fleet.Member) {
-			list := override.Override{Key: override.Key{Service: m.Service}, Mode: override.Merge, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
+			list := override.Override{Service: m.Service, Mode: override.Merge, Endpoints: []override.Endpoint{{Endpoint: m.Endpoint}}}
 			in.Members, in.Overrides = in.Members[:2], append([]override.Override{list}, in.Overrides...)
 		}, 0},
 	} {
@@ -107,7 +107,7 @@ func TestNoticeGoesOnlyToALiveMemberThatTheSplitKeepsOutAndOnlyFromASettledServe
 				in := registry.Input{
 					Now: time.Now(), Settled: true, Members: []*fleet.Member{new(backend(1)), new(backend(2)), canary},
 					Evidence: map[probe.Key]probe.Evidence{probe.KeyOf(canary): {Verdict: probe.Good, Probed: true, Verified: true}},
-					Overrides: []override.Override{{Key: override.Key{Service: canary.Service, Endpoint: override.SplitKey}, Split: &split.Split{
+					Overrides: []override.Override{{Service: canary.Service, Endpoint: override.SplitKey, Split: &split.Split{
 						Tag: "version", Groups: []split.Group{{Value: "2"}, {Rest: true, Share: split.Whole}},
 					}}},
 				}

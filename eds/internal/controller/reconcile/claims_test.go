@@ -13,7 +13,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
@@ -41,7 +40,7 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 				t.Errorf("after %s it has %q, want %q", time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)), got.String(), want)
 			}
 		}
-		c.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Routes: &route.Table{Holders: []route.Holder{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "web"}}}})
+		c.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Routes: &route.Table{Holders: []route.Holder{{Host: "h", Prefix: "/", Service: "web"}}}})
 		time.Sleep(claimsStartupDelay - time.Second)
 		has("")
 		for range 40 {
@@ -69,7 +68,7 @@ func TestClaimRecordsAreStillRewrittenAtTheLimit(t *testing.T) {
 		}
 		c, table := NewClaims(store, slog.New(slog.DiscardHandler)), new(route.Table)
 		for i := range maxClaims + 1 {
-			table.Holders = append(table.Holders, route.Holder{Route: fleet.Route{Host: fmt.Sprintf("h%04d", i), Prefix: "/"}, Service: "web"})
+			table.Holders = append(table.Holders, route.Holder{Host: fmt.Sprintf("h%04d", i), Prefix: "/", Service: "web"})
 		}
 		c.recordHolders(table)
 		table.Holders[0].Service = "api"

@@ -49,11 +49,11 @@ func TestOverridesFollowOnlyAMachineThatWasSeenToChangeItsName(t *testing.T) {
 			now := time.Now()
 			for _, o := range []override.Override{
 				{Key: override.Selection{"tag.machine": "old"}.Key(), State: override.Drain},
-				{Key: override.Key{Service: "shop"}, Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: containerAt(1, "old").Endpoint}}},
-				{Key: override.Key{Service: "shop", Endpoint: "app@old"}, State: override.Exclude},
-				{Key: override.Key{Service: "shop", Endpoint: "app@old"}, State: override.Drain, For: time.Hour, Until: now.Add(time.Hour)},
-				{Key: override.Key{Service: "shop", Endpoint: "stopped@old"}, State: override.Drain},
-				{Key: override.Key{Service: "shop", Endpoint: "declared@old"}, State: override.Drain, Owner: "ann"},
+				{Service: "shop", Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: containerAt(1, "old").Endpoint}}},
+				{Service: "shop", Endpoint: "app@old", State: override.Exclude},
+				{Service: "shop", Endpoint: "app@old", State: override.Drain, For: time.Hour, Until: now.Add(time.Hour)},
+				{Service: "shop", Endpoint: "stopped@old", State: override.Drain},
+				{Service: "shop", Endpoint: "declared@old", State: override.Drain, Owner: "ann"},
 			} {
 				change := func(override.Override, bool) (override.Override, error) { return o, nil }
 				if _, _, err := store.Edit(override.Edit{Key: o.Key, Actor: "ann", SetOwner: o.Owner != "", Change: change}); err != nil {

@@ -124,7 +124,7 @@ func TestServiceWithASigningKeyMayClaimRoutesWithoutARoutePolicy(t *testing.T) {
 // Everything that reaches a server at a loopback address is on its machine.
 func TestRouteClaimsNeedNoPolicyOnALoopbackServer(t *testing.T) {
 	for _, local := range []bool{true, false} {
-		a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: local}, Logger: slog.New(slog.DiscardHandler)})
+		a, err := NewAdmission(AdmissionOptions{OnLoopback: local, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestRegistrationIsRefusedIfUnauthorizedOrForAReservedName(t *testing.T) {
 	if err := os.WriteFile(path, []byte(line+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a, err := NewAdmission(AdmissionOptions{Options: Options{ServersSign: true, Reserved: reserved.Names{"collector"}}, ServiceKeys: path, Files: &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}})
+	a, err := NewAdmission(AdmissionOptions{ServersSign: true, Reserved: reserved.Names{"collector"}, ServiceKeys: path, Files: &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}})
 	if err != nil {
 		t.Fatal(err)
 	}

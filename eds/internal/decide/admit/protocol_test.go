@@ -105,7 +105,7 @@ func TestServiceSwitchesProtocolOnceNoEndpointWithTheOldProtocolAnswers(t *testi
 		if got := refusedOf(ResolveProtocols(members, nil, seen)); !slices.Equal(got, tt.refused) {
 			t.Errorf("%s after %q: the refused members are %v, want %v", tt.members, tt.previous, got, tt.refused)
 		}
-		set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP2}}}
+		set := []override.Override{{Service: "payments", Endpoint: override.SettingsKey, Protocol: override.HTTP2}}
 		if got := ResolveProtocols(members, set, seen); !slicediff.Same(got, members) {
 			t.Errorf("%s: the members %v are refused although an operator has set the protocol", tt.members, refusedOf(got))
 		}
@@ -126,7 +126,7 @@ func TestServiceKeepsItsProtocolOverARestartOfTheServer(t *testing.T) {
 }
 
 func TestMemberRefusedForAProtocolConflictIsReportedOnlyOnce(t *testing.T) {
-	a, err := NewAdmission(AdmissionOptions{Options: Options{OnLoopback: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, Logger: slog.New(slog.DiscardHandler)})
+	a, err := NewAdmission(AdmissionOptions{OnLoopback: true, Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestMemberRefusedForAProtocolConflictIsReportedOnlyOnce(t *testing.T) {
 			t.Errorf("pass %d: %s new refusals and the counts %v, want one refusal that is new only once", turn, reported, a.Refused())
 		}
 	}
-	set := []override.Override{{Key: override.Key{Service: "payments", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: override.HTTP1}}}
+	set := []override.Override{{Service: "payments", Endpoint: override.SettingsKey, Protocol: override.HTTP1}}
 	if r := a.Admit(time.Now(), members, set, none); len(refusedOf(r.Members)) != 0 || a.Refused()[Protocol] != 0 {
 		t.Errorf("after an operator has set the protocol, the refusal counts are %v, want none", a.Refused())
 	}

@@ -199,8 +199,8 @@ func TestTwoStreamsRestNoEndpoint(t *testing.T) {
 		}
 		m.now = m.now.Add(time.Second)
 		m.clients[0].Report([]loadstats.ServiceReport{{Name: "web", Targets: []loadstats.TargetCount{
-			{Target: loadstats.Target{Addr: m.service.Endpoints[0].Addr}, Count: streams},
-			{Target: loadstats.Target{Addr: m.service.Endpoints[1].Addr}, Count: loadstats.Count{Issued: 1, Done: 1}},
+			{Addr: m.service.Endpoints[0].Addr, Count: streams},
+			{Addr: m.service.Endpoints[1].Addr, Issued: 1, Done: 1},
 		}}}, m.now)
 		if m.updateCorrections(m.now); len(m.Rests()) > 0 {
 			t.Fatalf("after %d s, the rests are %v", second, m.Rests())

@@ -35,8 +35,8 @@ func TestRequestFailuresAreReportedOnlyIfTheyPersistAtAHealthyEndpoint(t *testin
 		if tt.change != nil {
 			tt.change(&web)
 		}
-		run := loadstats.FailureRun{Since: ago(tt.since), Last: ago(tt.last)}
-		run.Endpoint = web.Endpoints[0].Addr
+		run := loadstats.FailureRun{Since: ago(tt.since), Last: ago(tt.last),
+			Endpoint: web.Endpoints[0].Addr}
 		if got := isReportable(run, &web, now); got != tt.want {
 			t.Errorf("%s: reported is %t", name, got)
 		}

@@ -164,13 +164,11 @@ type deploy struct {
 
 func newDeploy(first step) *deploy {
 	return &deploy{
-		Deploy: client.Deploy{
-			Service:      first.successor.service,
-			Begin:        first.begin(),
-			To:           first.successor.version,
-			AfterFailure: first.isAfterFailure(),
-		},
-		brought: make(map[*run]bool),
+		Service:      first.successor.service,
+		Begin:        first.begin(),
+		To:           first.successor.version,
+		AfterFailure: first.isAfterFailure(),
+		brought:      make(map[*run]bool),
 	}
 }
 

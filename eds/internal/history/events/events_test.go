@@ -26,8 +26,8 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func endpoint(last byte, served bool) *registry.Endpoint {
 	return &registry.Endpoint{
-		Endpoint: fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, last}), 80), Weight: 1},
-		State:    registry.StateHealthy, Served: served,
+		Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, last}), 80), Weight: 1,
+		State: registry.StateHealthy, Served: served,
 	}
 }
 
@@ -105,7 +105,7 @@ func TestSnapshotsAreCompared(t *testing.T) {
 
 func TestOverridesAreCompared(t *testing.T) {
 	made := func(host string, wall int64, until time.Time) override.Override {
-		return override.Override{Key: override.Key{Service: "s", Endpoint: host}, Stamp: replica.Stamp{Wall: wall}, State: override.Drain, Until: until}
+		return override.Override{Service: "s", Endpoint: host, Stamp: replica.Stamp{Wall: wall}, State: override.Drain, Until: until}
 	}
 	was := []override.Override{made("10.0.0.1:80", 1, time.Time{}), made("10.0.0.2:80", 1, epoch), made("10.0.0.3:80", 1, epoch.Add(time.Hour)), made("10.0.0.4:80", 1, time.Time{})}
 	now := []override.Override{made("10.0.0.1:80", 2, time.Time{}), made("10.0.0.4:80", 1, time.Time{}), made("10.0.0.5:80", 1, time.Time{})}
@@ -280,7 +280,7 @@ func TestHubReportsSnapshotsAndClients(t *testing.T) {
 				t.Errorf("got %v, %v, want %v", got, err, want)
 			}
 		}
-		list = []override.Override{{Key: override.Key{Service: "s", Endpoint: "10.0.0.1:80"}, State: override.Drain}}
+		list = []override.Override{{Service: "s", Endpoint: "10.0.0.1:80", State: override.Drain}}
 		h.Update(snapshot(endpoint(1, false)))
 		next("override", "endpoint")
 		h.Update(snapshot(endpoint(1, false)))

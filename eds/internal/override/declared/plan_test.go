@@ -109,8 +109,8 @@ func TestETagChangesWhenAnyOverrideChanges(t *testing.T) {
 }
 
 func TestApplyingAnOverridesFileKeepsUnknownSettingsFromANewerRelease(t *testing.T) {
-	wanted := override.Override{Key: override.Key{Service: "shop", Endpoint: override.SettingsKey}}
-	wanted.Sticky = "true"
+	wanted := override.Override{Service: "shop", Endpoint: override.SettingsKey,
+		Sticky: "true"}
 	current := wanted
 	current.Owner, current.Actor, current.Extra = "ci", "ci", map[string]string{"max_body": "1MB"}
 	in := Input{Owner: "ci", Wanted: []override.Override{wanted}, Active: []override.Override{current}}

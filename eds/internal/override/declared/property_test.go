@@ -76,7 +76,7 @@ var actors = rapid.SampledFrom([]string{"ci", "ops", "ann"})
 
 func drawOverride(t *rapid.T) override.Override {
 	return override.Override{
-		Key:   override.Key{Service: "web", Endpoint: rapid.SampledFrom([]string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}).Draw(t, "endpoint")},
+		Service: "web", Endpoint: rapid.SampledFrom([]string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}).Draw(t, "endpoint"),
 		State: rapid.SampledFrom([]override.State{override.Drain, override.Force}).Draw(t, "state"),
 	}
 }

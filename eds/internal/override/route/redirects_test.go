@@ -70,7 +70,7 @@ func TestRedirectsNeverLoop(t *testing.T) {
 		}
 		for _, host := range hosts {
 			for _, prefix := range []string{"/", "/x", "/x/y"} {
-				r := Rule{Route: fleet.Route{Host: host, Prefix: prefix}, Source: Operator}
+				r := Rule{Host: host, Prefix: prefix, Source: Operator}
 				for _, name := range names {
 					if weight := rapid.Uint32Range(0, 2).Draw(t, "weight"); weight > 0 {
 						r.To = append(r.To, Target{Service: name, Weight: weight})

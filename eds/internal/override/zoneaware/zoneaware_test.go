@@ -142,7 +142,7 @@ func ownShare(c Client, groups []Group) (share uint64) {
 
 func TestShareOfSameZoneTrafficNeverGrowsWhenTheZoneLosesAnEndpoint(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := Client{Scope: Zone, Locality: fleet.Locality{Region: "eu", Zone: "a"}}
+		c := Client{Scope: Zone, Region: "eu", Zone: "a"}
 		n, others := rapid.IntRange(1, 30).Draw(t, "own"), rapid.IntRange(1, 30).Draw(t, "others")
 		at := func(n int) []Group {
 			return []Group{

@@ -47,7 +47,7 @@ func TestAgentCannotExceedTheEndpointLimit(t *testing.T) {
 	cancel() // nothing is tried
 	a := &agent{
 		Server: New(Options{MaxEndpoints: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, cancel: cancel, machineIP: netip.MustParseAddr("10.0.0.7"),
-		replyQueue: replyQueue{out: agentproto.Writer{Out: &said}, pending: make(map[netip.AddrPort]agentproto.Reply)}, endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
+		out: agentproto.Writer{Out: &said}, pending: make(map[netip.AddrPort]agentproto.Reply), endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
 	}
 	a.onRunning(entry(t, "10.0.0.7:9001"))
 	a.work.Wait()

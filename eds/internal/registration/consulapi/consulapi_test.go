@@ -347,13 +347,13 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 		for body, status := range map[string]int{
 			`{"Name":"web","ID":"web-1","Port":81,"Check":{"HTTP":"http://a:81/"}}`:                                                             400,
 			`{"Name":"web","ID":"web-1","Port":81,"Checks":[{"HTTP":"http://a:81/1","Interval":"1s"},{"HTTP":"ftp://a:81/2","Interval":"1s"}]}`: 400,
-			`{"Name":"a/b","ID":"web-1","Port":81}`:                                                                                             400,
-			`{"Name":"web","ID":"web-1","Port":81,"Meta":{"a":"` + strings.Repeat("x", 9000) + `"}}`:                                            400,
-			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.0.0.9"}`:                                                                        403,
-			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.1.0.1"}`:                                                                        403,
-			`{"Name":"keyed","ID":"web-1","Port":81}`:                                                                                           403,
-			`{"Name":"keyed","ID":"web-1","Port":80}`:                                                                                           403,
-			`{"Name":"keyed","Port":80}`:                                                                                                        403,
+			`{"Name":"a/b","ID":"web-1","Port":81}`:                                                  400,
+			`{"Name":"web","ID":"web-1","Port":81,"Meta":{"a":"` + strings.Repeat("x", 9000) + `"}}`: 400,
+			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.0.0.9"}`:                             403,
+			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.1.0.1"}`:                             403,
+			`{"Name":"keyed","ID":"web-1","Port":81}`:                                                403,
+			`{"Name":"keyed","ID":"web-1","Port":80}`:                                                403,
+			`{"Name":"keyed","Port":80}`:                                                             403,
 		} {
 			if got, text := r.ask(one, http.MethodPut, "service/register", body); got != status {
 				t.Errorf("%.100s: %d %s, want %d", body, got, text, status)

@@ -215,7 +215,7 @@ func TestProcessThatOpensThePortBeforeTheCheckIsRefusedMustPassFirst(t *testing.
 func TestServerThatAloneCannotConnectStopsFailingTheCheck(t *testing.T) {
 	var history checkHistory
 	c := check{Status: passing, Run: &checkRun{}}
-	refused := checkAttempt{Result: healthcheck.Result{Outcome: healthcheck.Refused}, at: time.Now(), machineAnswers: true}
+	refused := checkAttempt{Outcome: healthcheck.Refused, at: time.Now(), machineAnswers: true}
 	if history.apply(&c, refused); c.Status != critical {
 		t.Fatalf("after a refusal, the check is %s", c.Status)
 	}
@@ -269,11 +269,9 @@ func TestUpgradeKeepsTheStatusOfAnOlderServersCheck(t *testing.T) {
 				Version: fleet.FormatVersion, Service: "web", Endpoint: fleet.Endpoint{Addr: addr, Weight: 1},
 				Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/health"},
 			},
-			Lease: regstore.Lease{
-				Names: []string{"10.0.0.7 service web", "10.0.0.7 check service:web"}, TTL: regstore.Unlimited,
-				Note: json.RawMessage(`{"Service":{"ID":"web","Service":"web","Tags":[],"Port":80,"Weights":{"Passing":1}},
+			Names: []string{"10.0.0.7 service web", "10.0.0.7 check service:web"}, TTL: regstore.Unlimited,
+			Note: json.RawMessage(`{"Service":{"ID":"web","Service":"web","Tags":[],"Port":80,"Weights":{"Passing":1}},
 					"Checks":[{"ID":"service:web","Type":"http","Status":"critical","Path":"/health","Port":80,"Interval":1000000000}]}`),
-			},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
@@ -25,7 +24,7 @@ func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
 		}
 		began := time.Now()
 		for range cap(noted) {
-			_, known, err := r.Deregister("shop", r.key.Addr, sender.Registrar{Registered: fleet.Registered{By: "olaf"}, Operator: true})
+			_, known, err := r.Deregister("shop", r.key.Addr, sender.Registrar{By: "olaf", Operator: true})
 			if took := time.Since(began); err != nil || !known || took != time.Second {
 				r.t.Errorf("after %s: known %t, %v; want all ended after a second", took, known, err)
 			}

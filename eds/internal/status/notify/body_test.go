@@ -69,7 +69,7 @@ func TestLongMessagesAreShortenedAndCountTheRest(t *testing.T) {
 	from := sender{fleet: strings.Repeat("f", 255), server: "[2001:db8::5]:7946"}
 	for _, filler := range []string{"a", "&", "@", "<", `"`, "世"} {
 		for length := 1; length < 2500; length += 37 {
-			n := Notification{Condition: Condition{Alert: "RollcallSiteDown", Text: strings.Repeat(filler, length)}}
+			n := Notification{Alert: "RollcallSiteDown", Text: strings.Repeat(filler, length)}
 			for _, total := range []int{1, 2, 21} {
 				values := from.templateValues(slices.Repeat([]Notification{n}, total), start)
 				requireFittingMessage(t, values["text"], total)
@@ -125,7 +125,7 @@ func TestStatesOfTwoServers(t *testing.T) {
 	}
 	var s client.Verdict
 	for _, kind := range []finding.Kind{finding.KindUnsettled, finding.KindEmpty, finding.KindNotifyFailed} {
-		s.Problems = append(s.Problems, client.Seen{Finding: client.Finding{Kind: string(kind), Service: "web"}})
+		s.Problems = append(s.Problems, client.Seen{Kind: string(kind), Service: "web"})
 	}
 	if states := conditionsOf(&s); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {
 		t.Errorf("a server that does not know the fleet yet sees %+v", states)

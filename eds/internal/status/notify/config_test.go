@@ -81,7 +81,7 @@ func TestNotificationsAreTheSameHoweverTheFileIsSaved(t *testing.T) {
 		return c.urls, err
 	})
 	textfiletest.Check(t, "https://kuma.example.org/api/push/a?status=up&msg=OK&ping=\n", func(content string) (string, error) {
-		c := config{file: file{HeartbeatFile: filepath.Join(dir, "secret")}}
+		c := config{HeartbeatFile: filepath.Join(dir, "secret")}
 		write(t, c.HeartbeatFile, content)
 		return c.readHeartbeatURL()
 	})

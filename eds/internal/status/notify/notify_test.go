@@ -118,7 +118,7 @@ func reopened(t *testing.T, path string, db *bbolt.DB) *notifier {
 func (n *notifier) sees(services ...string) {
 	n.status.Problems = nil
 	for _, s := range services {
-		n.status.Problems = append(n.status.Problems, client.Seen{Finding: client.Finding{Kind: string(finding.KindEmpty), Service: s, Text: s + " is empty"}})
+		n.status.Problems = append(n.status.Problems, client.Seen{Kind: string(finding.KindEmpty), Service: s, Text: s + " is empty"})
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 func TestAssignmentGroupsEndpointsByLocalityAndPassesEnvoyValidation(t *testing.T) {
@@ -144,7 +143,7 @@ func TestDropPercentageIsSentInTheDropOverloadsField(t *testing.T) {
 	if whole.Version() == dropping.Version() || whole.Equal(dropping) {
 		t.Error("the assignments with and without a dropped share compare equal or have the same version")
 	}
-	client := zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: "us", Zone: "us-a"}}
+	client := zoneaware.Client{Scope: zoneaware.Zone, Region: "us", Zone: "us-a"}
 	for _, sent := range []mem.BufferSlice{dropping.GRPC(), dropping.Sotw(), dropping.ZoneView(client).Sotw()} {
 		drops := decodeForGRPC(t, dropping, sent).GetPolicy().GetDropOverloads()
 		if len(drops) != 1 || drops[0].GetDropPercentage().GetNumerator() != 950_000 {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // read decodes what a client receives.
@@ -71,7 +70,7 @@ func TestFilteringMetadataLeavesTheRestOfTheAssignmentUnchanged(t *testing.T) {
 		var before *Assignment
 		for range rapid.IntRange(1, 4).Draw(t, "updates") {
 			a := New("web", drawEndpoints(t), before)
-			c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Off, zoneaware.Zone}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
+			c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Off, zoneaware.Zone}).Draw(t, "scope"), Region: "r1", Zone: "z"}
 			if len(a.Endpoints) > 0 && rapid.Bool().Draw(t, "unreached") {
 				a.Unreached = []Unreached{{a.Endpoints[0].Addr, c.Locality}}
 			}

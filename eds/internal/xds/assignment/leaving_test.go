@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Envoy returns 503 if all endpoints that match a request's tags are unhealthy. If no endpoint matches, it falls back
 // to any endpoint.
 func TestEndpointBeingRemovedHasNoSubsetMetadata(t *testing.T) {
-	h := Endpoint{Endpoint: &registry.Endpoint{Endpoint: fleet.Endpoint{Tags: map[string]string{"version": "9"}}}}
+	h := Endpoint{Endpoint: &registry.Endpoint{Tags: map[string]string{"version": "9"}}}
 	if tags := endpointMetadata(h, Keys{}).GetFilterMetadata()[metadataLB].GetFields(); tags["version"].GetStringValue() != "9" {
 		t.Errorf("a serving endpoint has the metadata %v, want version 9", tags)
 	}

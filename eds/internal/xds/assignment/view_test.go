@@ -14,7 +14,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // zoned returns n endpoints in each of the zones, which have the form "region/zone".
@@ -27,7 +26,7 @@ func zoned(n int, zones ...string) []Endpoint {
 }
 
 func inZone(region, zone string) zoneaware.Client {
-	return zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Region: region, Zone: zone}}
+	return zoneaware.Client{Scope: zoneaware.Zone, Region: region, Zone: zone}
 }
 
 // ranks returns the localities of an assignment as "region/zone priority:percent".
@@ -149,7 +148,7 @@ func TestPerZoneAssignmentsShareOneCopyOfTheEncodedEndpoints(t *testing.T) {
 func TestPerZoneAssignmentsDifferOnlyInPrioritiesAndWeights(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := New("web", drawEndpoints(t), nil)
-		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Locality: fleet.Locality{Region: "r1", Zone: "z"}}
+		c := zoneaware.Client{Scope: rapid.SampledFrom([]zoneaware.Scope{zoneaware.Zone, zoneaware.Region}).Draw(t, "scope"), Region: "r1", Zone: "z"}
 		v := a.ZoneView(c)
 		var plain, seen endpointv3.ClusterLoadAssignment
 		var delta discoveryv3.DeltaDiscoveryResponse

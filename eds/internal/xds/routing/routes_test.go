@@ -10,13 +10,12 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // rule returns a rule that splits a route equally between the services.
 func rule(at string, to ...string) route.Rule {
 	host, prefix, _ := strings.Cut(at, "/")
-	r := route.Rule{Route: fleet.Route{Host: host, Prefix: "/" + prefix}}
+	r := route.Rule{Host: host, Prefix: "/" + prefix}
 	for _, service := range to {
 		r.To = append(r.To, route.Target{Service: service, Weight: 1})
 	}
