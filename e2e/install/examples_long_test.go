@@ -63,7 +63,7 @@ func TestReleaseExamplesOfProxiesLoseNoRequest(t *testing.T) {
 	h.Sh("ip link set lo up; systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --dns 127.0.0.1:8053; until rollcall ping; do sleep 0.1; done")
 	h.Sh("for i in 1 2 3; do systemd-run --quiet --unit payments-$i rollcall upstream -p 900$i --service payments; done")
 	h.Sh("mkdir -p /root/nginx/var/log/nginx /root/nginx/var/tmp/nginx /root/nginx/var/run/nginx; systemd-run --quiet " + nginx + " -p /root/nginx -c /etc/nginx.conf -g 'daemon off; user root;'; systemd-run --quiet haproxy -f /etc/haproxy.cfg")
-	const ids = "for i in 1 2 3 4 5 6 7 8 9; do curl -sSf -w '\\n' localhost:%d || exit 1; done | sort -u | wc -l"
+	const ids = "for i in 1 2 3 4 5 6 7 8 9; do curl -sSf localhost:%d || exit 1; done | sort -u | wc -l"
 	for _, port := range []int{8001, 8002} {
 		h.Sh(fmt.Sprintf("until [ \"$("+ids+")\" = 3 ]; do sleep 0.1; done", port))
 	}
