@@ -44,8 +44,9 @@ traffic. If the service gets an endpoint again, it is no longer retired.`,
 				return fmt.Errorf("%s still has endpoints in service (%d): stop them first", args[0], n)
 			}
 			resp, err := c.Dismiss(ctx, client.Dismissal{
-				Kind: emptyServiceKind, Service: args[0],
-				Reason: reason,
+				Kind:    emptyServiceKind,
+				Service: args[0],
+				Reason:  reason,
 			})
 			if err != nil {
 				return err

@@ -276,7 +276,10 @@ func (r *Roster) classify(now time.Time, m, successor *fleet.Member) Server {
 func (r *Roster) historyOf(now time.Time, m *fleet.Member) *history {
 	if r.known[m.ID] == nil {
 		r.known[m.ID] = &history{
-			ID: m.ID, Address: m.Gossip, Started: m.Started.UTC(), LastContact: now.UTC(),
+			ID:          m.ID,
+			Address:     m.Gossip,
+			Started:     m.Started.UTC(),
+			LastContact: now.UTC(),
 			lastContact: now.UTC(),
 		}
 	}

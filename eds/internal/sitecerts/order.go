@@ -120,7 +120,10 @@ func (in hostInput) successor(chainPEM, keyPEM []byte, now time.Time) (*Certific
 	// The new certificate must supersede the old one even if a clock is wrong.
 	issuedAt := cmpx.Later(now.UTC(), in.Certificate.issuedAt().Add(time.Millisecond))
 	c := &Certificate{
-		Host: in.Host, Chain: string(chainPEM), Key: string(keyPEM), IssuedAt: issuedAt,
+		Host:            in.Host,
+		Chain:           string(chainPEM),
+		Key:             string(keyPEM),
+		IssuedAt:        issuedAt,
 		Directory:       in.directory,
 		AfterRevocation: in.lastRevocation,
 	}

@@ -50,7 +50,8 @@ func (l *strandedLog) recordRunning(c *container) {
 	seen := &seenContainer{
 		Container:     c.name(),
 		Services:      ServicesOf(c.Config.Labels),
-		RestartPolicy: cmp.Or(c.HostConfig.RestartPolicy.Name, "no")}
+		RestartPolicy: cmp.Or(c.HostConfig.RestartPolicy.Name, "no"),
+	}
 	if l.byID[c.ID] == nil {
 		if old := l.findReplaced(seen.Stranded); old != nil {
 			old.clearSuspicion()

@@ -81,7 +81,9 @@ func (r *rollcallServer) load(size dataSize) error {
 		}
 		for j := range size.Endpoints {
 			endpoint := &registry.Endpoint{
-				Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy,
+				Addr:   endpointAddr(j),
+				Weight: 1,
+				Health: fleet.Healthy,
 				ID:     uuid.MustParse(memberID),
 				Source: registry.Gossip,
 				State:  registry.StateHealthy,
