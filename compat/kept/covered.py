@@ -41,7 +41,7 @@ def check_directory(run: Run, directory: Path, data: str) -> None:
     server.terminate()
 
 
-def start(run: Run, directory: Path, data: str) -> tuple["subprocess.Popen[str]", int]:
+def start(run: Run, directory: Path, data: str) -> tuple[subprocess.Popen[str], int]:
     port = run.port()
     flags = ["--data-dir", data, "--http", f"127.0.0.1:{port}"]
     flags += ["--xds", f"127.0.0.1:{run.port()}", "--gossip", f"127.0.0.1:{run.port()}"]

@@ -22,7 +22,7 @@ func TestReleaseClientsOfConsulInSpringRegister(t *testing.T) {
 	springRegistersAtConsul(t, "e2e/testdata/consul/spring")
 }
 
-// This is Spring Cloud Consul 5.0, with its default HTTP check.
+// This is Spring Cloud Consul 5.1, with its default HTTP check.
 func TestReleaseClientsOfConsulInSpring5Register(t *testing.T) {
 	harness.Parallel(t)
 	springRegistersAtConsul(t, "e2e/testdata/consul/spring5")

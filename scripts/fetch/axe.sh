@@ -8,7 +8,7 @@ unset CDPATH
 fail() { echo "$1" >&2; exit 1; }
 
 . scripts/fetch/cache.sh
-dir=$cache/axe-core-4.12.1
+dir=$cache/axe-core-4.14.1
 echo "$dir/axe.min.js"
 [ -s "$dir/axe.min.js" ] && exit 0
 

@@ -8,7 +8,7 @@ project=$1
 # Concurrent downloads into Maven's own cache can fail, so only one Maven runs at a time.
 copy_jars() { # directory
 	flock "$cache/maven.lock" mvn --quiet --batch-mode --file "$project/pom.xml" \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$1"
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory="$1"
 }
 
 dir=$cache/jars-$(checksum "$project/pom.xml")

@@ -29,7 +29,7 @@ lint_javascript() {
 	# The linters' own configuration imports packages that exist only in the cache.
 	sources=$(without_tests <<<"$files" | grep -v '^tools/lint/' || true)
 	[ -n "$sources" ] || return 0
-	errors=$("$modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --pretty false --target es2022 \
+	errors=$("$modules/.bin/tsc" --noEmit --allowJs --checkJs --strict --skipLibCheck --pretty false --target esnext \
 		--module preserve --moduleDetection force --typeRoots "$modules/@types" --types node $sources) && return 0
 	# tsc also checks the exempt files that a new file imports. An error's first line begins with its file name, and its
 	# further lines are indented.
