@@ -142,7 +142,7 @@ def until(ok: Callable[[], object], seconds: float = 120) -> bool:
         try:
             if ok():
                 return True
-        except (OSError, ValueError, KeyError, TypeError, http.client.HTTPException):
+        except OSError, ValueError, KeyError, TypeError, http.client.HTTPException:
             pass
         time.sleep(0.1)
     return False

@@ -31,7 +31,7 @@ def events(s: Server, during: Callable[[], None]) -> Found:
                     with lock:
                         was = got.get(kind, found)
                         got[kind] = was & found if s.run.record else was | found
-        except (OSError, ValueError, http.client.HTTPException):
+        except OSError, ValueError, http.client.HTTPException:
             pass  # the server ends
 
     threading.Thread(target=listen, daemon=True).start()
