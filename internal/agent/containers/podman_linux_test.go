@@ -191,10 +191,11 @@ func testPodman(t *testing.T, dir string) {
 
 func wantResponse(t *testing.T, addr netip.AddrPort) {
 	t.Helper()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // A container can outlive the test.
 	var err error
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		var resp *http.Response
-		if resp, err = http.Get("http://" + addr.String()); err == nil {
+		if resp, err = client.Get("http://" + addr.String()); err == nil {
 			_ = resp.Body.Close()
 			return
 		}
