@@ -88,8 +88,9 @@ func newCallsFleet(t *testing.T) callsFleet {
 }
 
 // importProgram makes an image from one of the machine's programs and further files, so that no registry is needed.
+// The loader needs its cache to find a library outside the default directories.
 func (m *rentedMachine) importProgram(image, program, files string) {
-	m.sh(fmt.Sprintf("tar -ch /usr/bin/%s $(ldd /usr/bin/%[1]s | grep -o '/[^ ]*') %s | docker import - %s", program, files, image))
+	m.sh(fmt.Sprintf("tar -ch /etc/ld.so.cache /usr/bin/%s $(ldd /usr/bin/%[1]s | grep -o '/[^ ]*') %s | docker import - %s", program, files, image))
 }
 
 func (f callsFleet) joinWorker(flags string) {

@@ -15,7 +15,7 @@ import (
 // asked. That of the Go program has it built already.
 const bases = `mkdir /root/base; cd /root/base
 programs="/usr/bin/sh /usr/bin/hostname /usr/bin/python3 /usr/bin/node /usr/bin/envoy"
-cp --parents -L $(ldd $programs | grep -o '/[^ ]*[^ :]' | sort -u) .
+cp --parents -L /etc/ld.so.cache $(ldd $programs | grep -o '/[^ ]*[^ :]' | sort -u) .
 cp --parents -r $(python3 -c 'import os; print(os.path.dirname(os.__file__))') .
 tar -c . | podman import - docker.io/library/python:3.15-slim
 podman tag python:3.15-slim docker.io/library/node:26-slim docker.io/envoyproxy/envoy:v1.40.2

@@ -92,7 +92,7 @@ printf 'FROM scratch\nCOPY rollcall-eds /rollcall\nENTRYPOINT ["/rollcall"]\nENV
 systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/fleet rollcall eds --ip 10.0.0.5; until [ -e /etc/rollcall/machine/machine.yaml ]; do sleep 0.1; done`)
 	h.WriteFile("/usr/bin/docker-compose", 0o755, compose)
 	h.WriteFile("/root/compose.yaml", 0o644, harness.ReadFile(t, "examples/containers/compose.yaml"))
-	h.Sh(`mkdir /root/python; cd /root/python; cp --parents -L $(ldd /usr/bin/python3 | grep -o '/[^ ]*[^ :]' | sort -u) /usr/bin/python3 .
+	h.Sh(`mkdir /root/python; cd /root/python; cp --parents -L /etc/ld.so.cache $(ldd /usr/bin/python3 | grep -o '/[^ ]*[^ :]' | sort -u) /usr/bin/python3 .
 cp --parents -r $(python3 -c 'import os; print(os.path.dirname(os.__file__))') .; tar -c . | docker import - docker.io/library/python:3.15-slim`)
 	const up = "cd /root; export ROLLCALL_VERSION=1.2.3 PRIVATE_IP=10.0.0.5; sed -i /pid:/d compose.yaml; docker-compose up --detach "
 	h.Sh(up)

@@ -100,7 +100,7 @@ func TestReleaseDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 const importDjangoImage = `mkdir -p image/app; cp -r mysite image/app
 tar -C $packages -c --exclude django/contrib . | tar -C image/app -x
 library=$(/usr/bin/python3 -c "import os; print(os.path.dirname(os.__file__))")
-cp --parents -L $(ldd /usr/bin/python3 $library/lib-dynload/*.so | grep -o "/[^ ]*[^ :]" | sort -u) image
+cp --parents -L /etc/ld.so.cache $(ldd /usr/bin/python3 $library/lib-dynload/*.so | grep -o "/[^ ]*[^ :]" | sort -u) image
 cp --parents -r $library image; mkdir image/tmp
 tar -C image -c . | docker import --quiet -c "WORKDIR /app" \
 	-c "ENTRYPOINT [\"/usr/bin/python3\", \"-m\", \"gunicorn\", \"--bind\", \"0.0.0.0:8000\", \"mysite.wsgi\"]" - my/site`
