@@ -1,5 +1,6 @@
 """Plays a container engine with running containers, so that an agent has something to register."""
 
+import contextlib
 import json
 import os
 import socketserver
@@ -40,6 +41,10 @@ def serve(socket: Path, started: int, containers: Sequence[Container]) -> None:
         }
 
     class Engine(BaseHTTPRequestHandler):
+        def handle(self) -> None:
+            with contextlib.suppress(ConnectionError):  # An agent that stops abandons its requests.
+                super().handle()
+
         def do_GET(self) -> None:
             path = self.path.partition("?")[0]
             self.send_response(200 if path in answers or path == "/events" else 404)
