@@ -96,14 +96,16 @@ func TestReleaseDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 	must.NoError(t, app.Stop(harness.Context(t)))
 }
 
-// importDjangoImage makes the image my/site from this machine's Python, the project, and the packages in $packages.
+// importDjangoImage makes the image my/site from the project, the packages in $packages, and the Python that installed them.
 const importDjangoImage = `mkdir -p image/app; cp -r mysite image/app
 tar -C $packages -c --exclude django/contrib . | tar -C image/app -x
-library=$(/usr/bin/python3 -c "import os; print(os.path.dirname(os.__file__))")
-cp --parents -L /etc/ld.so.cache $(ldd /usr/bin/python3 $library/lib-dynload/*.so | grep -o "/[^ ]*[^ :]" | sort -u) image
-cp --parents -r $library image; mkdir image/tmp
+python=$(python3 -c "import os, sys; print(os.path.realpath(sys.executable))")
+library=$($python -c "import os; print(os.path.dirname(os.__file__))")
+cp --parents -L /etc/ld.so.cache $(ldd $python $library/lib-dynload/*.so | grep -o "/[^ ]*[^ :]" | sort -u) image
+tar -C / -c --exclude site-packages --exclude test --exclude "config-*" .$library | tar -C image -x
+mkdir image/tmp
 tar -C image -c . | docker import --quiet -c "WORKDIR /app" \
-	-c "ENTRYPOINT [\"/usr/bin/python3\", \"-m\", \"gunicorn\", \"--bind\", \"0.0.0.0:8000\", \"mysite.wsgi\"]" - my/site`
+	-c "ENTRYPOINT [\"$python\", \"-m\", \"gunicorn\", \"--bind\", \"0.0.0.0:8000\", \"mysite.wsgi\"]" - my/site`
 
 func TestReleaseDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	harness.Parallel(t)
