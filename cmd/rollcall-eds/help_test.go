@@ -164,3 +164,12 @@ func TestWordsOfOtherToolsGetAHint(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpShowsSwitchesWithoutAValue(t *testing.T) {
+	for _, args := range [][]string{{"--help"}, {"drain", "--help"}, {"help", "run"}, {"eds", "--help"}} {
+		help, err := invoke(t, args...)
+		if err != nil || !strings.Contains(help, "-h, --help  ") || strings.Contains(help, "[=true") {
+			t.Errorf("rollcall %s: %v\n%s", strings.Join(args, " "), err, help)
+		}
+	}
+}
