@@ -160,6 +160,14 @@ func (w *world) expectOverridesToFollow(m *machine, from string) {
 		old.possible, old.isWritten = append(old.possible, absent), true
 		moved.possible, moved.isWritten = append(moved.possible, drained), true
 	}
+	// An override for a container's former name follows the machine too, and is still outdated afterwards.
+	for _, s := range m.slots {
+		for _, name := range slices.Clone(s.formerNames) {
+			if container, isOnMachine := strings.CutSuffix(name, "@"+from); isOnMachine && container != s.containerName {
+				s.formerNames = append(s.formerNames, container+"@"+m.agentName)
+			}
+		}
+	}
 	pin := w.operator.pin
 	for _, name := range pin.possible {
 		if container, isOnMachine := strings.CutSuffix(name, "@"+from); isOnMachine {
