@@ -10,7 +10,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
@@ -28,15 +27,15 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 	}{
 		{name: "a long request", ends: 20 * time.Second, want: 20 * time.Second},
 		{name: "the server was lost before", before: 3 * time.Second, ends: 20 * time.Second, want: 20 * time.Second},
-		{name: "a short request", ends: 2 * time.Second, want: fastFailoverTime},
-		{name: "the server was lost long ago", before: fastFailoverTime, want: fastFailoverTime},
-		{name: "the server had reported no requests", answered: true, want: fastFailoverTime},
-		{name: "an application with rollcall's library", library: true, ends: 20 * time.Second, want: fastFailoverTime},
-		{name: "no server is left", alone: true, ends: 20 * time.Second, want: fastFailoverTime},
+		{name: "a short request", ends: 2 * time.Second, want: draintime.FastFailover},
+		{name: "the server was lost long ago", before: draintime.FastFailover, want: draintime.FastFailover},
+		{name: "the server had reported no requests", answered: true, want: draintime.FastFailover},
+		{name: "an application with rollcall's library", library: true, ends: 20 * time.Second, want: draintime.FastFailover},
+		{name: "no server is left", alone: true, ends: 20 * time.Second, want: draintime.FastFailover},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				lost, other, l := uuid.New(), uuid.New(), newReceiptLedger(gossip.LAN)
+				lost, other, l := uuid.New(), uuid.New(), newReceiptLedger()
 				since := time.Now()
 				members := []*fleet.Member{
 					{ID: lost, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: since},
@@ -56,10 +55,8 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 					l.record(fleet.Receipt{Server: lost, State: fleet.ReceiptGone, Revision: 2})
 				}
 				time.Sleep(tt.before)
-				d := drainTracker{receiptLedger: l, began: time.Now(), revision: 2, announcedAt: time.Now()}
-				if !tt.library {
-					d.reannounce = func() (uint64, error) { return d.revision + 1, nil }
-				}
+				d := drainTracker{receiptLedger: l, began: time.Now(), revision: 2, announcedAt: time.Now(), isOnBehalf: !tt.library}
+				d.reannounce = func() (uint64, error) { return d.revision + 1, nil }
 				for answer(d.revision); len(d.refreshProgress(members).waitingFor) > 0; answer(d.revision) {
 					time.Sleep(drainPollInterval)
 				}
@@ -73,11 +70,11 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 
 func TestDrainTimeoutBlamesEnvoysOnlyIfOneHasNotConfirmed(t *testing.T) {
 	for behind, blamesEnvoy := range map[string]bool{"requests in flight": false, "envoy-7": true, "": true} {
-		l, servers := newReceiptLedger(gossip.LAN), []uuid.UUID{uuid.New(), uuid.New()}
+		l, servers := newReceiptLedger(), []uuid.UUID{uuid.New(), uuid.New()}
 		l.record(fleet.Receipt{Server: servers[0], State: fleet.ReceiptPending, Revision: 1, Behind: "requests in flight"})
 		l.record(fleet.Receipt{Server: servers[1], State: fleet.ReceiptPending, Revision: 1, Behind: behind})
 		o := options{isLibrary: true}
-		err := o.drainTimeoutError(l.unconfirmed(servers, 1))
+		err := o.drainTimeoutError(l.progress(servers, 1))
 		if !errors.Is(err, ErrNotDrained) || strings.Contains(err.Error(), "not every Envoy") != blamesEnvoy ||
 			strings.Contains(err.Error(), "WithDrainTimeout") == blamesEnvoy {
 			t.Errorf("if the second server waits for %q, the error is %q", behind, err)
@@ -99,7 +96,7 @@ func TestDrainWaitsForAllConnectionsOnlyIfEveryServerWithClientsHasReleasedThem(
 		"one server has not":        {[]fleet.Receipt{released, notReleased}, false, 0},
 		"no clients":                {[]fleet.Receipt{noClients}, false, 0},
 	} {
-		l := newReceiptLedger(gossip.LAN)
+		l := newReceiptLedger()
 		var members []*fleet.Member
 		for _, r := range tt.receipts {
 			r.Server, r.State = uuid.New(), fleet.ReceiptGone

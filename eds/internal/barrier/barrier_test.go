@@ -104,6 +104,20 @@ func TestEachPolicyWaitsForItsGaps(t *testing.T) {
 				}
 			})
 		}
+		synctest.Test(t, func(t *testing.T) {
+			s := tt.situation
+			b := s.barrier()
+			for b.JudgeMemberDrain("web").WaitingFor != "" {
+				time.Sleep(time.Second)
+			}
+			got := ending{barrier.Confirmed, int(time.Since(s.began).Seconds())}
+			if b.JudgeMemberDrain("web").Warning != "" {
+				got.outcome = barrier.ConfirmedExceptGaps
+			}
+			if got != tt.failover {
+				t.Errorf("%s, for a member: got %+v, want %+v", name, got, tt.failover)
+			}
+		})
 	}
 }
 

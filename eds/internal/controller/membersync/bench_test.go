@@ -32,7 +32,7 @@ func largeSnapshot(n int) *registry.Snapshot {
 // receipts.
 func BenchmarkAcknowledgement(b *testing.B) {
 	l, snap := ledger.New(10, 10), largeSnapshot(10_000)
-	r := NewReceipts(l.ServiceAcks, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
+	r := NewReceipts(l.ServiceAcks, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, noGaps, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 	r.processAll(context.Background(), snap, time.Now())
 	for _, c := range r.states {
 		c.done = true

@@ -26,7 +26,7 @@ func TestManyThatLeaveAtOnceDoNotWaitForTheirReceipts(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 			sent.Add(1)
 			return nil
-		}, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
+		}, nothingInFlight, noGaps, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { r.Run(ctx) })

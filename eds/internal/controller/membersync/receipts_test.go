@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -43,6 +45,7 @@ type receiptFixture struct {
 	sent     chan sentReceipt
 	fail     chan error // taken by the next sends
 	observed chan string
+	verdict  atomic.Pointer[barrier.MemberDrain]
 }
 
 func newReceiptFixture(t *testing.T) *receiptFixture {
@@ -58,7 +61,9 @@ func newReceiptFixture(t *testing.T) *receiptFixture {
 		o.sent <- sentReceipt{m.ID, r}
 		return nil
 	}
-	o.receipts = NewReceipts(clients.ServiceAcks, clients.Progressed(), send, nothingInFlight, func(kind string, _ time.Duration) { o.observed <- kind }, slog.New(slog.DiscardHandler))
+	o.verdict.Store(new(barrier.MemberDrain))
+	judge := func(string) barrier.MemberDrain { return *o.verdict.Load() }
+	o.receipts = NewReceipts(clients.ServiceAcks, clients.Progressed(), send, nothingInFlight, judge, func(kind string, _ time.Duration) { o.observed <- kind }, slog.New(slog.DiscardHandler))
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -427,3 +432,6 @@ func TestDrainAtAMergedAddressWaitsUntilClientsHaveRemovedIt(t *testing.T) {
 	edge.take(2)
 	o.wantAfterPending(a, fleet.ReceiptGone, 1)
 }
+
+// noGaps is the verdict of a single server that misses no client.
+var noGaps = barrier.Barrier{}.JudgeMemberDrain
