@@ -212,6 +212,9 @@ func (o *Options) createMemberlist(p *Pool, logger *log.Logger) (*memberlist.Mem
 		maxBytes: o.MaxBytes,
 	})
 	conf.Transport = p.mux
+	if o.Member.Role != fleet.RoleEDS { // The servers are too few to sustain a storm, and must notice deaths promptly.
+		p.backoff.install(conf)
+	}
 	var list *memberlist.Memberlist
 	if err == nil {
 		list, err = memberlist.Create(conf)

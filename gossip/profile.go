@@ -46,8 +46,8 @@ func (p Profile) Config() *memberlist.Config {
 }
 
 // lanConfig detects a crash in about half the time of memberlist's default LAN configuration, with no false deaths
-// under 30% packet loss. On a machine with many members and too little CPU time, these timers can sustain a gossip storm
-// (see storm.go).
+// under 30% packet loss. On a machine with many members and too little CPU time, these timers can start a gossip storm,
+// which overloadBackoff ends.
 func lanConfig() *memberlist.Config {
 	// The defaults set QueueCheckInterval. If it is zero, memberlist spins on a core.
 	c := memberlist.DefaultLANConfig()

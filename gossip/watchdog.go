@@ -18,8 +18,9 @@ var ErrWedged = errors.New("memberlist has deadlocked: this process receives not
 // goroutine is runnable, whereas a deadlocked one is blocked. The watchdog therefore requires that the process was idle
 // at several ticks during the check.
 type watchdog struct {
-	check    func()      // Returns immediately unless there is a deadlock.
-	isBusy   func() bool // Reports whether another goroutine is using or waiting for a CPU. Nil means never.
+	check    func()              // Returns immediately unless there is a deadlock.
+	isBusy   func() bool         // Reports whether another goroutine is using or waiting for a CPU. Nil means never.
+	onTick   func(due time.Time) // Receives the time at which each check was due. May be nil.
 	interval time.Duration
 	maxTicks int // Number of ticks that one check may take in an idle process.
 }
@@ -71,7 +72,10 @@ func (w watchdog) run(ctx context.Context) bool {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-tick.C:
+		case due := <-tick.C:
+			if w.onTick != nil {
+				w.onTick(due)
+			}
 		}
 	}
 }
