@@ -20,5 +20,6 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Endpoints{}, Followers{}, InForce{}, Why{}, Holders{}, Probe{}, Gossip{}, Behind{}, Rule{}, Timeline{}, Outage{},
 		Mark{}, Verdict{}, Seen{}, Traffic{}, Waited{}, Subject{}, Dismissal{}, FollowerList{}, SiteCertificate{},
 		EnvoyReport{}, EnvoyUsage{}, EnvoyCounts{}, EnvoyExit{}, ReportedEnvoy{}, EnvoyOutcomes{}, OutcomeCounts{}, Callers{},
+		Victim{}, EndpointChange{}, LastingDismissal{},
 	)
 }

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// StateChange is a change in the state of an endpoint, a service, a guard or an Envoy, as seen by the responding
-// server.
+// StateChange is a change in the state of an endpoint, a service, a guard, a ramp or an Envoy, as seen by the
+// responding server.
 type StateChange struct {
 	At       time.Time      `json:"at"`
 	Service  string         `json:"service,omitempty"` // Empty for an Envoy, and for a guard that covers all services.
 	Host     netip.AddrPort `json:"host,omitzero"`     // Set only for an endpoint.
 	ID       string         `json:"id,omitempty"`      // The process id. Empty for a manually listed host.
-	Kind     string         `json:"kind"`              // One of endpoint, service, guard or envoy.
+	Kind     string         `json:"kind"`              // One of endpoint, service, guard, ramp or envoy.
 	State    string         `json:"state"`             // The state after the change.
 	Served   bool           `json:"served"`
 	Cause    string         `json:"cause"`
@@ -28,6 +28,8 @@ type StateChange struct {
 	Machine   string `json:"machine,omitempty"`    // The endpoint's machine tag, which an agent sets.
 
 	Failing string `json:"failing,omitempty"` // Set for an endpoint that rests, and says why. See [Host.Failing].
+
+	Condition Condition `json:"condition,omitempty"` // Set only for an endpoint.
 }
 
 // Exposure describes how long xDS clients could still use a host after its removal, until they acknowledged it.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/netip"
 	"net/url"
 	"time"
 )
@@ -17,6 +18,21 @@ type Timeline struct {
 
 	Deploys []Deploy `json:"deploys,omitzero"` // Newest first, and at most 300.
 	Reboots []Reboot `json:"reboots,omitzero"` // Newest first, and at most 300.
+
+	Endpoints []EndpointChange `json:"endpoints,omitempty"` // Newest first, and at most 300.
+	Guards    []StateChange    `json:"guards,omitempty"`    // The history's entries about guards. Newest first, and at most 300.
+}
+
+// EndpointChange is a failure or recovery of an endpoint, or a start or stop that is no part of a deploy or a reboot.
+// Similar changes of one service within a few seconds are combined, and the fields describe the first of them.
+type EndpointChange struct {
+	At      time.Time      `json:"at"`
+	Service string         `json:"service"`
+	Change  string         `json:"change"` // One of started, stopped, crashed, failing or recovered.
+	Count   int            `json:"count"`
+	Host    netip.AddrPort `json:"host"`
+	Machine string         `json:"machine,omitempty"` // The endpoint's machine tag, which an agent sets.
+	Cause   string         `json:"cause,omitempty"`   // Set for a crash or a failure.
 }
 
 // Deploy is a period in which new processes replaced endpoints of a service, or added a version alongside another. It is
@@ -28,6 +44,8 @@ type Deploy struct {
 	Replaced int       `json:"replaced"`       // The number of endpoints. Zero if a version was only added.
 	From     []string  `json:"from,omitempty"` // The version tags of the old endpoints, sorted.
 	To       string    `json:"to,omitempty"`   // The version tag of the new endpoints.
+	// Alongside has the other versions that still ran at End, sorted. It is empty if nothing was replaced.
+	Alongside []string `json:"alongside,omitempty"`
 	// AfterFailure is true if the old endpoints did not shut down normally, and the version stayed the same.
 	AfterFailure bool `json:"after_failure,omitzero"`
 }
@@ -58,7 +76,7 @@ type Outage struct {
 	Partial bool `json:"partial,omitzero"`
 }
 
-// Mark is a change made by an operator.
+// Mark is a change made by an operator, or by a ramp or an expiry that an operator has set.
 type Mark struct {
 	At      time.Time `json:"at"`
 	Service string    `json:"service,omitempty"` // Empty if the change affects several services.

@@ -65,10 +65,11 @@ func openReaders(
 		return nil, err
 	}
 	eventHub := events.New(events.Options{
-		Overrides:  stores.overrides.Active,
-		Clients:    evidence.clients.Connected,
-		Rollouts:   evidence.clients,
-		MaxReaders: base.opts.Access.Readers,
+		Overrides:      stores.overrides.Active,
+		NewestOverride: stores.overrides.Newest,
+		Clients:        evidence.clients.Connected,
+		Rollouts:       evidence.clients,
+		MaxReaders:     base.opts.Access.Readers,
 	})
 	return &readerParts{
 		discovery:        discovery,

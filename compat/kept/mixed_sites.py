@@ -1,4 +1,4 @@
-"""Causes the problem `mixed`, whose dismissal lasts for good. Both the recorder and the check use it."""
+"""Causes the problem `mixed`, whose dismissal can be lasting. Both the recorder and the check use it."""
 
 import time
 

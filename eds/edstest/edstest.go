@@ -76,7 +76,12 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	logger := slog.New(slog.DiscardHandler)
 	clients, reports := ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames), loadstats.New(time.Now())
 	discovery := xds.New(xds.Options{Ledger: clients, Loads: reports, Logger: logger})
-	hub := events.New(events.Options{Overrides: store.Active, Clients: clients.Connected, Rollouts: clients})
+	hub := events.New(events.Options{
+		Overrides:      store.Active,
+		NewestOverride: store.Newest,
+		Clients:        clients.Connected,
+		Rollouts:       clients,
+	})
 	stateHistory, err := history.New(history.Options{DB: db, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +104,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Registry:           s.loop,
 		Overrides:          store,
 		TakeTurn:           takeTurnAtOnce,
-		Dismiss:            dismissals.Add,
+		Dismissals:         dismissals,
 		Registrations:      registrations,
 		Discovery:          discovery,
 		Loads:              reports,

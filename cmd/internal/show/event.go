@@ -34,11 +34,12 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 	case "endpoint":
 		condition := ""
 		if c.Change != "removed" {
-			// Events do not include a cause.
 			condition = describeCondition(client.Host{
-				State:  c.State,
-				Served: c.Served,
-				Tags:   client.Tags{Weight: c.Weight},
+				State:     c.State,
+				Served:    c.Served,
+				Condition: c.Condition,
+				Cause:     c.Cause,
+				Tags:      client.Tags{Weight: c.Weight},
 			})
 		}
 		return []string{c.Service, c.Addr().String(), shortID(c.ID), condition}
@@ -50,8 +51,12 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 		}
 		return []string{c.Service, cmp.Or(c.Host, c.Route, c.Selector.String(), "list"), text}
 	case "member":
+		admission := c.Quarantine
+		if c.Pending {
+			admission = "(being verified)"
+		}
 		return []string{
-			shortID(c.ID), c.Role, c.Service, c.Address, livenessLabel(c.Liveness, c.Late), c.State, c.Quarantine,
+			shortID(c.ID), c.Role, c.Service, c.Address, livenessLabel(c.Liveness, c.Late), c.State, admission,
 		}
 	case "client":
 		refused := ""
@@ -68,8 +73,11 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 // describeCondition returns an endpoint's status, followed by its weight if it is up and by the reason otherwise.
 func describeCondition(h client.Host) string {
 	status, reason := DisplayStatus(h)
+	if h.Condition == "" && !h.Served { // The state alone does not show a drain.
+		status += ", not served"
+	}
 	switch {
-	case status == statusUp:
+	case h.Condition == client.ConditionUp:
 		return fmt.Sprintf("%s, weight %d", status, h.Tags.Weight)
 	case reason == "":
 		return status

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/advice"
 )
 
 const (
@@ -26,7 +27,7 @@ type findingGroup struct {
 
 // groupByCause merges each finding into the group of its cause, which the server lists directly before it. A finding
 // whose cause is not there, such as a note caused by a problem, forms its own group.
-func groupByCause(findings []client.Seen) (all []findingGroup) {
+func groupByCause(findings []client.Seen, victims []client.Victim) (all []findingGroup) {
 	for _, f := range findings {
 		last := len(all) - 1
 		if f.Because == "" || last < 0 || findingKey(all[last].Finding) != f.Because {
@@ -35,7 +36,7 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 		}
 		name := cmp.Or(f.Service, f.Name)
 		switch cause := &all[last]; {
-		case name == "", addsToCause(f, cause.Seen, findings):
+		case name == "", addsToCause(f, cause.Seen, victims):
 			cause.summaries = append(cause.summaries, cause.withoutRepeatedClauses(f))
 		case name != cause.Service && !slices.Contains(cause.affected, name):
 			cause.affected = append(cause.affected, name)
@@ -46,14 +47,15 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 
 // addsToCause reports whether the text of an effect says something about callers that no other finding does. Other
 // effects are only listed by name.
-func addsToCause(effect, cause client.Seen, all []client.Seen) bool {
+func addsToCause(effect, cause client.Seen, victims []client.Victim) bool {
 	switch effect.Kind {
 	case "site_down", "address_down", "login_down":
 		return true
 	case "empty":
-		return effect.Service != cause.Service && !isBehindAnotherOutage(effect.Service, all)
+		isVictim := slices.ContainsFunc(victims, func(v client.Victim) bool { return v.Name == effect.Service })
+		return effect.Service != cause.Service && isVictim
 	default:
-		return effect.Service == cause.Service && isAboutCallers(effect)
+		return effect.Service == cause.Service && effect.Harm != ""
 	}
 }
 
@@ -62,11 +64,11 @@ func (g findingGroup) withoutRepeatedClauses(effect client.Seen) string {
 	if effect.Service != g.Service {
 		return effect.Text
 	}
-	shown := splitClauses(g.Text)[1:]
+	shown := advice.SplitClauses(g.Text)[1:]
 	for _, summary := range g.summaries {
-		shown = append(shown, splitClauses(summary)[1:]...)
+		shown = append(shown, advice.SplitClauses(summary)[1:]...)
 	}
-	clauses := slices.DeleteFunc(splitClauses(effect.Text), func(c string) bool { return slices.Contains(shown, c) })
+	clauses := slices.DeleteFunc(advice.SplitClauses(effect.Text), func(c string) bool { return slices.Contains(shown, c) })
 	return strings.Join(clauses, "; ")
 }
 
@@ -89,15 +91,12 @@ func (l findingLayout) textLines(text string, margin int, c colour) (lines []lin
 	if l.width == 0 {
 		return []line{{strings.Repeat(" ", margin) + text, c}}
 	}
-	clauses := splitClauses(text)
+	clauses := advice.SplitClauses(text)
 	clauseMargin := max(margin+2, len(indent))
 	for _, part := range wrapClause(clauses[0], l.width, margin, clauseMargin+2) {
 		lines = append(lines, line{part, c})
 	}
 	for _, clause := range clauses[1:] {
-		if l.isBrief && clause == "Envoys ask for it" { // The headline implies this, and the cause should be near the top.
-			continue
-		}
 		for _, part := range wrapClause(clause, l.width, clauseMargin, clauseMargin+2) {
 			lines = append(lines, line{text: part})
 		}
@@ -107,22 +106,27 @@ func (l findingLayout) textLines(text string, margin int, c colour) (lines []lin
 
 // groupLines lays out a cause, its commands and its effects. If headline is not empty, the cause completes that line.
 func (l findingLayout) groupLines(g findingGroup, headline string) (lines []line) {
-	commands := slices.DeleteFunc([]string{g.Command, g.Then}, func(command string) bool {
-		return command == "" || (l.isBrief && isDismissal(command))
-	})
+	text, then := g.Text, g.Then
+	if l.isBrief {
+		text = briefText(g.Finding)
+	}
+	if l.isBrief && g.ThenDismisses {
+		then = ""
+	}
+	commands := nonEmpty([]string{g.Command, then})
 	switch {
 	case headline == "":
-		lines = l.textLines(g.Text, 2, "")
+		lines = l.textLines(text, 2, "")
 	case l.width == 0 && len(commands) > 0: // A script may pass on only the first line.
-		lines = l.textLines(headline+g.Text+" → "+strings.Join(commands, ", then "), 0, red)
+		lines = l.textLines(headline+text+" → "+strings.Join(commands, ", then "), 0, red)
 		commands = nil
 	default:
-		lines = l.textLines(headline+g.Text, 0, red)
+		lines = l.textLines(headline+text, 0, red)
 	}
 	for _, command := range commands {
 		lines = append(lines, line{indent + "→ " + client.Printable(command), cyan})
 	}
-	isRedundant := l.isBrief && strings.Contains(g.Text, "; affected services: ")
+	isRedundant := l.isBrief && g.NamesEffects
 	if len(g.affected) > 0 && !isRedundant {
 		lines = append(lines, l.textLines("affects: "+joinFirst(g.affected, maxAffectedListed), len(indent), "")...)
 	}
@@ -141,7 +145,7 @@ func (l findingLayout) effectLines(effects []string, room int) (lines []line) {
 	lines = nil
 	omitted := "details"
 	for i, text := range effects {
-		next := l.textLines("and "+splitClauses(text)[0], len(indent), "")
+		next := l.textLines("and "+advice.SplitClauses(text)[0], len(indent), "")
 		if len(lines)+len(next) >= room {
 			omitted = fmt.Sprintf("and %d more", len(effects)-i)
 			break
@@ -151,4 +155,7 @@ func (l findingLayout) effectLines(effects []string, room int) (lines []line) {
 	return append(lines, line{indent + "… " + omitted + " with --all", grey})
 }
 
-func isDismissal(command string) bool { return strings.HasPrefix(command, "rollcall dismiss ") }
+// briefText returns the symptom and the advice of f, or its whole text if the server has not sent them.
+func briefText(f client.Finding) string {
+	return cmp.Or(strings.Join(nonEmpty([]string{f.Symptom, f.Advice}), "; "), f.Text)
+}

@@ -19,11 +19,7 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		subject, served, state, reason := "("+c.Kind+")", "no", c.State, c.Cause
 		if c.Host.IsValid() {
 			subject = c.Host.String()
-			host := client.Host{State: c.State, Served: c.Served, Cause: c.Cause, CauseCode: c.CauseCode, Failing: c.Failing}
-			var fullReason string
-			if state, fullReason = DisplayStatus(host); c.Failing != "" {
-				reason = fullReason
-			}
+			state, reason = DisplayStatus(client.Host{State: c.State, Condition: c.Condition, Cause: c.Cause, Failing: c.Failing})
 		}
 		if c.Envoy != "" {
 			subject = "(Envoy " + c.Envoy + ")"

@@ -25,7 +25,7 @@ shop 10.0.0.1:80 is up: it answers
   gossip  no member has this address
   Envoys  none subscribes to the service
 `, func(w io.Writer) error {
-		return Why(w, now, client.Why{Service: "shop", Host: shop.Addr(), Served: true, State: "healthy", Cause: "it answers", Tags: shop.Tags})
+		return Why(w, now, client.Why{Service: "shop", Host: shop.Addr(), Served: true, State: "healthy", Condition: client.ConditionUp, Cause: "it answers", Tags: shop.Tags})
 	})
 }
 

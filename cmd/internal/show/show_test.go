@@ -20,11 +20,16 @@ var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 func testHost(last byte, change func(*client.Host)) client.Host {
 	h := client.Host{
 		IPAddress: netip.AddrFrom4([4]byte{10, 0, 0, last}), Port: 80, Started: now.Add(-time.Hour), Cause: "it answers", ID: fmt.Sprintf("%d0c3a1b2-2222-4333-8444-555555555555", last),
+		Condition: client.ConditionUp, ConditionSince: now.Add(-3 * time.Minute),
 		Source: "gossip", State: "healthy", Served: true, Since: now.Add(-3 * time.Minute), Acked: client.Acked{Have: 2, Of: 3},
 		Tags: client.Tags{AZ: "a", Weight: 10},
 	}
 	change(&h)
 	return h
+}
+
+func makeDead(h *client.Host) {
+	h.State, h.Served, h.Condition, h.Cause = "dead", false, client.ConditionDown, "its ports refuse connections"
 }
 
 func drain() *client.Override {
@@ -40,20 +45,26 @@ func services() map[string]client.Service {
 			testHost(1, func(*client.Host) {}),
 			testHost(2, func(h *client.Host) {
 				h.Served, h.Override, h.Cause = false, drain(), "drained by ann until 2026-01-02 04:04:05 UTC: disk errors"
+				h.Condition, h.ConditionSince = client.ConditionOut, h.Override.Since
 			}),
-			testHost(3, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" }),
+			testHost(3, makeDead),
 			testHost(4, func(h *client.Host) {
 				h.State, h.Held, h.Cause = "silent", true, "nothing of it answers; kept in service by the guard"
+				h.Condition = client.ConditionFailing
 			}),
 			testHost(5, func(h *client.Host) { h.Override = &client.Override{Weight: 10, Actor: "ann"} }),
 		}},
 		"api": {Mode: "pin", Served: 1, Of: 2, Override: &client.Override{Mode: "pin", Actor: "ann", Since: now.Add(-20 * time.Minute), Until: now.Add(time.Hour), Reason: "migration"}, Hosts: []client.Host{
 			testHost(1, func(h *client.Host) {
 				h.ID, h.Source, h.Tags.AZ, h.State, h.Cause = "", "manual", "", "dead", "pinned by ann: migration; its ports refuse connections"
+				h.Condition = client.ConditionFailing
 			}),
-			testHost(1, func(h *client.Host) { h.Served, h.Cause = false, "another process has its address" }),
+			testHost(1, func(h *client.Host) {
+				h.Served, h.Condition, h.Cause = false, client.ConditionOut, "another process has its address"
+			}),
 			testHost(2, func(h *client.Host) {
 				h.Served, h.CauseCode, h.Cause = false, client.CauseNotInList, "not in the list pinned by ann: migration"
+				h.Condition, h.ConditionSince = client.ConditionOut, now.Add(-20*time.Minute)
 			}),
 		}},
 	}
@@ -74,15 +85,15 @@ func assertOutput(t *testing.T, text string, draw func(w io.Writer) error) {
 // unavailableServices returns a service whose only endpoint was killed, and one whose members are refused.
 func unavailableServices() map[string]client.Service {
 	return map[string]client.Service{
-		"web": {Mode: "auto", Of: 1, Clients: 1, Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "dead", Since: now.Add(-12 * time.Second), Cause: "its ports refuse connections"},
-			Hosts: []client.Host{testHost(1, func(h *client.Host) { h.State, h.Served, h.Cause = "dead", false, "its ports refuse connections" })}},
+		"web": {Mode: "auto", Of: 1, Clients: 1, Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "dead", Condition: client.ConditionDown, Since: now.Add(-12 * time.Second), Cause: "its ports refuse connections"},
+			Hosts: []client.Host{testHost(1, makeDead)}},
 		"old":      {Mode: "auto", Last: &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8102"), State: "left", Since: now.Add(-12 * time.Second)}},
 		"payments": {Mode: "auto", Refused: &client.Refused{Members: 1, Reason: "service \"payments\" belongs to the holders of its key and this member shows no signature: pass --service-key to it"}},
 	}
 }
 
 func TestLastEndpointThatLeavesIsOut(t *testing.T) {
-	last := &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "draining", Since: now, Cause: "it is about to leave"}
+	last := &client.Last{Host: netip.MustParseAddrPort("127.0.0.1:8101"), State: "draining", Condition: client.ConditionOut, Since: now, Cause: "it is about to leave"}
 	assertOutput(t, `
 SERVICE  MODE  SERVED  OVERRIDES
 web      auto  0 of 1  0
@@ -166,6 +177,7 @@ ENDPOINT     STATE  SINCE  SERVED  ACKED  WEIGHT  ID        ZONE  STARTED
 func TestTerminalOf80ColumnsHasWhatMatters(t *testing.T) {
 	wide := map[string]client.Service{"a-service-with-a-name": {Served: 1, Of: 1, Hosts: []client.Host{testHost(1, func(h *client.Host) {
 		h.IPAddress, h.Port, h.State, h.Tags.AZ, h.Cause = netip.MustParseAddr("192.168.100.100"), 18080, "contradicted", "us-central1-a", "connections to it fail, but its process answers"
+		h.Condition = client.ConditionFailing
 	})}}}
 	assertOutput(t, `
 SERVICE                ENDPOINT               STATE    SINCE  SERVED  ACKED
@@ -211,9 +223,9 @@ func TestHistoryFitsATerminal(t *testing.T) {
 	slow := []client.SlowClient{{Node: "edge-7", MS: 796}, {Node: "edge-2", MS: 3}}
 	changes := []client.StateChange{
 		{At: now.Add(time.Minute), Service: "web", Kind: "service", State: "down", Cause: "10.0.0.7:8081: its ports refuse connections"},
-		{At: now, Service: "web", Host: addr, ID: id, Kind: "endpoint", State: "dead", Cause: "its ports refuse connections",
+		{At: now, Service: "web", Host: addr, ID: id, Kind: "endpoint", State: "dead", Condition: client.ConditionDown, Cause: "its ports refuse connections",
 			Exposure: &client.Exposure{Clients: 41, MedianMS: 3, Worst: slow}},
-		{At: now.Add(-time.Hour), Service: "web", Host: addr, ID: id, Kind: "endpoint", State: "healthy", Served: true},
+		{At: now.Add(-time.Hour), Service: "web", Host: addr, ID: id, Kind: "endpoint", State: "healthy", Condition: client.ConditionUp, Served: true},
 	}
 	assertOutput(t, `
 AT (CET)         SERVICE  ENDPOINT       ID        STATE  SERVED
@@ -226,7 +238,7 @@ Jan  2 03:04:05  web      10.0.0.7:8081  1f0c0000  up     yes
 `, func(w io.Writer) error { return History(w, at, changes, true) })
 	long := changes[1:2]
 	long[0].Cause, long[0].Exposure = "drained by ann until 2026-01-02 15:04:05 UTC: the disk of this machine reports errors", &client.Exposure{Clients: 1, MedianMS: 3}
-	long[0].CauseCode = client.CauseDrained
+	long[0].Condition = client.ConditionOut
 	assertOutput(t, `
 AT (CET)         ENDPOINT       ID        STATE  SERVED
 Jan  2 04:04:05  10.0.0.7:8081  1f0c0000  out    no
@@ -290,7 +302,7 @@ func TestAnAnswerSaysWhatIsDecidedAndWhatCameOfIt(t *testing.T) {
 web 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors
 no endpoint has this address yet
 `, func(w io.Writer) error { return HostOverride(w, now, waiting) })
-	there := testHost(2, func(h *client.Host) { h.Served, h.Override = false, drain() })
+	there := testHost(2, func(h *client.Host) { h.Served, h.Condition, h.Override = false, client.ConditionOut, drain() })
 	assertOutput(t, `
 web 20c3: no override
 out, not served (as 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors)
@@ -301,7 +313,7 @@ out, not served (as 10.0.0.2:80: drain weight 5 by ann, 60m left: disk errors)
 
 // The next process at the address would be served.
 func TestOverrideForAProcessEndsWithIt(t *testing.T) {
-	there := testHost(2, func(h *client.Host) { h.Served = false })
+	there := testHost(2, func(h *client.Host) { h.Served, h.Condition = false, client.ConditionOut })
 	o := client.Override{Host: there.ID, State: client.Drain, Actor: "ann"}
 	assertOutput(t, `
 web 20c3: drain by ann, until its process ends
@@ -341,13 +353,16 @@ func TestWhatANetworkSaysDoesNotSteerATerminal(t *testing.T) {
 
 func TestAChangeIsALine(t *testing.T) {
 	for _, tt := range []struct{ name, data, want string }{
-		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"id":"10c3a1b2-2222","state":"healthy","served":true,"load_balancing_weight":5,"override":"0f"}`,
+		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"id":"10c3a1b2-2222","state":"healthy","served":true,"condition":"up","load_balancing_weight":5,"override":"0f"}`,
 			"03:04:05 endpoint changed web 10.0.0.1:80 10c3a1b2 up, weight 5"},
-		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"dead","served":false}`,
+		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"dead","served":false,"condition":"down","cause":"its ports refuse connections"}`,
 			"03:04:05 endpoint changed web 10.0.0.1:80 down: its ports refuse connections"},
 		{"endpoint", `{"change":"removed","service":"web","ip_address":"10.0.0.1","port":80,"state":"dead"}`, "03:04:05 endpoint removed web 10.0.0.1:80"},
-		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"silent","served":true,"held":true}`,
+		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"silent","served":true,"held":true,"condition":"failing","cause":"none of its ports answer"}`,
 			"03:04:05 endpoint changed web 10.0.0.1:80 failing: none of its ports answer"},
+		// A 0.10.0 server sends neither a condition nor a cause.
+		{"endpoint", `{"change":"changed","service":"web","ip_address":"10.0.0.1","port":80,"state":"healthy","served":false}`,
+			"03:04:05 endpoint changed web 10.0.0.1:80 healthy, not served"},
 		{"override", `{"change":"added","service":"web","host":"10.0.0.1:80","state":"drain","actor":"ann","reason":"disk","until":"2026-01-02T04:04:05Z"}`,
 			"03:04:05 override added   web 10.0.0.1:80 drain by ann, 60m left: disk"},
 		{"override", `{"change":"expired","service":"web","mode":"pin","actor":"ann"}`, "03:04:05 override expired web list pin"},

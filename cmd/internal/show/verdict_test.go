@@ -20,18 +20,20 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		want string // the lines before the counts
 	}{
 		{"all is well", client.Verdict{}, "all is well\n"},
-		{"something is down that needs no action", client.Verdict{Notes: []client.Seen{finding("part", "web", "", "", "rollcall hosts web", "")}},
+		{"something is down that needs no action", client.Verdict{EndpointsDown: new(true), Notes: []client.Seen{finding("part", "web", "", "", "rollcall hosts web", "")}},
 			"no problem, but endpoints are down: see the notes\nnotes\n  web is wrong\n    → rollcall hosts web\n"},
+		{"a 0.10.0 server does not say what its notes mean", client.Verdict{Notes: []client.Seen{finding("part", "web", "", "", "", "")}},
+			"no problem, but see the notes\nnotes\n  web is wrong\n"},
 		{"a note of what a problem says", client.Verdict{Problems: []client.Seen{zone}, Notes: []client.Seen{finding("lost", "web", "10.0.0.1:80", "zone b", "", "")}},
 			"problem: b is wrong → rollcall hosts\n"},
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), {Kind: "part", Because: "zone b", Text: "7 more services have lost a third"},
 		}}, "problem: b is wrong → rollcall hosts\n    affects: cart\n    and 7 more services have lost a third\n"},
-		{"a site is down because of a problem", client.Verdict{Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
+		{"a site is down because of a problem", client.Verdict{Victims: []client.Victim{{Name: "a.test", Harm: client.HarmDown}}, Problems: []client.Seen{zone, finding("site_down", "web", "a.test", "zone b", "", "")}},
 			"problem: a.test is down\n\n  b is wrong\n    → rollcall hosts\n    and web a.test is wrong\n"},
-		{"callers suffer from a problem of their service", client.Verdict{Problems: []client.Seen{
+		{"callers suffer from a problem of their service", client.Verdict{Victims: []client.Victim{{Name: "web", Harm: client.HarmErrors}}, Problems: []client.Seen{
 			finding("lying", "web", "", "", "", ""),
-			{Service: "web", Because: "lying web", Dismiss: client.Subject{Kind: "failing"}, Text: "53 of 60 fail"},
+			{Service: "web", Because: "lying web", Harm: client.HarmErrors, Text: "53 of 60 fail"},
 		}}, "problem: requests to web fail\n\n  web is wrong\n    and 53 of 60 fail\n"},
 		{"two problems, one of which causes others", client.Verdict{Problems: []client.Seen{
 			zone, finding("part", "cart", "", "zone b", "", ""), finding("failing", "cart", "", "zone b", "", ""), finding("silent", "", "10.0.0.2:7946", "zone b", "", ""),
@@ -93,7 +95,7 @@ func TestExplanationAndEndingOfAnOutageArePrintedOnce(t *testing.T) {
 	v := client.Verdict{Problems: []client.Seen{
 		{Kind: "empty", Service: "web", Text: "web is empty; it shut down", IfIntended: retire},
 		{Kind: "site_down", Service: "web", Name: "a.test", Because: "empty web", Text: "a.test is down; it shut down", IfIntended: retire},
-	}}
+	}, Victims: []client.Victim{{Name: "a.test", Harm: client.HarmDown}}}
 	for i := range maxEndingsListed + 1 {
 		v.Notes = append(v.Notes, client.Seen{IfIntended: "rollcall dismiss envoy " + strconv.Itoa(i)})
 	}
@@ -115,21 +117,17 @@ func TestEffectsDoNotRepeatAnExplanationThatTheirCauseLacks(t *testing.T) {
 		{Kind: "pinned", Service: "web", Text: "web is pinned"},
 		{Kind: "site_down", Service: "web", Because: "pinned web", Text: "a.test is down; it shut down"},
 		{Kind: "site_down", Service: "web", Because: "pinned web", Text: "b.test is down; it shut down"},
-	})
+	}, nil)
 	if got := strings.Join(groups[0].summaries, "\n"); got != "a.test is down; it shut down\nb.test is down" {
 		t.Errorf("the effects are:\n%s", got)
 	}
 }
 
 func TestFooterWarnsOfCommandsWithLastingEffects(t *testing.T) {
-	for command, warning := range map[string]string{
-		"rollcall dismiss unanswered --service web": "hides every later hang",
-		"rollcall machines revoke web-2":            "locks the machine out",
-	} {
-		lines := listEndings([]client.Seen{{IfIntended: command}})
-		if len(lines) != 2 || lines[0] != command || !strings.Contains(lines[1], warning) {
-			t.Errorf("the footer is %q, want the warning %q", lines, warning)
-		}
+	const command = "rollcall machines revoke web-2"
+	lines := listEndings([]client.Seen{{IfIntended: command, Caveat: "this locks the machine out"}})
+	if len(lines) != 2 || lines[0] != command || lines[1] != "  (this locks the machine out)" {
+		t.Errorf("the footer is %q", lines)
 	}
 	if lines := listEndings([]client.Seen{{IfIntended: "rollcall dismiss failing --service web"}}); len(lines) != 1 {
 		t.Errorf("the footer is %q, want no warning", lines)

@@ -1,30 +1,22 @@
 package show
 
 import (
-	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// The console's lib/words.js is tested with the same file.
-func TestAnEndpointIsUpFailingDownOrOut(t *testing.T) {
-	file, err := os.ReadFile("../../../eds/internal/api/console/testdata/words.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []struct {
-		Word string
-		client.Host
-	}
-	if err := json.Unmarshal(file, &all); err != nil || len(all) == 0 {
-		t.Fatalf("%d endpoints, %v", len(all), err)
-	}
-	for _, e := range all {
-		if got, _ := DisplayStatus(e.Host); got != e.Word || (e.Cause != "" && got != statusUp && !strings.Contains(Endpoint(now, "web", e.Host), got+": "+e.Cause)) {
-			t.Errorf("%s, served %t: %s is %q, want %q", e.State, e.Served, e.Cause, got, e.Word)
+func TestEndpointShowsTheServersConditionOrElseItsState(t *testing.T) {
+	for want, h := range map[string]client.Host{
+		"up, weight 0":                       {Condition: client.ConditionUp, State: "healthy", Cause: "it answers"},
+		"failing: it answers, but half fail": {Condition: client.ConditionFailing, Cause: "it answers", Failing: "half fail"},
+		"out: drained by ann":                {Condition: client.ConditionOut, State: "dead", Cause: "drained by ann"},
+		// A 0.10.0 server sends no condition.
+		"silent: kept by the guard": {State: "silent", Served: true, Cause: "kept by the guard"},
+	} {
+		if got := Endpoint(now, "web", h); !strings.HasSuffix(got, " "+want) {
+			t.Errorf("got %q, want %q at its end", got, want)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestInAPipeEachChangeIsALine(t *testing.T) {
 	r.mustRun("drain", "other", otherID, "--yes")
 	r.mustRun("drain", "web", firstID, "--reason", "disk")
 	out.await(t, "override added   web "+firstID+" drain by ann, until revoked: disk\n")
-	out.await(t, "endpoint changed web 127.0.0.1:8081 1f0c0000 out\n")
+	out.await(t, "endpoint changed web 127.0.0.1:8081 1f0c0000 out: drained by ann: disk\n")
 	if err := end(); err != nil {
 		t.Errorf("it ends with %v", err)
 	}

@@ -32,7 +32,7 @@ func TestRejectedConsoleRequestsGetAReadableExplanation(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := newRig(t)
-	r.hub = events.New(events.Options{Overrides: r.store.Active, Clients: r.clients.Connected, MaxReaders: 1})
+	r.hub = events.New(events.Options{Overrides: r.store.Active, NewestOverride: r.store.Newest, Clients: r.clients.Connected, MaxReaders: 1})
 	r.runHub()
 	r.opts.Events = r.hub.Subscribe
 	files := &reload.Watcher{Logger: r.opts.Logger}

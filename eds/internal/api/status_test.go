@@ -46,7 +46,7 @@ func TestDiagnosisExplainsWhyAnEndpointReceivesNoTraffic(t *testing.T) {
 	r.registry.members = append(r.registry.members, departed, refused)
 	r.must(200, "PATCH", hostByID, `{"state":"drain","reason":"disk"}`)
 	for host, want := range map[string]string{
-		"127.0.0.1:8081": `"served":false,"state":"healthy","cause":"drained by 127.0.0.1: disk","cause_code":"drained",` +
+		"127.0.0.1:8081": `"served":false,"state":"healthy","cause":"drained by 127.0.0.1: disk","cause_code":"drained","condition":"out",` +
 			`"probe":{"verdict":"good","since":"2026-01-02T03:04:05Z","at":"2026-01-02T03:04:05Z","latency_ms":1.234,"detail":"its last health check passed"},` +
 			`"gossip":{"liveness":"alive","since":"2026-01-02T03:04:05Z","address":"127.0.0.1:7946"},"clients":{"have":0,"of":0,"behind":[]},` +
 			`"rules":[{"rule":"evidence","result":"it answers"},{"rule":"override","result":"drain by 127.0.0.1: disk"}]}`,

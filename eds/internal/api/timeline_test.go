@@ -51,21 +51,22 @@ func TestTimelineListsOutagesAndOperatorChanges(t *testing.T) {
 	if want := []string{"created", "created", "revoked", "created", "revoked", "created"}; !slices.Equal(actions, want) {
 		t.Errorf("the marks' actions are %q, want %q", actions, want)
 	}
-	if want := []string{"drain zone=z1", "route a.test", "split version revoked", "split version", "drain 127.0.0.1:8081 revoked", "drain 127.0.0.1:8081"}; !slices.Equal(texts, want) {
+	if want := []string{"drain zone=z1", "route a.test", "split version revoked", "split version=v2 100 %, the rest 0 %", "drain 127.0.0.1:8081 revoked", "drain 127.0.0.1:8081"}; !slices.Equal(texts, want) {
 		t.Errorf("the marks are %q, want %q", texts, want)
 	}
 	if first := got.Marks[len(got.Marks)-1]; first.Actor != "ann" || first.Reason != "disk errors" || first.Service != "myservice" {
 		t.Errorf("the oldest mark is %+v, want ann's drain in myservice with its reason", first)
 	}
-	if other := timeline("?service=other"); len(other.Outages) != 0 || len(other.Marks) != 1 {
-		t.Errorf("the timeline of another service is %+v, want no outages and 1 mark", other)
+	if other := timeline("?service=other"); len(other.Outages) != 0 || len(other.Marks) != 0 {
+		t.Errorf("the timeline of another service is %+v, want neither an outage nor the drain of a zone that it is not in", other)
 	}
 
 	r.must(204, "DELETE", "/routes/a.test", "")
-	for service, want := range map[string]string{"myservice": "route a.test revoked", "other": "drain zone=z1"} {
-		if latest := timeline("?service=" + service).Marks[0].Text; latest != want {
-			t.Errorf("the latest mark of %s is %q, want %q", service, latest, want)
-		}
+	if latest := timeline("?service=myservice").Marks[0].Text; latest != "route a.test revoked" {
+		t.Errorf("the latest mark is %q, want the revoked route", latest)
+	}
+	if marks := timeline("?service=other").Marks; len(marks) != 0 {
+		t.Errorf("another service has the marks %+v", marks)
 	}
 }
 
@@ -78,10 +79,7 @@ func TestTimelineHasTheDeploysAndRebootsOfAService(t *testing.T) {
 		}
 	}
 	r := newRig(t)
-	r.opts.History = func(q history.Query) []client.StateChange {
-		if q.OnlyEnvoys {
-			return nil
-		}
+	r.opts.History = func(history.Query) []client.StateChange {
 		return []client.StateChange{
 			entry(10, "c", "2", "healthy"), entry(11, "b", "2", "silent"),
 			entry(29, "a", "1", "left"), entry(30, "b", "2", "healthy"), entry(90, "a", "1", "healthy"),

@@ -80,6 +80,25 @@ func (s *Store) Add(d Dismissal) error {
 	if earlier := s.records.Get(d.id()); earlier.Through.After(d.Through) {
 		d.Through = earlier.Through
 	}
+	return s.put(d)
+}
+
+// ErrChanged means that a dismissal has changed since it was read.
+var ErrChanged = errors.New("the dismissal has changed")
+
+// Undo ends the dismissal old, which must still be the latest for its subject. Its finding is then reported again.
+func (s *Store) Undo(old Dismissal, actor, reason string) error {
+	undone := Dismissal{Kind: old.Kind, Service: old.Service, Name: old.Name, Actor: actor, Reason: reason}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.records.Get(old.id()).Stamp != old.Stamp {
+		return ErrChanged
+	}
+	return s.put(undone)
+}
+
+// put stamps, stores and queues d. The caller must hold mu.
+func (s *Store) put(d Dismissal) error {
 	// UTC also strips the monotonic reading, so that this server compares times as the others do.
 	d.Through, d.Stamp = d.Through.UTC(), s.clock.Next(time.Now())
 	put := map[string]Dismissal{d.id(): d}

@@ -23,8 +23,8 @@ type Row struct {
 	// The kinds of broader findings that already cover a note of this kind within the same service.
 	CoveredBy []Kind
 	Overflow  Overflow // Zero if every problem of this kind is listed.
-	// Whether a dismissal also covers later occurrences, because the condition can be normal for its subject.
-	DismissedForGood bool
+	// Whether an operator may dismiss later occurrences too, because the condition can be normal for its subject.
+	DismissalCanLast bool
 	// Whether the check states only a symptom of a service, to which the status adds that service's explanation.
 	IsSymptom bool
 	// Whether the finding asks an operator to confirm what rollcall cannot know, so that its dismissal is the next step.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
@@ -26,6 +27,7 @@ func diffSnapshots(was, current *registry.Snapshot) []client.StateChange {
 		list = append(list, endpoints...)
 		list = append(list, serviceChange(a, b, endpoints)...)
 		list = append(list, guardChange(a, b)...)
+		list = append(list, rampChange(a, b)...)
 	})
 	if was.Knowledge.IsIsolated() != current.Knowledge.IsIsolated() {
 		list = append(list, isolationChange(current.Knowledge.IsIsolated()))
@@ -166,6 +168,28 @@ func guardChange(was, current *registry.Service) []client.StateChange {
 	default:
 		return nil
 	}
+}
+
+// rampChange returns an entry if the service's ramp has moved to another step, or was rolled back.
+func rampChange(was, current *registry.Service) []client.StateChange {
+	if was.Split == nil || current.Split == nil {
+		return nil
+	}
+	before, after := was.Split.Override, current.Split.Override
+	if before.Stamp != after.Stamp || before.Step == after.Step {
+		return nil
+	}
+	entry := client.StateChange{
+		Service: current.Name,
+		Kind:    KindRamp,
+		State:   NextStep,
+		Served:  isUp(current),
+		Cause:   after.CurrentSplit().String(),
+	}
+	if after.Step == split.RolledBack {
+		entry.State = RolledBack
+	}
+	return []client.StateChange{entry}
 }
 
 // activeCause explains why the guard became active. It gives no count, because the guard activates at the first

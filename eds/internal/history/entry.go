@@ -1,5 +1,5 @@
-// Package history records the state changes of endpoints, services, guards and Envoys, and persists them across
-// restarts. A guard keeps endpoints in service when too many stop responding at once. The package reads Snapshots, client
+// Package history records the state changes of endpoints, services, guards, ramps and Envoys, and persists them
+// across restarts. A guard keeps endpoints in service when too many stop responding at once. The package reads Snapshots, client
 // acknowledgements and the reports about Envoys, and has no effect on which endpoints are served.
 //
 // An entry is a client.StateChange, both on disk and in API responses, because both JSON formats must stay compatible.
@@ -17,6 +17,7 @@ const (
 	KindService  = "service"
 	KindGuard    = "guard" // The guard of a service. An entry without a service means that this server is isolated.
 	KindEnvoy    = "envoy"
+	KindRamp     = "ramp"
 )
 
 // The states of services and guards. Endpoint entries use the registry's states.
@@ -25,6 +26,12 @@ const (
 	Down     = "down" // No endpoint is served.
 	Active   = "active"
 	Released = "released"
+)
+
+// The states of ramps.
+const (
+	NextStep   = "step"
+	RolledBack = "rolled back"
 )
 
 // The states of Envoys.

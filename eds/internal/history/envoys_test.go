@@ -29,12 +29,3 @@ func TestEachEnvoyHasItsOwnEntriesWhichOutliveARestart(t *testing.T) {
 		t.Errorf("the history is %q", lines(list))
 	}
 }
-
-func TestAQueryForEnvoysLeavesOutOtherEntries(t *testing.T) {
-	h := open(t, openDB(t, filepath.Join(t.TempDir(), "db")))
-	h.ring.add(&client.StateChange{At: epoch, Kind: KindEnvoy, Envoy: "edge@10.0.0.7:443", State: Exited})
-	h.ring.add(&client.StateChange{At: epoch, Kind: KindGuard, State: Active})
-	if list := h.List(Query{OnlyEnvoys: true}); len(list) != 1 || list[0].Kind != KindEnvoy {
-		t.Errorf("the entries are %q", lines(list))
-	}
-}

@@ -73,7 +73,11 @@ func (h *History) List(q Query) []client.StateChange {
 	h.mu.Unlock()
 	list := make([]client.StateChange, len(found))
 	for i, r := range found {
-		_ = json.Unmarshal(r.body, &list[i]) // The body has already been encoded or decoded successfully.
+		e := &list[i]
+		_ = json.Unmarshal(r.body, e) // The body has already been encoded or decoded successfully.
+		if e.Kind == KindEndpoint {
+			e.Condition = registry.ConditionOf(e.State, e.Served, e.CauseCode, e.Failing != "")
+		}
 	}
 	return list
 }

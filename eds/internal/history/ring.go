@@ -172,8 +172,6 @@ type Query struct {
 	ID       uuid.UUID
 	Since    time.Time
 	Limit    int
-
-	OnlyEnvoys bool
 }
 
 // find returns the records that match q, newest first.
@@ -183,9 +181,6 @@ func (r *ring) find(q Query) []record {
 		isOtherService := q.Service != "" && s.service != q.Service
 		isOtherEndpoint := q.Endpoint.IsValid() && s.endpoint != q.Endpoint
 		if isOtherService || isOtherEndpoint {
-			continue
-		}
-		if q.OnlyEnvoys && s.envoy == "" {
 			continue
 		}
 		for _, rec := range records {

@@ -62,7 +62,7 @@ func TestLastingErrorsGiveTheirPeriodAndPointToTheLogs(t *testing.T) {
 	}
 }
 
-func TestOnlyTheDismissalOfUnansweredRequestsIsPermanent(t *testing.T) {
+func TestDismissalOfErrorsOrAHangCoversOnlyItsOccurrence(t *testing.T) {
 	in := inputWithFailingCallers(1)
 	outage := &in.Outcomes.Outages[0]
 	outage.Unanswered = symptomSince(now)
@@ -78,7 +78,7 @@ func TestOnlyTheDismissalOfUnansweredRequestsIsPermanent(t *testing.T) {
 	}
 	outage.Failing = symptomSince(now.Add(time.Hour))
 	outage.Unanswered = outage.Failing
-	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Kind != "failing" {
+	if problems := Evaluate(in).Problems; len(problems) != 2 {
 		t.Errorf("the next time, the problems are %+v", problems)
 	}
 }

@@ -335,6 +335,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			f.Text = describeFailingCause(c, in.FailingPaths)
 		}
 		if len(c.services) > 1 {
+			f.NamesEffects = true
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}
 		if c.region != "" && c.isUnreachable() {

@@ -35,7 +35,7 @@ func TestHoldChangesOnlyTheTextOfAnOutage(t *testing.T) {
 	if len(held) != 1 || !strings.HasSuffix(held[0].Text, "shut down 5s ago; requests will wait for up to 25s") {
 		t.Fatalf("the problems are %+v", held)
 	}
-	held[0].Text = usual[0].Text
+	held[0].Text, held[0].Advice = usual[0].Text, usual[0].Advice
 	if !reflect.DeepEqual(held, usual) {
 		t.Errorf("the problems are %+v, want %+v", held, usual)
 	}

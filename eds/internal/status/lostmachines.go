@@ -115,8 +115,8 @@ func (s *statusBuilder) adviseOnLostMachines(lost []lostMachine) {
 		for i := range s.Problems {
 			if f := &s.Problems[i]; keyOf(f) == key && f.Then == "" {
 				f.Text += "; EDS server " + m.dismiss.Name + " is missing too"
-				f.IfIntended = m.revoke
-				f.Then = finding.DismissCommand(m.dismiss)
+				offerRevocation(f, m.revoke)
+				f.Then, f.ThenDismisses = finding.DismissCommand(m.dismiss), true
 			}
 		}
 	}

@@ -102,13 +102,13 @@ func TestMixedSitesMustLastAMinuteAndOutlastADeploy(t *testing.T) {
 	}
 }
 
-func TestMixedSitesAreDismissedForGood(t *testing.T) {
+func TestLastingDismissalOfMixedSitesOutlastsADeploy(t *testing.T) {
 	f := newClaimingFleet(t)
 	f.deploy("a", "b")
 	if f.problemAfter(time.Minute) == "" {
 		t.Fatal("there is no problem to dismiss")
 	}
-	f.in.Dismissed, _ = Dismiss([]Report{ReportOf(f.in)}, dismissal.Dismissal{Kind: string(finding.KindMixedSites)})
+	f.in.Dismissed, _ = Dismiss([]Report{ReportOf(f.in)}, dismissal.Dismissal{Kind: string(finding.KindMixedSites), Through: dismissal.Forever()})
 	f.deploy("a")
 	f.problemAfter(24 * time.Hour)
 	f.deploy("a", "b")

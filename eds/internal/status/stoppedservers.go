@@ -31,15 +31,24 @@ func (s *statusBuilder) checkStoppedServers(in Input) {
 		if m.StoppedAt.IsZero() {
 			continue
 		}
-		s.addProblem(finding.KindServerAway, dismissible(finding.KindServerAway, client.Finding{
+		f := dismissible(finding.KindServerAway, client.Finding{
 			Name:    m.Address.String(),
 			Since:   m.StoppedAt,
 			Because: s.causes.keyForMachineAt(m.Address.String()),
 			Text: fmt.Sprintf("EDS server %s shut down %s ago and has not returned; start rollcall-eds there",
 				m.Address, roundDuration(in.Now.Sub(m.StoppedAt))),
-			Command:    "rollcall machines",
-			IfIntended: revokeCommand(in, m),
-		}))
+			Command: "rollcall machines",
+		})
+		offerRevocation(&f, revokeCommand(in, m))
+		s.addProblem(finding.KindServerAway, f)
+	}
+}
+
+// offerRevocation makes the result of revokeCommand the command that ends f.
+func offerRevocation(f *client.Finding, command string) {
+	f.IfIntended, f.Caveat = command, ""
+	if command != "" {
+		f.Caveat = "not if it is only cut off, because this locks the machine out and removes its endpoints"
 	}
 }
 

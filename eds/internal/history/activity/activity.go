@@ -1,5 +1,5 @@
-// Package activity finds deploys and reboots in the history. Nothing announces either to rollcall, so a deploy means only
-// that new processes replaced endpoints of a service or added a version to it, and a reboot that all endpoints of a
+// Package activity finds deploys, reboots and crashes in the history. Nothing announces these to rollcall, so a deploy means
+// only that new processes replaced endpoints of a service or added a version to it, and a reboot that all endpoints of a
 // machine went and returned.
 //
 // The package is pure and stores nothing. Its results are only shown to people, and never affect traffic or the status.
@@ -15,10 +15,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// Activity lists deploys and reboots, newest first.
+// Activity lists what has happened to the endpoints, newest first.
 type Activity struct {
-	Deploys []client.Deploy
-	Reboots []client.Reboot
+	Deploys   []client.Deploy
+	Reboots   []client.Reboot
+	Endpoints []client.EndpointChange
 }
 
 // Find groups the entries of the history, which must be newest first. The Snapshot supplies the endpoints that have run
@@ -42,7 +43,11 @@ func Find(entries []client.StateChange, snap *registry.Snapshot, joined map[neti
 	}
 	for service, own := range groupBy(runs, func(r *run) string { return r.service }) {
 		found.Deploys = append(found.Deploys, findDeploys(own, unrecordedRuns(endpoints[service], own))...)
+		found.Endpoints = append(found.Endpoints, findEndpointChanges(own)...) // This leaves out what the deploys explain.
 	}
+	slices.SortFunc(found.Endpoints, func(a, b client.EndpointChange) int {
+		return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Change, b.Change))
+	})
 	slices.SortFunc(found.Deploys, func(a, b client.Deploy) int {
 		return cmp.Or(b.Begin.Compare(a.Begin), cmp.Compare(a.Service, b.Service), cmp.Compare(a.To, b.To))
 	})
@@ -66,6 +71,12 @@ func (a Activity) Only(service string, since time.Time) Activity {
 		concernsService := service == "" || slices.Contains(r.Services, service)
 		if concernsService && !r.End.Before(since) {
 			kept.Reboots = append(kept.Reboots, r)
+		}
+	}
+	for _, c := range a.Endpoints {
+		concernsService := service == "" || c.Service == service
+		if concernsService && !c.At.Before(since) {
+			kept.Endpoints = append(kept.Endpoints, c)
 		}
 	}
 	return kept

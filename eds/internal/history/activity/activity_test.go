@@ -146,14 +146,14 @@ func TestReplacedEndpointsAreADeploy(t *testing.T) {
 		}, []string{"deploy web 1000-1003: 1 []>"}},
 		"a crash loop": {[]process{
 			{"web", "1", 1, "0 healthy 1000 dead"}, {"web", "1", 1, "1002 healthy 1010 dead"}, {"web", "1", 1, "1012 healthy"},
-		}, []string{"restart web 1000-1012: 2 [1]>1"}},
+		}, []string{"restart web 1002-1012: 2 [1]>1"}},
 	})
 }
 
 func TestAnnouncedShutdownIsARebootEvenIfShortAndOfOneService(t *testing.T) {
 	for cause, want := range map[string]string{
 		"its machine is shutting down": "reboot 10.0.0.1 1002-1010: 1 of 1 [web]",
-		"its health check fails":       "restart web 1002-1010: 1 [1]>1",
+		"its health check fails":       "restart web 1010-1010: 1 [1]>1",
 	} {
 		entries := entriesOf(t, process{"web", "1", 1, "0 healthy 1000 unhealthy 1002 dead"}, process{"web", "1", 1, "1010 healthy"})
 		entries[2].Cause = cause
@@ -248,7 +248,7 @@ func TestRestartThatEmptiesAMachineIsNotAReboot(t *testing.T) {
 	runScenarios(t, map[string]scenario{
 		"the only application crashes": {[]process{
 			{"web", "1", 1, "0 healthy 1000 dead"}, {"web", "1", 1, "1020 healthy"},
-		}, []string{"restart web 1000-1020: 1 [1]>1"}},
+		}, []string{"restart web 1020-1020: 1 [1]>1"}},
 		"two services are recreated": {[]process{
 			{"web", "", 1, "0 healthy 1000 left"}, {"web", "", 1, "1006 healthy"},
 			{"api", "", 1, "0 healthy 1000 left"}, {"api", "", 1, "1006 healthy"},
@@ -270,7 +270,7 @@ func TestMachineThatIsOffDoesNotTakeTheDeployOfAnother(t *testing.T) {
 		"and a deploy does not take the restart of another machine": {[]process{
 			{"web", "", 1, "0 healthy 1000 dead"}, {"web", "", 1, "1002 healthy"},
 			{"web", "", 2, "0 healthy 1100 left"}, {"web", "", 2, "1103 healthy"},
-		}, []string{"deploy web 1100-1103: 1 []>", "restart web 1000-1002: 1 []>"}},
+		}, []string{"deploy web 1100-1103: 1 []>", "restart web 1002-1002: 1 []>"}},
 	})
 }
 

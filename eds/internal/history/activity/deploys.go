@@ -27,8 +27,15 @@ func (s step) left() time.Time {
 	return s.old.went
 }
 
-func (s step) begin() time.Time { return cmpx.Earlier(s.left(), s.successor.arrived()) }
-func (s step) end() time.Time   { return cmpx.Later(s.left(), s.successor.arrived()) }
+// begin leaves out the crash before a restart, which is an event of its own.
+func (s step) begin() time.Time {
+	if s.isAfterFailure() && s.old.crashed {
+		return s.successor.arrived()
+	}
+	return cmpx.Earlier(s.left(), s.successor.arrived())
+}
+
+func (s step) end() time.Time { return cmpx.Later(s.left(), s.successor.arrived()) }
 
 func (s step) isAfterFailure() bool {
 	return s.old != nil && !s.old.stopped && s.old.version == s.successor.version
@@ -39,7 +46,8 @@ func (s step) isAfterFailure() bool {
 func findDeploys(runs, unrecorded []*run) []client.Deploy {
 	var deploys []*deploy
 	var latest *deploy
-	for _, s := range findSteps(runs, slices.Concat(unrecorded, runs)) {
+	all := slices.Concat(unrecorded, runs)
+	for _, s := range findSteps(runs, all) {
 		if latest == nil || !latest.continuesWith(s) {
 			latest = newDeploy(s)
 			deploys = append(deploys, latest)
@@ -49,19 +57,38 @@ func findDeploys(runs, unrecorded []*run) []client.Deploy {
 	list := make([]client.Deploy, len(deploys))
 	for i, d := range deploys {
 		list[i] = d.Deploy
+		if d.Replaced > 0 {
+			list[i].Alongside = otherVersionsAt(d.End, d.To, all)
+		}
 	}
 	return list
+}
+
+// otherVersionsAt returns the versions other than the given one that were serving just after a time, sorted.
+func otherVersionsAt(at time.Time, version string, all []*run) (versions []string) {
+	for _, r := range all {
+		isServing := !r.starting && !r.arrived().After(at) && (!r.hasEnded() || r.went.After(at))
+		if isServing && r.version != version && r.version != "" {
+			versions = append(versions, r.version)
+		}
+	}
+	slices.Sort(versions)
+	return slices.Compact(versions)
 }
 
 // findSteps returns the steps in the order of time. Each new process gets the first role that fits, so that a machine that
 // is off does not take the successor of another machine's deploy:
 //
 //	The new process replaces                       Unless
+//	the process that had its address
+//	a process that crashed before it came          it has another version or machine, or another has stopped since
 //	a process that stopped, or one on its machine
 //	a process that failed on another machine       that machine is off, and the new process adds a version
 //	nothing, but adds a version                    a reboot only brought it back
 func findSteps(runs, all []*run) []step {
-	steps := matchSuccessors(runs, func(old, r *run) bool { return old.stopped || old.machine == r.machine })
+	steps := matchSuccessors(runs, func(old, r *run) bool { return old.address == r.address })
+	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool { return isRestartOf(old, r, runs) })...)
+	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool { return old.stopped || old.machine == r.machine })...)
 	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool {
 		return !old.silent || len(versionsJoinedBy(r, all)) == 0
 	})...)
@@ -70,11 +97,22 @@ func findSteps(runs, all []*run) []step {
 			continue
 		}
 		if from := versionsJoinedBy(r, all); len(from) > 0 {
+			r.addsVersion = true
 			steps = append(steps, step{successor: r, from: from})
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b step) int { return a.left().Compare(b.left()) })
 	return steps
+}
+
+// isRestartOf reports whether r looks like old, which crashed, starting again on another port.
+func isRestartOf(old, r *run, runs []*run) bool {
+	if old.stopped || old.machine != r.machine || old.version != r.version {
+		return false
+	}
+	return !slices.ContainsFunc(runs, func(other *run) bool {
+		return other.stopped && !other.isReplaced && other.went.After(old.went) && other.went.Before(r.came)
+	})
 }
 
 // versionsJoinedBy returns the versions that were running when r added its own. It returns nil if r added none, because it
@@ -146,11 +184,16 @@ func chooseSuccessor(old *run, candidates []*run, isAllowed func(old, r *run) bo
 		switch {
 		case r.version != old.version && old.wentInReboot == r.cameInReboot:
 			return i
-		case sameVersion < 0 && !isRebooted && isLateEnough(old, r):
+		case sameVersion < 0 && !isRebooted && isLateEnough(old, r) && !isSiblingOfFailed(old, r):
 			sameVersion = i
 		}
 	}
 	return sameVersion
+}
+
+// isSiblingOfFailed reports whether r was already running at another address when old failed, so it cannot be its restart.
+func isSiblingOfFailed(old, r *run) bool {
+	return old.crashed && !old.stopped && old.version == r.version && old.address != r.address && r.came.Before(old.went)
 }
 
 // isLateEnough reports whether r began closer to the end of old than to its beginning. Otherwise the two were siblings,

@@ -31,8 +31,14 @@ type run struct {
 	silent   bool // Its machine stopped answering.
 	shutDown bool // Its agent announced that the machine was shutting down.
 
-	cameInReboot, wentInReboot bool // Set by findReboots.
-	isSuccessor, isReplaced    bool // Set by findDeploys.
+	crashed bool // Its ports refused connections, or its process exited, before it was known to be stopping.
+
+	endCause string
+	// The entries at which the process began to fail its checks or requests, and recovered, in turn.
+	troubles []client.StateChange
+
+	cameInReboot, wentInReboot           bool // Set by findReboots.
+	isSuccessor, isReplaced, addsVersion bool // Set by findDeploys.
 }
 
 func (r *run) hasEnded() bool { return !r.went.IsZero() }
@@ -82,6 +88,7 @@ func runsOf(entries []client.StateChange) []*run {
 		if isGone(e.State) && !isStillStarting {
 			r.end(e)
 		}
+		r.trackTrouble(e)
 	}
 	slices.SortStableFunc(runs, func(a, b *run) int { return a.came.Compare(b.came) })
 	return runs
@@ -121,11 +128,23 @@ func beginRun(e client.StateChange, previous *run) *run {
 // end records an entry that says that the process is gone. Several can follow each other, such as dead and then left.
 func (r *run) end(e client.StateChange) {
 	if !r.hasEnded() {
-		r.went = e.At
+		r.went, r.endCause = e.At, e.Cause
+		r.crashed = e.State == registry.StateDead || e.State == registry.StateRefusing
 	}
 	r.version = cmp.Or(r.version, e.Version)
 	r.stopped = r.stopped || e.State == registry.StateDraining || e.State == registry.StateLeft
 	r.silent = r.silent || e.State == registry.StateSilent
+}
+
+// trackTrouble records an entry at which a running process begins to fail, or recovers.
+func (r *run) trackTrouble(e client.StateChange) {
+	if r.starting || r.hasEnded() {
+		return
+	}
+	works := e.Failing == "" && (e.State == registry.StateHealthy || e.State == registry.StateUnprobed)
+	if worked := len(r.troubles)%2 == 0; works != worked {
+		r.troubles = append(r.troubles, e)
+	}
 }
 
 func isPresent(state string) bool {
@@ -137,6 +156,6 @@ func isGone(state string) bool {
 	case registry.StateDraining, registry.StateLeft, registry.StateDead, registry.StateRefusing, registry.StateSilent:
 		return true
 	default:
-		return state == "unknown" // The server has forgotten the process.
+		return state == registry.StateUnknown // The server has forgotten the process.
 	}
 }

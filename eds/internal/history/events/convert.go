@@ -3,6 +3,7 @@ package events
 import (
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -17,7 +18,7 @@ func sameMember(a, b *fleet.Member) bool {
 }
 
 func memberEvent(change Change, m *fleet.Member) Member {
-	return Member{
+	event := Member{
 		Change:     change,
 		ID:         m.ID,
 		Role:       m.Role,
@@ -29,6 +30,10 @@ func memberEvent(change Change, m *fleet.Member) Member {
 		// An endpoint that registered over HTTP counts as dead once its renewal is overdue.
 		Late: m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
 	}
+	if admit.IsUnanswered(m) && m.Liveness == fleet.Alive {
+		event.Pending, event.Quarantine = true, ""
+	}
+	return event
 }
 
 // sameEndpoint compares two endpoints, ignoring fields that change merely because time passes.
@@ -45,10 +50,10 @@ func overrideID(e *registry.Endpoint) string {
 	return e.Override.Key.ID()
 }
 
-func endpointEvent(change Change, service string, e *registry.Endpoint) Endpoint {
-	return Endpoint{
+func endpointEvent(change Change, s *registry.Service, e *registry.Endpoint) Endpoint {
+	event := Endpoint{
 		Change:    change,
-		Service:   service,
+		Service:   s.Name,
 		IPAddress: e.Addr.Addr(),
 		Port:      e.Addr.Port(),
 		ID:        e.ID,
@@ -58,6 +63,11 @@ func endpointEvent(change Change, service string, e *registry.Endpoint) Endpoint
 		Weight:    e.Weight,
 		Override:  overrideID(e),
 	}
+	if change != Removed {
+		event.Condition = registry.ConditionOf(e.State, e.Served, s.CauseCode(e), false)
+		event.Cause = s.Cause(e)
+	}
+	return event
 }
 
 func overrideEvent(change Change, o *override.Override) Override {

@@ -32,7 +32,7 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 		}
 	})
 	registry.ForEachChange(was.Services, current.Services, func(a, b *registry.Service) {
-		pending = append(pending, diffEndpoints(newerOf(a, b).Name, endpointsOf(a), endpointsOf(b))...)
+		pending = append(pending, diffEndpoints(newerOf(a, b), endpointsOf(a), endpointsOf(b))...)
 		pending = append(pending, diffGuards(a, b)...)
 	})
 	// An isolated server reaches no endpoint and keeps all of them in service, which is reported as a guard without a
@@ -43,7 +43,7 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 	return pending
 }
 
-func diffEndpoints(service string, was, current []*registry.Endpoint) []pendingEvent {
+func diffEndpoints(service *registry.Service, was, current []*registry.Endpoint) []pendingEvent {
 	var pending []pendingEvent
 	slicediff.SortedPointers(addressOwners(was), addressOwners(current),
 		func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
@@ -90,8 +90,8 @@ func diffGuards(was, current *registry.Service) []pendingEvent {
 	return []pendingEvent{{KindGuard, g}}
 }
 
-// diffOverrides lists what changed between two lists of active overrides.
-func diffOverrides(was, current []override.Override, at time.Time) []pendingEvent {
+// diffOverrides lists what changed between two lists of active overrides. newest is Options.NewestOverride.
+func diffOverrides(was, current []override.Override, at time.Time, newest func(override.Key) override.Override) []pendingEvent {
 	var pending []pendingEvent
 	slicediff.Sorted(was, current, func(a, b *override.Override) int { return a.Compare(b.Key) },
 		func(a, b *override.Override) {
@@ -99,9 +99,18 @@ func diffOverrides(was, current []override.Override, at time.Time) []pendingEven
 			if change == Removed && !a.IsActive(at) {
 				change = Expired
 			}
-			if change != "" {
-				pending = append(pending, pendingEvent{KindOverride, overrideEvent(change, newerOf(a, b))})
+			if change == "" {
+				return
 			}
+			event := overrideEvent(change, newerOf(a, b))
+			switch change {
+			case Expired:
+				event.Actor, event.Reason = override.SystemActor, ""
+			case Removed:
+				tombstone := newest(a.Key)
+				event.Actor, event.Reason = tombstone.Actor, tombstone.Reason
+			}
+			pending = append(pending, pendingEvent{KindOverride, event})
 		})
 	return pending
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -57,7 +58,9 @@ type Member struct {
 	Address  netip.AddrPort `json:"address,omitzero"`
 	Liveness fleet.Liveness `json:"liveness"`
 	// The member registers over HTTP, and has not renewed in time.
-	Late       bool         `json:"late,omitempty"`
+	Late bool `json:"late,omitempty"`
+	// The member has yet to answer this server's first challenge, which is normal when it starts.
+	Pending    bool         `json:"pending,omitempty"`
 	State      fleet.Health `json:"state,omitempty"`
 	Quarantine string       `json:"quarantine,omitempty"`
 }
@@ -75,6 +78,10 @@ type Endpoint struct {
 	Held     bool   `json:"held,omitempty"`
 	Weight   uint32 `json:"load_balancing_weight"`
 	Override string `json:"override,omitempty"` // The ID of the active override.
+
+	// These fields are empty if the endpoint was removed.
+	Condition client.Condition `json:"condition,omitempty"`
+	Cause     string           `json:"cause,omitempty"`
 }
 
 // Override describes an operator's override.

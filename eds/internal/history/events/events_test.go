@@ -109,8 +109,9 @@ func TestOverridesAreCompared(t *testing.T) {
 	}
 	was := []override.Override{made("10.0.0.1:80", 1, time.Time{}), made("10.0.0.2:80", 1, epoch), made("10.0.0.3:80", 1, epoch.Add(time.Hour)), made("10.0.0.4:80", 1, time.Time{})}
 	now := []override.Override{made("10.0.0.1:80", 2, time.Time{}), made("10.0.0.4:80", 1, time.Time{}), made("10.0.0.5:80", 1, time.Time{})}
-	wantEvents(t, diffOverrides(was, now, epoch),
-		`override "changed" "10.0.0.1:80"`, `override "expired" "10.0.0.2:80"`, `override "removed" "10.0.0.3:80"`, `override "added" "10.0.0.5:80" "drain"`)
+	tombstone := func(override.Key) override.Override { return override.Override{Actor: "bob", Reason: "repaired"} }
+	wantEvents(t, diffOverrides(was, now, epoch, tombstone),
+		`override "changed" "10.0.0.1:80"`, `override "expired" "10.0.0.2:80" "actor":"rollcall"`, `override "removed" "10.0.0.3:80" "actor":"bob" "reason":"repaired"`, `override "added" "10.0.0.5:80" "drain"`)
 }
 
 func TestClientsAreCompared(t *testing.T) {

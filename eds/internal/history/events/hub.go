@@ -41,6 +41,8 @@ var (
 type Options struct {
 	// Returns the active overrides, sorted by key, and their revision.
 	Overrides func() ([]override.Override, uint64)
+	// Returns the latest record of an override. After a removal that is its tombstone, which says who removed it.
+	NewestOverride func(override.Key) override.Override
 	// Returns the connected xDS clients and the revision of that list. The argument is the revision that the caller
 	// already has.
 	Clients func(known uint64) ([]ledger.Client, uint64)
@@ -139,7 +141,7 @@ func (h *Hub) takeOverrideChanges() []pendingEvent {
 	if revision == h.overridesRevision {
 		return nil
 	}
-	pending := diffOverrides(h.overrides, list, time.Now())
+	pending := diffOverrides(h.overrides, list, time.Now(), h.NewestOverride)
 	h.overrides, h.overridesRevision = list, revision
 	return pending
 }

@@ -30,15 +30,17 @@ const (
 // Outages are updated once per point, which is one ten-second sample of the service's time series. Throughout this
 // file, lastIndex is the ring buffer index of the latest point.
 type outage struct {
-	service  string
-	cause    string
-	begin    time.Time
-	lastBad  time.Time          // The last time that something was wrong.
-	requests loadstats.Requests // The requests completed since the outage began.
+	service     string
+	cause       string
+	begin       time.Time
+	lastBad     time.Time          // The last time that something was wrong.
+	archivedEnd time.Time          // The value of lastBad when archiveEarly last stored the outage.
+	requests    loadstats.Requests // The requests completed since the outage began.
 	// Whether the service had no endpoint at some time, or all attempts of some point failed.
 	wasTotal bool
 	// Whether the outage began because the last endpoint was removed on purpose, and no endpoint has returned since.
 	mayBeRetirement bool
+	isDeliberate    bool // It began because the last endpoint was removed on purpose.
 
 	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
 	baselineRate  float64       // Requests per second before the outage.
@@ -46,9 +48,17 @@ type outage struct {
 	emptyDuration time.Duration // The total time without endpoints before emptySince.
 }
 
+// isUnrelatedTo reports whether a service that had recovered from o is now in another outage. That is so if only one of the
+// two is deliberate, because a crash must not be blamed on an operator, nor the reverse.
+func (o *outage) isUnrelatedTo(state State) bool {
+	hasRecovered := o.emptySince.IsZero()
+	return hasRecovered && (state == Down || state == Out) && o.isDeliberate != (state == Out)
+}
+
 // trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. If the
-// endpoints were removed on purpose, it is only an outage if the service was receiving requests.
-func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now time.Time) {
+// endpoints were removed on purpose, it is only an outage if the service was receiving requests. It reports whether the service
+// has just got an endpoint again.
+func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now time.Time) (hasRecovered bool) {
 	empty := series.state == Down || series.state == Out
 	switch o := series.outage; {
 	case empty && o == nil && series.everServed:
@@ -59,7 +69,8 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
 			o.emptySince = since
 			o.wasTotal = true
-			o.mayBeRetirement = series.state == Out
+			o.isDeliberate = series.state == Out
+			o.mayBeRetirement = o.isDeliberate
 			series.outage = o
 		}
 	case o == nil:
@@ -71,7 +82,9 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		o.emptySince = time.Time{}
 		o.lastBad = now
 		o.mayBeRetirement = false
+		return true
 	}
+	return false
 }
 
 func (series *serviceSeries) newOutage(s registry.Service, lastIndex int, at time.Time) *outage {
@@ -170,7 +183,8 @@ func causeOf(s registry.Service, now time.Time) string {
 	return cause
 }
 
-// archiveOutage stores a finished outage of a service that is in the given state. The caller must hold mu.
+// archiveOutage stores an outage of a service that is in the given state, in place of any earlier version of it. The caller must
+// hold mu.
 func (store *Store) archiveOutage(o *outage, state State, end, now time.Time) {
 	v := o.view(state, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
@@ -185,6 +199,21 @@ func (store *Store) archiveOutage(o *outage, state State, end, now time.Time) {
 	store.SaveOutages(past)
 }
 
+// archiveEarly stores a service's outage that seems to be over, so that a restart of this server within recoveryTime does not
+// lose it. The caller must hold mu.
+func (store *Store) archiveEarly(series *serviceSeries, now time.Time) {
+	if o := series.outage; !o.archivedEnd.Equal(o.lastBad) {
+		o.archivedEnd = o.lastBad
+		store.archiveOutage(o, series.state, o.lastBad, now)
+	}
+}
+
+// isOngoing reports whether an archived outage has not ended yet. The caller must hold mu.
+func (store *Store) isOngoing(archived client.Outage) bool {
+	series := store.series[archived.Service]
+	return series != nil && series.outage != nil && series.outage.begin.Truncate(time.Millisecond).Equal(archived.Begin)
+}
+
 // Outages returns the outages that were ongoing at or after the given time, newest first. An empty service selects all
 // services.
 func (store *Store) Outages(service string, since time.Time) []client.Outage {
@@ -197,7 +226,7 @@ func (store *Store) Outages(service string, since time.Time) []client.Outage {
 		}
 	}
 	for _, o := range store.pastOutages {
-		if (service == "" || o.Service == service) && !o.End.Before(since) {
+		if (service == "" || o.Service == service) && !o.End.Before(since) && !store.isOngoing(o) {
 			list = append(list, o)
 		}
 	}

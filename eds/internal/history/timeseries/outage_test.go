@@ -161,3 +161,37 @@ func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 		}
 	})
 }
+
+func withOnlyEndpoint(change func(*registry.Endpoint)) *registry.Snapshot {
+	s := registrytest.Service("web", "10.0.0.1:80")
+	if change(s.Endpoints[0]); !s.Endpoints[0].Served {
+		s.Last = s.Endpoints[0]
+	}
+	return registrytest.Settled(s)
+}
+
+func TestCrashSoonAfterAnOperatorsOutageIsAnOutageOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		working := func(*registry.Endpoint) {}
+		died := func(h *registry.Endpoint) { h.State, h.Served = registry.StateDead, false }
+		p := &pool{servers: make(map[uuid.UUID]*server)}
+		s := p.start(t, loadstats.Requests{Done: 10}, withOnlyEndpoint(working))
+		defer s.stop()
+		advance(2 * time.Minute)
+		began := time.Now()
+		for _, change := range []func(*registry.Endpoint){drained, working, died, working} {
+			s.Update(withOnlyEndpoint(change))
+			advance(7 * time.Second)
+		}
+		advance(Interval) // The second outage has not ended yet, but a crash of the server must not lose it.
+
+		var got []string
+		for _, o := range s.Outages("web", began) {
+			got = append(got, fmt.Sprintf("%s %s", o.Begin.Sub(began), o.Cause))
+		}
+		const want = "14s 10.0.0.1:80: its ports refuse connections, 0s 10.0.0.1:80: drained"
+		if strings.Join(got, ", ") != want || len(s.kept) != 2 {
+			t.Errorf("the outages are %q, and %d are kept for the next start", got, len(s.kept))
+		}
+	})
+}

@@ -124,8 +124,15 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 			store.series[b.Name] = &serviceSeries{everServed: first}
 		}
 		series := store.series[b.Name]
-		series.setState(AvailabilityOf(*b, now).State)
-		series.trackEmpty(*b, store.lastIndex, now)
+		state := AvailabilityOf(*b, now).State
+		if o := series.outage; o != nil && o.isUnrelatedTo(state) {
+			store.archiveOutage(o, series.state, o.lastBad, now)
+			series.outage = nil
+		}
+		series.setState(state)
+		if hasRecovered := series.trackEmpty(*b, store.lastIndex, now); hasRecovered {
+			store.archiveEarly(series, now)
+		}
 	})
 }
 
@@ -159,6 +166,8 @@ func (store *Store) closePoint(replies []peerReply, callers map[string]client.Ca
 		}
 		if o := series.updateOutage(s, store.MaxFailed, store.lastIndex, began, now); o != nil {
 			store.archiveOutage(o, series.state, o.lastBad, now)
+		} else if o := series.outage; o != nil && o.lastBad.Before(now) {
+			store.archiveEarly(series, now)
 		}
 		series.addCallerPoints(callers[s.Name], store.lastIndex, points)
 		series.closePoints(store.lastIndex, points)

@@ -108,14 +108,16 @@ func (e *envoy) apply(now time.Time, r client.EnvoyReport) (changes []client.Sta
 	p.lastAt = now
 	e.reportedAt = now
 
-	causes := e.dropReplacedProcesses(now)
+	exits := e.dropReplacedProcesses(now)
 	if r.Exit != nil && !r.Exit.Requested {
-		causes = append(causes, sanitize.Clean(r.Exit.Cause))
+		exits = append(exits, exit{now, sanitize.Clean(r.Exit.Cause)})
 	}
-	for _, cause := range causes {
-		e.addExit(now, cause)
+	for _, exit := range exits {
+		e.addExit(now, exit.cause)
 		if e.recorded != crashLooping {
-			changes = append(changes, e.historyEntry(now, history.Exited, cause))
+			entry := e.historyEntry(now, history.Exited, exit.cause)
+			entry.At = exit.at
+			changes = append(changes, entry)
 		}
 	}
 
@@ -145,12 +147,18 @@ func (e *envoy) findOrAddProcess(now time.Time, id string) *process {
 	return p
 }
 
+// exit is an unexpected exit of a process.
+type exit struct {
+	at    time.Time // For an exit that was never reported, the time of the last report.
+	cause string
+}
+
 // dropReplacedProcesses forgets the processes that are overdue, and since whose last report another has started. It
-// returns a cause for each of them that never reported its exit.
+// returns the exits of those that never reported one.
 //
 // A new process alone proves nothing, because the old one may still be running alongside it. Silence alone proves
 // nothing either, because the network may be at fault.
-func (e *envoy) dropReplacedProcesses(now time.Time) (causes []string) {
+func (e *envoy) dropReplacedProcesses(now time.Time) (exits []exit) {
 	latestStart := e.newest().firstAt
 	e.processes = slices.DeleteFunc(e.processes, func(p *process) bool {
 		isOverdue := now.Sub(p.lastAt) >= overdueAfter
@@ -159,11 +167,11 @@ func (e *envoy) dropReplacedProcesses(now time.Time) (causes []string) {
 		}
 		wasReplaced := isOverdue && latestStart.After(p.lastAt)
 		if wasReplaced {
-			causes = append(causes, causeUnreported)
+			exits = append(exits, exit{p.lastAt, causeUnreported})
 		}
 		return wasReplaced
 	})
-	return causes
+	return exits
 }
 
 func (e *envoy) addExit(now time.Time, cause string) {
