@@ -58,6 +58,8 @@ type ReportedEnvoy struct {
 	Reported time.Time  `json:"reported"` // When the latest report arrived.
 	Running  bool       `json:"running"`  // False if it has exited, or if its reports have stopped.
 	Usage    EnvoyUsage `json:"usage"`
+	// Unconnected is true if it runs, but no reachable EDS server has it, so that it may be using outdated endpoints.
+	Unconnected bool `json:"unconnected,omitzero"`
 
 	Exits    int    `json:"exits"`               // Its unexpected exits in the last 10 minutes.
 	LastExit string `json:"last_exit,omitempty"` // The cause of the latest of those exits.

@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/history/timeseries"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history/trace"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
@@ -111,10 +112,10 @@ func openTimeSeries(
 	return store, []component{
 		{name: "outage checkpoint", run: outages.Run},
 		{
-			name:        "time series recorder",
-			run:         store.Run,
-			onSnapshot:  store.Update,
-			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return store.Answer(query) },
+			name:       "time series recorder",
+			run:        store.Run,
+			onSnapshot: store.Update,
+			peerCalls:  []peerquery.Handler{store.Handler()},
 		},
 	}, nil
 }

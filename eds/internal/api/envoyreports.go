@@ -34,9 +34,7 @@ func (a *apiHandler) storeEnvoyReport(
 	case err != nil:
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if report.Exit != nil {
-		a.FleetClients.RecordExit(report.Node, machine, report.Process)
-	}
+	a.FleetClients.RecordReport(machine, report)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -47,7 +45,12 @@ func (a *apiHandler) reportedEnvoys(query url.Values) []client.ReportedEnvoy {
 	if a.FleetClients == nil || query.Has("service") {
 		return nil
 	}
-	return slices.DeleteFunc(a.FleetClients.EnvoyReports().List(time.Now()), func(e client.ReportedEnvoy) bool {
+	envoys := slices.DeleteFunc(a.FleetClients.EnvoyReports().List(time.Now()), func(e client.ReportedEnvoy) bool {
 		return query.Has("node") && e.Node != query.Get("node")
 	})
+	unconnected := a.FleetClients.Unconnected()
+	for i, e := range envoys {
+		envoys[i].Unconnected = e.Running && unconnected[ledger.ClientKey{Node: e.Node, Addr: e.Address}.Name()]
+	}
+	return envoys
 }

@@ -9,10 +9,11 @@ import (
 
 // EDS servers of different versions query each other.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	codec := golden.Codec{
-		Marshal:   func(v any) ([]byte, error) { return encode(v), nil },
-		Unmarshal: json.Unmarshal,
-	}
-	golden.Formats(t, "testdata/structs.golden", codec, Acks{}, ServiceAcks{}, Ack{}, peerState{}, request{}, Response{},
-		envoyQuery{}, envoyAnswer{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Acks{}, ServiceAcks{}, Ack{}, peerState{}, apiRequest{},
+		observationsRequest{}, acksRequest{}, pollsRequest{}, endpointRequest{}, Response{})
+}
+
+func encode(v any) []byte {
+	b, _ := json.Marshal(v) // Encoding this package's messages cannot fail.
+	return b
 }

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/status"
@@ -47,7 +49,8 @@ type pair struct {
 // answer is there's.
 func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
 	newAcksReader := func() func(string) ledger.ServiceAcks { return p.standings }
-	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, NewAcksReader: newAcksReader, Loads: p.loads, Stalled: p.stalled, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
+	answer := peerquery.Route(p.there.Handlers(Sources{Observations: p.heard, Report: p.report, API: p.api, NewAcksReader: newAcksReader, Loads: p.loads, Stalled: p.stalled, RouteAcks: p.route, WriteError: problem.Respond})...)(ctx, question)
+	return answer, string(answer) != peerquery.NoAnswer
 }
 
 func rosterOf(self uuid.UUID, members func() []*fleet.Member) func() roster.List {
@@ -189,7 +192,7 @@ func TestClocksAreCompared(t *testing.T) {
 	p.here.Ask = func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 		b, err := ask(ctx, m, q)
 		var s peerState
-		if err != nil || s.decode(b) != nil {
+		if err != nil || json.Unmarshal(b, &s) != nil {
 			return b, err
 		}
 		s.Now += time.Duration(ahead.Load()).Milliseconds()
@@ -241,7 +244,7 @@ func TestServerThatCrashedIsForgottenOnceAnotherHasItsAddress(t *testing.T) {
 // A server that starts answers what it can; one of another version may mean something else.
 func TestAnswerToAnotherQuestionIsNone(t *testing.T) {
 	for _, answer := range []string{"", "{}", "null", `{"acked":false,"reason":"it has not settled"}`, `{"digest":"x"}`, `{"digest":"x","now_ms":-1}`} {
-		if err := new(peerState).decode([]byte(answer)); err == nil {
+		if err := decodeState([]byte(answer)); err == nil {
 			t.Errorf("%s is taken for the state of a server", answer)
 		}
 	}
@@ -291,7 +294,7 @@ func TestOnlyWhatDiffersFromServerToServerIsShown(t *testing.T) {
 		if _, err := p.here.Proxy(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotProxied) {
 			t.Errorf("%s: %v", tt, err)
 		}
-		if v := p.there.serveProxied(t.Context(), Sources{API: p.api, WriteError: problem.Respond}, request{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
+		if v := p.there.serveProxied(t.Context(), Sources{API: p.api, WriteError: problem.Respond}, apiRequest{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
 			t.Errorf("%s is answered %d", tt, v.Status)
 		}
 	}
@@ -366,4 +369,9 @@ func TestAnotherServerIsSettledWhileItSaysSo(t *testing.T) {
 		p.silent.Store(true)
 		says(false, "without an answer")
 	})
+}
+
+func decodeState(b []byte) error {
+	var s peerState
+	return errors.Join(json.Unmarshal(b, &s), s.validate())
 }

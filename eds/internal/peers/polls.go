@@ -2,9 +2,9 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/periodic"
 )
@@ -13,6 +13,11 @@ const (
 	pollSyncInterval = 200 * time.Millisecond
 	maxSyncedPollers = 5000 // Per request. The ledger picks them at random, so none is starved.
 )
+
+// pollsRequest asks which versions some REST clients have reported.
+type pollsRequest struct {
+	Pollers []string `json:"pollers,omitempty"` // Their IDs.
+}
 
 // PollSync shares REST clients' acknowledgements between the EDS servers, so that a poll to one server acknowledges a
 // change at all servers.
@@ -29,17 +34,15 @@ func (s PollSync) Run(ctx context.Context) {
 			return
 		}
 		asked := time.Now()
-		for _, reports := range queryPeers[map[string]ledger.PollReport](ctx, s.Peers, request{Type: "polls", Pollers: ids}) {
+		for _, reports := range queryPeers(ctx, s.Peers, pollsCall, pollsRequest{Pollers: ids}) {
 			s.Ledger.ApplyPollReports(reports, asked)
 		}
 	})
 }
 
-// Answer handles the request of another server's Run. Its second result is false for any other request.
-func (s PollSync) Answer(_ context.Context, b []byte) ([]byte, bool) {
-	var q request
-	if json.Unmarshal(b, &q) != nil || q.Type != "polls" {
-		return nil, false
-	}
-	return encode(s.Ledger.PollReports(q.Pollers, time.Now())), true
+// Handler returns the handler of the call that another server's Run makes.
+func (s PollSync) Handler() peerquery.Handler {
+	return pollsCall.Handle(func(_ context.Context, q pollsRequest) map[string]ledger.PollReport {
+		return s.Ledger.PollReports(q.Pollers, time.Now())
+	})
 }

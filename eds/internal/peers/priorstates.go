@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -45,7 +44,7 @@ func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Conte
 			if p.isUnreachable(m) {
 				continue
 			}
-			states := peerquery.One[registry.PriorStates](ctx, p.Ask, m, requestTimeout, request{Type: "ages"}).Value
+			states := agesCall.One(ctx, p.Ask, m, requestTimeout, struct{}{}).Value
 			if len(states) > 0 { // A server that has just started may have none either.
 				restore(ctx, states)
 				return

@@ -35,7 +35,7 @@ func TestServerIsTooOldIfItSendsNeitherAProtocolNumberNorCounts(t *testing.T) {
 }
 
 func TestStateHasTheProtocolNumberAndTheFlagsThatTheLastReleaseRequires(t *testing.T) {
-	state, _ := newPair().answer(t.Context(), encode(request{Type: "state"}))
+	state, _ := newPair().answer(t.Context(), []byte(`{"peer":"state"}`))
 	for _, want := range []string{`"protocol":2`, `"registers":true`, `"internal":true`, `"logins":true`, `"counts":true`} {
 		if !strings.Contains(string(state), want) {
 			t.Errorf("the state %s lacks %s", state, want)

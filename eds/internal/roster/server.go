@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 )
 
 // State says what has become of another EDS server.
@@ -56,6 +57,15 @@ func (s Server) IsExpected() bool {
 
 // IsRunning reports whether the server is expected and gossip considers it alive.
 func (s Server) IsRunning() bool { return s.IsExpected() && s.Liveness == fleet.Alive }
+
+// FailoverEnd returns until when a drain waits for the Envoys of a server that has stopped. A crashed server's StoppedAt moves
+// to the start of its successor, which may be much later than the crash, and must not make drains wait longer.
+func (s Server) FailoverEnd() time.Time {
+	if s.Liveness == fleet.Dead && s.Since.Before(s.StoppedAt) {
+		return s.Since.Add(draintime.SlowFailover)
+	}
+	return s.StoppedAt.Add(draintime.SlowFailover)
+}
 
 // List holds the other EDS servers at one moment, sorted by ID. It is immutable.
 type List []Server

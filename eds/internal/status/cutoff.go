@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// checkCutOffClients reports the clients that timed out and have not reconnected to any EDS server.
+// checkCutOffClients reports the clients that have lost their EDS server and have not reconnected to any EDS server.
 func (s *statusBuilder) checkCutOffClients(in Input) {
 	notes := 0
 	for _, v := range in.CutOff {
-		hasFaded := in.Now.Sub(v.Since) >= observed.MissingProblemPeriod+observed.MissingNotePeriod
+		hasFaded := in.Now.Sub(v.LastSign()) >= observed.MissingProblemPeriod+observed.MissingNotePeriod
 		if hasFaded || in.Dismissed.Covers(string(finding.KindClientCutOff), "", v.Name(), v.Since) {
 			continue
 		}
@@ -25,10 +27,7 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 			Name:    v.Name(),
 			Since:   v.Since,
 			Because: because,
-			Text: fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
-				"if it is still running, it is using outdated endpoints: "+
-				"check its machine's network, and restart it if it hangs; dismiss this only if it is gone for good",
-				v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
+			Text:    describeCutOff(v, in.Now),
 		})
 		if observed.IsCutOffProblem(v, in.Now) {
 			s.addProblem(finding.KindClientCutOff, f)
@@ -37,4 +36,16 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 		notes++
 		s.addNote(notes, finding.KindClientCutOff, f)
 	}
+}
+
+func describeCutOff(v ledger.Vanished, now time.Time) string {
+	if v.Unconnected {
+		return fmt.Sprintf("%s has reported for %s that it runs, but is not connected to any EDS server, so it is using "+
+			"outdated endpoints: check that its --eds lists every server, and that its machine can reach them",
+			v.Describe(), roundDuration(now.Sub(v.Heard)))
+	}
+	return fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
+		"if it is still running, it is using outdated endpoints: "+
+		"check its machine's network, and restart it if it hangs; dismiss this only if it is gone for good",
+		v.Describe(), roundDuration(now.Sub(v.Heard)))
 }

@@ -15,3 +15,8 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	}
 	golden.Formats(t, "testdata/structs.golden", codec, peerRequest{}, peerResponse{}, encodedSeries{})
 }
+
+func encode(v any) []byte {
+	b, _ := json.Marshal(v) // Encoding this package's messages cannot fail.
+	return b
+}

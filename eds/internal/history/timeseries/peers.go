@@ -3,7 +3,6 @@ package timeseries
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"maps"
 	"math"
 	"slices"
@@ -24,13 +23,14 @@ const (
 	maxMissed       = 30      // A peer is forgotten after this many points without a response.
 )
 
+const figuresCall peerquery.Call[peerRequest, peerResponse] = "figures"
+
 // peerRequest is a request from one EDS server to another.
 //
 // There are two kinds. For each point (a ten-second sample), a server fetches the cumulative request counters of its
 // peers, and adds their increase to its own counts. After a restart it also backfills, which means that it copies the
 // last hour of points from one peer.
 type peerRequest struct {
-	Peer string `json:"peer"` // Always "figures".
 	// Requests a page of history, sorted by service name, instead of counters.
 	WantHistory bool   `json:"hour,omitempty"`
 	After       string `json:"after,omitempty"` // The page starts after this service.
@@ -89,16 +89,10 @@ type peerState struct {
 	backfilled bool // Whether the peer has no history left that this server lacks.
 }
 
-// Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
-func (store *Store) Answer(b []byte) ([]byte, bool) {
-	var q peerRequest
-	if json.Unmarshal(b, &q) != nil || q.Peer != "figures" {
-		return nil, false
-	}
-	return encode(store.respond(q)), true
-}
+// Handler returns the handler of other EDS servers' calls.
+func (store *Store) Handler() peerquery.Handler { return figuresCall.Handle(store.respond) }
 
-func (store *Store) respond(q peerRequest) peerResponse {
+func (store *Store) respond(_ context.Context, q peerRequest) peerResponse {
 	store.mu.Lock()
 	defer store.mu.Unlock()
 	resp := peerResponse{Points: store.knownPoints}
@@ -156,8 +150,7 @@ func (store *Store) queryPeers(ctx context.Context) []peerReply {
 
 // queryPeer sends q to another server. It returns an empty response if the request fails.
 func (store *Store) queryPeer(ctx context.Context, m *fleet.Member, q peerRequest) peerResponse {
-	q.Peer = "figures"
-	return peerquery.One[peerResponse](ctx, store.QueryPeer, m, peerTimeout, q).Value
+	return figuresCall.One(ctx, store.QueryPeer, m, peerTimeout, q).Value
 }
 
 // addPeerCounts adds the requests that the other servers have counted since their previous response. The caller must
@@ -262,10 +255,4 @@ func (series *serviceSeries) merge(remote encodedSeries, lastIndex, localPoints 
 			series.states[index] = State(max(0, strings.IndexByte(stateLetters, states[i])))
 		}
 	}
-}
-
-// encode writes values of this package, which always have a JSON form.
-func encode(v any) []byte {
-	b, _ := json.Marshal(v)
-	return b
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -82,8 +83,8 @@ func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snaps
 			case silent:
 				return nil, errors.New("no answer")
 			}
-			b, mine := other.Answer(question)
-			if !mine {
+			b := peerquery.Route(other.Handler())(t.Context(), question)
+			if string(b) == peerquery.NoAnswer {
 				t.Errorf("%s is not answered", question)
 			}
 			return b, nil
@@ -220,7 +221,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 		t.Errorf("want %d bytes at most", most)
 	}
 	for after, n := "", 0; ; {
-		b, _ := f.Answer(encode(peerRequest{Peer: "figures", WantHistory: true, After: after}))
+		b := f.Handler().Answer(t.Context(), encode(peerRequest{WantHistory: true, After: after}))
 		if len(b) > 4<<20-1024 {
 			t.Errorf("an answer has %d bytes, more than can be sent", len(b))
 		}

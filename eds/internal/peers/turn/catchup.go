@@ -10,15 +10,12 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
-	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
 // A grant does not tell a server what was written while it was paused, if that server is the granter itself or the pause was
 // longer than writeRetention. It therefore fetches the records from the other servers before its next turn. Anti-entropy is
 // no substitute: the others may not have readmitted the server yet, and a matching digest may have waited in its socket.
-
-const catchUpType = "catch_up"
 
 // maxCatchUpBytes limits the estimated size of the records in one reply.
 const maxCatchUpBytes = 1 << 20
@@ -33,7 +30,6 @@ type Store interface {
 
 // catchUpRequest asks for the records in the buckets whose checksums differ.
 type catchUpRequest struct {
-	Type   string         `json:"peer"`
 	Digest replica.Digest `json:"digest"`
 }
 
@@ -50,8 +46,8 @@ func (q *Queue) catchUp(ctx context.Context) (missed error) {
 		return nil
 	}
 	writes := make(Stamps)
-	request := catchUpRequest{Type: catchUpType, Digest: q.opts.Store.Digest()}
-	for answer := range peerquery.All[catchUpReply](ctx, q.opts.Ask, q.opts.Roster().Running(), maxStepWait, request) {
+	request := catchUpRequest{Digest: q.opts.Store.Digest()}
+	for answer := range catchUpCall.All(ctx, q.opts.Ask, q.opts.Roster().Running(), maxStepWait, request) {
 		switch {
 		case answer.Err != nil:
 			missed = fmt.Errorf("EDS server %s did not answer", answer.Server.Gossip)
@@ -83,8 +79,8 @@ func (q *Queue) merge(r catchUpReply, writes Stamps) (isComplete bool) {
 	return decodeErr == nil && isApplied && !r.IsTruncated
 }
 
-func (q *Queue) answerCatchUp(theirs replica.Digest) (r catchUpReply) {
-	ours := q.opts.Store.Digest()
+func (q *Queue) answerCatchUp(_ context.Context, request catchUpRequest) (r catchUpReply) {
+	ours, theirs := q.opts.Store.Digest(), request.Digest
 	differing := q.opts.Store.Records(func(bucket byte) bool { return ours[bucket] != theirs[bucket] })
 	newestFirst := slices.SortedFunc(differing, func(a, b override.Override) int { return b.Stamp.Compare(a.Stamp) })
 	size := 0

@@ -8,5 +8,5 @@ import (
 
 // EDS servers of different versions query each other.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, presenceQuery{}, presenceReply{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, presenceReply{})
 }

@@ -2,7 +2,6 @@ package notify
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
@@ -275,11 +275,7 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 		if m == old {
 			return []byte(`{"acked":false,"reason":"it has not settled"}`), nil // what else an EDS server answers
 		}
-		b, ok := second.Answer(q)
-		if !ok {
-			return nil, errors.New("it is not understood")
-		}
-		return b, nil
+		return peerquery.Route(second.Handler())(t.Context(), q), nil
 	}
 	first.exchange(t.Context(), old)
 	first.exchange(t.Context(), &fleet.Member{ID: second.Self, Role: fleet.RoleEDS})
@@ -293,7 +289,7 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 		t.Errorf("%v is asked, and what %v saw counts, though it is dead", list, first.tracker.peers)
 	}
 	for _, q := range []string{"", "{", `{"peer":"state"}`} {
-		if _, ok := second.Answer([]byte(q)); ok {
+		if b := peerquery.Route(second.Handler())(t.Context(), []byte(q)); string(b) != peerquery.NoAnswer {
 			t.Errorf("%q is answered", q)
 		}
 	}
@@ -301,13 +297,15 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 
 func TestServerWithAnUnusableFileTakesNoTurnUntilItIsFixed(t *testing.T) {
 	n := newNotifier(t, "webhok: https://hooks.test")
-	question := []byte(`{"peer":"notes"}`)
-	if _, ok := n.Answer(question); ok {
+	offers := func() bool {
+		return strings.Contains(string(n.Handler().Answer(t.Context(), []byte(`{"peer":"notes"}`))), n.Self.String())
+	}
+	if offers() {
 		t.Error("the server offers to send notifications")
 	}
 	write(t, n.File, "webhook: https://hooks.test")
 	n.Files.Poll()
-	if _, ok := n.Answer(question); !ok {
+	if !offers() {
 		t.Error("the server still takes no turn")
 	}
 }

@@ -2,7 +2,6 @@ package notify
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"sync/atomic"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -19,10 +19,11 @@ const (
 	maxConcurrentSyncs = 16
 )
 
+const syncCall peerquery.Call[syncMessage, syncMessage] = "notes"
+
 // syncMessage is both the request and the response of an exchange between two EDS servers. A server without --notify
 // concludes from the request that another server sends notifications.
 type syncMessage struct {
-	Peer          string         `json:"peer,omitempty"` // Set to "notes" in a request.
 	From          uuid.UUID      `json:"from"`
 	Observed      []string       `json:"sees"` // The fingerprints of the conditions that the sender observes.
 	Notifications []Notification `json:"notes"`
@@ -64,33 +65,19 @@ func (n *Notifier) refreshPeers() (list []*fleet.Member) {
 }
 
 func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
-	defer cancel()
-	request := n.localView()
-	request.Peer = "notes"
 	// After a failure, the next exchange sends everything again.
-	if b, err := n.QueryPeer(ctx, m, encode(request)); err == nil {
-		n.mergeMessage(b)
-	}
+	n.mergeMessage(syncCall.One(ctx, n.QueryPeer, m, syncTimeout, n.localView()).Value)
 }
 
-// Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
-func (n *Notifier) Answer(b []byte) ([]byte, bool) {
-	if n.config() == nil {
-		return nil, false // The other servers must not wait for this one to take its turn.
-	}
-	if !isSyncRequest(b) {
-		return nil, false
-	}
-	n.mergeMessage(b)
-	return encode(n.localView()), true
-}
-
-func isSyncRequest(b []byte) bool {
-	var q struct {
-		Peer string `json:"peer"`
-	}
-	return json.Unmarshal(b, &q) == nil && q.Peer == "notes"
+// Handler returns the handler of other EDS servers' exchanges.
+func (n *Notifier) Handler() peerquery.Handler {
+	return syncCall.Handle(func(_ context.Context, request syncMessage) syncMessage {
+		if n.config() == nil {
+			return syncMessage{} // The other servers must not wait for this one to take its turn.
+		}
+		n.mergeMessage(request)
+		return n.localView()
+	})
 }
 
 // PeerDetector tells a server without a Notifier whether another server has one. It relies on the requests that every
@@ -99,11 +86,12 @@ type PeerDetector struct {
 	lastRequest atomic.Pointer[time.Time]
 }
 
-// Observe inspects a request from another EDS server.
-func (d *PeerDetector) Observe(request []byte) {
-	if isSyncRequest(request) {
+// Handler returns the handler that takes the place of a Notifier's.
+func (d *PeerDetector) Handler() peerquery.Handler {
+	return syncCall.Handle(func(context.Context, syncMessage) syncMessage {
 		d.lastRequest.Store(new(time.Now()))
-	}
+		return syncMessage{}
+	})
 }
 
 // OthersNotify reports whether another running server sends notifications.
@@ -125,11 +113,9 @@ func (n *Notifier) localView() syncMessage {
 	return m
 }
 
-// mergeMessage merges a peer's syncMessage. It ignores other responses, which come from servers that have notifications
-// disabled.
-func (n *Notifier) mergeMessage(b []byte) {
-	var m syncMessage
-	if json.Unmarshal(b, &m) != nil || m.From == uuid.Nil || m.From == n.Self {
+// mergeMessage merges a peer's syncMessage. One without a sender comes from a server that has notifications disabled.
+func (n *Notifier) mergeMessage(m syncMessage) {
+	if m.From == uuid.Nil || m.From == n.Self {
 		return
 	}
 	n.mu.Lock()

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
+
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -19,11 +21,11 @@ func TestAnotherServersNotifierIsDetectedWhileItRuns(t *testing.T) {
 				t.Errorf("%s: OthersNotify is %t", when, got)
 			}
 		}
-		detector.Observe([]byte(`{"peer":"state"}`))
+		peerquery.Route(detector.Handler())(t.Context(), []byte(`{"peer":"state"}`))
 		expect("after an unrelated query", false)
 		n := newNotifier(t, "webhook: https://hooks.test")
 		n.QueryPeer = func(_ context.Context, _ *fleet.Member, query []byte) ([]byte, error) {
-			detector.Observe(query)
+			peerquery.Route(detector.Handler())(t.Context(), query)
 			return nil, io.EOF
 		}
 		n.exchange(t.Context(), new(fleet.Member))

@@ -33,7 +33,7 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, las
 		delete(l.streamsByAddress, c.machine)
 	}
 	l.adjustCount(c, -1)
-	who, last = c.identity(), l.leaveProcess(c)
+	who, last = c.identity(), l.leaveProcess(c, now)
 	for len(l.broken) > 0 && l.broken[0].isPastGrace(now) { // The list is ordered oldest first.
 		l.broken[0], l.broken = nil, l.broken[1:]
 	}

@@ -96,7 +96,7 @@ func (l *Ledger) removePoller(key Poller, c *Account, now time.Time) {
 	delete(l.nacked, c)
 	l.adjustPollUsage(key, -1)
 	l.adjustCount(c, -1)
-	l.leaveProcess(c)
+	l.leaveProcess(c, now)
 }
 
 // adjustPollUsage adds a REST client to the usage of its address if n is 1, and removes it if n is -1. The caller must

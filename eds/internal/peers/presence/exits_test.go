@@ -1,23 +1,13 @@
-package missing_test
+package presence_test
 
 import (
-	"net/netip"
 	"testing"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/client"
 )
 
-func (s *testServer) connectProcess(id string) *ledger.Account {
-	c := s.connect("edge", "10.0.1.1")
-	s.ledger.SetProcessID(c, id)
-	return c
-}
-
-func (s *testServer) reportExit(id string) {
-	key := ledger.ClientKey{Node: "edge", Addr: netip.MustParseAddr("10.0.1.1"), Kind: ledger.KindEnvoy}
-	s.ledger.RecordExit(key, id, time.Now())
-}
+func (s *testServer) reportExit(id string) { s.report(id, &client.EnvoyExit{}) }
 
 func TestOnlyTheExitOfTheSameProcessEndsACutOff(t *testing.T) {
 	for name, c := range map[string]struct{ hung, exited, want string }{
@@ -27,7 +17,7 @@ func TestOnlyTheExitOfTheSameProcessEndsACutOff(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
-				a.timeOut(a.connectProcess(c.hung), nil)
+				a.timeOut(a.connectProcess("edge", edgeIP, c.hung), nil)
 				expectGaps(t, edgeIsCutOff, true, a, b)
 				b.reportExit(c.exited)
 				expectGaps(t, c.want, c.want != "", a, b)
@@ -38,7 +28,7 @@ func TestOnlyTheExitOfTheSameProcessEndsACutOff(t *testing.T) {
 
 func TestExitBeforeTheTimeoutPreventsACutOff(t *testing.T) {
 	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
-		a.timeOut(a.connectProcess("old"), func() { a.reportExit("old") })
+		a.timeOut(a.connectProcess("edge", edgeIP, "old"), func() { a.reportExit("old") })
 		expectGaps(t, "", false, a, b)
 	})
 }
@@ -47,7 +37,7 @@ func TestExitOfOneProcessDoesNotHideAnotherThatIsCutOff(t *testing.T) {
 	for _, exited := range []string{"old", "new"} {
 		for _, delay := range []time.Duration{0, time.Millisecond, settleTime} {
 			inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
-				first, second := a.connectProcess("old"), b.connectProcess("new")
+				first, second := a.connectProcess("edge", edgeIP, "old"), b.connectProcess("edge", edgeIP, "new")
 				heard := time.Now()
 				a.timeOut(first, nil)
 				time.Sleep(delay)
@@ -65,7 +55,7 @@ func TestExitOfOneProcessDoesNotHideAnotherThatIsCutOff(t *testing.T) {
 func TestExitDoesNotHideALateRecordOfAnotherProcess(t *testing.T) {
 	for _, id := range []string{"old", ""} {
 		inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
-			serving, stalled := a.connectProcess(id), b.connectProcess("new")
+			serving, stalled := a.connectProcess("edge", edgeIP, id), b.connectProcess("edge", edgeIP, "new")
 			heard := time.Now()
 			b.timeOut(stalled, nil)
 			expectGaps(t, edgeIsCutOff, true, a, b)

@@ -1,186 +1,15 @@
-package missing_test
+package presence_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"net/netip"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/google/uuid"
-
-	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
-	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
-	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
-
-// settleTime is longer than any exchange and confirmation takes.
-const settleTime = 7 * time.Second
-
-// testFleet is a set of EDS servers with real ledgers and trackers, in virtual time.
-type testFleet struct {
-	t *testing.T
-
-	mu        sync.Mutex
-	servers   []*testServer
-	dismissed dismissal.Set
-	nextPort  int
-}
-
-type testServer struct {
-	*missing.Tracker
-	fleet  *testFleet
-	ledger *ledger.Ledger
-	roster *roster.Roster
-	stop   func()
-
-	// The remaining fields are guarded by testFleet.mu.
-	member    fleet.Member
-	forgotten bool
-	saved     map[string]*ledger.Vanished
-}
-
-func inFleet(t *testing.T, test func(t *testing.T, f *testFleet, a, b *testServer)) {
-	synctest.Test(t, func(t *testing.T) {
-		f := &testFleet{t: t}
-		a, b := f.start(1, nil), f.start(2, nil)
-		time.Sleep(settleTime)
-		test(t, f, a, b)
-	})
-}
-
-// start starts a server at the address 10.0.0.host.
-func (f *testFleet) start(host byte, restored map[string]*ledger.Vanished) *testServer {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	s := &testServer{fleet: f, ledger: ledger.New(1000, 1000), member: fleet.Member{
-		ID: uuid.UUID{byte(len(f.servers) + 1)}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Started: time.Now(),
-		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 7946),
-	}}
-	s.ledger.SetMachines(s.member.Gossip.Addr(), nil)
-	s.roster = roster.New(roster.Options{
-		Self: s.member.ID, Members: f.members,
-		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			return f.dismissed.Covers(string(finding.KindServerUnreachable), "", address.String(), lastContact)
-		},
-	})
-	s.Tracker = missing.New(missing.Options{
-		Self: s.member.ID, Roster: s.roster, Ask: f.ask, Ledger: s.ledger,
-		Flags: map[string]string{"--near": fmt.Sprint(host)}, Restored: restored, Logger: slog.New(slog.DiscardHandler),
-		Dismissed: func() dismissal.Set {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			return f.dismissed
-		},
-		Save: func(all map[string]*ledger.Vanished) { s.change(func() { s.saved = all }) },
-	})
-	f.servers = append(f.servers, s)
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { s.Run(ctx) })
-	s.stop = func() { cancel(); running.Wait() }
-	f.t.Cleanup(s.stop)
-	return s
-}
-
-func (s *testServer) change(edit func()) {
-	s.fleet.mu.Lock()
-	defer s.fleet.mu.Unlock()
-	edit()
-}
-
-func (s *testServer) exit(liveness fleet.Liveness) {
-	s.stop()
-	s.change(func() { s.member.Liveness = liveness })
-}
-
-func (f *testFleet) members() (list []*fleet.Member) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, s := range f.servers {
-		if !s.forgotten {
-			list = append(list, new(s.member))
-		}
-	}
-	return list
-}
-
-func (f *testFleet) ask(ctx context.Context, m *fleet.Member, request []byte) ([]byte, error) {
-	f.mu.Lock()
-	s := f.servers[m.ID[0]-1]
-	isAlive := s.member.Liveness == fleet.Alive
-	f.mu.Unlock()
-	if !isAlive {
-		return nil, errors.New("connection refused")
-	}
-	response, _ := s.Answer(ctx, request)
-	return response, nil
-}
-
-func (f *testFleet) dismiss(subject client.Subject) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.dismissed = append(slices.Clone(f.dismissed), dismissal.Dismissal{Kind: subject.Kind, Name: subject.Name, Through: time.Now()})
-}
-
-// connect opens a stream that subscribes to the service "web".
-func (s *testServer) connect(node, ip string) *ledger.Account {
-	time.Sleep(time.Millisecond)
-	var peer string
-	s.change(func() {
-		s.fleet.nextPort++
-		peer = fmt.Sprintf("%s:%d", ip, s.fleet.nextPort)
-	})
-	c, _ := s.ledger.Open(ledger.TransportADS, peer, time.Now())
-	c.Proxyless.Store(strings.HasPrefix(node, "app"))
-	s.ledger.RecordRequest(c, node, false, time.Now())
-	c.Acks.Subscribe([]string{"web"})
-	return c
-}
-
-// timeOut simulates a stream that stops responding and is closed by the keepalive. If the function meanwhile is not nil,
-// it runs before the stream is closed.
-func (s *testServer) timeOut(c *ledger.Account, meanwhile func()) {
-	heard := time.Now()
-	if meanwhile != nil {
-		meanwhile()
-	}
-	time.Sleep(15 * time.Second)
-	s.ledger.RecordTimeout(c, heard, time.Now())
-	s.ledger.Close(c, true, time.Now())
-}
-
-func (s *testServer) poll(node, ip string) {
-	c, _ := s.ledger.Poll(ledger.PollerOf(ledger.TransportREST, node, ip+":1", []string{"web"}), ip+":1", time.Now())
-	s.ledger.RecordRequest(c, node, false, time.Now())
-	s.ledger.RecordPolledVersion(c, "v1", func(string) {})
-	c.Acks.Subscribe([]string{"web"})
-}
-
-// expectGaps waits for the servers to settle, and checks what a wait for the service "web" is told on each.
-func expectGaps(t *testing.T, blocking string, isAnyMissing bool, servers ...*testServer) {
-	t.Helper()
-	time.Sleep(settleTime)
-	for i, s := range servers {
-		gaps := s.Gaps("web")
-		if got := strings.Join(gaps.Phrases(false), "; "); got != blocking || gaps.Any != isAnyMissing {
-			t.Errorf("server %d reports %q and Any = %v, want %q and %v", i, got, gaps.Any, blocking, isAnyMissing)
-		}
-	}
-}
 
 const edgeIsCutOff = "Envoy edge at 10.0.1.1 is cut off"
 
@@ -240,7 +69,7 @@ func TestOnlyTheSameClientEndsACutOff(t *testing.T) {
 func TestEnvoyThatHasMovedIsForgottenByThreeServers(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
 		time.Sleep(100 * time.Millisecond)
-		c := f.start(3, nil)
+		c := f.start(3, disk{})
 		time.Sleep(settleTime)
 		a.timeOut(a.connect("edge", "10.0.1.1"), func() { b.connect("edge", "10.0.1.1") })
 		expectGaps(t, "", false, a, b, c)
@@ -306,7 +135,7 @@ func TestEnvoysOfACrashedServerAreMissingUntilTheyReconnect(t *testing.T) {
 				b.connect("edge", "10.0.1.1")
 				b.connect("app", "10.0.1.2")
 				time.Sleep(2 * observed.MissingProblemPeriod)
-				var onDisk map[string]*ledger.Vanished
+				var onDisk disk
 				b.change(func() { onDisk = b.saved })
 				b.exit(fleet.Dead)
 				if c.isClean {
@@ -346,8 +175,8 @@ func TestDismissalEndsOneCutOff(t *testing.T) {
 }
 
 func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
-	const two = "EDS server 10.0.0.2:7946 is unreachable, and 2 Envoys that used it have not connected to another server"
-	const one = "EDS server 10.0.0.2:7946 is unreachable, and 1 Envoy that used it has not connected to another server"
+	const two = "EDS server 10.0.0.2:7946 is unreachable, and 2 Envoys that used it have not connected to another server: x@10.0.1.1, y@10.0.1.2"
+	const one = "EDS server 10.0.0.2:7946 is unreachable, and 1 Envoy that used it has not connected to another server: y@10.0.1.2"
 	for name, c := range map[string]struct {
 		isClean      bool
 		then         func(f *testFleet, a, b *testServer)
@@ -358,9 +187,10 @@ func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
 		"it shut down cleanly":    {isClean: true},
 		"one Envoy moves":         {then: func(_ *testFleet, a, _ *testServer) { a.connect("x", "10.0.1.1") }, want: one, isAnyMissing: true},
 		"an application connects": {then: func(_ *testFleet, a, _ *testServer) { a.connect("app", "10.0.1.1") }, want: two, isAnyMissing: true},
+		"a new Envoy connects":    {then: func(_ *testFleet, a, _ *testServer) { a.connect("z", "10.0.1.1") }, want: two, isAnyMissing: true},
 		"both move, to two servers": {then: func(f *testFleet, a, _ *testServer) {
 			a.connect("x", "10.0.1.1")
-			f.start(3, nil).connect("y", "10.0.1.2")
+			f.start(3, disk{}).connect("y", "10.0.1.2")
 		}},
 		"both move and are stopped later": {then: func(_ *testFleet, a, _ *testServer) {
 			moved := []*ledger.Account{a.connect("x", "10.0.1.1"), a.connect("y", "10.0.1.2")}
@@ -369,7 +199,7 @@ func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
 				a.ledger.Close(c, true, time.Now())
 			}
 		}},
-		"it is restarted":   {then: func(f *testFleet, _, _ *testServer) { f.start(2, nil) }},
+		"it is restarted":   {then: func(f *testFleet, _, _ *testServer) { f.start(2, disk{}) }},
 		"gossip forgets it": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.forgotten = true }) }, want: two, isAnyMissing: true},
 		"ten minutes pass":  {then: func(*testFleet, *testServer, *testServer) { time.Sleep(observed.MissingProblemPeriod) }, isAnyMissing: true},
 		"it gets dismissed": {then: func(f *testFleet, a, _ *testServer) { f.dismiss(a.Gaps("web").Blocking[0].Dismiss) }, isAnyMissing: true},
@@ -432,7 +262,7 @@ func TestNotesCannotCrowdOutACutOffEnvoy(t *testing.T) {
 func TestLostServerThatNeverListedItsClientsMayHaveSome(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
 		b.exit(fleet.Dead)
-		late := f.start(3, nil)
+		late := f.start(3, disk{})
 		time.Sleep(settleTime)
 		expectGaps(t, "", false, a)
 		expectGaps(t, "", true, late)

@@ -1,4 +1,4 @@
-package missing
+package presence
 
 import (
 	"testing"
@@ -8,5 +8,5 @@ import (
 
 // EDS servers of different versions exchange this message, and store its cut-off clients on disk.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, message{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, message{}, deathsRequest{}, deathsResponse{}, findRequest{}, findResponse{})
 }

@@ -1,4 +1,4 @@
-package missing_test
+package presence_test
 
 import (
 	"testing"
@@ -12,8 +12,8 @@ import (
 
 const (
 	secondIsLost = "EDS server 10.0.0.2:7946 is unreachable, and "
-	notMoved     = secondIsLost + "1 Envoy that used it has not connected to another server"
-	halfMoved    = secondIsLost + "its Envoys have moved only 6 of 12 subscriptions to another server"
+	notMoved     = secondIsLost + "1 Envoy that used it has not connected to another server: edge@10.0.1.1"
+	halfMoved    = secondIsLost + "its Envoys have moved only 6 of 12 subscriptions to another server: edge@10.0.1.1"
 )
 
 // openStreams opens n streams on the one connection of an Envoy without ADS.
@@ -26,7 +26,7 @@ func (s *testServer) openStreams(n int) {
 	}
 }
 
-// losePower stops the server once the others have its census.
+// losePower stops the server once the others have its list.
 func (s *testServer) losePower() {
 	time.Sleep(time.Second)
 	s.exit(fleet.Dead)
@@ -34,7 +34,7 @@ func (s *testServer) losePower() {
 
 func TestEnvoyIsAwaitedUntilAllItsStreamsHaveMoved(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
-		c := f.start(3, nil)
+		c := f.start(3, disk{})
 		a.openStreams(12) // Envoy spreads its streams over the servers, and these never move.
 		b.openStreams(12)
 		b.losePower()
@@ -69,15 +69,20 @@ func TestADSStreamMayMoveWithFewerServices(t *testing.T) {
 
 // During a reload, two processes have the same node ID and address.
 func TestBothProcessesOfAReloadingEnvoyMustMove(t *testing.T) {
-	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
-		b.connect("edge", "10.0.1.1")
-		b.connect("edge", "10.0.1.1")
-		b.losePower()
-		a.connect("edge", "10.0.1.1")
-		expectGaps(t, notMoved, true, a)
-		a.connect("edge", "10.0.1.1")
-		expectGaps(t, "", false, a)
-	})
+	for ids, want := range map[[2]string]string{
+		{"old", "new"}: notMoved,
+		{"", ""}:       secondIsLost + "its Envoys have moved only 1 of 2 subscriptions to another server: edge@10.0.1.1",
+	} {
+		inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+			b.connectProcess("edge", edgeIP, ids[0])
+			b.connectProcess("edge", edgeIP, ids[1])
+			b.losePower()
+			a.connectProcess("edge", edgeIP, ids[0])
+			expectGaps(t, want, true, a)
+			a.connectProcess("edge", edgeIP, ids[1])
+			expectGaps(t, "", false, a)
+		})
+	}
 }
 
 func TestCutOffEnvoyGetsTimeToReconnectItsOtherStreams(t *testing.T) {
