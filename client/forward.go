@@ -17,7 +17,7 @@ func (c *Client) Forward() http.Handler {
 		Transport: &failoverTransport{Client: c}, FlushInterval: -1, // Flush immediately, for the event stream.
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.Header.Del("Cookie")
-			if c.token != "" {
+			if c.token != "" && p.In.Header.Get("Authorization") == "" { // A token that the user has entered takes precedence.
 				p.Out.Header.Set("Authorization", "Bearer "+c.token)
 			}
 		},

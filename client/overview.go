@@ -14,6 +14,13 @@ type Overview struct {
 
 	LastMinute    *Callers        `json:"last_minute,omitempty"`    // For all services. Nil if no request was reported.
 	StoppedEnvoys []ReportedEnvoy `json:"stopped_envoys,omitempty"` // As in FollowerList.
+
+	// Gaps lists the indexes of the data points without reliable request counts, because this server was paused.
+	Gaps []int `json:"gaps,omitempty"`
+	// ReportsSince is when this server started, or resumed after a pause. For a minute afterwards, LastMinute is partial.
+	ReportsSince time.Time `json:"reports_since,omitzero"`
+	// ReportingEnvoys is the number of running Envoys that tell this server what their callers get.
+	ReportingEnvoys int `json:"reporting_envoys,omitzero"`
 }
 
 // ServiceOverview summarizes one service.

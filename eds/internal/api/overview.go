@@ -53,9 +53,16 @@ func (a *apiHandler) overview(
 		Every:    int(timeseries.Interval.Seconds()),
 		Services: make([]client.ServiceOverview, len(list)),
 	}
+	v.Gaps, v.ReportsSince = a.TimeSeries.Gaps(points)
+	v.ReportsSince = v.ReportsSince.UTC().Truncate(time.Second)
 	if a.FleetClients != nil {
 		v.LastMinute = a.FleetClients.AllCallers()
 		v.StoppedEnvoys = a.FleetClients.EnvoyReports().ListStopped(now)
+		for _, report := range a.FleetClients.EnvoyReports().List(now) {
+			if report.Running {
+				v.ReportingEnvoys++
+			}
+		}
 	}
 	for i, s := range list {
 		availability, past := timeseries.AvailabilityOf(s, now), series[i]

@@ -2,6 +2,8 @@ package api
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"net/http"
 	"regexp"
@@ -88,6 +90,43 @@ func (c precondition) requiresOnlyExistence() bool {
 
 // requiresVersion reports whether If-Match lists ETags.
 func (c precondition) requiresVersion() bool { return c.match != nil && !c.match.any }
+
+// listsTag reports whether If-Match lists this ETag.
+func (c precondition) listsTag(tag string) bool {
+	return c.match != nil && slices.Contains(c.match.list, tag)
+}
+
+// isAbsent reports whether the request has no condition.
+func (c precondition) isAbsent() bool { return c.match == nil && c.noneMatch == nil }
+
+// require returns a problem unless the conditions hold for an existing resource that is no override. what names the resource.
+func (c precondition) require(tag, what string) error {
+	if c.allows(tag, true) {
+		return nil
+	}
+	return problemf(http.StatusPreconditionFailed,
+		"nothing was changed, because the state of %s does not match the request's condition: read it again", what)
+}
+
+// withoutETag wraps a write to a resource that has no ETag, so that it refuses a condition instead of ignoring it.
+func withoutETag(h handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		c, err := readPrecondition(r)
+		if err != nil {
+			return err
+		}
+		if c.requiresVersion() {
+			return problemf(http.StatusPreconditionFailed, "nothing was changed, because this path has no ETag: leave out If-Match")
+		}
+		return h(w, r)
+	}
+}
+
+// hashETag returns the ETag of a state that consists of these parts, in any order.
+func hashETag(parts []string) string {
+	sum := sha256.Sum256([]byte(strings.Join(slices.Sorted(slices.Values(parts)), "\n")))
+	return hex.EncodeToString(sum[:16])
+}
 
 // hasWildcard reports whether either header is "*".
 func (c precondition) hasWildcard() bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
@@ -35,8 +36,11 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.RawQuery != "" {
 		path += "?" + r.URL.RawQuery
 	}
-	v, err := a.Peers.Proxy(r.Context(), id, method, path, caller)
+	v, err := a.proxyIfMatch(r, id, method, path, caller)
+	_, isProblem := errors.AsType[*problem.Problem](err)
 	switch {
+	case isProblem:
+		return err
 	case errors.Is(err, peers.ErrUnknownServer):
 		return problemf(http.StatusNotFound, "%v: GET /status lists the servers", err)
 	case errors.Is(err, peers.ErrNotProxied):
@@ -55,4 +59,24 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	w.WriteHeader(v.Status)
 	_, _ = w.Write(v.Body) // This fails only if the client has disconnected.
 	return nil
+}
+
+// proxyIfMatch forwards a request. Headers are not forwarded, so it checks the precondition of a write itself, against the
+// ETag with which the other server responds to a GET.
+func (a *apiHandler) proxyIfMatch(r *http.Request, server uuid.UUID, method, path string, caller auth.Identity) (peers.Response, error) {
+	c, err := readPrecondition(r)
+	if err != nil {
+		return peers.Response{}, err
+	}
+	if method != http.MethodGet && c.requiresVersion() {
+		resource, _, _ := strings.Cut(path, "?")
+		current, err := a.Peers.Proxy(r.Context(), server, http.MethodGet, resource, caller)
+		if err != nil {
+			return current, err
+		}
+		if err := c.require(strings.Trim(current.Headers["ETag"], `"`), "that EDS server"); err != nil {
+			return current, err
+		}
+	}
+	return a.Peers.Proxy(r.Context(), server, method, path, caller)
 }

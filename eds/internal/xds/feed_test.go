@@ -238,11 +238,11 @@ func TestRouteChangeIsPendingUntilEveryClientAcknowledgesIt(t *testing.T) {
 		expectAcks("b", 0, 2)
 		s.feed.removeSubscriber(second.configSubscriber)
 		expectAcks("b", 0, 1)
-		expectAcks("none", 0, 0)
+		expectAcks("none", 1, 1)
 		publishServices(s, "b")
 		expectAcks("a", 0, 1) // The client has not acknowledged the removal yet.
 		first.answer(t, routing.RoutesURL, false)
-		expectAcks("a", 0, 0)
+		expectAcks("a", 1, 1)
 	})
 }
 

@@ -52,6 +52,7 @@ type Store struct {
 	lastPointAt time.Time                 // When the latest point ended.
 	localPoints int                       // The number of points that this server has recorded itself.
 	knownPoints int                       // localPoints plus the backfilled points.
+	coverage    coverage
 	peers       map[uuid.UUID]*peerState
 	pastOutages map[string]client.Outage // Finished outages. The map is replaced, never modified.
 }
@@ -65,6 +66,7 @@ func New(opts Options) *Store {
 		latest:      latest.New[*registry.Snapshot](),
 		series:      make(map[string]*serviceSeries),
 		lastPointAt: time.Now(),
+		coverage:    coverage{since: time.Now()},
 		peers:       make(map[uuid.UUID]*peerState),
 		pastOutages: past,
 	}
@@ -172,6 +174,7 @@ func (store *Store) closePoint(replies []peerReply, callers map[string]client.Ca
 		series.addCallerPoints(callers[s.Name], store.lastIndex, points)
 		series.closePoints(store.lastIndex, points)
 	}
+	store.coverage.addPoints(store.lastIndex, points, now)
 	store.lastIndex, store.localPoints, store.knownPoints = (store.lastIndex+points)%Points,
 		min(store.localPoints+points, Points), min(store.knownPoints+points, Points)
 	return store.backfillSource(replies)
