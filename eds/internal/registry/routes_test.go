@@ -61,6 +61,42 @@ func TestRoutesComeFromLiveMembersUnlessAllMembersAreLost(t *testing.T) {
 	}
 }
 
+func TestRoutesOfNewServicesAreBatchedOnlyInALargeFleetAndUnlessTheyAreProtected(t *testing.T) {
+	for _, tt := range []struct {
+		services   int
+		isInternal bool
+		after      time.Duration
+		waits      bool
+	}{
+		{10, false, 0, false},
+		{minServicesToBatch, false, time.Millisecond, true},
+		{minServicesToBatch, true, time.Millisecond, false},
+		{minServicesToBatch, false, maxBatchTime, false},
+	} {
+		var members []*fleet.Member
+		for i := range tt.services {
+			members = append(members, memberWithRoutes(byte(i+1), fmt.Sprint("old-", i)))
+		}
+		r := New(Options{})
+		r.Decide(Input{Now: epoch, Settled: true, Members: members})
+		added := memberWithRoutes(255, "new", "h")
+		if tt.isInternal {
+			added.Settings = fleet.HTTPSettings{Internal: "true"}
+		}
+		in := Input{Now: epoch.Add(tt.after), Settled: true, Members: append(slices.Clone(members), added)}
+		snap, due := r.Decide(in)
+		if waits := !slices.Contains(routesOf(snap), "h -> new"); waits != tt.waits {
+			t.Errorf("%+v: the route waits: %t", tt, waits)
+		}
+		if tt.waits {
+			in.Now = due
+			if snap, _ = r.Decide(in); !slices.Contains(routesOf(snap), "h -> new") {
+				t.Errorf("%+v: the route is missing at the next decision, %s", tt, due)
+			}
+		}
+	}
+}
+
 // A restarted server knows from its disk which service owned a route, even if it finds a competing service's members
 // first.
 func TestServiceKeepsAContestedRouteAcrossAServerRestart(t *testing.T) {

@@ -37,7 +37,7 @@ func (r *Receipts) processChanged(ctx context.Context, snap *registry.Snapshot, 
 // processWaiting sends the receipts that are due when the Snapshot has not changed. It visits only the waiting members,
 // which are few even in a large pool, and those of the services that have just gained their first client.
 func (r *Receipts) processWaiting(ctx context.Context, snap *registry.Snapshot, now time.Time) {
-	r.process(ctx, snap, r.addNewlySubscribed(snap, r.waiting), now)
+	r.process(ctx, snap, r.addNewlySubscribed(snap, r.waiting, now), now)
 }
 
 // processAll visits every member. It runs after a failed send, whose member may no longer be in the waiting list.
@@ -82,9 +82,16 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 	return s.Endpoints
 }
 
+// maxEagerlyScanned is the number of services without clients that can be checked at every event without a noticeable cost.
+const maxEagerlyScanned = 200
+
 // addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
 // their first client.
-func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member) []*fleet.Member {
+func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member, now time.Time) []*fleet.Member {
+	if len(r.unsubscribed) > maxEagerlyScanned && now.Sub(r.scannedAt) < pendingInterval/2 {
+		return members // The next tick scans them.
+	}
+	r.scannedAt = now
 	var added []*fleet.Member
 	for name := range r.unsubscribed {
 		service, exists := snap.Find(name)
