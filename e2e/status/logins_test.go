@@ -80,8 +80,16 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 
 	addService(p.Fleet, "alias", app)
 	awaitOnlyProblem(p.Fleet, asked, "unprotected", "wiki: the service alias leads to its endpoint "+app)
+	p.Rollcall("dismiss", "unprotected", "--service", "wiki", "alias", "--lasting", "--reason", "intended")
+	awaitProblems(p.Fleet, asked, "all is well after the dismissal", isWell)
+
+	p.AwaitCommandAt(1, 0, "dismiss --list", "unprotected", "wiki", "alias", "intended")
+	p.AwaitCommandAt(1, 0, "dismiss unprotected --undo", "no longer dismissed: unprotected wiki alias")
+	awaitOnlyProblem(p.Fleet, asked, "unprotected", "wiki: the service alias leads to its endpoint "+app)
+	p.AwaitCommandAt(0, 0, "audit", "dismissal undone", "unprotected alias (lasting)")
 	p.Rollcall("dismiss", "unprotected", "--service", "wiki", "alias")
 	awaitProblems(p.Fleet, asked, "all is well after the dismissal", isWell)
+	p.AwaitCommandAt(0, 0, "dismiss --list", "no lasting dismissals")
 }
 
 func TestSiteChecksAndChallengesNeedNoLogin(t *testing.T) {
