@@ -261,7 +261,7 @@ AT                   ACTION     SERVICE  ABOUT                 OVERRIDE        B
 2026-01-02 04:04:05  created    web      10.0.0.2:80           drain weight 5  -               ann  disk errors
 2026-01-02 03:04:05  revoked    web      list                  -               -               -    -
 2026-01-02 02:04:05  key used   -        key 0123456789abcdef  -               -               bob  -
-2026-01-02 01:04:05  confirmed  web      -                     -               -               ann  -
+2026-01-02 01:04:05  confirmed  web      guard released        -               -               ann  -
 `, func(w io.Writer) error { return Audit(w, now.In(time.FixedZone("", 2*3600)), entries) })
 }
 

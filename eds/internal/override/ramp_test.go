@@ -302,3 +302,18 @@ func TestEachStepOfARampIsANewVersionOfItsOverride(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditShowsTheShareThatARampHadWhenItWasRemoved(t *testing.T) {
+	s := newStore(t)
+	set(t, s, rampOverride())
+	control(t, s, true, split.Course{}, "ann", "")
+	remove := func(o Override, _ bool) (Override, error) { return Override{Key: o.Key, Revoked: true}, nil }
+	if _, _, err := s.Edit(Edit{Key: rampOverride().Key, Actor: "ann", Change: remove}); err != nil {
+		t.Fatal(err)
+	}
+	entries, err := s.Audit(time.Time{}, 10, "")
+	i := slices.IndexFunc(entries, func(e AuditEntry) bool { return e.Action == Revoked })
+	if err != nil || i < 0 || entries[i].Before.CurrentSplit().Groups[0].Share != 0 {
+		t.Errorf("the audit log is %+v, %v", entries, err)
+	}
+}

@@ -116,3 +116,15 @@ func TestAnEndpointThatFailsOnlyACrawlerIsANote(t *testing.T) {
 		t.Errorf("with a busy client that reports no outcomes, the problems are %+v", problems)
 	}
 }
+
+func TestErrorsOfAnOutageThatHasJustEndedAreNotBlamedOnTheApplication(t *testing.T) {
+	in := inputWithFailingCallers(1)
+	in.Outcomes.Outages[0].Failing.Since = in.Now.Add(-time.Minute)
+	for _, e := range in.Snapshot.Services[0].Endpoints {
+		e.Since = in.Now.Add(-5 * time.Second)
+	}
+	const want = "its endpoints returned 5s ago, so this may already be over"
+	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Advice != want {
+		t.Errorf("the problems are %+v", problems)
+	}
+}
