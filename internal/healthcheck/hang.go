@@ -33,6 +33,9 @@ var ErrHung = errors.New("the application has ignored all connections for " + Ma
 // It judges only an application that has reacted before, because some never do. The zero value is ready for use, and it
 // is safe for concurrent use.
 type HangDetector struct {
+	// MySQL opens the connections to the same application. The detector cannot judge one that it has recognised.
+	MySQL MySQLGuard
+
 	waiting atomic.Int32 // The checks that wait for a reaction.
 
 	mu             sync.Mutex

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/knock"
 )
 
 // Protocol is the way in which a Spec checks an application. The values are Consul's names for its types of check.
@@ -114,6 +116,9 @@ func (r Runner) Run(ctx context.Context, spec Spec, machine string) Result {
 }
 
 func (r Runner) run(ctx context.Context, spec Spec, machine, address string) Result {
+	if spec.Protocol == TCP { // See Knock.
+		ctx = knock.Context(ctx)
+	}
 	conn, err := r.connect(ctx, machine, strconv.Itoa(int(spec.Port)))
 	switch {
 	case isLocalShortage(err):

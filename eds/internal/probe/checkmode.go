@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -173,9 +174,8 @@ func (w *watcher) checkServingPort(ctx context.Context, port netip.AddrPort) wit
 		if backoff.Sleep(ctx, pause) != nil {
 			return resultNoAnswer
 		}
-		conn, err := w.loop.opts.Dial(ctx, "tcp", port.String())
+		err := healthcheck.Knock(ctx, w.loop.opts.Dial, port.String())
 		if err == nil {
-			_ = conn.Close()
 			continue
 		}
 		switch classifyDialError(err) {

@@ -52,13 +52,19 @@ func (c deadlineConn) Write(b []byte) (int, error) {
 func (l *loop) dial(w *watcher, mode checkMode) *probeConn {
 	ctx, cancel := context.WithTimeout(l.ctx, dialTimeout)
 	pc := &probeConn{opened: time.Now(), cancelDial: cancel, mode: mode}
+	dial := l.opts.Dial
+	// An HTTP check that passes has shown that the port is not MySQL's, and its connection must suit the poller.
+	mayBeMySQL := mode == modeTCPConnect || (mode == modeHTTPOneShot && w.detector.verdict != Good)
+	if mayBeMySQL {
+		dial = w.hangs.MySQL.Protect(dial)
+	}
 	l.wg.Go(func() {
 		defer cancel()
 		if mode == modeMemberStream {
 			l.dialStream(ctx, w, pc)
 			return
 		}
-		conn, err := l.opts.Dial(ctx, "tcp", w.target.checkAddr().String())
+		conn, err := dial(ctx, "tcp", w.target.checkAddr().String())
 		if err == nil && mode == modeTCPConnect {
 			// A hung process is left to time out, as it does with any other kind of check.
 			if w.hangs.Check(ctx, conn) == nil {

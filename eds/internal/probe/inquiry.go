@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -154,9 +155,8 @@ func (w *watcher) compareWithPeers(ctx context.Context) witnessResult {
 		// application.
 		reached <- backoff.Sleep(ctx, w.loop.opts.Timeout/10) == nil && w.loop.opts.ReachedByPeer(ctx, target)
 	})
-	conn, err := w.loop.opts.Dial(ctx, "tcp", target.Addr.String())
+	err := healthcheck.Knock(ctx, w.loop.opts.Dial, target.Addr.String())
 	if err == nil {
-		_ = conn.Close()
 		return resultReachable
 	}
 	if classifyDialError(err) == eventUnreachable && <-reached {

@@ -13,12 +13,16 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/sys/knock"
 )
 
 // CheckOnce performs one health check of an endpoint that no Prober watches yet.
 func CheckOnce(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), m fleet.Member) error {
 	if m.Probe.Kind == fleet.ProbeNone {
 		return nil
+	}
+	if m.Probe.Kind == fleet.ProbeTCP { // See healthcheck.Knock.
+		ctx = knock.Context(ctx)
 	}
 	addr := m.Endpoint.Addr.String()
 	conn, err := dial(ctx, "tcp", addr)

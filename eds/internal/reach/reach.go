@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // Checker checks whether members and endpoints can be reached. It is safe for concurrent use.
@@ -62,13 +63,9 @@ func (r Checker) ChallengeIndirectly(ctx context.Context, t probe.Target, eviden
 	return r.relays.Challenge(ctx, t, evidence)
 }
 
-// connect opens a connection to addr and closes it again.
+// connect tests whether addr accepts a connection.
 func (r Checker) connect(ctx context.Context, addr netip.AddrPort) error {
-	conn, err := r.fdBudget.Dial(ctx, "tcp", addr.String())
-	if err == nil {
-		_ = conn.Close()
-	}
-	return err
+	return healthcheck.Knock(ctx, r.fdBudget.Dial, addr.String())
 }
 
 // Accepts reports whether addr accepts a connection.

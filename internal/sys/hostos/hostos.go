@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 
+	"github.com/rollcall-fleet/rollcall/internal/sys/knock"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
@@ -65,12 +66,12 @@ func (o OS) Listen(network, address string) (net.Listener, error) {
 	return net.Listen(network, address)
 }
 
-// Dial is like net.Dialer.DialContext.
+// Dial is like net.Dialer.DialContext. It supports package knock.
 func (o OS) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if o.sim != nil {
 		return o.sim.Dial(ctx, network, address)
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	return knock.Dialer(ctx).DialContext(ctx, network, address)
 }
 
 // Dial connects on the OS that ctx carries.
