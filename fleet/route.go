@@ -99,11 +99,20 @@ const ProtocolH2 = "h2"
 // ProtocolHTTPS is HTTP/1.1 over TLS. The endpoint's certificate is not verified.
 const ProtocolHTTPS = "https"
 
-// CheckProtocol returns an error unless p is a valid endpoint protocol: [ProtocolH2], [ProtocolHTTPS], or "" for
-// HTTP/1.1.
+// ProtocolTCP is any protocol other than HTTP, for a service whose copies each have their own data, such as a database.
+// Only one copy gets connections.
+const ProtocolTCP = "tcp"
+
+// ProtocolTCPPool is like [ProtocolTCP] for interchangeable copies. Every copy that passes its health check gets connections.
+const ProtocolTCPPool = "tcp-pool"
+
+// IsTCP reports whether a protocol is [ProtocolTCP] or [ProtocolTCPPool].
+func IsTCP(protocol string) bool { return protocol == ProtocolTCP || protocol == ProtocolTCPPool }
+
+// CheckProtocol returns an error unless p is a valid endpoint protocol: one of the Protocol constants, or "" for HTTP/1.1.
 func CheckProtocol(p string) error {
-	if p != "" && p != ProtocolH2 && p != ProtocolHTTPS {
-		return fmt.Errorf("protocol %.20q: want h2, https, or none for HTTP/1.1", p)
+	if p != "" && p != ProtocolH2 && p != ProtocolHTTPS && !IsTCP(p) {
+		return fmt.Errorf("protocol %.20q: want h2, https, tcp, tcp-pool, or none for HTTP/1.1", p)
 	}
 	return nil
 }
@@ -112,7 +121,7 @@ func CheckProtocol(p string) error {
 func ParseProtocol(name string) (string, error) {
 	protocol := omitDefault(strings.ToLower(name), "http1")
 	if CheckProtocol(protocol) != nil {
-		return "", fmt.Errorf("protocol %.20q: want http1, h2 or https", name)
+		return "", fmt.Errorf("protocol %.20q: want http1, h2, https, tcp or tcp-pool", name)
 	}
 	return protocol, nil
 }

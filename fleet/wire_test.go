@@ -30,10 +30,11 @@ var longestFields = map[string]wireMember{
 	"o": {OnBehalf: true},
 	"i": {Interval: MaxCheck.Milliseconds()},
 	"d": {Timeout: MaxCheck.Milliseconds()},
-	"b": {Protocol: ProtocolHTTPS},
+	"b": {Protocol: ProtocolTCPPool},
 	"x": {Signed: strings.Repeat("A", signatureFieldSize-len(`,"x":""`))},
 
 	"pc": {PortChoice: PortFixed},
+	"lc": {LocalCheck: LocalCheckHTTP},
 	"cp": {Project: "shop"},
 	"ci": {Implicit: true},
 	"sp": {wireSettings: wireSettings{StripPrefix: "true"}},

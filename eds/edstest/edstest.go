@@ -111,6 +111,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Clients:            clients.Clients,
 		NewAcksReader:      discovery.NewAcksReader,
 		RouteAcks:          discovery.RouteAckStatus,
+		AcceptsConnections: func(context.Context, netip.AddrPort) bool { return false },
 		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false },
 		PreviewAssignment:  discovery.Preview,
 		WaitForAcks: func(context.Context, await.Question, time.Duration) barrier.Result {

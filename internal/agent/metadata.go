@@ -15,6 +15,7 @@ func encodeToFit(m fleet.Member, machine, container string) ([]byte, error) {
 			m.Project = ""
 		}
 	}
+	dropLocalCheck := func() { m.LocalCheck = "" }
 	dropPortChoice := func() { m.PortChoice = "" }
 	dropOwnTags := func() { // Overrides refer to these tags.
 		m.Endpoint.Tags = maps.Clone(m.Endpoint.Tags)
@@ -27,7 +28,7 @@ func encodeToFit(m fleet.Member, machine, container string) ([]byte, error) {
 	dropProject := func() { m.Project = "" }
 
 	meta, err := fleet.Encode(m)
-	for _, drop := range []func(){dropProjectOfNamedService, dropPortChoice, dropOwnTags, dropProject} {
+	for _, drop := range []func(){dropLocalCheck, dropProjectOfNamedService, dropPortChoice, dropOwnTags, dropProject} {
 		if err == nil {
 			break
 		}

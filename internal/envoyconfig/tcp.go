@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	originaldstv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/original_dst/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -45,5 +46,26 @@ func (b *Builder) TCPListener(addr netip.AddrPort, cluster string, settings List
 		Name:       "envoy.filters.network.tcp_proxy",
 		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(proxy)},
 	}}}}
+	return listener
+}
+
+// TCPTarget is a cluster, and the address at which callers reach it on any port.
+type TCPTarget struct {
+	Address netip.Addr
+	Cluster string
+}
+
+// TCPCallsListener builds a listener that chooses the cluster by the address that the caller has dialed, before the firewall
+// redirected the connection. Each target has its own filter chain, because Envoy then applies an added or removed target
+// without closing the connections of the others. Any other change to this listener would close them all.
+func (b *Builder) TCPCallsListener(addr netip.AddrPort, targets []TCPTarget) *listenerv3.Listener {
+	listener := newListener("tcp calls", addr, false)
+	b.addListenerFilter(listener, "envoy.filters.listener.original_dst", &originaldstv3.OriginalDst{})
+	for _, target := range targets {
+		chain := b.TCPListener(addr, target.Cluster, ListenerSettings{}).FilterChains[0]
+		only := netip.PrefixFrom(target.Address, target.Address.BitLen())
+		chain.FilterChainMatch = &listenerv3.FilterChainMatch{PrefixRanges: cidrRanges([]netip.Prefix{only})}
+		listener.FilterChains = append(listener.FilterChains, chain)
+	}
 	return listener
 }

@@ -286,6 +286,22 @@ groups:
         annotations:
           summary: '{{ if $labels.instance }}Members may have no endpoint: {{ $labels.cause }}{{ else }}rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}{{ end }}'
           runbook: docs/alerts.md#rollcallmembersrefused
+      - alert: RollcallSecondCopy
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="copies"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallsecondcopy
+      - alert: RollcallNoCallAddress
+        expr: |-
+          max by (job, service, subject) (rollcall_problems{kind="no_address"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'rollcall status reports a problem{{ with $labels.service }} of {{ . }}{{ end }}{{ with $labels.subject }} with {{ . }}{{ end }}'
+          runbook: docs/alerts.md#rollcallnocalladdress
       - alert: RollcallServiceNameShared
         expr: |-
           max by (job, service, subject) (rollcall_problems{kind="mixed"})

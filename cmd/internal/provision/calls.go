@@ -23,8 +23,9 @@ const (
 )
 
 var (
-	callsListener = netip.MustParseAddrPort(calls.Listener)
-	callsAdmin    = netip.MustParseAddrPort(calls.Admin)
+	callsListener    = netip.MustParseAddrPort(calls.Listener)
+	callsTCPListener = netip.MustParseAddrPort(calls.TCPListener)
+	callsAdmin       = netip.MustParseAddrPort(calls.Admin)
 )
 
 // callsFacts is what --calls needs to know about a machine, in addition to its units and ports.
@@ -147,7 +148,7 @@ func (f callsFacts) notes() []string {
 		return notes
 	}
 	var rules []string
-	for _, addr := range append([]netip.AddrPort{callsListener}, f.tcpAddresses()...) {
+	for _, addr := range append([]netip.AddrPort{callsListener, callsTCPListener}, f.tcpAddresses()...) {
 		if !addr.Addr().IsLoopback() {
 			rules = append(rules, fmt.Sprintf("ufw allow proto tcp to %s port %d", addr.Addr(), addr.Port()))
 		}

@@ -46,7 +46,8 @@ func TestCallsGetAnAgentWithoutAContainerEngine(t *testing.T) {
 func TestUFWRulesOpenOnlyTheGuardedAddresses(t *testing.T) {
 	facts := callsFacts{hasUFW: true, config: fileWith(t, "tcp: [169.254.80.81:6379=cache, 127.0.0.1:5432=db]")}
 	notes := strings.Join(facts.notes(), "\n")
-	if !strings.HasSuffix(notes, "to 169.254.80.80 port 18080\n    ufw allow proto tcp to 169.254.80.81 port 6379") {
+	const nextRule = "\n    ufw allow proto tcp to "
+	if !strings.HasSuffix(notes, "to 169.254.80.80 port 18080"+nextRule+"169.254.80.80 port 18081"+nextRule+"169.254.80.81 port 6379") {
 		t.Errorf("the notes are:\n%s", notes)
 	}
 }

@@ -108,7 +108,7 @@ func TestAnOperatorSetsHowEnvoysReachAService(t *testing.T) {
 		step{"warmup web 60s", 0, "web: warmup 1m0s by ann, until revoked\n"},
 		step{"warmup web soon", cli.ExitUsage, `warmup is "soon": want a duration`},
 		step{"warmup web auto", 0, "web: no override of its settings\n"},
-		step{"protocol web h3", cli.ExitUsage, `protocol is "h3": want one of h2, http1, https, auto`},
+		step{"protocol web h3", cli.ExitUsage, `protocol is "h3": want one of h2, http1, https, tcp, tcp-pool, auto`},
 		step{"protocol wep h2", cli.ExitNotFound, "known services are"},
 	)
 }
@@ -120,7 +120,7 @@ func TestRoutesAreCompletedAndPrintedAsJSON(t *testing.T) {
 		"route set ":          "other\nshop/api\nweb\n",
 		"route set shop ":     "other\nweb\n",
 		"route rm ":           "shop/api\n",
-		"protocol web ":       "h2\nhttp1\nhttps\nauto\n",
+		"protocol web ":       "h2\nhttp1\nhttps\ntcp\ntcp-pool\nauto\n",
 		"set web --near ":     "zone\nregion\noff\nauto\n",
 		"set web --aperture ": "off\nauto\n",
 		"lb-policy ":          "other\nweb\n",

@@ -147,7 +147,7 @@ func TestServiceSettingsCanBeSetAndRevoked(t *testing.T) {
 		t.Errorf("after the last setting was removed, the service is %s, want no settings", got.body)
 	}
 	for body, want := range map[string]string{
-		`{"protocol":"h3"}`:       "want http1, h2 or https",
+		`{"protocol":"h3"}`:       "want http1, h2, https, tcp or tcp-pool",
 		`{"protocol":""}`:         "want null",
 		`{"lb_policy":"fastest"}`: "round_robin",
 		`{"state":"drain"}`:       "service as a whole",

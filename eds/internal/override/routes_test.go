@@ -48,7 +48,7 @@ func TestInvalidOverridesOfRoutesOrServiceSettingsAreRejected(t *testing.T) {
 		"h2":                     {Override{Key: settings, Protocol: HTTP2}, ""},
 		"both settings":          {Override{Key: settings, Protocol: HTTP1, Policy: "ring_hash"}, ""},
 		"no setting":             {Override{Key: settings}, "nothing is set"},
-		"an unknown protocol":    {Override{Key: settings, Protocol: "h3"}, `protocol is "h3": want http1, h2 or https`},
+		"an unknown protocol":    {Override{Key: settings, Protocol: "h3"}, `protocol is "h3": want http1, h2, https, tcp or tcp-pool`},
 		"an unknown policy":      {Override{Key: settings, Policy: "best"}, `lb_policy is "best"`},
 		"a split":                {Override{Service: "web", Endpoint: SplitKey, Split: halves}, ""},
 		"an empty split":         {Override{Service: "web", Endpoint: SplitKey}, "want shares"},

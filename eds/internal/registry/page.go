@@ -3,7 +3,6 @@ package registry
 import (
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
@@ -14,7 +13,7 @@ const maxPlannedMaintenance = 12 * time.Hour
 // ShowsPage reports whether s is pinned only to addresses that are neither registered nor probed, which is how an operator
 // shows a maintenance page.
 func (s *Service) ShowsPage() bool {
-	if s.Mode != override.Pin || s.List == nil {
+	if !s.HasFixedList() || s.List == nil {
 		return false
 	}
 	hasServed := false

@@ -3,8 +3,6 @@ package registry
 import (
 	"slices"
 	"time"
-
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
 // partitionVisible sorts the service's candidates (the endpoints that could be served) into the two lists that a
@@ -51,6 +49,9 @@ func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.T
 		if i > 0 && svc.ranked[i-1].base.Addr == cand.base.Addr {
 			continue // Another candidate owns this address.
 		}
+		if pin := svc.copies.Pin; pin.IsSet() && !pin.Selects(cand.base) {
+			continue // This copy was not in service.
+		}
 		leftAt := cand.endpoint.Since
 		if overridesMatter { // Overrides only matter if an endpoint would be served without them.
 			leftAt = svc.outSince(cand)
@@ -78,7 +79,7 @@ func (c *candidate) isOutOnlyByOverride() bool {
 //   - A pin, which replaces all registered endpoints with an operator's manual list.
 func (svc *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
 	var starts []time.Time
-	if !cand.isOutOnlyByOverride() {
+	if !cand.isOutOnlyByOverride() || svc.copies.isSingle {
 		starts = append(starts, cand.endpoint.Since)
 	}
 	if cand.appliedOverride.takesOut() {
@@ -87,7 +88,7 @@ func (svc *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
 	if cand.group == noGroup {
 		starts = append(starts, svc.overrides.split.Since)
 	}
-	if svc.mode == override.Pin && cand.base.Source == Gossip {
+	if svc.hasFixedList() && cand.base.Source == Gossip {
 		starts = append(starts, svc.list.Since)
 	}
 	return slices.MinFunc(starts, time.Time.Compare)

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -49,6 +48,5 @@ func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 		return false
 	}
 	isTakenOut := e.Override != nil && e.Override.State.TakesOut()
-	isNotPinned := s.Mode == override.Pin && e.Source == registry.Gossip
-	return isTakenOut || isNotPinned || e.IsInMaintenance()
+	return isTakenOut || s.IsOutsidePin(e) || e.IsInMaintenance()
 }

@@ -25,7 +25,7 @@ func (s *statusBuilder) checkPins(in Input) {
 	notes := 0
 	for i := range in.Snapshot.Services {
 		svc := &in.Snapshot.Services[i]
-		if svc.Mode != override.Pin || svc.List == nil {
+		if !svc.HasFixedList() || svc.List == nil {
 			continue
 		}
 		listText := describePin(in.Now, svc.List)
@@ -217,7 +217,7 @@ func (s *statusBuilder) checkLosses(in Input) {
 			f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
 				svc.Name, gone, size, roundDuration(age), plural.Phrase(served, "is", "are"))
 			f.Text = joinClauses(f.Text, adviseAfterReboot(in, s.causes.downByService[svc.Name]...))
-		case svc.Guard != nil, svc.Mode == override.Pin: // Their own findings report the endpoints that they keep.
+		case svc.Guard != nil, svc.HasFixedList(): // Their own findings report the endpoints that they keep.
 			continue
 		default:
 			f.Text = fmt.Sprintf("%s: %d of %s began to fail %s ago without being taken out of service",

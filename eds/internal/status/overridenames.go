@@ -34,6 +34,9 @@ func (s *statusBuilder) checkOverrideNames(in Input) {
 	}
 	notes := 0
 	for _, o := range in.Overrides {
+		if isPinOfSingleCopy(in.Snapshot, o) { // The outage of its service is reported instead.
+			continue
+		}
 		for _, name := range in.Snapshot.UnmatchedNames(o) {
 			if isReported[subject{o.Service, name}] {
 				continue

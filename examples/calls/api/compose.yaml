@@ -7,7 +7,7 @@ services:
     volumes: ["./api.py:/app/api.py:ro"]
     environment:
       REDIS_PASSWORD: ${REDIS_PASSWORD:?the same password on both machines}
-    extra_hosts: ["cache:169.254.80.81"] # Databases use the second address.
+    extra_hosts: ["cache:169.254.83.157"] # rollcall services prints the address of each TCP service.
     ports: ["${PRIVATE_IP:?the private address of this machine}::8080"]
     labels:
       rollcall.service: api

@@ -17,5 +17,6 @@ services:
     ports: ["${PRIVATE_IP}::6379"]
     labels:
       rollcall.service: cache
+      rollcall.protocol: tcp
       rollcall.internal: "true"
     restart: unless-stopped

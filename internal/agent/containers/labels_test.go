@@ -77,7 +77,7 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.service=shop rollcall.weight=0", "shop refused: label rollcall.weight: weight is 0: want 1 to 65535"},
 		{"rollcall.service=shop rollcall.weight=much", `shop refused: label rollcall.weight: "much" is not a weight: want 1 to 65535`},
 		{"rollcall.service=shop rollcall.canary=yes", `shop refused: label rollcall.canary: "yes": want true or false`},
-		{"rollcall.service=shop rollcall.protocol=spdy", `shop refused: label rollcall.protocol: protocol "spdy": want http1, h2 or https`},
+		{"rollcall.service=shop rollcall.protocol=spdy", `shop refused: label rollcall.protocol: protocol "spdy": want http1, h2, https, tcp or tcp-pool`},
 		{"rollcall.service=shop rollcall.route=shop.example.org:80", `shop refused: label rollcall.route: route "shop.example.org:80": "shop.example.org:80" is not a host name: want letters, digits, '-', '_' and single dots, and no port`},
 		{"rollcall.service=a/b", `a/b refused: service name "a/b" contains a slash`},
 		{"rollcall.service=shop rollcall.tag.az=b", `shop refused: tag "az" is reserved: set it with its own option`},

@@ -99,7 +99,7 @@ func (in *Input) claims() []*claim {
 	for i := range in.Services {
 		s := &in.Services[i]
 		own, nameMatch := nameRoute(s.Name)
-		if nameMatch > 0 {
+		if nameMatch > 0 && !s.IsTCP {
 			source, rejection := in.Permissions.source(s.Name, own.Host)
 			add(claim{
 				Route:     own,
@@ -117,6 +117,9 @@ func (in *Input) claims() []*claim {
 			if n >= MaxRoutesPerService && rejection == "" {
 				rejection = fmt.Sprintf("its members claim %d routes, and at most %d are allowed",
 					len(s.Routes), MaxRoutesPerService)
+			}
+			if s.IsTCP {
+				rejection = tcpRejection
 			}
 			add(claim{
 				Route:     r,

@@ -191,6 +191,7 @@ func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next.Protocol = m.Protocol
 	next.Signature = m.Signature
 	next.Settings = m.Settings
+	next.LocalCheck = m.LocalCheck
 	next.HealthDetail = m.HealthDetail
 	// The encoded metadata omits these fields.
 	next.Endpoint.Tags = e.member.Endpoint.Tags

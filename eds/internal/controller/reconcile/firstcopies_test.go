@@ -1,0 +1,345 @@
+package reconcile
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+// copiesRig is a FirstCopies with a real store and a real registry.
+type copiesRig struct {
+	*testing.T
+	db         database.Transactor
+	store      *override.Store
+	registry   *registry.Registry
+	controller *FirstCopies
+	now        time.Time
+
+	members     []*fleet.Member
+	forwarded   []string
+	isCutOff    bool
+	ownFreeze   override.PinFreeze
+	isDismissed bool
+}
+
+func newCopiesRig(t *testing.T) *copiesRig {
+	r := &copiesRig{T: t, db: databasetest.New(t), now: time.Now()}
+	r.restart()
+	return r
+}
+
+func (r *copiesRig) check(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *copiesRig) restart() {
+	var err error
+	r.store, err = override.NewStore(r.db, override.Options{})
+	r.check(err)
+	r.registry = registry.New(registry.Options{})
+	r.controller = NewFirstCopies(FirstCopiesOptions{
+		Overrides:      r.store,
+		Forwarded:      func() []string { return r.forwarded },
+		PeersReachable: func() bool { return !r.isCutOff },
+		InTurn:         func(_ context.Context, _ override.Key, write func() error) error { return write() },
+		OwnFreeze:      func() override.PinFreeze { return r.ownFreeze },
+		IsDismissed:    func(override.PinFreeze) bool { return r.isDismissed },
+		Logger:         slog.New(slog.DiscardHandler),
+	})
+}
+
+// container returns a running container, given as NAME@MACHINE.
+func (r *copiesRig) container(service, key, addr, protocol string) *fleet.Member {
+	name, machine, _ := strings.Cut(key, "@")
+	r.now = r.now.Add(time.Second)
+	return &fleet.Member{
+		ID: uuid.New(), Role: fleet.RoleUpstream, Liveness: fleet.Alive, Started: r.now, Service: service, Protocol: protocol,
+		Endpoint: fleet.Endpoint{
+			Addr: netip.MustParseAddrPort(addr), Weight: 1, Health: fleet.Healthy,
+			Tags: map[string]string{"container": name, "machine": machine},
+		},
+		Probe:      fleet.Probe{Kind: fleet.ProbeTCP},
+		Registered: fleet.Registered{By: machine, Watched: true},
+	}
+}
+
+func (r *copiesRig) decide() *registry.Snapshot {
+	active, revision := r.store.Active()
+	snap, _ := r.registry.Decide(registry.Input{
+		Now: r.now, Settled: true, Members: r.members, Overrides: active, Revision: revision, TCPServices: r.store.TCPServices(),
+	})
+	return snap
+}
+
+// run replaces the members, and gives the controller time to do everything that it would.
+func (r *copiesRig) run(members ...*fleet.Member) {
+	r.members = slices.SortedFunc(slices.Values(members), fleet.CompareIDs)
+	for range 12 {
+		r.now = r.now.Add(firstCopyInterval)
+		r.check(r.controller.pass(r.Context(), r.decide(), r.now))
+	}
+}
+
+func (r *copiesRig) service(name string) *registry.Service {
+	svc, _ := r.decide().Find(name)
+	return &svc
+}
+
+func (r *copiesRig) assertServed(want ...*fleet.Member) {
+	r.Helper()
+	var got, wanted []netip.AddrPort
+	for _, ep := range r.service("db").Served() {
+		got = append(got, ep.Addr)
+	}
+	for _, m := range want {
+		wanted = append(wanted, m.Endpoint.Addr)
+	}
+	if !slices.Equal(got, wanted) {
+		r.Errorf("db is served by %v, want %v", got, wanted)
+	}
+}
+
+// pinFirst returns the container that the service db has been pinned to.
+func (r *copiesRig) pinFirst() *fleet.Member {
+	r.Helper()
+	first := r.container("db", "db@a", "10.0.0.1:5432", fleet.ProtocolTCP)
+	r.run(first)
+	r.assertServed(first)
+	return first
+}
+
+func (r *copiesRig) movePin(to *fleet.Member) {
+	_, _, err := r.store.Edit(override.Edit{Key: override.Key{Service: "db"}, Actor: "ann",
+		Change: func(override.Override, bool) (override.Override, error) {
+			return override.Override{Mode: override.Pin, Endpoints: []override.Endpoint{{Endpoint: to.Endpoint}}}, nil
+		}})
+	r.check(err)
+}
+
+func TestNoOtherCopyIsServedEvenAfterThePinnedOneIsForgotten(t *testing.T) {
+	for name, other := range map[string][3]string{
+		"on another machine":              {"db@b", "10.0.0.2:5432", fleet.ProtocolTCP},
+		"on a machine with the same name": {"db@a", "10.0.0.2:5432", fleet.ProtocolTCP},
+		"on the pinned copy's port":       {"other@a", "10.0.0.1:5432", fleet.ProtocolTCP},
+		"that calls the service a pool":   {"db@b", "10.0.0.2:5432", fleet.ProtocolTCPPool},
+		"that declares no protocol":       {"db@b", "10.0.0.2:5432", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newCopiesRig(t)
+			r.pinFirst()
+			second := r.container("db", other[0], other[1], other[2])
+			r.restart()
+			r.run(second)
+			r.assertServed()
+			if svc := r.service("db"); svc.Protocol != fleet.ProtocolTCP || !svc.HasCallAddress() {
+				t.Errorf("db has the protocol %q and the address %v", svc.Protocol, svc.CallAddress())
+			}
+			recreated := r.container("db", "db@a", "10.0.0.1:32768", fleet.ProtocolTCP)
+			r.run(second, recreated)
+			r.assertServed(recreated)
+		})
+	}
+}
+
+func TestCopiesThatStartTogetherAreNeverPinned(t *testing.T) {
+	r := newCopiesRig(t)
+	first, second := r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCP), r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	r.run(first, second)
+	r.assertServed()
+	r.restart()
+	r.run(second)
+	r.assertServed()
+	r.movePin(first)
+	r.run(first, second)
+	r.assertServed(first)
+}
+
+func TestOnlyAnOperatorPinsAgainAfterAnUnpin(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.pinFirst()
+	_, _, err := r.store.Revoke(override.Key{Service: "db"}, "ann", "", nil)
+	r.check(err)
+	r.restart()
+	r.run(first)
+	r.assertServed()
+}
+
+func TestPinnedCopyCanDeclareAPool(t *testing.T) {
+	r := newCopiesRig(t)
+	r.pinFirst()
+	first := r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCPPool)
+	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCPPool)
+	r.run(first, second)
+	r.assertServed(first, second)
+}
+
+func TestUndeclaredServiceIsPinnedOnlyIfItLooksLikeAForwardedDatabase(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare  func(r *copiesRig, first *fleet.Member)
+		isPinned bool
+	}{
+		"one copy":               {func(*copiesRig, *fleet.Member) {}, true},
+		"not forwarded":          {func(r *copiesRig, _ *fleet.Member) { r.forwarded = nil }, false},
+		"an HTTP probe":          {func(_ *copiesRig, m *fleet.Member) { m.Probe.Kind = fleet.ProbeHTTP }, false},
+		"an agent's HTTP check":  {func(_ *copiesRig, m *fleet.Member) { m.LocalCheck = fleet.LocalCheckHTTP }, false},
+		"an unreachable server":  {func(r *copiesRig, _ *fleet.Member) { r.isCutOff = true }, false},
+		"several copies earlier": {func(r *copiesRig, m *fleet.Member) { r.run(m, r.container("db", "db@c", "10.0.0.3:1", "")) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newCopiesRig(t)
+			r.forwarded = []string{"db"}
+			first := r.container("db", "db@a", "10.0.0.1:1", "")
+			c.prepare(r, first)
+			r.restart()
+			r.run(first)
+			second := r.container("db", "db@b", "10.0.0.2:1", "")
+			r.run(first, second)
+			if c.isPinned {
+				r.assertServed(first)
+			} else {
+				r.assertServed(first, second)
+			}
+			if r.service("db").HasCallAddress() || r.decide().RouteTable().Find("db") == nil {
+				t.Error("the service should have its route, and no address")
+			}
+		})
+	}
+}
+
+func TestMovedPinOfAnUndeclaredServiceStillSelectsOneCopy(t *testing.T) {
+	r := newCopiesRig(t)
+	r.forwarded = []string{"db"}
+	r.run(r.container("db", "db@a", "10.0.0.1:1", ""))
+	second := r.container("db", "db@b", "10.0.0.2:1", "")
+	r.movePin(second)
+	r.run(second)
+	r.assertServed(second)
+	if r.service("db").SingleCopy == nil {
+		t.Error("the pin has become an ordinary list")
+	}
+}
+
+func TestServiceWhoseAddressCollidesIsServedButNeverGetsIt(t *testing.T) {
+	const newcomer = "db-12436"
+	if calls.AddressOf(newcomer) != calls.AddressOf("db") {
+		t.Fatal("the names do not collide")
+	}
+	r := newCopiesRig(t)
+	pool := r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCPPool)
+	other := r.container(newcomer, "other@a", "10.0.0.1:2", fleet.ProtocolTCP)
+	r.run(pool)
+	for _, members := range [][]*fleet.Member{{other}, {pool, other}} {
+		r.restart()
+		r.run(members...)
+		if svc := r.service(newcomer); svc.HasCallAddress() || len(svc.Served()) != 1 || !svc.TCP.HasCollided {
+			t.Errorf("the newcomer has the address %v and %d endpoints", svc.CallAddress(), len(svc.Served()))
+		}
+	}
+	if !r.service("db").HasCallAddress() {
+		t.Error("the first service has lost its address")
+	}
+}
+
+func TestProtectedServiceHasNoAddressAndTCPServiceNoRoute(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCP)
+	first.Routes = []fleet.Route{{Host: "db.example.org", Prefix: "/"}}
+	r.run(first)
+	if table := r.decide().RouteTable(); len(table.Rules) > 0 || len(table.Conflicts) != 1 {
+		t.Errorf("the routes are %v with the conflicts %v, want only a conflict for the label", table.Rules, table.Conflicts)
+	}
+	_, _, err := r.store.Edit(override.Edit{Key: override.Key{Service: "db", Endpoint: override.SettingsKey},
+		Change: func(override.Override, bool) (override.Override, error) {
+			return override.Override{ForwardAuth: "login/check"}, nil
+		}})
+	r.check(err)
+	if r.service("db").HasCallAddress() {
+		t.Error("a service that requires a login has an address")
+	}
+}
+
+func TestLossOfDataStopsAutomaticPinsAtEveryServerUntilItEnds(t *testing.T) {
+	for name, end := range map[string]func(r *copiesRig){
+		"dismissed": func(r *copiesRig) { r.isDismissed = true },
+		"repaired":  func(r *copiesRig) { r.ownFreeze = override.PinFreeze{} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, peer := newCopiesRig(t), newCopiesRig(t)
+			replicate := func() {
+				_, err := peer.store.Merge(r.store.DrainOutbox())
+				r.check(err)
+			}
+			first := r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCP)
+			r.ownFreeze = override.PinFreeze{Cause: override.FrozenByDataLoss, Since: r.now}
+			r.run(first)
+			r.assertServed()
+			replicate()
+			peer.run(first)
+			peer.assertServed()
+
+			end(r)
+			r.run(first)
+			r.assertServed(first)
+			replicate()
+			if freeze, _ := peer.store.PinFreeze(); freeze.IsActive() {
+				t.Errorf("the other server still has the freeze %v", freeze)
+			}
+		})
+	}
+}
+
+// restoreOver makes the rig's database the backup that has replaced another database.
+func (r *copiesRig) restoreOver(replaced *copiesRig) {
+	r.check(override.MarkRestored(r.db, override.ReadReplacedPins(replaced.db), time.Now()))
+	r.restart()
+}
+
+func TestRestoreWithoutThePinWritesNoneUntilItIsDismissed(t *testing.T) {
+	r := newCopiesRig(t)
+	r.restoreOver(newCopiesRig(t))
+	only := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	r.run(only)
+	r.assertServed()
+	r.isDismissed = true
+	r.run(only)
+	r.assertServed(only)
+}
+
+func TestRestoreKeepsAPinThatWasMovedAfterTheBackup(t *testing.T) {
+	backup, current := newCopiesRig(t), newCopiesRig(t)
+	first := backup.pinFirst()
+	_, err := current.store.Merge(backup.store.DrainOutbox())
+	current.check(err)
+	second := current.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	current.movePin(second)
+	backup.restoreOver(current)
+	backup.run(first, second)
+	backup.assertServed(second)
+}
+
+func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {
+	backup, wiped := newCopiesRig(t), newCopiesRig(t)
+	first := backup.pinFirst()
+	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
+	second := wiped.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	wiped.run(second)
+	backup.restoreOver(wiped)
+	backup.run(first, second)
+	backup.assertServed(first)
+}

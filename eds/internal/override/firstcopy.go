@@ -1,0 +1,162 @@
+package override
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/database"
+)
+
+// firstCopyReason marks an automatic pin, together with SystemActor, which an operator could also be called. It is stored, so
+// it must not change.
+const firstCopyReason = "it was the first copy"
+
+// IsAutomaticPin reports whether an EDS server has written o, to keep a service's connections with its first copy.
+func (o Override) IsAutomaticPin() bool {
+	return o.Mode == Pin && o.Actor == SystemActor && o.Reason == firstCopyReason
+}
+
+// PinFirstCopy pins a service to its only copy, unless it has had a pin or another copy meanwhile. It reports whether it did.
+func (s *Store) PinFirstCopy(service string, only Endpoint) (isPinned bool, err error) {
+	_, err = s.write(func(b *batch) error {
+		key := Key{Service: service}
+		t := tcpServiceOf(b.get(tcpServiceKey(service)).Override)
+		isPinned = t.Name == service && t.Choice == CopyUnchosen && !b.get(key).active
+		if !isPinned {
+			return nil
+		}
+		t.Choice = CopyPinned
+		pin := Override{Key: key, Mode: Pin, Endpoints: []Endpoint{only}, Actor: SystemActor, Reason: firstCopyReason}
+		return b.atomically(func() error {
+			if _, err := b.create(pin); err != nil {
+				return err
+			}
+			_, err := b.create(t.record())
+			return err
+		})
+	})
+	return isPinned && err == nil, err
+}
+
+// UnpinFirstCopy removes a service's pin if it is automatic.
+func (s *Store) UnpinFirstCopy(service, reason string) error {
+	_, _, err := s.Edit(Edit{
+		Key:    Key{Service: service},
+		Actor:  SystemActor,
+		Reason: reason,
+		Change: func(was Override, _ bool) (Override, error) {
+			if !was.IsAutomaticPin() {
+				return was, ErrSkipped
+			}
+			return Override{Revoked: true}, nil
+		},
+	})
+	return err
+}
+
+// PinFreeze forbids automatic pins, because a server may have lost the pins that existed. It is replicated, since a server
+// that takes its data from that one cannot tell. The zero value forbids nothing.
+type PinFreeze struct {
+	Cause FreezeCause
+	Since time.Time // The start of the finding whose dismissal ends the freeze.
+}
+
+// FreezeCause is the kind of the status finding that reports the cause of a PinFreeze.
+type FreezeCause string
+
+// The values of FreezeCause.
+const (
+	FrozenByRestore  FreezeCause = "restored"
+	FrozenByDataLoss FreezeCause = "wiped"
+)
+
+// IsActive reports whether f forbids automatic pins.
+func (f PinFreeze) IsActive() bool { return f.Cause != "" }
+
+func pinFreezeKey() Key { return Key{Route: "pin-freeze.invalid", Endpoint: ClaimKey} }
+
+// PinFreeze returns the fleet's freeze, and whether this server has set it.
+func (s *Store) PinFreeze() (f PinFreeze, isOwn bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	r := s.records.Get(pinFreezeKey())
+	return pinFreezeOf(r.Override), r.Stamp.Server == s.clock.Server
+}
+
+func pinFreezeOf(o Override) PinFreeze {
+	since, _ := time.Parse(time.RFC3339Nano, o.Extra["since"]) // Any dismissal covers the zero time.
+	return PinFreeze{Cause: FreezeCause(o.Extra["cause"]), Since: since.UTC()}
+}
+
+// SetPinFreeze stores f, or refreshes it if it is old. The zero value ends a freeze.
+func (s *Store) SetPinFreeze(f PinFreeze) error {
+	f.Since = f.Since.UTC()
+	_, err := s.write(func(b *batch) error {
+		stored := b.get(pinFreezeKey())
+		needsRefresh := f.IsActive() && stored.NeedsRefresh(b.now)
+		if pinFreezeOf(stored.Override) == f && !needsRefresh {
+			return nil
+		}
+		_, err := b.create(Override{
+			Key:     pinFreezeKey(),
+			Revoked: true,
+			Actor:   SystemActor,
+			Extra:   map[string]string{"cause": string(f.Cause), "since": f.Since.Format(time.RFC3339Nano)},
+		})
+		return err
+	})
+	return err
+}
+
+// ReplacedPins is what a restore keeps from the database that it replaces: the TCPService records, and the pins of the
+// services that have one copy. The zero value is empty.
+type ReplacedPins struct{ records []Override }
+
+// openOffline opens the Store of a server that is not running. That server applies its own limit when it starts.
+func openOffline(db database.Transactor) (*Store, error) {
+	return NewStore(db, Options{MaxActive: math.MaxInt32 / 2})
+}
+
+// ReadReplacedPins returns the pins in db, as far as they can be read. It may write to db.
+func ReadReplacedPins(db database.Transactor) (pins ReplacedPins) {
+	s, err := openOffline(db)
+	if err != nil {
+		return pins
+	}
+	for r := range s.records.Values() {
+		isChosenCopy := r.Kind() == KindList && (r.IsAutomaticPin() || s.hasPinnedCopy(r.Service))
+		if isChosenCopy || r.isTCPService() {
+			pins.records = append(pins.records, r.Override)
+		}
+	}
+	return pins
+}
+
+// hasPinnedCopy needs no lock, because only one goroutine uses an offline Store.
+func (s *Store) hasPinnedCopy(service string) bool {
+	return tcpServiceOf(s.records.Get(tcpServiceKey(service)).Override).Choice == CopyPinned
+}
+
+// MarkRestored prepares a database from a backup. It adds the replaced pins, and forbids automatic pins.
+//
+// If the backup has a pinned copy, the replaced database can have moved that pin only by an operator's command. An automatic
+// pin there was written after a loss of data, perhaps for the wrong copy, and is not kept.
+func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) error {
+	s, err := openOffline(db)
+	if err != nil {
+		return err
+	}
+	var kept []Override
+	for _, o := range replaced.records {
+		isUninformedPin := o.IsAutomaticPin() && s.hasPinnedCopy(o.Service)
+		isUninformedRecord := o.isTCPService() && s.hasPinnedCopy(tcpServiceOf(o).Name)
+		if !isUninformedPin && !isUninformedRecord {
+			kept = append(kept, o)
+		}
+	}
+	if _, err := s.Merge(kept); err != nil {
+		return fmt.Errorf("keep the pins of the current database: %w", err)
+	}
+	return s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})
+}

@@ -1,0 +1,162 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// firstPinGracePeriod is how long a first copy may wait for its automatic pin before that is a problem.
+const firstPinGracePeriod = 15 * time.Second
+
+// checkCopies reports the TCP services that need an operator's decision. No finding suggests a command that moves
+// connections, because rollcall cannot know which copy has the data.
+func (s *statusBuilder) checkCopies(in Input) {
+	notes, awaitsDismissal := 0, false
+	for i := range in.Snapshot.Services {
+		svc := &in.Snapshot.Services[i]
+		if svc.TCP == nil && svc.SingleCopy == nil {
+			continue
+		}
+		copies := svc.RunningCopies()
+		isUndeclared := svc.SingleCopy == nil && svc.Mode == override.Auto && isForwarded(in, svc) && in.Snapshot.MayBeDatabase(svc)
+		switch {
+		case len(copies) == 0:
+		case svc.AwaitsPin():
+			s.checkMissingPin(in, svc, copies)
+			awaitsDismissal = awaitsDismissal || isUnchosen(svc)
+		case svc.SingleCopy != nil:
+			s.checkOtherCopies(in, svc, copies)
+		case isUndeclared && isUnchosen(svc):
+			awaitsDismissal = true
+		case isUndeclared && mayDeclareTCP(in, svc):
+			s.askForProtocol(svc, copies, &notes)
+		}
+	}
+	if awaitsDismissal {
+		s.checkPinFreeze(in)
+	}
+}
+
+// isUnchosen reports whether svc gets an automatic pin as soon as the EDS servers may write one.
+func isUnchosen(svc *registry.Service) bool {
+	return svc.Mode == override.Auto && (svc.TCP == nil || svc.TCP.Choice == override.CopyUnchosen)
+}
+
+func isForwarded(in Input, svc *registry.Service) bool {
+	return slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return slices.Contains(e.TCPServices, svc.Name) })
+}
+
+// mayDeclareTCP reports whether all EDS servers, and the agents of the service's containers, accept the TCP protocols.
+func mayDeclareTCP(in Input, svc *registry.Service) bool {
+	hasOldAgent := func(ep *registry.Endpoint) bool {
+		m, known := in.Snapshot.Member(ep.ID)
+		return known && m.Registered.Watched && m.LocalCheck == "" && !fleet.IsTCP(m.Protocol)
+	}
+	return !slices.ContainsFunc(in.Servers, observed.Server.RejectsTCPProtocols) && !slices.ContainsFunc(svc.RunningCopies(), hasOldAgent)
+}
+
+// copiesFinding returns a finding about the given copies, which began when the last of them started.
+func copiesFinding(svc *registry.Service, copies []*registry.Endpoint, text string) client.Finding {
+	newest := slices.MaxFunc(copies, func(a, b *registry.Endpoint) int { return a.Started.Compare(b.Started) })
+	return client.Finding{
+		Service: svc.Name,
+		Since:   newest.Started,
+		Text:    fmt.Sprintf("%s: %s (see %s)", svc.Name, text, finding.Runbook(finding.KindCopies)),
+		Command: "rollcall hosts " + shellQuote(svc.Name),
+	}
+}
+
+func nameCopies(copies []*registry.Endpoint) string {
+	var names []string
+	for _, ep := range copies {
+		names = append(names, sanitize.Clean(ep.CopyName()))
+	}
+	return joinFirst(maxListedPerKind, slices.Compact(names))
+}
+
+const adviceForPool = "if the copies are interchangeable, give the service the protocol tcp-pool"
+
+// checkOtherCopies reports the running copies that the pin leaves out. While the pinned copy is down, the advice for a pool
+// would hand them its connections.
+func (s *statusBuilder) checkOtherCopies(in Input, svc *registry.Service, copies []*registry.Endpoint) {
+	others := slices.DeleteFunc(copies, func(ep *registry.Endpoint) bool { return !svc.IsOutsidePin(ep) })
+	if len(others) == 0 {
+		return
+	}
+	pinned := sanitize.Clean(svc.SingleCopy.Pin.Name())
+	text := fmt.Sprintf("the second copy %s gets no connections, because its data may differ from that of %s; "+
+		"stop it, or give it another service name", nameCopies(others), pinned)
+	switch {
+	case !isServing(svc):
+		text = joinClauses(text, "bring "+pinned+" back into service")
+	case mayDeclareTCP(in, svc):
+		text = joinClauses(text, adviceForPool)
+	}
+	s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, others, text)))
+}
+
+// checkMissingPin reports why none of the running copies is pinned.
+func (s *statusBuilder) checkMissingPin(in Input, svc *registry.Service, copies []*registry.Endpoint) {
+	const choose = "stop every copy but the one that has the data, and choose that one with `rollcall pin`"
+	hasWaited := func(ep *registry.Endpoint) bool { return ep.IsHealthy() && in.Now.Sub(ep.Since) >= firstPinGracePeriod }
+	var why string
+	switch {
+	case svc.Mode != override.Auto:
+		why = "its manual list is not a pin to one copy; " + choose
+	case !isUnchosen(svc) && svc.TCP.Choice == override.CopyPinned:
+		why = "its pin was removed; " + choose
+	case !isUnchosen(svc):
+		why = joinClauses("it has had several copies", choose, adviceForPool)
+	case in.PinFreeze.IsActive():
+		why = "a restore or a loss of data may have removed its pin; " + choose
+	case slices.ContainsFunc(copies, hasWaited):
+		why = "its first copy is pinned only while all EDS servers respond; if you cannot wait, " + choose
+	default:
+		return
+	}
+	text := fmt.Sprintf("no copy gets connections (running: %s), because %s", nameCopies(copies), why)
+	s.addProblem(finding.KindCopies, copiesFinding(svc, copies, text))
+}
+
+// askForProtocol reports a forwarded service that has no pin and will get none. That is only a note while it has one copy.
+func (s *statusBuilder) askForProtocol(svc *registry.Service, copies []*registry.Endpoint, notes *int) {
+	const advice = "give it the protocol tcp-pool if its copies are interchangeable, or tcp if only one may get connections"
+	if len(copies) > 1 {
+		text := "TCP connections are divided among " + nameCopies(copies) + ", which would split the data of a database; " + advice
+		s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, copies, text)))
+		return
+	}
+	*notes++
+	text := "a second copy would get a share of its TCP connections; " + advice
+	s.addNote(*notes, finding.KindCopies, copiesFinding(svc, copies, text))
+}
+
+// checkPinFreeze gives operators something to dismiss if this server does not report the cause of the freeze itself. A fleet
+// without a CA has no other report of a restore.
+func (s *statusBuilder) checkPinFreeze(in Input) {
+	kind, cause := finding.KindRestored, "an EDS server's data was restored from a backup"
+	isReported := in.Restore != nil
+	if in.PinFreeze.Cause == override.FrozenByDataLoss {
+		kind, cause = finding.KindDataLost, "an EDS server has lost its data"
+		isReported = !in.DataLostSince.IsZero()
+	}
+	if !in.PinFreeze.IsActive() || isReported {
+		return
+	}
+	s.addProblem(kind, dismissible(kind, client.Finding{
+		Text: cause + ", so no TCP service is pinned to its first copy; before you dismiss this, make sure that the " +
+			"running copy of each is the one that has the data",
+		Since:   in.PinFreeze.Since,
+		Command: "rollcall services",
+	}))
+}
