@@ -65,6 +65,11 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 		Routes:   routes,
 		Protocol: opts.protocol,
 		Settings: settings,
+
+		LocalCheck: opts.localCheck,
+	}
+	if opts.checkMember(m) != nil {
+		m.LocalCheck = ""
 	}
 	return m, opts.checkMember(m)
 }
