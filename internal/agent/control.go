@@ -63,6 +63,7 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 	mux.HandleFunc("DELETE /drain/{container}", c.handleUndrain)
 	mux.HandleFunc("GET /status", c.handleStatus)
 	mux.HandleFunc("GET /containers/{container}", c.handleContainerStatus)
+	mux.HandleFunc("GET /service", c.handleServiceStatus)
 	server := &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: controlIOTimeout,

@@ -8,5 +8,5 @@ import (
 
 // `rollcall stop` and the agent may be of different versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Progress{}, Status{}, ContainerStatus{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Progress{}, Status{}, ContainerStatus{}, ServiceStatus{})
 }

@@ -9,5 +9,5 @@ import (
 // Agents and EDS servers of different versions exchange these messages.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON, Entry{}, Reply{},
-		MachineReport{}, UnservedContainer{}, Rollout{})
+		MachineReport{}, UnservedContainer{}, Rollout{}, ServiceState{})
 }

@@ -142,6 +142,9 @@ func ofSeveralCopies(hazards []hazard) string {
 // ofPredecessors returns the hazards of the containers that must stop. Advice never removes an unrelated container, such as
 // a backup job, if the application's own container is known.
 func ofPredecessors(hazards []hazard) []hazard {
+	if len(hazards) == 0 {
+		return nil
+	}
 	first := hazards[0].container
 	return slices.DeleteFunc(slices.Clone(hazards), func(h hazard) bool {
 		isUnrelated := h.kind == sharedWithOther && h.container.ID != first.ID && h.container.Running
