@@ -82,15 +82,24 @@ func TestReleaseNoUpdateCommandLosesARowOfPostgreSQL(t *testing.T) {
 		}
 		t.Logf("after %s, all %d confirmed rows are stored", update, len(want))
 	}
+	// Envoy forwards the service, so it is pinned to the name of its first container.
+	movePinToCurrent := func() {
+		f.AwaitOutput(fleetServer, "rollcall hosts db -o json", f.Sh(`docker inspect --format "{{slice .Name 1}}" `+current))
+		f.AwaitOutput(fleetServer, "rollcall pin db "+f.Sh(`docker inspect --format "{{slice .Name 1}}" `+current)+" --yes", "db")
+	}
 	followAdvice := func(variables, command string) {
 		t.Helper()
 		output := f.ShExit(2, variables+" "+command)
 		t.Log(output)
 		harness.AssertContains(t, output, "nothing was changed")
 		f.Sh("export " + variables + "; " + regexp.MustCompile(`run: (.*)`).FindStringSubmatch(output)[1])
+		if strings.Contains(output, "The pin follows") {
+			movePinToCurrent()
+		}
 		assertNoRowLost("the advice of " + command)
 	}
 	assertNoRowLost("the first start")
+	f.AwaitOutput(fleetServer, "rollcall overrides", "first copy")
 
 	// The data is in an anonymous volume, and keeps that name from then on.
 	followAdvice("TAG=2", "rollcall replace db -- "+run+"my/pg:2")

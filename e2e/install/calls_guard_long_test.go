@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/pebble"
+	"github.com/rollcall-fleet/rollcall/internal/calls"
 )
 
 // This file has the steps of TestLongServicesCallEachOtherByName that concern the firewall rules.
@@ -25,11 +26,11 @@ const (
 var neighbours = []string{lanNeighbour, directNeighbour, bridgedNeighbour}
 
 func (f callsFleet) connectNeighbours() {
-	f.Script(lanNeighbour, "ip route add 169.254.80.80/31 via "+f.worker.host)
+	f.Script(lanNeighbour, "ip route add 169.254.80.0/20 via "+f.worker.host)
 	for i, neighbour := range []string{directNeighbour, bridgedNeighbour} {
 		f.Script(neighbour, fmt.Sprintf(`ip link add eth1 type veth peer name eth%d netns %s
 			ip address add 172.30.%[1]d.2/24 dev eth1; ip link set eth1 up
-			ip route add 169.254.80.80/31 via 172.30.%[1]d.1`, i+1, f.Network.Namespace(f.Index[f.worker.host])))
+			ip route add 169.254.80.0/20 via 172.30.%[1]d.1`, i+1, f.Network.Namespace(f.Index[f.worker.host])))
 	}
 	f.worker.sh(`ip address add 172.30.1.1/24 dev eth1; ip link set eth1 up
 		ip link add br-ex type bridge; ip link set eth2 master br-ex up
@@ -39,9 +40,10 @@ func (f callsFleet) connectNeighbours() {
 // assertNeighboursAreDropped requires a timeout, because even a refusal would show that a packet got through.
 func (f callsFleet) assertNeighboursAreDropped(when string) {
 	f.worker.awaitSuccess(callCart)
+	cacheAddress := calls.AddressOf("cache").String() + ":6379"
 	var dialing sync.WaitGroup
 	for _, neighbour := range neighbours {
-		for _, address := range []string{"169.254.80.80:80", "169.254.80.80:18080", "169.254.80.81:6379"} {
+		for _, address := range []string{"169.254.80.80:80", "169.254.80.80:18080", "169.254.80.81:6379", calls.TCPListener, cacheAddress} {
 			dialing.Go(func() {
 				ctx, cancel := context.WithTimeout(f.T.Context(), time.Second)
 				defer cancel()
@@ -115,6 +117,7 @@ func (f callsFleet) allowInUFW() {
 	output := m.mentions("rollcall init --calls", "ufw is active", "169.254.80.81 port 6379")
 	m.sh(strings.Join(regexp.MustCompile(`ufw allow .*`).FindAllString(output, -1), "\n"))
 	m.sh(callCartFromContainer)
+	m.mentions("docker run --rm my/curl curl -sS -m 10 http://"+calls.AddressOf("cache").String()+":6379/ || echo exit code $?", "exit code 52") // Redis hangs up.
 	f.assertNeighboursAreDropped("with ufw's rules")
 	m.sh("ufw disable; systemctl restart nftables")
 	f.assertNeighboursAreDropped("after a reload of the firewall")

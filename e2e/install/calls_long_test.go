@@ -100,7 +100,7 @@ func (f callsFleet) joinWorker(flags string) {
 
 func (m *rentedMachine) assertCallsAreOff() {
 	m.fleet.T.Helper()
-	const list = "(ip address; ss -Hltn; nft list tables; ls /etc/systemd/system/*.wants)"
+	const list = "(ip address; ip route; ss -Hltn; nft list tables; ls /etc/systemd/system/*.wants)"
 	if left := m.sh(list + " | grep -E '169.254.80|table .* rollcall|rollcall-calls' || true"); left != "" {
 		m.fleet.T.Errorf("calls should be off on %s, but it has:\n%s", m.host, left)
 	}
@@ -176,6 +176,9 @@ func (f callsFleet) runExample() {
 	f.worker.mentions(callSite+" -H 'Host: cart'", " 421")
 	f.worker.mentions("curl -sSi -H 'Host: cart' http://10.0.0.5/", " 308")
 	f.worker.sh("cd api; rollcall replace api --compose --settle 100ms")
+
+	f.worker.sh("echo 'tcp: [169.254.80.81:6379=cache]' >>/etc/rollcall/calls/envoy.yaml; systemctl reload rollcall-calls")
+	f.worker.awaitSuccess("redis-cli -h 169.254.80.81 ping | grep NOAUTH")
 
 	// A database on an unguarded address is refused, and the running Envoy carries on.
 	f.worker.sh("cd /etc/rollcall/calls; sed -i.good s/169.254.80.81/0.0.0.0/ envoy.yaml; ! systemctl reload rollcall-calls")

@@ -7,10 +7,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
@@ -114,15 +116,48 @@ func TestReleaseMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 	}))
 }
 
-func TestReleaseMariaDBBlocksTCPChecksUnlessItHasNoHostCache(t *testing.T) {
+func TestReleaseNoCheckMakesMariaDBBlockAMachine(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
 	db.administer(docs.CodeBlockWith(t, docs.ApplicationsReference, "sql", "CREATE USER"))
 	const login = "mariadb --no-defaults --host=10.0.0.9 --user=rollcall --password=PASSWORD -e 'SELECT 1'"
-	db.checkLikeTCP()
+	db.checkLikeTCP() // This is the control.
 	harness.AssertContains(t, harness.AwaitExit(t, m.StartOn(edsMachine, login), 1), "is blocked")
-	db.administer("SET GLOBAL host_cache_size = 0")
-	db.checkLikeTCP()
-	harness.AwaitExit(t, m.StartOn(edsMachine, login), 0)
+
+	api := m.API(edsMachine)
+	server := m.StartOn(edsMachine, m.ManualCommand("rollcall eds --allow-address")+" --consul")
+	must.NoError(t, server.Await(harness.Context(t), api.Ready))
+	const register = "rollcall register --service db --address 10.0.0.9:3306 --health-interval 100ms"
+	const registerWithConsul = `curl -sSf --noproxy '*' -X PUT 127.0.0.1:8080/v1/agent/service/register ` +
+		`-d '{"Name":"db","Address":"10.0.0.9","Port":3306,"Check":{"TCP":"10.0.0.9:3306","Interval":"1s"}}'; sleep 600`
+	for _, command := range []string{register, register + " --health /mistaken", registerWithConsul} {
+		db.administer("FLUSH HOSTS")
+		before := db.countConnectionAttempts()
+		registrar := m.StartOn(edsMachine, command)
+		must.NoError(t, registrar.Await(harness.ContextFor(t, 3*harness.Timeout), func(context.Context) error {
+			if n := db.countConnectionAttempts() - before; n < 3*maxConnectErrors {
+				return fmt.Errorf("there have been %d checks", n)
+			}
+			return nil
+		}))
+		if !strings.Contains(command, "mistaken") {
+			must.NoError(t, registrar.Await(harness.Context(t), func(ctx context.Context) error {
+				s, err := api.Service(ctx, "db")
+				if err == nil && !slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Served }) {
+					err = fmt.Errorf("the database is not served: %+v", s.Hosts)
+				}
+				return err
+			}))
+		}
+		harness.AwaitExit(t, m.StartOn(edsMachine, login), 0)
+		harness.KillGroup(registrar)
+	}
+}
+
+// countConnectionAttempts returns how many TCP connections the database's machine has answered or accepted. A knock ends with
+// a reset, which the kernel counts as a failed attempt.
+func (db mariaDB) countConnectionAttempts() int {
+	const script = `awk '/^Tcp: [0-9]/ { print $7 + $8 }' /proc/net/snmp`
+	return must.Get(strconv.Atoi(strings.TrimSpace(db.Script(mariaDBMachine, script))))(db.T)
 }

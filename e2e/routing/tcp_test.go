@@ -75,14 +75,21 @@ type redisInstance struct {
 }
 
 func startRedis(h *harness.Fleet) *redisInstance {
+	h.T.Helper()
+	port := strconv.Itoa(harness.FreePort(h.T))
+	command := docs.CommandsStarting(h.T, docs.RoutingPage, "rollcall run --service cache")[0]
+	return startRedisWith(h, port, strings.ReplaceAll(command, "7001", port))
+}
+
+// startRedisWith runs a command that starts Redis at the given port.
+func startRedisWith(h *harness.Fleet, port, command string) *redisInstance {
 	t := h.T
 	t.Helper()
 	must.Get(exec.LookPath("redis-server"))(t) // scripts/fetch/system-packages.sh installs it.
-	port, dir := strconv.Itoa(harness.FreePort(t)), t.TempDir()
-	command := docs.CommandsStarting(t, docs.RoutingPage, "rollcall run --service cache")[0]
+	dir := t.TempDir()
 	r := &redisInstance{addr: "127.0.0.1:" + port}
 	r.wrapper = must.Get(localfleet.Start(localfleet.Command{
-		Name: "redis", Path: harness.Binary, Args: strings.Fields(strings.ReplaceAll(command, "7001", port))[1:],
+		Name: "redis", Path: harness.Binary, Args: strings.Fields(command)[1:],
 		Dir: dir, LogFile: filepath.Join(dir, "log"),
 		// Redis 7.2 and later exit if the environment names a locale that is not installed.
 		Env: []string{"LC_ALL=C", "ROLLCALL_JOIN=" + h.Addresses.Gossip, "ROLLCALL_FLEET=" + h.Pool},
