@@ -1,5 +1,5 @@
 const says = (node) => (node?.innerText ?? '').replace(/\s+/g, ' ').trim()
-const front = () => document.querySelector('dialog[open]') ?? document.body
+const front = () => document.querySelector('dialog[open]') ?? document.body ?? document // There is no body while a page loads.
 const name = (node) => node.getAttribute('aria-label') ?? says(node)
 
 // click reports whether there was something of this name that a person could click.
@@ -21,13 +21,23 @@ const hit = (node) => {
   return true
 }
 
-const fill = (label, value) => {
+const fieldOf = (label) => {
   const owner = [...front().querySelectorAll('label, [aria-label]')].find((node) => name(node).startsWith(label))
-  const field = owner?.matches('input') ? owner : owner?.querySelector('input, select, textarea')
+  return owner?.matches('input') ? owner : owner?.querySelector('input, select, textarea')
+}
+
+const fill = (label, value) => {
+  const field = fieldOf(label)
   if (!field) return false
   field.focus()
   field.value = value
   field.dispatchEvent(new Event('input', { bubbles: true }))
   field.dispatchEvent(new Event('change', { bubbles: true }))
   return true
+}
+
+// isInView reports whether a person can see a node without scrolling.
+const isInView = (node) => {
+  const { left, top, width, height } = node.getBoundingClientRect()
+  return node.contains(document.elementFromPoint(left + width / 2, top + height / 2))
 }

@@ -110,7 +110,13 @@ func TestEveryConsoleActionTakesEffect(t *testing.T) {
 	for _, u := range []*localfleet.Upstream{a, b} {
 		must.NoError(t, u.Signal(syscall.SIGSTOP))
 	}
+	c.AwaitText("the guard has kept 2 of 3")
 	c.Click("", "Release the guard")
+	c.AwaitText("2 of 3 endpoints will be taken out of service")
+	c.Fill("Reason", "rack is off")
+	c.Click("", "Release")
+	c.AwaitText("1 of 1 Envoy acknowledged")
+	h.AwaitWords("rack is off", "audit")
 	h.Eventually("envoy lets go of them", func(ctx context.Context) error {
 		healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && len(healthy) != 1 {

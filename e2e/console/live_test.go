@@ -106,10 +106,10 @@ func TestSecondOperatorAtTheConsoleLearnsOfTheFirst(t *testing.T) {
 	c.Fill("Service, or several", "myservice")
 	set("new")
 	c.Click("", "Save")
-	c.AwaitText("ann has set an override: shop routed to myservice (new). Close this dialog and review")
+	c.AwaitText("ann has set an override: shop routed to myservice (new). This route exists")
 	c.Click("", "Close")
 	c.Click("shop", "Edit")
-	c.AwaitText("Set a route ✕ Host, or host and path")
+	c.AwaitText("Your change replaces it.")
 	set("newer")
 	c.Click("", "Save")
 	c.AwaitText("ann has set an override: shop routed to myservice (newer). Close this dialog and review")
@@ -135,6 +135,7 @@ func TestConsoleAsksBeforeNoEndpointIsLeft(t *testing.T) {
 	c.Click("", "Pin or add endpoints")
 	c.AwaitText("Endpoints (one ip:port per line)") // the table behind it has the same name
 	c.Fill("Endpoints (one", "")
+	c.AwaitText("No endpoints will remain")
 	c.Click("", "Save")
 	c.AwaitConfirmation("myservice would have no endpoints in service")
 	c.Click("", "Close")
@@ -142,7 +143,7 @@ func TestConsoleAsksBeforeNoEndpointIsLeft(t *testing.T) {
 	c.Click(localfleet.LoopbackAddr(a.Port), "Change")
 	c.Click("Action", "Weight")
 	c.Fill("Weight (1", "")
-	c.AwaitText("load_balancing_weight is 0: want 1 to 65535")
+	c.AwaitText("Enter a whole number from 1 to 65535")
 	c.Click("", "Weight")
 	c.Click("", "Close")
 
@@ -215,7 +216,7 @@ func TestConsoleAsksForAToken(t *testing.T) {
 	c.AwaitText("This EDS server requires authentication")
 }
 
-// The bar of a change fills as Envoys acknowledge it, and names the one that hangs.
+// A dialog names the Envoy that hangs, and shows its result once the EDS server has responded.
 func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
@@ -231,7 +232,7 @@ func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	c.AwaitText("1 of 2 endpoints")
 	must.NoError(t, syscall.Kill(second, syscall.SIGSTOP)) // This comes as late as possible, because the EDS server disconnects a hung Envoy after a while.
 	c.Click("", "Drain")
-	c.AwaitText("1 of 2 Envoys acknowledged Waiting for: edge-7")
+	c.AwaitText("The EDS server has not responded yet. Waiting for: edge-7")
 	must.NoError(t, syscall.Kill(second, syscall.SIGCONT))
 	c.AwaitText("2 of 2 Envoys acknowledged ✓ No Envoy sends new requests to these endpoints")
 	c.AssertNoProblems()

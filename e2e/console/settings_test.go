@@ -28,7 +28,7 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.Visit("#/services/myservice")
 	c.Click("", "Settings")
 	c.Fill("request-timeout", "soon")
-	c.AwaitText(`request_timeout "soon" is not valid`)
+	c.AwaitText(`request-timeout "soon" is not valid`)
 	c.Fill("request-timeout", "2m")
 	c.AwaitText("1 of 1 endpoint will be in service")
 	c.Submit("Save")

@@ -77,14 +77,37 @@ func (c Tab) AwaitConfirmation(text string) {
 	must.NoError(c.T, c.Page.Until(harness.Context(c.T), script))
 }
 
-// Submit submits a dialog, and closes it once the change has been sent. It first waits for the dialog, because the page
+// Submit submits a dialog, and closes it once it shows a result. It first waits for the dialog, because the page
 // behind it can have a button of the same name, and for the preview, which would fail if the change overtook it.
 func (c Tab) Submit(name string) {
 	c.T.Helper()
-	must.NoError(c.T, c.Page.Until(harness.Context(c.T),
-		"front() !== document.body && !says(front()).includes('Calculating the effect')"))
+	c.AwaitPreview()
 	c.Click("", name)
-	must.NoError(c.T, c.Page.Until(harness.Context(c.T), "press('dialog .buttons [autofocus]')"))
+	c.Until("press('dialog .buttons [autofocus]')")
+	c.Until("!document.querySelector('dialog')")
+}
+
+// AwaitPreview waits until a dialog has loaded, and shows the effect of the latest input.
+func (c Tab) AwaitPreview() {
+	c.T.Helper()
+	must.Get(browser.Eval[bool](c.Page, "new Promise((done) => requestAnimationFrame(() => done(true)))"))(c.T)
+	c.Until("front().matches('dialog:has(form)') && !says(front()).includes('Calculating the effect')")
+}
+
+// Until waits until a JavaScript expression is true.
+func (c Tab) Until(js string) {
+	c.T.Helper()
+	must.NoError(c.T, c.Page.Until(harness.Context(c.T), js))
+}
+
+// AssertNoScriptErrors is like AssertNoProblems, for a test in which the EDS server refuses requests or is away.
+func (c Tab) AssertNoScriptErrors() {
+	c.T.Helper()
+	for _, complaint := range c.Page.TakeProblems("") {
+		if !strings.HasPrefix(complaint, "Failed to load resource") {
+			c.T.Errorf("the page complained: %s", complaint)
+		}
+	}
 }
 
 // AssertNoProblems checks that the browser has recorded no problem with the page, except for the given paths.

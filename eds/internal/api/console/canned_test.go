@@ -75,6 +75,7 @@ func (c *canned) answer(w http.ResponseWriter, r *http.Request) {
 		v, ok = c.answers[strings.TrimPrefix(r.URL.Path, "/")]
 	}
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("ETag", `"1"`)
 	if !ok {
 		w.WriteHeader(http.StatusNotFound)
 		v = object{"detail": r.RequestURI + " is unknown"}

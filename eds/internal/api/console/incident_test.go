@@ -7,7 +7,7 @@ import (
 
 func failingHost(ip string, perSecond float64) object {
 	host := withField(hostWithRate(ip, perSecond), "state", "lying")
-	host["failing"] = "100% of attempts fail"
+	host["condition"], host["failing"] = "failing", "100% of attempts fail"
 	return withField(host, "cause", "all requests to it fail while its health check passes")
 }
 

@@ -26,7 +26,7 @@ func openSplitShop(t *testing.T, ramp object, problems []object, hosts ...object
 
 func TestServicePageHasOneBannerForASplit(t *testing.T) {
 	t.Parallel()
-	old, canary := shopHost("10.0.0.7", "2"), withField(shopHost("10.0.0.8", "3"), "served", false)
+	old, canary := shopHost("10.0.0.7", "2"), withField(withField(shopHost("10.0.0.8", "3"), "served", false), "condition", "out")
 	automatic := object{"state": "back", "actor": "rollcall", "reason": "9 of 20 requests failed"}
 	byHand := object{"state": "back", "actor": "bob"}
 	problems := []object{
@@ -49,7 +49,7 @@ func TestServicePageHasOneBannerForASplit(t *testing.T) {
 		c.awaitTexts("main :is(.banner, .trouble)", want)
 	}
 
-	down := withField(withField(shopHost("10.0.0.9", "2"), "served", false), "state", "dead")
+	down := downHost(shopHost("10.0.0.9", "2"), "dead")
 	failing := withField(old, "load", object{"requests_per_second": 10, "failed_per_second": 5, "in_flight": 0})
 	openSplitShop(t, automatic, problems, failing, down, canary).awaitTexts(".trouble b", "one is down | attempts fail")
 }
@@ -65,23 +65,12 @@ func TestServicePageSaysThatARampHasNothingToRollBackTo(t *testing.T) {
 	waiting := object{"state": "running", "step": 1, "of": 2, "waiting": "9 of 20 requests failed"}
 	c := openSplitShop(t, waiting, nil, shopHost("10.0.0.8", "3"))
 	c.shows("step 1 of 2 · waiting for a healthy endpoint to roll back to: 9 of 20 requests failed")
-	c.until("click('', 'Roll back')")
-	c.shows("No other endpoint is available, so every request to this service will fail")
 }
 
-func TestRollbackDialogWarnsIfTheOldVersionIsShuttingDown(t *testing.T) {
+func TestServicePageSaysThatARampsStepIsHeld(t *testing.T) {
 	t.Parallel()
-	const warning = "No other endpoint is available"
-	openDialog := func(oldState string) *canned {
-		old := shopHost("10.0.0.7", "2")
-		old["served"], old["cause_code"], old["state"] = false, "no_share", oldState
-		c := openSplitShop(t, object{"state": "done", "step": 2, "of": 2}, nil, old, shopHost("10.0.0.8", "3"))
-		c.until("click('', 'Roll back')")
-		c.shows("The ramp cannot be resumed afterwards")
-		return c
-	}
-	openDialog("healthy").until("!document.querySelector('dialog').innerText.includes('" + warning + "')")
-	openDialog("draining").shows(warning)
+	held := object{"state": "running", "step": 1, "of": 2, "held": true}
+	openSplitShop(t, held, nil, shopHost("10.0.0.8", "3")).shows("step 1 of 2 · the next step is due, but waits")
 }
 
 func TestListsOfOverridesSayWhichHaveNoEffect(t *testing.T) {

@@ -67,7 +67,7 @@ func TestTimeAxisStartsAtTheOldestEventOnTheActivityAndHistoryPages(t *testing.T
 	c := openShop(t, "#/activity", object{
 		"verdict":  emptyFleet(t)["verdict"],
 		"timeline": object{"marks": []object{{"at": at, "text": "drain zone=a"}}},
-		"history":  object{"history": []object{{"at": at, "kind": "endpoint", "host": "10.0.0.7:80", "state": "healthy", "served": true}}},
+		"history":  object{"history": []object{{"at": at, "kind": "endpoint", "host": "10.0.0.7:80", "state": "healthy", "condition": "up", "served": true}}},
 	}, shopHost("10.0.0.7", "1"))
 	c.until("document.querySelector('.swimlane-mark')?.style.left === '0%'")
 	c.open("#/services/shop?tab=history")

@@ -8,6 +8,11 @@ const foldIntroduction = () => ({
   },
 });
 
+document.documentElement.classList.toggle('dark-mode', matchMedia('(prefers-color-scheme: dark)').matches);
+
+// The console keeps its token for as long as the tab is open.
+const token = sessionStorage.getItem('rollcall-token');
+
 // validatorUrl null: the document is not sent to a public validator.
 window.ui = SwaggerUIBundle({
   url: 'openapi.yaml',
@@ -16,4 +21,5 @@ window.ui = SwaggerUIBundle({
   defaultModelsExpandDepth: -1,
   validatorUrl: null,
   plugins: [foldIntroduction],
+  onComplete: () => token && window.ui.preauthorizeApiKey('token', token),
 });

@@ -10,7 +10,7 @@ import { titleOf } from './lib/verdict.js'
 import { frame } from './screens/frame.js'
 
 // The parts of the state that screens need. A service alone is '=' and its name.
-const parts = { status: 'verdict', services: 'edsservice?limit=1000', overrides: 'overrides', members: 'members', clients: 'clients' }
+const parts = { status: 'verdict', services: 'edsservice?limit=1000', overrides: 'overrides', members: 'members' }
 
 // app is what screens get. They read it, and ask for changes through its functions.
 const app = {
@@ -24,6 +24,7 @@ const app = {
   ask,
   need,
   open: (dialog) => ((app.dialog = dialog), app.opened++, draw()),
+  outdated,
   close: () => ((app.dialog = null), draw()),
   draw,
   reload,
@@ -59,7 +60,7 @@ const answers = new Map()
  */
 function ask(path, every = 10_000, read = () => get(path)) {
   let a = answers.get(path)
-  if (!a) answers.set(path, (a = { at: -Infinity, took: 0 }))
+  if (!a) answers.set(path, (a = { at: -Infinity, took: 0, created: Date.now() }))
   a.used = Date.now()
   if (!a.loading && a.used - a.at > Math.max(a.stale ? 300 : every, Math.min(5 * a.took, every + 1500))) a.loading = answer(a, read)
   return a
@@ -73,12 +74,20 @@ async function answer(a, read) {
     const { value } = await read()
     Object.assign(a, { value, problem: undefined, status: 200, known: asked })
   } catch (err) {
-    refused(err, by)
+    if (!(err instanceof Problem)) reportError(err)
+    else if (err.status === 401 || a === answers.get(parts.status)) refused(err, by) // only the verdict is open to every role
     Object.assign(a, { problem: err.message, status: err.status })
   }
   Object.assign(a, { asked, at: Date.now(), took: Date.now() - asked, loading: undefined })
   if (a.stale) setTimeout(draw, 350)
   draw()
+}
+
+// outdated returns an answer that the screen shows, or lacks, although it has not been read for a while. A refusal is the screen's
+// to explain.
+function outdated() {
+  const isRefusal = ({ status }) => status >= 400 && status < 500 && status !== 429
+  return [...answers.values()].find((a) => a.problem && !isRefusal(a) && a.used >= app.now && app.now - (a.known ?? a.created) > 5000)
 }
 
 // need has a part of the state be read now, and again while a screen needs it.
@@ -114,8 +123,7 @@ function reload() {
 
 // refused asks for a token if the present one was refused: the answer to a request by an earlier one may come late.
 function refused(err, by = token.get()) {
-  if (!(err instanceof Problem)) throw err
-  if (err.status === 401 && by === token.get()) lock(err.message)
+  if ((err.status === 401 || err.status === 403) && by === token.get()) lock(err)
 }
 
 function heard(event) {
@@ -132,6 +140,7 @@ async function start() {
   following?.abort()
   const { signal } = (following = new AbortController())
   app.locked = false
+  app.denied = undefined
   answers.clear()
   await need('status').loading
   loadScreens()
@@ -159,9 +168,9 @@ async function loadScreens() {
   draw()
 }
 
-function lock(why) {
+function lock(problem) {
   following?.abort()
-  if (token.get()) app.denied = why // else there was nothing to deny yet
+  if (token.get() || problem.status === 403) app.denied = problem // else there was nothing to deny yet
   token.set('')
   app.locked = true
   draw()
@@ -173,6 +182,7 @@ addEventListener('hashchange', () => {
   if (was !== is.path.join('/')) { // what is chosen on a screen closes no dialog that was opened since
     answers.clear() // another screen reads what it shows
     app.dialog = null
+    scrollTo(0, 0)
   }
   app.problem = ''
   draw()

@@ -1,6 +1,6 @@
 // Tests of lib/health.js, lib/processes.js and lib/subjects.js, which run in a browser. run returns what failed.
 
-import { healthOfService, healthOfSite } from '../site/lib/health.js'
+import { failedRequests, healthOfService, healthOfSite } from '../site/lib/health.js'
 import { placesOf } from '../site/lib/machines.js'
 import { machinesOf } from '../site/lib/processes.js'
 import { linkToExplanation } from '../site/lib/subjects.js'
@@ -36,8 +36,8 @@ const tests = {
   },
   'a site is judged by its checks and by its service': (is) => {
     const health = (status, state) => describe(healthOfSite(status, { host: 'shop.example.org', services: ['shop'], state }))
-    is(health(statusWith({ kind: 'failing', service: 'shop' }), 'not_watched'), 'bad Failing')
-    is(health(statusWith({ kind: 'failing', service: 'cart' }, { kind: 'part', service: 'shop' }), 'up'), 'good Up')
+    is(health(statusWith({ kind: 'failing', service: 'shop', harm: 'errors' }), 'not_watched'), 'bad Failing')
+    is(health(statusWith({ kind: 'failing', service: 'cart', harm: 'errors' }, { kind: 'part', service: 'shop' }), 'up'), 'good Up')
     is(health(statusWith({ kind: 'site_down', name: 'shop.example.org' }), 'up'), 'bad Down')
     is(health(statusWith({ kind: 'site_certificate', name: 'shop.example.org' }), 'up'), 'held Certificate problem')
     is(health(statusWith({ kind: 'site_certificate', name: 'cart.example.org' }), 'up'), 'good Up')
@@ -47,12 +47,17 @@ const tests = {
     is(describe(healthOfSite(statusWith(), { host: 'shop.example.org', services: ['shop'], state: 'up' }, failing)), 'held Errors')
   },
   'a problem marks the services and sites that it affects': (is) => {
-    const login = statusWith({ kind: 'login_down', service: 'gate', affects: { services: ['shop'] } })
+    const login = statusWith({ kind: 'login_down', service: 'gate', harm: 'errors', affects: { services: ['shop'] } })
     const site = { host: 'shop.example.org', services: ['shop'], state: 'up' }
     is(describe(healthOfService(login, 'shop', { served: 2, of: 2 })), 'bad Failing')
     is(describe(healthOfService(login, 'cart', { served: 2, of: 2 })), 'good Healthy')
     is(describe(healthOfSite(login, site)), 'bad Failing')
     is(describe(healthOfSite(statusWith({ kind: 'address_down', affects: { sites: [site.host] } }), site)), 'held Partly down')
+  },
+  'unanswered requests count as failed sooner while the service has a problem': (is) => {
+    const callers = { requests: 240, server_errors: 0, unanswered: 38 }
+    is(failedRequests(statusWith(), 'shop', callers), 0)
+    is(failedRequests(statusWith({ kind: 'guard', service: 'shop' }), 'shop', callers), 38)
   },
   'a restarted process replaces its predecessor': (is) => {
     const members = [member('eds', 7946, 'alive'), member('eds', 7946, 'dead', 2), member('agent', 1, 'left'), member('agent', 2, 'alive')]
@@ -63,7 +68,7 @@ const tests = {
     is(describeMachines([joined('operator')], {}), 'web-1, unproven Idle')
   },
   'the verdict overrules a connection that is still open': (is) => {
-    const evidence = { clients: [{ node: 'edge', peer: '10.0.0.5:4000' }], problems: [{ kind: 'cut_off', name: 'edge@10.0.0.5' }] }
+    const evidence = { clients: [{ node: 'edge', peer: '10.0.0.5:4000' }], problems: [{ kind: 'cut_off', name: 'edge@10.0.0.5', machine: '10.0.0.5' }] }
     is(describeMachines([], evidence), '10.0.0.5, bad Down, envoy bad Not responding')
   },
   'a client on loopback runs on the machine of its EDS server': (is) => {
@@ -71,8 +76,7 @@ const tests = {
     is(describeMachines([joined('envoy')], { clients }), 'web-1, good Healthy, envoy good Running')
   },
   'a finding leads to the page of its subject': (is) => {
-    is(linkToExplanation({ kind: 'envoy', name: 'a@b@[fd00::7]:443' }), '#/machines/fd00%3A%3A7')
-    is(linkToExplanation({ kind: 'cut_off', name: 'edge@fd00::7' }), '#/machines/fd00%3A%3A7')
+    is(linkToExplanation({ kind: 'envoy', machine: 'fd00::7' }), '#/machines/fd00%3A%3A7')
     is(linkToExplanation({ kind: 'site_down', service: 'shop', name: 'shop.example.org' }), '#/sites?q=shop.example.org')
     is(linkToExplanation({ kind: 'site_down', name: 'https' }), '#/sites')
     is(linkToExplanation({ kind: 'zone', name: 'eu/a' }), '#/machines?q=a')

@@ -3,11 +3,11 @@
 import { drainQueries, healthOf, placesOf } from '../site/lib/machines.js'
 
 let port = 0
-const host = (ip, more) => ({ ip_address: ip, port: ++port, state: 'healthy', served: true, tags: {}, ...more })
+const host = (ip, more) => ({ ip_address: ip, port: ++port, state: 'healthy', condition: 'up', served: true, tags: {}, ...more })
 const container = (ip) => host(ip, { tags: { machine: 'web-1' } })
 const machine = (name, ip, day = 1, more = {}) => ({ name, ip_address: ip, until: `2026-01-0${day}T00:00:00Z`, ...more })
-const dead = { state: 'dead', served: false }
-const drained = { served: false, override: { state: 'drain' } }
+const dead = { state: 'dead', condition: 'down', served: false }
+const drained = { condition: 'out', served: false, override: { state: 'drain' } }
 const web1 = [machine('web-1', '10.0.0.7')]
 const group = (hosts, machines = web1, overrides = []) => placesOf([{ name: 'shop', hosts }], overrides, machines)
 const keys = (places) => places.map((p) => p.key).join()
@@ -48,9 +48,14 @@ const tests = {
     is(queries(container('10.0.0.7'), host('10.0.0.7')), '[{"ip":"10.0.0.7"}]')
     is(queries(container('10.9.0.2'), host('10.0.0.7')), '[{"ip":"10.0.0.7"},{"tag":"machine=web-1"}]')
   },
+  'a machine that has not joined is listed once, with its containers and its plain processes': (is) => {
+    const [place, ...others] = group([container('10.0.0.7'), host('10.0.0.7')], [])
+    is(`${place.key} ${place.hosts.size} ${others.length} ${JSON.stringify(drainQueries(place))}`, 'machine web-1 2 0 [{"ip":"10.0.0.7"}]')
+  },
   'a machine that is down differs from one that is partly down or drained': (is) => {
     const kind = (...states) => healthOf(group(states.map((state) => host('10.0.0.7', state)))[0]).kind
     is([kind({}, {}), kind({}, dead), kind(dead, dead), kind(drained, drained), kind({}, drained)].join(), 'good,held,bad,out,good')
+    is(kind({}, { condition: 'failing' }), 'held')
   },
 }
 

@@ -1,10 +1,9 @@
 // Tests of lib/state.js, which run in a browser. run returns what failed.
 
-import { apply, empty, linked, load, tally } from '../site/lib/state.js'
+import { apply, empty, linked, load, tally, xdsClients } from '../site/lib/state.js'
 import { consequence } from '../site/lib/change.js'
-import { aboutOf, conditionOf, failing, ofProcess, overrideOf, placeOf } from '../site/lib/words.js'
+import { aboutOf, failing, lookOf, ofProcess, overrideOf, placeOf } from '../site/lib/words.js'
 
-const words = await (await fetch(new URL('words.json', import.meta.url))).json() // also a test of cmd/internal/show
 const host = (port, more) => ({ ip_address: '10.0.0.1', port, id: 'id' + port, state: 'healthy', served: true, tags: { az: 'a' }, acked: { have: 1, of: 1 }, ...more })
 const web = load(load(empty, 'services', { web: { mode: 'auto', hosts: [host(1), host(2)] }, api: { mode: 'auto', hosts: [host(3)] } }), 'gone', new Set())
 const endpoint = (data) => ({ id: '1-1', kind: 'endpoint', data: { service: 'web', ip_address: '10.0.0.1', state: 'healthy', served: true, load_balancing_weight: 1, ...data } })
@@ -47,7 +46,7 @@ const tests = {
     is([{ host: '10.0.0.1:80' }, { host: '20261231-web@m1' }, { host: 'settings' }, { route: 'shop' }].some(ofProcess), false)
   },
   'programs that read Consul are no Envoys': (is) => {
-    is(load(empty, 'clients', { clients: [{ node: 'edge', transport: 'ads' }, { node: 'curl', transport: 'consul' }] }).clients.map((c) => c.node).join(), 'edge')
+    is(xdsClients({ clients: [{ node: 'edge', transport: 'ads' }, { node: 'curl', transport: 'consul' }] }).map((c) => c.node).join(), 'edge')
   },
   'overrides come, change and end': (is) => {
     const on = (state, change, more) => apply(state, { id: '', kind: 'override', data: { change, id: 'o1', service: 'web', ...more } }, 0)
@@ -84,11 +83,11 @@ const tests = {
     is(placeOf(host(1, { tags: { machine: 'web-1' } })), 'on web-1')
     is(placeOf(host(1, { tags: { machine: 'web-1', container: 'shop-1' } })), 'in shop-1 on web-1')
   },
-  'an endpoint is up, failing, down or out, with the reason beside it': (is) => {
-    for (const { word, ...endpoint } of words) is(`${JSON.stringify(endpoint)} ${conditionOf(endpoint).word}`, `${JSON.stringify(endpoint)} ${word}`)
-    is(conditionOf(host(1, { failing: '40% of attempts fail' })).reason, 'it answers its health check, but 40% of attempts fail')
-    is(conditionOf(host(1, { state: 'dead', served: false })).reason, 'its ports refuse connections')
-    is(conditionOf(host(1, { state: 'dead', served: false, override: { state: 'drain' } })).word, 'out')
+  'an endpoint has the condition that the server sent, and is not green without one': (is) => {
+    const look = (more) => Object.values(lookOf(host(1, more))).join(' ')
+    is(look({ condition: 'failing', cause: 'it answers', failing: '40% of attempts fail' }), 'failing ◐ it answers, but 40% of attempts fail held')
+    is(look({ condition: 'out', state: 'dead', cause: 'drained' }), 'out ⊘ drained out')
+    is(look({ cause: 'from 0.10.0' }), 'healthy ○ from 0.10.0 unproven')
   },
   'the latest 500 events are kept, without those of progress': (is) => {
     let state = web

@@ -32,7 +32,7 @@ const tests = {
     is(verdictOf(unread(well, true)).kind, 'old')
   },
   'all is not well while endpoints are down': (is) => {
-    const noted = load(live(load(empty, 'status', verdict([zone]))), 'status', verdict([], { notes: [zone] }))
+    const noted = load(live(load(empty, 'status', verdict([zone]))), 'status', verdict([], { notes: [zone], endpoints_down: true }))
     is(titleOf(noted), '! No problems, but some endpoints are down · rollcall')
     is(noted.news, 'No problems remain, but some endpoints are down')
   },

@@ -17,9 +17,11 @@ export const actor = {
 
 // Problem is an answer that says no, with the sentence of the server.
 export class Problem extends Error {
-  constructor(status, detail) {
+  // isFromProxy says that something between the browser and the EDS server has responded.
+  constructor(status, detail, isFromProxy = false) {
     super(detail)
     this.status = status
+    this.isFromProxy = isFromProxy
   }
 }
 
@@ -35,24 +37,32 @@ async function refusal(response) {
     const problem = JSON.parse(text)
     return new Problem(response.status, problem.detail ?? problem.title ?? response.statusText)
   } catch {
-    return new Problem(response.status, `the server responded with ${response.status} ${response.statusText}`)
+    const isSentence = response.headers.get('Content-Type')?.startsWith('text/plain') && text.trim() && text.length < 300
+    return new Problem(response.status, isSentence ? text.trim() : `the server responded with ${response.status} ${response.statusText}`, true)
   }
 }
 
 // reads ends the requests that only read. Those to a server whose machine is off would wait for minutes after it is back.
 let reads = new AbortController()
 
-// request returns the value and the ETag of an answer, or throws a Problem. match is an ETag: the
-// request is refused if something changed since.
+const requestTimeout = 30_000 // ms; longer than a write waits for the Envoys
+
+/**
+ * request returns the value and the ETag of an answer, or throws a Problem. Writes go through writes.js.
+ * @param {string} method
+ * @param {string} path
+ * @param {{ body?: object, match?: string, keepGroups?: boolean }} [options] - match is the ETag for If-Match
+ */
 export async function request(method, path, { body, match, keepGroups } = {}) {
   const more = { Accept: 'application/json' }
   if (body !== undefined) more['Content-Type'] = 'application/json'
   if (match) more['If-Match'] = match
   if (keepGroups) more['X-Rollcall-Keep-Groups'] = 'true'
   if (method !== 'GET' && actor.get()) more['X-Rollcall-Actor'] = encodeHeader(actor.get())
+  const signal = AbortSignal.any([AbortSignal.timeout(requestTimeout), ...(method === 'GET' ? [reads.signal] : [])])
   let response, text
   try {
-    response = await fetch(path, { method, headers: headers(more), body: body && JSON.stringify(body), signal: method === 'GET' ? reads.signal : undefined, cache: 'no-cache' })
+    response = await fetch(path, { method, headers: headers(more), body: body && JSON.stringify(body), signal, cache: 'no-cache' })
     if (!response.ok) throw await refusal(response)
     text = await response.text()
   } catch (err) {
@@ -64,8 +74,8 @@ export async function request(method, path, { body, match, keepGroups } = {}) {
   }
 }
 
-// encodeHeader leaves out what a header cannot carry.
-const encodeHeader = (text) => text.replaceAll(/[^\x20-\x7e]/g, '?')
+// encodeHeader returns the UTF-8 bytes of a text, because fetch sends each character of a header as one byte.
+const encodeHeader = (text) => String.fromCharCode(...new TextEncoder().encode(text.replaceAll(/\s/g, ' ')))
 
 // pathWith adds what is said to the query of a path.
 export function pathWith(path, query = {}) {

@@ -1,10 +1,10 @@
 // Groups endpoints by zone and by machine. A machine's name comes from its agent's tag, or from the list of machines that
 // have joined. The rules are those of `rollcall drain --machine`, in cmd/rollcall/operator/machineselector.go.
 
-import { addressOf, byName, conditionOf } from './words.js'
+import { addressOf, byName } from './words.js'
 
 /** @typedef {{ name: string, key?: string, joined: string, ip_address: string, role: string, until: string, revoked?: string, left?: string }} Machine */
-/** @typedef {{ ip_address: string, port: number, state: string, served: boolean, tags: Record<string, string> }} Host */
+/** @typedef {{ ip_address: string, port: number, state: string, condition?: string, served: boolean, tags: Record<string, string> }} Host */
 /** @typedef {{ id: string, until?: string, selector?: Record<string, string> }} Override */
 /**
  * A place is something that can be drained as a whole: a zone, a machine, or an IP address with no known machine.
@@ -12,7 +12,7 @@ import { addressOf, byName, conditionOf } from './words.js'
  * @property {string} key
  * @property {string} kind - one of kinds
  * @property {string} name
- * @property {string} [address] - the address of a joined machine
+ * @property {string} [address] - the address of a machine that has joined, or that runs plain processes
  * @property {Machine} [joined] - the record of a joined machine
  * @property {string} [replacedBy] - the name of the running machine that has replaced this dead one
  * @property {Map<string, Host>} hosts - by service and address
@@ -24,12 +24,14 @@ const kinds = ['zone', 'machine', 'address']
 
 /**
  * placesOf lists every machine that has joined, and every other place that has an endpoint or is drained.
- * @param {Iterable<{ name: string, hosts: Host[] }>} services
+ * @param {Iterable<{ name: string, hosts: Host[] }>} allServices
  * @param {Iterable<Override>} overrides
  * @param {Machine[]} machines
  * @returns {Place[]}
  */
-export function placesOf(services, overrides, machines) {
+export function placesOf(allServices, overrides, machines) {
+  const services = [...allServices]
+  const namesByAddress = namesOfSharedAddresses(services.flatMap(({ hosts }) => hosts))
   // Addresses are reused, so an address belongs to the machine whose certificate was issued last.
   const oldestFirst = machines.filter((m) => !m.revoked).sort((a, b) => Date.parse(a.until) - Date.parse(b.until))
   const owners = new Map(oldestFirst.map((m) => [m.ip_address, m]))
@@ -47,12 +49,13 @@ export function placesOf(services, overrides, machines) {
   }
   // A name that several machines share cannot tell them apart, so those are listed by address.
   /** @param {string} ip */
-  const joinedMachine = (ip) => {
-    const name = owners.get(ip)?.name
-    return name && uses.get(name) === 1 ? Object.assign(place('machine', name), { address: ip }) : undefined
+  const machineAt = (ip) => {
+    const name = owners.get(ip)?.name ?? namesByAddress.get(ip)
+    const isUnique = owners.has(ip) ? uses.get(name ?? '') === 1 : !uses.has(name ?? '')
+    return name && isUnique ? Object.assign(place('machine', name), { address: ip }) : undefined
   }
   for (const m of oldestFirst.filter((m) => !m.left)) {
-    if (owners.get(m.ip_address) === m) (joinedMachine(m.ip_address) ?? place('address', m.ip_address)).joined = m
+    if (owners.get(m.ip_address) === m) (machineAt(m.ip_address) ?? place('address', m.ip_address)).joined = m
     else if (!uses.has(m.name)) place('machine', m.name).joined = m // Its address now belongs to another machine.
   }
   for (const o of overrides) {
@@ -60,12 +63,14 @@ export function placesOf(services, overrides, machines) {
     if (Object.keys(o.selector ?? {}).length !== 1) continue
     if (zone) place('zone', zone).overrides.push(o)
     else if (machine) place('machine', machine).overrides.push(o)
-    else if (ip) (joinedMachine(ip) ?? place('address', ip)).overrides.push(o)
+    else if (ip) (machineAt(ip) ?? place('address', ip)).overrides.push(o)
   }
   for (const service of services) {
     for (const host of service.hosts) {
       const { az, machine } = host.tags
-      const byAddress = joinedMachine(host.ip_address) ?? (!machine && place('address', host.ip_address))
+      // The drain of an address also covers the containers there.
+      const isListed = !machine || namesByAddress.has(host.ip_address)
+      const byAddress = machineAt(host.ip_address) ?? (isListed && place('address', host.ip_address))
       const key = `${service.name} ${addressOf(host)}`
       for (const p of [az && place('zone', az), machine && place('machine', machine), byAddress]) {
         if (!p) continue
@@ -76,6 +81,21 @@ export function placesOf(services, overrides, machines) {
   }
   markReplaced(places, machines)
   return [...places.values()].sort((a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind) || byName(a.name, b.name))
+}
+
+/**
+ * namesOfSharedAddresses returns the IP addresses that have both plain processes and an agent's endpoints. Each has the name
+ * of that agent's machine, or undefined if several agents use it.
+ * @param {Host[]} hosts
+ */
+function namesOfSharedAddresses(hosts) {
+  const plain = new Set(hosts.filter(({ tags }) => !tags.machine).map((host) => host.ip_address))
+  /** @type {Map<string, string | undefined>} */
+  const names = new Map()
+  for (const { ip_address: ip, tags: { machine } } of hosts) {
+    if (machine && plain.has(ip)) names.set(ip, !names.has(ip) || names.get(ip) === machine ? machine : undefined)
+  }
+  return names
 }
 
 /** @param {Machine} machine */
@@ -111,14 +131,15 @@ function markReplaced(places, machines) {
 
 /**
  * healthOf counts a place's endpoints, and chooses its CSS class. That is 'bad' if endpoints are down and none is in
- * service, 'held' if only some are down, 'out' if the whole place was taken out on purpose, and otherwise 'good'.
+ * service, 'held' if some are down or failing, 'out' if the whole place was taken out on purpose, and otherwise 'good'.
  * @param {Place} place
  */
 export function healthOf({ hosts, overrides }) {
   const all = [...hosts.values()]
   const served = all.filter((host) => host.served).length
   let kind = served === 0 || overrides.length > 0 ? 'out' : 'good'
-  if (all.some((host) => conditionOf(host).word === 'down')) kind = served === 0 ? 'bad' : 'held'
+  if (all.some((host) => host.condition === 'down')) kind = served === 0 ? 'bad' : 'held'
+  else if (kind === 'good' && all.some((host) => host.condition === 'failing')) kind = 'held'
   return { served, of: all.length, kind }
 }
 

@@ -2,7 +2,7 @@
 // servers, Envoys and agents separately, so they are matched to machines by name, or else by IP address.
 
 import { healthOf } from './machines.js'
-import { ipOf, machineOfFinding } from './subjects.js'
+import { ipOf } from './subjects.js'
 
 /** @typedef {import('./machines.js').Place} Place */
 /** @typedef {import('./types.js').Finding} Finding */
@@ -112,7 +112,7 @@ export function machinesOf(places, { members, clients, reports, sites, problems 
       machine.sites.push({ site, address })
     }
   }
-  for (const problem of problems) index.find(machineOfFinding(problem))?.problems.push(problem)
+  for (const problem of problems) index.find(problem.machine)?.problems.push(problem)
   for (const machine of index.machines) {
     addMissingProcesses(machine)
     applyProblems(machine)
@@ -157,10 +157,11 @@ function supersedes(member, other) {
  * @param {Evidence['reports']} reports
  */
 function addEnvoys(index, clients, reports) {
-  for (const { node, address, machine, running, problem, reported } of reports) {
+  for (const { node, address, machine, running, problem, reported, unconnected } of reports) {
     /** @type {Process} */
     const process = { role: 'envoy', name: node, kind: 'good', word: 'Running' }
     if (problem) Object.assign(process, { kind: 'bad', word: 'Failing', reason: problem })
+    else if (unconnected) Object.assign(process, { kind: 'bad', word: 'No EDS server' })
     else if (!running) Object.assign(process, { kind: 'held', word: 'Stopped', since: reported })
     index.findOrAdd(address, machine).processes.push(process)
   }

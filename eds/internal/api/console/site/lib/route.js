@@ -3,7 +3,16 @@
 // current reads the address: #/services/web?tab=history.
 export function current(hash = location.hash) {
   const [path, query = ''] = hash.replace(/^#/, '').split('?')
-  return { path: path.split('/').filter(Boolean).map(decodeURIComponent), query: Object.fromEntries(new URLSearchParams(query)) }
+  return { path: path.split('/').filter(Boolean).map(decode), query: Object.fromEntries(new URLSearchParams(query)) }
+}
+
+// decode leaves a segment with a stray % as it is, so that the screen can say that nothing has this name.
+function decode(segment) {
+  try {
+    return decodeURIComponent(segment)
+  } catch {
+    return segment
+  }
 }
 
 // link writes what current reads.

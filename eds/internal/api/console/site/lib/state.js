@@ -2,7 +2,7 @@
 // and shares what did not change.
 
 import { newsOf } from './verdict.js'
-import { addressOf, byName, conditionOf } from './words.js'
+import { addressOf, byName } from './words.js'
 
 const keptEvents = 500
 
@@ -10,7 +10,6 @@ export const empty = Object.freeze({
   services: new Map(), // name → the API's object, with its name
   overrides: new Map(), // id → override
   members: new Map(), // id → member
-  clients: [], // xDS clients of this server
   status: null, // GET /verdict
   unread: false, // for a while
   news: '', // what is new in it
@@ -28,6 +27,12 @@ export const xdsClients = (value) => (value?.clients ?? []).filter((c) => c.tran
 // whole has the endpoints that a service has lost among the others.
 const whole = (name, service) => ({ ...service, name, hosts: service.hosts.concat((service.lost ?? []).map((host) => ({ ...host, gone: true }))) })
 
+// listedHosts has one entry for an address that is both registered and in a manual list: the one that decides about its requests.
+export function listedHosts({ hosts }) {
+  const manual = new Set(hosts.filter((h) => h.source === 'manual').map(addressOf))
+  return hosts.filter((h) => h.served || h.source === 'manual' || !manual.has(addressOf(h)))
+}
+
 // load takes in an answer of the API.
 export function load(state, what, value) {
   switch (what) {
@@ -41,8 +46,6 @@ export function load(state, what, value) {
       return { ...state, overrides: byKey(value.overrides, 'id') }
     case 'members':
       return { ...state, members: byKey(value.members, 'id') }
-    case 'clients':
-      return { ...state, clients: xdsClients(value) }
     case 'status':
       return { ...state, status: value, news: newsOf(state.status, value) || state.news }
     default:
@@ -92,7 +95,8 @@ function onEndpoint(state, e, now) {
     const was = at < 0 ? { tags: {}, acked: { have: 0, of: 0 }, source: e.id ? 'gossip' : 'manual' } : service.hosts[at]
     const host = {
       ...was, ip_address: e.ip_address, port: e.port, id: e.id, state: e.state, served: e.served, held: e.held ?? false,
-      since: was.state === e.state ? was.since : new Date(now).toISOString(), cause: e.cause, cause_code: e.cause_code, tags: { ...was.tags, load_balancing_weight: e.load_balancing_weight },
+      since: was.state === e.state ? was.since : new Date(now).toISOString(), condition: e.condition,
+      condition_since: was.condition === e.condition ? was.condition_since : undefined, cause: e.cause, cause_code: e.cause_code, tags: { ...was.tags, load_balancing_weight: e.load_balancing_weight },
     }
     hosts = at < 0 ? [...service.hosts, host].sort((a, b) => byName(addressOf(a), addressOf(b))) : service.hosts.with(at, host)
   }
@@ -110,7 +114,7 @@ function onOverride(state, o, now) {
 }
 
 function onMember(state, m) {
-  const value = m.change === 'removed' ? undefined : { ...state.members.get(m.id), late: false, ...m, change: undefined }
+  const value = m.change === 'removed' ? undefined : { ...state.members.get(m.id), late: false, quarantine: undefined, ...m, change: undefined }
   return { ...state, members: replaced(state.members, m.id, value) }
 }
 
@@ -145,7 +149,7 @@ export function tally(service) {
   }
   const firsts = [...all.values()]
   t = { served: firsts.filter((h) => h.served).length, held: firsts.filter((h) => h.held).length, of: Math.max(service.of ?? 0, firsts.length), zones,
-    out: firsts.filter((h) => !h.served && conditionOf(h).word === 'out').length, unproven: firsts.filter((h) => h.served && h.state === 'unprobed').length }
+    out: firsts.filter((h) => !h.served && h.condition === 'out').length, unproven: firsts.filter((h) => h.served && h.state === 'unprobed').length }
   t.missing = t.of - t.served
   tallies.set(service, t)
   return t

@@ -5,29 +5,12 @@ import { hostAt } from './words.js'
 
 /** @typedef {import('./types.js').Finding} Finding */
 
-// The kinds of finding whose name is a machine's name or IP address.
-const namedAfterMachine = [
-  'machine', 'address_down', 'no_agent', 'no_engine', 'unconfirmed', 'calls_down', 'machine_expiring', 'cloned',
-]
-// The kinds of finding whose name ends with an address, as in 10.0.0.7:7946 or edge@10.0.0.7:443.
-const namedAfterProcess = ['silent', 'server_away', 'envoy', 'cut_off']
-
 /**
  * ipOf returns the IP address in a text such as 10.0.0.7:7946, [fd00::7]:7946 or 10.0.0.7.
  * @param {string} address
  * @returns {string}
  */
 export const ipOf = (address) => (/^(\[.*\]|[^:]*):\d+$/.test(address) ? hostAt(address).ip_address : address)
-
-/**
- * machineOfFinding returns the name or the IP address of the machine that a finding is about, if it is about one.
- * @param {Finding} finding
- */
-export function machineOfFinding({ kind, name = '' }) {
-  if (namedAfterMachine.includes(kind)) return name
-  if (namedAfterProcess.includes(kind)) return ipOf(name.slice(name.lastIndexOf('@') + 1))
-  return undefined
-}
 
 const pagesByKind = new Map([
   ['flags', 'pool'], ['disagrees', 'pool'], ['clock', 'pool'], ['refused', 'pool'],
@@ -40,8 +23,7 @@ const pagesByKind = new Map([
  * @param {Finding} finding
  */
 export function linkToExplanation(finding) {
-  const { kind, service, name = '' } = finding
-  const machine = machineOfFinding(finding)
+  const { kind, service, machine, name = '' } = finding
   const page = pagesByKind.get(kind)
   if (machine) return link(['machines', machine])
   if (page) return link([page])

@@ -7,7 +7,7 @@ import { count, figure, percent } from './words.js'
 /** @typedef {Finding & { follows: Finding[] }} Cause */
 
 // idOf is how because names a finding.
-export const idOf = (/** @type {Finding} */ f) => [f.kind, f.service, f.name].filter(Boolean).join(' ')
+export const idOf = (/** @type {Pick<Finding, 'kind' | 'service' | 'name'>} */ f) => [f.kind, f.service, f.name].filter(Boolean).join(' ')
 
 /**
  * causesOf lists problems in their order, each with what follows from it. One whose cause is not listed is a cause itself.
@@ -32,15 +32,14 @@ export function causesOf(problems) {
 // explained are the notes that follow from a problem: they are shown with it.
 export const explained = ({ problems, notes }) => notes.filter((n) => problems.some((p) => idOf(p) === n.because))
 
-// isDown reports whether a note is about endpoints that are missing, as rollcall status has it.
-export const isDown = (/** @type {Finding} */ n) => ['part', 'zone', 'machine', 'version'].includes(n.kind)
-
 // verdictOf says in a word or two how the pool is. It is old once the connection was lost, or it cannot be read.
-export function verdictOf({ status, link, unread }) {
+// caveat is what the page knows besides, and what rules out that all is well.
+export function verdictOf({ status, link, unread }, caveat = '') {
   if (!status) return { kind: 'none', mark: '', text: 'Loading…' }
   const n = causesOf(status.problems).length
+  const but = (status.endpoints_down && 'some endpoints are down') || (status.settled === false && 'the fleet is not fully known yet') || caveat
   const said = n ? { kind: 'bad', mark: '✕', text: count(n, 'problem') }
-    : status.notes.some(isDown) ? { kind: 'held', mark: '!', text: 'No problems, but some endpoints are down' }
+    : but ? { kind: 'held', mark: '!', text: `No problems, but ${but}` }
       : status.services.known ? { kind: 'good', mark: '✓', text: 'All is well' } : { kind: 'none', mark: '', text: 'No services yet' }
   return (link.live || !link.why) && !unread ? said : { ...said, kind: 'old', mark: '?', old: true }
 }
@@ -66,5 +65,5 @@ export function newsOf(before, after) {
   const known = new Set(before.problems.map(idOf))
   const fresh = causesOf(after.problems).filter((p) => !known.has(idOf(p)))
   if (fresh.length > 0) return `New: ${fresh.slice(0, 3).map((p) => p.text).join('. ')}${fresh.length > 3 ? `. And ${fresh.length - 3} more` : ''}`
-  return before.problems.length > 0 && after.problems.length === 0 ? (after.notes.some(isDown) ? 'No problems remain, but some endpoints are down' : 'All is well again') : ''
+  return before.problems.length > 0 && after.problems.length === 0 ? (after.endpoints_down ? 'No problems remain, but some endpoints are down' : 'All is well again') : ''
 }

@@ -104,14 +104,15 @@ export function proportions(groups) {
  * nextSteps fills a screen that has nothing to show yet with the commands that change that.
  * @param {string} title
  * @param {Content} explanation
- * @param {{ title: string, text: string, command: string }[]} steps
+ * @param {{ title: string, text: string, command: string, isDone?: boolean }[]} steps
  */
 export function nextSteps(title, explanation, steps) {
   return h('section', { class: 'empty' },
     h('h2', {}, title),
     h('p', {}, explanation),
     h('ol', { class: 'steps' }, steps.map((step) =>
-      h('li', {}, h('h3', {}, step.title), h('p', {}, step.text), h('pre', {}, step.command)))))
+      h('li', {}, h('h3', {}, step.title, step.isDone && h('span', { class: 'well' }, ' ✓ Done')),
+        !step.isDone && [h('p', {}, step.text), h('pre', {}, step.command)]))))
 }
 
 /**

@@ -5,9 +5,9 @@ import { ageOfCounts, fitSpan } from '../lib/period.js'
 import { figure, moment } from '../lib/words.js'
 
 /** @typedef {{ draw: () => void }} App */
-/** @typedef {{ at: number, total: number, failed: number }} Point - requests per second at a time in milliseconds */
+/** @typedef {{ at: number, total: number, failed: number, isGap?: boolean }} Point - requests per second at a time in milliseconds */
 /** @typedef {{ from: number, to: number, points: Point[] }} Series */
-/** @typedef {{ at: string, every_s: number }} Sampling - the fields of GET /overview that give the times of its data points */
+/** @typedef {{ at: string, every_s: number, gaps?: number[] }} Sampling - the fields of GET /overview that give the times of its data points */
 
 /**
  * The chart under the pointer. fraction is the position in it, from 0 on the left to 1 on the right.
@@ -75,12 +75,14 @@ export function requestSpan({ services, every_s: seconds }) {
  * @param {number} span - the length of the time axis, in milliseconds
  * @returns {Series}
  */
-export function seriesOf({ at, every_s: seconds }, { done = [], failures = [] }, span) {
+export function seriesOf({ at, every_s: seconds, gaps = [] }, { done = [], failures = [] }, span) {
+  const first = Math.max(done.findIndex(Boolean), 0) // The API pads the time before its first data with zeros.
   const to = Date.parse(at)
   const points = done.map((n, i) => ({
     at: to - (done.length - 1 - i) * seconds * 1000,
     total: n / seconds,
     failed: (failures[failures.length - done.length + i] ?? 0) / seconds,
+    isGap: i < first || gaps.includes(i),
   }))
   const from = to - span
   return { from, to, points: points.filter((point) => point.at > from) }
@@ -105,19 +107,21 @@ export function axisLimit(n) {
  * @param {{ compact?: boolean }} [options]
  */
 export function requestChart(app, id, { from, to, points }, { compact = false } = {}) {
-  if (points.length === 0) return null
-  const peak = Math.max(...points.map((p) => p.total))
-  const peakFailed = Math.max(...points.map((p) => p.failed))
+  const known = points.filter((p) => !p.isGap)
+  if (known.length === 0) return null
+  const peak = Math.max(...known.map((p) => p.total))
+  const peakFailed = Math.max(...known.map((p) => p.failed))
   const limit = axisLimit(peak)
   /** @param {Point} p */
   const x = (p) => ((1000 * (p.at - from)) / (to - from)).toFixed(1)
   /** @param {'total' | 'failed'} rate */
-  const area = (rate) => `M${x(points[0])} 100${points.map((p) => `L${x(p)} ${(100 - (100 * p[rate]) / limit).toFixed(1)}`).join('')}V100Z`
+  const area = (rate) => runsOf(points, (p) => !p.isGap)
+    .map(({ run }) => `M${x(run[0])} 100${run.map((p) => `L${x(p)} ${(100 - (100 * p[rate]) / limit).toFixed(1)}`).join('')}V100Z`).join('')
   /** @param {number} fraction */
   const describe = (fraction) => {
     const at = from + fraction * (to - from)
-    if (at < points[0].at - (to - from) / 60) return `${clock(at)} · no data`
     const nearest = points.reduce((a, b) => (Math.abs(b.at - at) < Math.abs(a.at - at) ? b : a))
+    if (nearest.isGap || at < points[0].at - (to - from) / 60) return `${clock(at)} · no data`
     return `${clock(nearest.at)} · ${figure(nearest.total)} requests/s, ${figure(nearest.failed)} failed attempts/s`
   }
   const label = `Up to ${figure(peak)} requests and ${figure(peakFailed)} failed attempts per second`
@@ -165,4 +169,21 @@ export function inServiceChart(app, id, { at }, bar) {
   const svg = h('svg', { class: 'past', viewBox: `0 0 ${5 * bar.length} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label },
     present.map(({ letter, kind, height }) => h('path', { key: letter, class: kind, d: [...bar].map((l, i) => (l === letter ? `M${5 * i} 100v-${height}h4v${height}z` : '')).join('') })))
   return withValues(app, id, describe, svg)
+}
+
+/**
+ * runsOf returns the stretches of consecutive values that pass a test, each with the index of its first value.
+ * @template T
+ * @param {T[]} values
+ * @param {(value: T) => boolean} passes
+ */
+export function runsOf(values, passes) {
+  /** @type {{ first: number, run: T[] }[]} */
+  const runs = []
+  values.forEach((value, i) => {
+    if (!passes(value)) return
+    if (i === 0 || !passes(values[i - 1])) runs.push({ first: i, run: [] })
+    runs[runs.length - 1].run.push(value)
+  })
+  return runs
 }

@@ -1,5 +1,6 @@
 // Draining a zone or a machine for planned work, and undraining it.
 
+import { noOverride, readOverride } from '../lib/basis.js'
 import { h } from '../lib/dom.js'
 import { drainQueries } from '../lib/machines.js'
 import { age, count } from '../lib/words.js'
@@ -47,20 +48,37 @@ const titleOf = ({ kind, name, hosts }) => `${kind} ${name} (${count(hosts.size,
  * @param {Place} place
  */
 function drain(app, place) {
-  const queries = drainQueries(place)
+  /** @type {Form} */
+  const form = {}
+  const targets = drainQueries(place).map((query) => ({ query, basis: noOverride((o) => isSelectorOf(o, query)) }))
   plan(app, {
-    title: `Drain ${titleOf(place)}`,
+    title: () => `Drain ${titleOf(place)}`,
     does: () => 'Drain',
-    fields: () => queries.length > 1 && h('p', { class: 'banner held' },
+    fields: () => targets.length > 1 && h('p', { class: 'banner held' },
       `The preview covers only the endpoints at ${place.address}. `,
       'This machine’s containers that have addresses of their own are drained too.'),
-    writes: (/** @type {Form} */ { end, reason }) => {
-      const body = { state: 'drain', expires_in: end || null, ...(reason && { reason }) }
-      return queries.map((query) => ({ method: 'PATCH', path: 'hosts', query, body }))
+    hasDuration: () => true,
+    writes: () => {
+      const body = { state: 'drain', expires_in: form.end || null, ...(form.reason && { reason: form.reason }) }
+      return targets.map((target) => ({ method: 'PATCH', path: 'hosts', body, ...target }))
     },
-    command: (/** @type {Form} */ form) => commandOf(form, ['drain', flags[place.kind], place.name]),
+    command: () => commandsOf(form, 'drain', place),
     stopsRequests: () => true,
-  })
+  }, form)
+}
+
+/** @type {(override: import('../lib/types.js').Override, query: Record<string, string>) => boolean} */
+function isSelectorOf({ selector }, { zone, ip, tag }) {
+  return Boolean(selector) && selector?.zone === zone && selector?.ip === ip && selector?.['tag.machine'] === tag?.slice('machine='.length)
+}
+
+/**
+ * commandsOf needs a second command for the address of a machine that has not joined, because --machine does not know that address.
+ * @type {(form: Form, verb: string, place: Place) => string}
+ */
+function commandsOf(form, verb, { kind, name, address, joined }) {
+  const selections = [[flags[kind], name], ...(address && !joined ? [[flags.address, address]] : [])]
+  return selections.map((selection) => commandOf(form, [verb, ...selection], verb === 'drain')).join('\n')
 }
 
 /**
@@ -68,11 +86,22 @@ function drain(app, place) {
  * @param {Place} place
  */
 function undrain(app, place) {
+  /** @type {Form} */
+  const form = {}
+  /** @type {import('../lib/basis.js').Basis<import('../lib/types.js').Override>[]} */
+  let drains = []
   plan(app, {
-    title: `Undrain ${titleOf(place)}`,
+    title: () => `Undrain ${titleOf(place)}`,
+    load: async () => {
+      drains = await Promise.all(place.overrides.map(({ id }) => readOverride(id)))
+    },
     does: () => 'Undrain',
-    ends: () => false,
-    writes: () => place.overrides.map(({ id, until }) => ({ method: 'DELETE', path: `overrides/${id}`, query: until ? { temporary: true } : {} })),
-    command: (/** @type {Form} */ form) => commandOf(form, ['undrain', flags[place.kind], place.name], false),
-  })
+    fields: () => [
+      drains.map(({ facts }) => h('p', {}, facts)),
+      drains.length > 1 && h('p', { class: 'banner held' }, 'The preview covers only the first of these drains. All of them are revoked.'),
+    ],
+    writes: () => drains.map((basis) =>
+      ({ method: 'DELETE', path: `overrides/${basis.value.id}`, query: { reason: form.reason, temporary: Boolean(basis.value.until) }, basis })),
+    command: () => commandsOf(form, 'undrain', place),
+  }, form)
 }

@@ -34,6 +34,7 @@ export function envoys(app) {
  * @property {number} exits - the unexpected exits in the last 10 minutes
  * @property {string} [last_exit]
  * @property {string} [problem]
+ * @property {boolean} [unconnected]
  */
 
 /**
@@ -63,12 +64,12 @@ function callers(reports) {
     h('h2', {}, 'Callers’ requests in the last minute'),
     table([
       ['Envoy', (r) => `${r.node} on ${r.machine ?? r.address}`, 'text'], ['Listener', (r) => r.listener, 'wide'],
-      ['State', (r) => (r.problem ? `✕ ${r.problem}` : r.running ? '✓ running' : '⊘ not running'), 'text'],
+      ['State', (r) => (r.problem ? `✕ ${r.problem}` : r.unconnected ? '✕ running without an EDS server' : r.running ? '✓ running' : '⊘ not running'), 'text'],
       ['Requests', lastMinute('requests'), 'number'], ['5xx', lastMinute('server_errors'), 'number'],
       ['No route', lastMinute('no_route'), 'number'], ['Refused connections', lastMinute('refused_connections'), 'number'],
       ['Open files', openFiles, 'number'],
       ['Exits (10 min)', (r) => h('span', { title: r.last_exit }, String(r.exits ?? 0)), 'number'],
-    ], reports, { key: (r) => `${r.node} ${r.address} ${r.listener}`, label: 'Callers’ requests', rowClass: (r) => (r.problem ? 'bad' : ''), stack: true }),
+    ], reports, { key: (r) => `${r.node} ${r.address} ${r.listener}`, label: 'Callers’ requests', rowClass: (r) => (r.problem || r.unconnected ? 'bad' : ''), stack: true }),
   ]
 }
 

@@ -28,11 +28,11 @@ function about({ kind, data }) {
   const service = data.service && h('a', { href: link(['services', data.service]) }, data.service)
   switch (kind) {
     case 'endpoint':
-      return [service, ' ', h('code', {}, addressOf(data)), ' ', data.change === 'removed' ? 'removed' : `${lookOf(data).mark} ${lookOf(data).word}: ${lookOf(data).reason}`]
+      return [service, ' ', h('code', {}, addressOf(data)), ' ', data.change === 'removed' ? 'removed' : [`${lookOf(data).mark} ${lookOf(data).word}`, lookOf(data).reason].filter(Boolean).join(': ')]
     case 'override':
-      return ['override ', data.change, ': ', service, ' ', aboutOf(data), ' ', overrideOf(data), data.actor && ` by ${data.actor}`]
+      return ['override ', data.change, ': ', service, ' ', aboutOf(data), ' ', overrideOf(data), data.actor && ` by ${data.actor}`, data.reason && ` (${data.reason})`]
     case 'member':
-      return [`member ${data.id.slice(0, 8)} ${data.change}: `, service ?? data.role, ` ${data.late ? 'overdue' : data.liveness}`, data.quarantine && `, rejected: ${data.quarantine}`]
+      return [`member ${data.id.slice(0, 8)} ${data.change}: `, service ?? data.role, ` ${data.late ? 'overdue' : data.pending ? 'joining' : data.liveness}`, data.quarantine && `, rejected: ${data.quarantine}`]
     case 'client':
       return [`Envoy ${clientName(data)} `, data.refused ? `rejected an update: ${data.refused}` : { added: 'connected', removed: 'disconnected' }[data.change] ?? data.change]
     case 'guard':

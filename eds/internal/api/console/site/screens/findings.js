@@ -2,8 +2,8 @@
 
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { linkToExplanation, machineOfFinding } from '../lib/subjects.js'
-import { causesOf, explained, idOf, isDown } from '../lib/verdict.js'
+import { linkToExplanation } from '../lib/subjects.js'
+import { causesOf, explained, idOf } from '../lib/verdict.js'
 import { count } from '../lib/words.js'
 
 /** @typedef {import('../lib/types.js').App} App */
@@ -26,10 +26,10 @@ export function problemList(app, findings) {
  * @param {Finding[]} effects
  */
 function problemCard(app, problem, effects) {
-  const [lead, rest] = splitLead(problem.text)
+  const { text, symptom = text } = problem
   const commands = [problem.command, problem.then].filter(Boolean)
   return h('li', { key: idOf(problem), class: 'trouble' },
-    h('p', {}, h('b', {}, lead), withCode(rest), witnesses(app.state.status, problem)),
+    h('p', {}, h('b', {}, withCode(symptom)), withCode(text.slice(symptom.length)), witnesses(app.state.status, problem)),
     commands.length > 0 &&
       h('p', { class: 'commands' }, commands.map((command, i) => [i > 0 ? ' then ' : 'Run ', h('code', {}, command)])),
     effects.length > 0 && h('details', {},
@@ -44,16 +44,6 @@ function problemCard(app, problem, effects) {
  */
 function findingLine(app, finding) {
   return h('li', {}, withCode(finding.text), ' ', viewButton(app, finding), ' ', dismissButton(app, finding))
-}
-
-/**
- * splitLead separates the beginning of a finding's text, which says what is wrong, from the details and the advice.
- * @param {string} text
- */
-function splitLead(text) {
-  const firstClause = /^.{1,120}?(?=, (?:for|last|and|but|while|at) |; | since |$)/s.exec(text)
-  const lead = firstClause?.[0] ?? text.split(': ')[0]
-  return [lead, text.slice(lead.length)]
 }
 
 /**
@@ -80,7 +70,7 @@ function witnesses(status, { seen_by: ids = [] }) {
  */
 function viewButton(app, finding) {
   const href = linkToExplanation(finding)
-  const isShown = app.route.path[0] === 'machines' ? machineOfFinding(finding) : href === link(app.route.path)
+  const isShown = app.route.path[0] === 'machines' ? finding.machine : href === link(app.route.path)
   return href && !isShown && h('a', { class: 'button', href }, 'View')
 }
 
@@ -113,9 +103,10 @@ function remedyButton(app, { then = '', service = '' }) {
  * @param {App} app
  * @param {Finding} finding
  */
-function dismissButton(app, { text, dismiss }) {
+function dismissButton(app, finding) {
   const screens = operatorScreens(app)
-  return screens && dismiss && h('button', { onclick: () => screens.dismiss(app, { text, dismiss }) }, 'Dismiss')
+  const { dismiss } = finding
+  return screens && dismiss && h('button', { onclick: () => screens.dismiss(app, finding, dismiss) }, 'Dismiss')
 }
 
 // The page of the overrides shows what these notes say.
@@ -132,7 +123,7 @@ export function noteList(app, status) {
   const lines = notes.map((note) => findingLine(app, note))
   if (status.asked_only.length > 0) lines.push(unknownServicesLine(status.asked_only))
   if (lines.length === 0) return null
-  const open = lines.length < 4 || notes.some((note) => isDown(note) || note.kind === 'container')
+  const open = lines.length < 4 || status.endpoints_down || notes.some((note) => note.kind === 'container')
   return h('details', { key: 'notes', class: 'notes', open },
     h('summary', {}, count(lines.length, 'note')),
     h('ul', { class: 'plain' }, lines))

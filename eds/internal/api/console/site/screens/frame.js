@@ -1,6 +1,7 @@
 // What surrounds every screen: the navigation, warnings that the page is out of date, dialogs and keyboard shortcuts.
 
 import { h } from '../lib/dom.js'
+import { verdictOf } from '../lib/verdict.js'
 import { age } from '../lib/words.js'
 import { addressOfPage, pages, sidebar, subpageTabs } from './navigation.js'
 import { overview } from './overview.js'
@@ -14,15 +15,32 @@ import { overview } from './overview.js'
  */
 export function frame(app) {
   const verdictAnswer = app.need('status', 1500)
+  const screen = drawSafely('page', () => currentScreen(app))
+  const outdated = app.outdated() // This comes after the screen, which has now asked for all that it shows.
+  const isStale = outdated || verdictOf(app.state).kind === 'old'
+  const { dialog } = app
   return [
     sidebar(app),
-    freshnessWarnings(app, verdictAnswer),
+    warnings(app, verdictAnswer, outdated),
     subpageTabs(app),
     h('p', { key: 'news', class: 'unseen', role: 'status' }, app.state.news),
-    app.problem && h('p', { class: 'banner bad', role: 'alert' }, app.problem),
-    h('main', { key: app.route.path.join('/') || 'overview', id: 'main', tabindex: '-1' }, currentScreen(app)),
-    app.dialog && app.dialog(app),
+    h('main', { key: app.route.path.join('/') || 'overview', id: 'main', class: isStale && 'stale', tabindex: '-1' }, screen),
+    dialog && drawSafely('dialog', () => dialog(app)),
   ]
+}
+
+/**
+ * drawSafely replaces a part that fails with a message. The whole page would otherwise freeze, and go on looking current.
+ * @param {string} part
+ * @param {() => Content} draw
+ */
+function drawSafely(part, draw) {
+  try {
+    return draw()
+  } catch (err) {
+    reportError(err)
+    return h('p', { key: `failed ${part}`, class: 'banner bad', role: 'alert' }, `This ${part} cannot be shown, because of an error in the console: ${err}`)
+  }
 }
 
 /** @param {App} app */
@@ -34,12 +52,13 @@ function currentScreen(app) {
 }
 
 /**
- * freshnessWarnings says why the page may be out of date or incomplete. The element is there even if it is empty,
+ * warnings says why the page may be out of date or incomplete. The element is there even if it is empty,
  * because screen readers announce only changes to an existing live region.
  * @param {App} app
  * @param {import('../lib/types.js').Answer<unknown>} verdictAnswer
+ * @param {import('../lib/types.js').Answer<unknown>} [outdated]
  */
-function freshnessWarnings({ state, now }, verdictAnswer) {
+function warnings({ state, now, problem }, verdictAnswer, outdated) {
   const { link, status } = state
   /** @type {(kind: string, ...content: Content[]) => object} */
   const banner = (kind, ...content) => h('p', { key: kind, class: `banner ${kind}` }, content)
@@ -53,7 +72,11 @@ function freshnessWarnings({ state, now }, verdictAnswer) {
     const dataAge = age(now, new Date(verdictAnswer.known ?? now))
     banners.push(banner('stale',
       `Cannot refresh the status: ${verdictAnswer.problem}. The problems shown are from ${dataAge} ago.`))
+  } else if (outdated) {
+    banners.push(banner('stale', `Cannot refresh a part of this page: ${outdated.problem}.`,
+      outdated.known !== undefined && ` That part is from ${age(now, new Date(outdated.known))} ago.`))
   }
+  if (problem) banners.push(banner('bad', problem))
   if (status && !status.settled) {
     banners.push(banner('unsettled',
       'This EDS server has just started and is still discovering the fleet. Envoys keep their current endpoints.'))

@@ -8,4 +8,4 @@ const all = [
 ]
 
 // keys lists the keyboard shortcuts.
-export const keys = (app) => dialog(app, 'Keyboard shortcuts', h('dl', { class: 'keys' }, all.map(([key, what]) => [h('dt', {}, h('kbd', {}, key)), h('dd', {}, what)])))
+export const keys = (app) => dialog(app, 'Keyboard shortcuts', h('dl', { class: 'keys sheet-body' }, all.map(([key, what]) => [h('dt', {}, h('kbd', {}, key)), h('dd', {}, what)])))

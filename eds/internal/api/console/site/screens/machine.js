@@ -2,7 +2,6 @@
 
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { machineOfFinding } from '../lib/subjects.js'
 import { idOf } from '../lib/verdict.js'
 import { addressOf, age, lookOf } from '../lib/words.js'
 import { badge, card, pageHeading, sectionHeading } from './blocks.js'
@@ -47,7 +46,7 @@ export function machine(app) {
  * @param {string} name
  */
 function unknownMachine(app, name) {
-  const problems = (app.state.status?.problems ?? []).filter((problem) => machineOfFinding(problem) === name)
+  const problems = (app.state.status?.problems ?? []).filter((problem) => problem.machine === name)
   const sites = siteRows(app).rows.flatMap((site) =>
     site.addresses.filter(({ address }) => address === name).map((address) => ({ site, address })))
   return [
@@ -137,5 +136,5 @@ function endpointTable({ hosts }) {
   }
   return h('div', { key: 'endpoints' },
     sectionHeading('Endpoints'),
-    table(columns, rows, { key: ({ key }) => key, label: 'Endpoints', stack: true }))
+    table(columns, rows, { key: ({ key }) => key, label: 'Endpoints on this machine', stack: true }))
 }

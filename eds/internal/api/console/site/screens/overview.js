@@ -11,17 +11,18 @@ import { noteList, problemList } from './findings.js'
 export function overview(app) {
   const { status } = app.state
   if (!status) return headline(app.state)
+  const summary = app.screens?.fleetSummary(app, status)
   return [
-    headline(app.state),
+    headline(app.state, summary?.caveat),
     problemList(app, [...status.problems, ...explained(status)]),
-    h('div', { key: 'summary' }, app.screens?.fleetSummary(app, status)),
+    h('div', { key: 'summary' }, summary?.content),
     noteList(app, status),
   ]
 }
 
-/** @param {import('../lib/types.js').State} state */
-function headline(state) {
-  const { kind, mark, text } = verdictOf(state)
+/** @type {(state: import('../lib/types.js').State, caveat?: string) => object} */
+function headline(state, caveat) {
+  const { kind, mark, text } = verdictOf(state, caveat)
   return h('div', { key: 'headline', class: 'headline' },
     h('h1', { class: kind },
       mark && h('span', { class: `verdict-mark ${kind}` }, mark), ' ',

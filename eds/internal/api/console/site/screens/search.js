@@ -14,7 +14,8 @@ import { choose } from '../lib/route.js'
  */
 export function found(app, items, hint, textOf) {
   const { q = '' } = app.route.query
-  const matches = items.filter((item) => !q || textOf(item).toLowerCase().includes(q.toLowerCase()))
+  const wanted = q.trim().toLowerCase()
+  const matches = items.filter((item) => !wanted || textOf(item).toLowerCase().includes(wanted))
   const label = `Search by ${hint}`
   /** @param {Event & { target: HTMLInputElement }} event */
   const oninput = (event) => choose(app.route, { q: event.target.value })

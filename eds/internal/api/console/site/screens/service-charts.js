@@ -11,7 +11,7 @@ import { latencyParts } from './traffic.js'
 
 /** @typedef {import('../lib/types.js').ServiceOverview} ServiceOverview */
 /** @typedef {import('./timechart.js').Chart} Chart */
-/** @typedef {{ steps: number, seconds: number }} Sampling - the number of steps on the axis, and the length of each */
+/** @typedef {{ steps: number, seconds: number, gaps: number[] }} Sampling - the steps on the axis, the length of each, and the points without data */
 
 const hour = 3_600_000
 
@@ -20,12 +20,12 @@ const hour = 3_600_000
  * @param {import('../lib/types.js').Overview} overview - with one service
  * @param {import('../lib/activity.js').Happening[]} happenings
  */
-export function serviceCharts(app, { at, every_s: seconds, services: [service] }, happenings) {
+export function serviceCharts(app, { at, every_s: seconds, services: [service], gaps = [] }, happenings) {
   const to = Date.parse(at)
   const callers = service.callers?.requests.some(Boolean) ? service.callers : undefined
   const ages = callers ? [ageOfCounts(callers.requests, seconds)] : [ageOfCounts(service.done, seconds), ageOfBar(service.bar)]
   const span = fitSpan(ages, hour)
-  const sampling = { steps: span / 1000 / seconds, seconds }
+  const sampling = { steps: span / 1000 / seconds, seconds, gaps }
   const charts = callers
     ? callerCharts(callers, sampling)
     : [...attemptCharts(service, sampling), endpointChart(service.bar, sampling)]
@@ -39,15 +39,15 @@ export function serviceCharts(app, { at, every_s: seconds, services: [service] }
 
 /**
  * alignToEnd returns one entry for each step. The steps before the first request are undefined, because the EDS server
- * may not have been running then.
+ * may not have been running then, and so are the gaps.
  * @template T
  * @param {T[]} points - oldest first
  * @param {(point: T) => boolean} hasRequests
- * @param {number} steps
+ * @param {Sampling} sampling
  * @returns {(T | undefined)[]}
  */
-function alignToEnd(points, hasRequests, steps) {
-  const known = points.slice(points.findIndex(hasRequests)).slice(-steps)
+function alignToEnd(points, hasRequests, { steps, gaps }) {
+  const known = points.map((point, i) => (gaps.includes(i) ? undefined : point)).slice(points.findIndex(hasRequests)).slice(-steps)
   return [...Array(steps - known.length).fill(undefined), ...known]
 }
 
@@ -83,7 +83,7 @@ function callerCharts(series, sampling) {
     median_ms: series.median_ms[i],
     p95_ms: series.p95_ms[i],
   }))
-  const points = alignToEnd(reported, (point) => point.requests > 0, sampling.steps)
+  const points = alignToEnd(reported, (point) => point.requests > 0, sampling)
   return [
     rateChart('Requests', 'filled', points.map((point) => point?.requests), sampling),
     errorChart(points),
@@ -140,7 +140,7 @@ function availabilityStrip(points) {
 function attemptCharts({ done = [], failures = [] }, sampling) {
   if (!done.some(Boolean)) return []
   const reported = done.map((total, i) => ({ total, failed: failures[i] ?? 0 }))
-  const points = alignToEnd(reported, (point) => point.total > 0, sampling.steps)
+  const points = alignToEnd(reported, (point) => point.total > 0, sampling)
   return [
     rateChart('Requests', 'filled', points.map((point) => point?.total), sampling),
     rateChart('Failed attempts', 'filled bad', points.map((point) => point?.failed), sampling),

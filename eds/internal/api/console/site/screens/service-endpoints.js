@@ -3,7 +3,8 @@
 import { h } from '../lib/dom.js'
 import { choose, link } from '../lib/route.js'
 import { penaltyFactors, shareFormatter, weightOf } from '../lib/shares.js'
-import { addressOf, age, count, figure, lookOf, overrideOf, percent, placeOf, sinceOf } from '../lib/words.js'
+import { listedHosts } from '../lib/state.js'
+import { addressOf, age, count, figure, lookOf, overrideOf, percent, placeOf } from '../lib/words.js'
 import { act, may } from './actions.js'
 import { commandOf } from './commands.js'
 import { found } from './search.js'
@@ -31,7 +32,7 @@ export function endpointTable(app, service) {
       h('pre', {}, commandOf({}, ['upstream', '-p', 8081, '--service', service.name])))
   }
   const chosen = new Set((app.route.query.on ?? '').split(',').filter(Boolean))
-  const [list, search] = found(app, service.hosts, 'address, state or tag', searchTextOf)
+  const [list, search] = found(app, listedHosts(service), 'address, state or tag', searchTextOf)
   list.sort((a, b) => urgency[lookOf(a).kind] - urgency[lookOf(b).kind])
   const selected = list.filter((host) => chosen.has(addressOf(host)))
   const changeSelected = may(app) && selected.length > 0 &&
@@ -80,7 +81,7 @@ function factColumns(app, service) {
     ['State', (host) => [stateCell(host), host.served && servingNotes(host, formatShare(host), factors.get(host) ?? 1)], 'state'],
     ...tags.map(tagColumn),
     hasPlaces && ['Runs', placeCell, 'wide text'],
-    ['Since', (host) => age(app.now, sinceOf(host, service)), 'wide number'],
+    ['Since', (host) => age(app.now, host.condition_since), 'wide number'],
     ['Share', (host) => (host.served ? formatShare(host) : '–'), 'wide number share'],
     service.load && ['Requests/s', requestsCell, 'wide number'],
     service.load && ['In flight', (host) => host.load?.in_flight, 'wide number'],
@@ -110,6 +111,7 @@ function versionTags({ hosts, split }) {
 const addressCell = (service, host, tags) => [
   h('a', { href: link(['services', service.name, addressOf(host)]), 'data-row': true }, addressOf(host)),
   tags.map((tag) => tagOf(host, tag) && h('small', { class: 'narrow' }, `${tag}=${tagOf(host, tag)}`)),
+  placeOf(host) && h('small', { class: 'narrow' }, placeOf(host)),
 ]
 
 /** @param {Host} host */

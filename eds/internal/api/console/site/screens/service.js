@@ -7,15 +7,17 @@ import { healthOfService, problemsOfService } from '../lib/health.js'
 import { link, withQuery } from '../lib/route.js'
 import { tally } from '../lib/state.js'
 import { addressOf, age, count, overrideOf, percent, thenOf } from '../lib/words.js'
-import { listActions, may, release } from './actions.js'
+import { listActions, may } from './actions.js'
 import { assignment } from './assignment.js'
 import { badge, card, pageHeading, withCommas } from './blocks.js'
 import { commandOf } from './commands.js'
 import { unservedContainers } from './containers.js'
+import { coverageNote } from './coverage.js'
 import { problemList } from './findings.js'
+import { releaseGuard } from './guard.js'
 import { happeningList } from './happenings.js'
 import { lanes } from './history.js'
-import { end } from './overrides.js'
+import { revoke } from './overrides.js'
 import { serviceCharts } from './service-charts.js'
 import { endpointTable } from './service-endpoints.js'
 import { hostNameCard, serviceFigures, versionCard } from './service-facts.js'
@@ -60,15 +62,17 @@ export function servicePage(app) {
   const read = app.need('=' + name, 2000 + (service?.hosts.length ?? 0))
   if (read.status === 404) return unknownService(app, name)
   if (!service) return h('p', { class: 'empty' }, read.problem ?? 'Loading…')
+  /** @type {import('../lib/types.js').Answer<import('../lib/types.js').Overview>} */
+  const { value: overview } = app.ask('overview?' + new URLSearchParams({ service: name }), 5000)
   return [
     h('p', { class: 'crumbs' }, h('a', { href: link(['services']) }, 'Services'), ' /'),
     heading(app, service),
     read.problem && h('p', { key: 'stale', class: 'banner held' }, `These figures may be out of date: ${read.problem}`),
     h('div', { key: 'notices' }, troubles(app, service), overrideBanners(app, service), acknowledgements(app, name)),
     h('div', { key: 'present', class: 'service-present' },
-      h('div', { key: 'figures' }, serviceFigures(service)),
+      h('div', { key: 'figures' }, serviceFigures(service), coverageNote(app, overview)),
       h('div', { key: 'tabs' }, tabbedViews(app, service))),
-    lastHour(app, service),
+    lastHour(app, service, overview),
   ]
 }
 
@@ -83,7 +87,7 @@ function heading(app, service) {
     listActions(app, service),
     h('button', { onclick: () => editSplit(app, name) }, 'Split traffic'),
     h('button', { onclick: () => editSettings(app, name) }, 'Settings'),
-    isGuarded && h('button', { onclick: () => release(app, name) }, 'Release the guard'),
+    isGuarded && h('button', { onclick: () => releaseGuard(app, name) }, 'Release the guard'),
   ])
 }
 
@@ -98,6 +102,7 @@ function troubles(app, service) {
   return [
     problemList(app, problems.filter((problem) => !covered.includes(problem.kind))),
     trouble && h('p', { class: 'banner held' }, trouble),
+    service.missing && h('p', { class: 'banner held' }, `The acknowledgements and the load on this page are partial: ${service.missing.join('; ')}.`),
     unservedContainers(app, service.name),
     zoneNotes.map((note) => h('p', { key: note.text, class: 'banner out' }, note.text)),
   ]
@@ -136,7 +141,20 @@ function overrideBanner(app, override) {
     overrideOf(override),
     reason && ` (${reason})`,
     until ? `. Expires in ${age(app.now, until)}${thenOf(override)}. ` : '. No expiry. ',
-    may(app) && h('button', { onclick: () => end(app, override) }, 'Revoke'))
+    may(app) && h('button', { onclick: () => revoke(app, id) }, 'Revoke'))
+}
+
+/**
+ * fleetProgress corrects the events of this EDS server, which cover only its own Envoys, with the counts of the whole fleet.
+ * @param {App} app
+ * @param {string} name
+ */
+function fleetProgress({ state }, name) {
+  const own = state.progress.get(name)
+  const hosts = /** @type {Host[]} */ (state.services.get(name)?.hosts ?? [])
+  if (!own || own.have < own.of || !state.status?.servers.length) return own
+  const isConfirmed = hosts.every(({ acked }) => acked.have === acked.of && !acked.unconfirmed)
+  return isConfirmed ? own : undefined // The table names the endpoints that wait for other Envoys.
 }
 
 /**
@@ -145,13 +163,14 @@ function overrideBanner(app, override) {
  * @param {string} name
  */
 function acknowledgements(app, name) {
-  const progress = app.state.progress.get(name)
+  const progress = fleetProgress(app, name)
   if (!progress) return null
   const { have, of, at, behind = [] } = progress
   if (have === of && app.now - at > 5000) return null
+  const whose = app.state.status?.servers.length ? ' of this EDS server' : ''
   const text = have === of
-    ? `✓ ${count(of, 'Envoy')} acknowledged the last change`
-    : `${have} of ${count(of, 'Envoy')} acknowledged the last change. Waiting for: ${behind.join(', ')}`
+    ? `✓ ${count(of, 'Envoy')}${whose} acknowledged the last change`
+    : `${have} of ${count(of, 'Envoy')}${whose} acknowledged the last change. Waiting for: ${behind.join(', ')}`
   const range = { 'aria-valuemin': 0, 'aria-valuemax': of, 'aria-valuenow': have }
   return h('div', { class: 'progress', role: 'progressbar', 'aria-label': 'Envoys that have acknowledged', ...range },
     h('i', { style: { width: percent(of > 0 ? have / of : 1) } }),
@@ -162,11 +181,10 @@ function acknowledgements(app, name) {
  * lastHour puts the charts next to the facts that can explain them.
  * @param {App} app
  * @param {Service} service
+ * @param {import('../lib/types.js').Overview} [overview]
  */
-function lastHour(app, service) {
+function lastHour(app, service, overview) {
   const { name } = service
-  /** @type {import('../lib/types.js').Answer<import('../lib/types.js').Overview>} */
-  const { value: overview } = app.ask('overview?' + new URLSearchParams({ service: name }), 5000)
   /** @type {import('../lib/types.js').Answer<import('../lib/activity.js').Timeline>} */
   const { value: timeline = {} } = app.ask('timeline?' + new URLSearchParams({ service: name }))
   const happenings = happeningsOf(timeline, app.now).filter((happening) => !happening.isAdministrative)

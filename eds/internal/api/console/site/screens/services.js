@@ -4,9 +4,10 @@ import { h } from '../lib/dom.js'
 import { healthOfService, needsAttention, rowClassOf, worstFirst } from '../lib/health.js'
 import { choose, link } from '../lib/route.js'
 import { tally } from '../lib/state.js'
-import { aboutOf, addressOf, age, byName, caveatOf, conditionOf, count, overrideOf } from '../lib/words.js'
+import { aboutOf, addressOf, age, byName, caveatOf, count, lookOf, overrideOf } from '../lib/words.js'
 import { may } from './actions.js'
 import { badge, pageHeading, proportions } from './blocks.js'
+import { coverageNote } from './coverage.js'
 import { firstSteps } from './firststeps.js'
 import { found } from './search.js'
 import { requireLogin } from './settings.js'
@@ -44,10 +45,11 @@ export function services(app) {
       may(app) && h('button', { onclick: () => requireLogin(app) }, 'Require a login'),
     ]),
     problem && h('p', { class: 'banner bad' }, problem),
-    rows.length === 0 && app.state.loaded && firstSteps(app.state.status),
+    rows.length === 0 && app.state.loaded && firstSteps(app),
     rows.length > 0 && [
       searchField(h('div', { class: 'buttons' }, filterButtons)),
       table(columns(app, rows), matches, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf }),
+      rows.some((row) => row.traffic) && coverageNote(app, /** @type {import('../lib/types.js').Overview} */ (app.ask('overview').value)),
     ],
   ]
 }
@@ -243,7 +245,7 @@ export function troubleOf({ now }, service, omitsDown = false) {
   const { served, missing, out } = tally(service)
   if (guard) return `The guard has kept ${count(guard.held, 'unreachable endpoint')} in service for ${age(now, guard.since)}`
   if (last && served === 0) {
-    const { word, reason } = conditionOf(last)
+    const { word, reason } = lookOf(last)
     return `The last endpoint, ${last.host}, has been ${word} for ${age(now, last.since)}: ${reason}`
   }
   if (refused) return `${count(refused.members, 'member')} rejected: ${refused.reason}`

@@ -1,15 +1,15 @@
 // The one banner for a service's split. It says what the split does now, and what to do next.
 
 import { h } from '../lib/dom.js'
-import { age, conditionOf, count, shareOf, systemActor, thenOf } from '../lib/words.js'
+import { age, count, shareOf, systemActor, thenOf } from '../lib/words.js'
 import { may } from './actions.js'
-import { end } from './overrides.js'
+import { revoke } from './overrides.js'
 import { editSplit, isInRampedGroup, rampActions, rampOf } from './split.js'
 
 /** @typedef {import('../lib/types.js').App} App */
 /** @typedef {import('./service.js').Service} Service */
 /** @typedef {{ name: string, share: number, served: number, reached: number }} Group */
-/** @typedef {{ state: string, finished?: boolean, waiting?: string, actor?: string, reason?: string }} Ramp */
+/** @typedef {{ state: string, finished?: boolean, waiting?: string, held?: boolean, since?: string, actor?: string, reason?: string }} Ramp */
 /** @typedef {import('../lib/types.js').Override & { split: { tag: string, shares: Record<string, number> } }} SplitOverride */
 
 /**
@@ -34,21 +34,21 @@ export function coveredByBanner(service) {
   const others = service.hosts.filter((host) => !isInRampedGroup(split, host))
   return [
     'ramp',
-    ...(others.some((host) => conditionOf(host).word === 'down') ? [] : ['part']),
+    ...(others.some((host) => host.condition === 'down') ? [] : ['part']),
     ...(others.some((host) => host.load?.failed_per_second) ? [] : ['failing']),
   ]
 }
 
 /** @type {(app: App, service: Service, split: Split) => object} */
 export function splitBanner(app, service, split) {
-  const needsAttention = isRolledBack(service) || Boolean(split.dropped || split.ramp?.waiting)
+  const needsAttention = isRolledBack(service) || Boolean(split.dropped || split.ramp?.waiting || split.ramp?.held)
   const [state, detail] = describeSplit(app, service, split)
   return h('div', { key: 'split', class: `banner split ${needsAttention ? 'held' : 'out'}` },
     h('div', {}, h('p', {}, state), h('p', {}, detail)),
     may(app) && h('div', { class: 'buttons' },
       rampActions(app, service),
       isRolledBack(service) && h('button', { onclick: () => editSplit(app, service.name, true) }, 'Start a new ramp'),
-      h('button', { onclick: () => end(app, split.override) }, 'Revoke')))
+      h('button', { onclick: () => revoke(app, split.override.id) }, 'Revoke')))
 }
 
 /**
@@ -60,7 +60,7 @@ function describeSplit(app, service, split) {
   if (ramp?.state === 'back') {
     const how = ramp.actor === systemActor ? ' automatically' : ramp.actor && ` by ${ramp.actor}`
     const what = h('b', {}, `${groups[0].name} was rolled back`, how)
-    return [[what, ramp.reason && `: ${ramp.reason}`], adviceAfterRollback(service, split)]
+    return [[what, ramp.reason && `: ${ramp.reason}`, ramp.since && ` (${age(app.now, ramp.since)} ago)`], adviceAfterRollback(service, split)]
   }
   if (ramp?.finished) {
     const what = h('b', {}, `The ramp to ${groups[0].name} has finished`)

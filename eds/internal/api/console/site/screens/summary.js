@@ -7,6 +7,7 @@ import { link } from '../lib/route.js'
 import { byName, count } from '../lib/words.js'
 import { badge, sectionHeading, withCommas } from './blocks.js'
 import { ageOfBar, inServiceChart, letterDuration, requestChart, requestSpan, seriesOf } from './chart.js'
+import { coverageNote } from './coverage.js'
 import { firstSteps } from './firststeps.js'
 import { fleetFigures } from './fleetfigures.js'
 import { overrideLines } from './services.js'
@@ -28,6 +29,7 @@ const maxZoneColumns = 4
 const maxNamedEnvoys = 3
 
 /**
+ * fleetSummary returns its content, and what its banners say that the headline must not contradict.
  * @param {App} app
  * @param {Status} status
  */
@@ -37,12 +39,14 @@ export function fleetSummary(app, status) {
   const services = fleet ? serviceRows(status, fleet) : []
   const shownSites = firstRows(sites, usualSites)
   const shownServices = firstRows(services, usualServices)
-  return [
+  const stopped = fleet?.stopped_envoys ?? []
+  const content = [
     problem && h('p', { class: 'banner held' }, `Cannot ${fleet ? 'update' : 'load'} the services: ${problem}`),
     sitesProblem && sites.length > 0 && h('p', { class: 'banner held' }, `Cannot update the sites: ${sitesProblem}`),
-    stoppedEnvoys(fleet?.stopped_envoys ?? []),
-    status.services.known === 0 && firstSteps(status),
+    stoppedEnvoys(stopped),
+    firstSteps(app, fleet),
     fleet && services.length > 0 && fleetFigures(app, status, fleet, services.map(({ health }) => health.kind)),
+    coverageNote(app, fleet),
     sites.length > 0 && h('div', { key: 'sites' },
       listHeading('Sites', 'sites', sites, shownSites.length),
       siteTiles(shownSites)),
@@ -50,6 +54,8 @@ export function fleetSummary(app, status) {
       listHeading('Services', 'services', services, shownServices.length),
       serviceTable(app, fleet, shownServices)),
   ]
+  if (stopped.length > 0) return { content, caveat: `${count(stopped.length, 'Envoy')} stopped` }
+  return { content, caveat: problem || (sitesProblem && sites.length > 0) ? 'a part of this page cannot be read' : '' }
 }
 
 /**
@@ -121,10 +127,10 @@ function serviceTable(app, fleet, rows) {
     ...zoneColumns(app, rows),
     ...trafficColumns(rows),
   ]
-  if (rows.some((row) => row.done)) {
+  if (rows.some((row) => countsOf(row).done)) {
     const span = requestSpan(fleet)
     columns.push([chartHeading('Requests', span),
-      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, row, span), { compact: true }), 'roomy request-trend'])
+      (row) => requestChart(app, `requests ${row.name}`, seriesOf(fleet, countsOf(row), span), { compact: true }), 'roomy request-trend'])
   }
   const barSpan = fitSpan(rows.map((row) => ageOfBar(row.bar)), Infinity)
   columns.push([chartHeading('Endpoints', barSpan),
@@ -132,6 +138,12 @@ function serviceTable(app, fleet, rows) {
   if (rows.some((row) => row.set?.length)) columns.push(['Overrides', (row) => overrideLines(row.set ?? []), 'roomy text brief'])
   return table(columns, rows, { key: (row) => row.name, label: 'Services', rowClass: rowClassOf })
 }
+
+/**
+ * countsOf prefers what callers got, as the row's figures do. An Envoy reports that to every EDS server, but its load to only one.
+ * @param {Row} row
+ */
+const countsOf = ({ callers, done, failures }) => (callers ? { done: callers.requests, failures: callers.server_errors } : { done, failures })
 
 /**
  * @param {App} app

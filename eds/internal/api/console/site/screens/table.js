@@ -1,6 +1,7 @@
 // Tables that stay quick with 10,000 rows: what is out of sight is not drawn.
 
 import { h } from '../lib/dom.js'
+import { fitLongNames } from '../lib/longnames.js'
 
 const rowHeight = 44 // px, as in style.css
 const most = 200 // rows that are drawn anyway
@@ -23,14 +24,15 @@ export const isVirtualized = (rows) => rows.length > most
  */
 export function table(columns, rows, { key, label, rowClass, stack }) {
   const stacked = stack && rows.length <= mostStacked
-  const [from, to] = isVirtualized(rows) && !stacked ? seen(label, rows.length) : [0, rows.length]
+  const hasFixedHeight = isVirtualized(rows) && !stacked
+  const [from, to] = hasFixedHeight ? seen(label, rows.length) : [0, rows.length]
   const gap = (n) => n > 0 && h('tr', { 'aria-hidden': 'true', class: 'gap' }, h('td', { colspan: columns.length, style: { height: n * rowHeight + 'px' } }))
   return h('div', { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': label },
     h('table', { class: stacked ? 'stacked' : undefined, 'aria-label': label, 'aria-rowcount': rows.length + 1, 'data-table': label },
       h('thead', {}, h('tr', {}, columns.map(([title, , kind]) => h('th', { scope: 'col', class: kind }, title)))),
       h('tbody', {},
         gap(from),
-        rows.slice(from, to).map((row) => h('tr', { key: key(row), class: rowClass?.(row) }, columns.map(([title, cell, kind]) => h('td', { class: kind, 'data-label': stacked ? title : undefined }, cell(row))))),
+        rows.slice(from, to).map((row) => h('tr', { key: key(row), class: rowClass?.(row) }, columns.map(([title, cell, kind]) => h('td', { class: kind, 'data-label': stacked ? title : undefined }, fitLongNames(cell(row), hasFixedHeight))))),
         gap(rows.length - to))))
 }
 

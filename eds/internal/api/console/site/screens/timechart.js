@@ -5,7 +5,7 @@ import { sentenceOf } from '../lib/activity.js'
 import { clustersOf } from '../lib/clusters.js'
 import { h } from '../lib/dom.js'
 import { moment } from '../lib/words.js'
-import { axisLimit } from './chart.js'
+import { axisLimit, runsOf } from './chart.js'
 import { clusterIcon } from './happenings.js'
 
 /** @typedef {import('../lib/activity.js').Happening} Happening */
@@ -221,21 +221,4 @@ function strip(states) {
       const boxes = runsOf(states, (state) => state === kind).map(({ first, run }) => `M${first} 100v-${height}h${run.length}V100Z`)
       return h('path', { key: kind, class: kind, d: boxes.join('') })
     }))
-}
-
-/**
- * runsOf returns the stretches of consecutive values that pass a test, each with the index of its first value.
- * @template T
- * @param {T[]} values
- * @param {(value: T) => boolean} passes
- */
-function runsOf(values, passes) {
-  /** @type {{ first: number, run: T[] }[]} */
-  const runs = []
-  values.forEach((value, i) => {
-    if (!passes(value)) return
-    if (i === 0 || !passes(values[i - 1])) runs.push({ first: i, run: [] })
-    runs[runs.length - 1].run.push(value)
-  })
-  return runs
 }
