@@ -21,7 +21,6 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 		before   time.Duration // Time from the loss to the start of the drain.
 		ends     time.Duration // Time from the loss to the end of the request.
 		answered bool          // The first server had reported that no request is in flight.
-		library  bool          // The endpoint counts its own requests.
 		alone    bool          // There is no second server.
 		want     time.Duration // Time from the loss to the end of the drain.
 	}{
@@ -30,7 +29,6 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 		{name: "a short request", ends: 2 * time.Second, want: draintime.FastFailover},
 		{name: "the server was lost long ago", before: draintime.FastFailover, want: draintime.FastFailover},
 		{name: "the server had reported no requests", answered: true, want: draintime.FastFailover},
-		{name: "an application with rollcall's library", library: true, ends: 20 * time.Second, want: draintime.FastFailover},
 		{name: "no server is left", alone: true, ends: 20 * time.Second, want: draintime.FastFailover},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -55,7 +53,7 @@ func TestDrainWaitsForRequestsInFlightAtALostServersEnvoy(t *testing.T) {
 					l.record(fleet.Receipt{Server: lost, State: fleet.ReceiptGone, Revision: 2})
 				}
 				time.Sleep(tt.before)
-				d := drainTracker{receiptLedger: l, began: time.Now(), revision: 2, announcedAt: time.Now(), isOnBehalf: !tt.library}
+				d := drainTracker{receiptLedger: l, began: time.Now(), revision: 2, announcedAt: time.Now()}
 				d.reannounce = func() (uint64, error) { return d.revision + 1, nil }
 				for answer(d.revision); len(d.refreshProgress(members).waitingFor) > 0; answer(d.revision) {
 					time.Sleep(drainPollInterval)

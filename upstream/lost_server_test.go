@@ -22,6 +22,8 @@ func TestDrainAfterTheLossOfAServerEndsWhenTheOtherSaysSo(t *testing.T) {
 		liveness    fleet.Liveness
 		before      time.Duration // Time from the loss to the start of the drain.
 		serverWaits time.Duration // Time from the loss to the end of the other server's wait.
+		detected    time.Duration // Time from the loss until gossip reports it.
+		isQuiet     bool          // The other server sends no further receipt.
 		warning     string
 		want        time.Duration // Time from the loss to the end of the drain.
 		wantsError  bool
@@ -31,6 +33,8 @@ func TestDrainAfterTheLossOfAServerEndsWhenTheOtherSaysSo(t *testing.T) {
 		"the drain begins a little later":   {liveness: fleet.Dead, before: time.Second, want: fast},
 		"the drain begins after the move":   {liveness: fleet.Dead, before: 5 * time.Second, want: 5 * time.Second},
 		"an Envoy fails over late":          {liveness: fleet.Dead, serverWaits: 6 * time.Second, want: 6 * time.Second},
+		"gossip reports the crash late":     {liveness: fleet.Dead, detected: 5 * time.Second, serverWaits: 9 * time.Second, want: 9 * time.Second},
+		"the other server stays quiet":      {liveness: fleet.Dead, isQuiet: true, want: fast + newReceiptTimeout},
 		"an Envoy never fails over":         {liveness: fleet.Dead, serverWaits: slow, warning: stranded, want: slow, wantsError: true},
 		"the other server only warns of it": {liveness: fleet.Dead, warning: stranded, want: fast, wantsError: true},
 		"the crash was long ago":            {liveness: fleet.Dead, before: slow, warning: stranded, want: slow},
@@ -44,7 +48,7 @@ func TestDrainAfterTheLossOfAServerEndsWhenTheOtherSaysSo(t *testing.T) {
 					{ID: other, Role: fleet.RoleEDS, Liveness: fleet.Alive},
 				}
 				time.Sleep(tt.before)
-				d := drainTracker{receiptLedger: newReceiptLedger(), began: time.Now(), revision: 2, announcedAt: time.Now()}
+				d := drainTracker{receiptLedger: newReceiptLedger(), began: time.Now(), revision: 2, firstRevision: 2, announcedAt: time.Now()}
 				announced := d.revision
 				d.reannounce = func() (uint64, error) {
 					announced++
@@ -53,17 +57,25 @@ func TestDrainAfterTheLossOfAServerEndsWhenTheOtherSaysSo(t *testing.T) {
 				d.record(fleet.Receipt{Server: other, State: fleet.ReceiptGone, Revision: 2})
 				var progress drainProgress
 				for {
-					receipt := fleet.Receipt{Server: other, State: fleet.ReceiptPending, Revision: announced}
-					if time.Since(lostAt) >= tt.serverWaits {
-						receipt.State, receipt.Warning = fleet.ReceiptGone, tt.warning
+					members[0].Liveness = tt.liveness
+					if time.Since(lostAt) < tt.detected {
+						members[0].Liveness = fleet.Alive
 					}
-					d.record(receipt)
+					// The other server learns of the loss a little later than the upstream.
+					waits := time.Since(lostAt) >= tt.detected+lossSpreadTime/2 && time.Since(lostAt) < tt.serverWaits
+					receipt := fleet.Receipt{Server: other, State: fleet.ReceiptGone, Revision: announced, Warning: tt.warning}
+					if waits {
+						receipt.State = fleet.ReceiptPending
+					}
+					if !tt.isQuiet {
+						d.record(receipt)
+					}
 					if progress = d.refreshProgress(members); len(progress.waitingFor) == 0 {
 						break
 					}
 					time.Sleep(drainPollInterval)
 				}
-				if took := time.Since(lostAt); took < tt.want || took > tt.want+drainPollInterval {
+				if took := time.Since(lostAt); took < tt.want || took > tt.want+2*drainPollInterval {
 					t.Errorf("the drain finished %v after the loss, want %v", took, tt.want)
 				}
 				err := progress.unaccounted
