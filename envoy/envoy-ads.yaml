@@ -20,7 +20,7 @@ cluster_manager:
       retry_policy:
         num_retries: 20
         retry_back_off:
-          base_interval: 0.020s
+          base_interval: 0.001s
         retry_on: unavailable
     transport_api_version: V3
 dynamic_resources:
