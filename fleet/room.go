@@ -11,6 +11,7 @@ import (
 func CheckRoom(m Member, signed bool) error {
 	m.Signature = ""
 	m.HealthDetail = "" // It only uses room that is left over.
+	m.StoppingAfter = 0 // It fits in the room for the revision's digits that no process ever reaches.
 	size, err := m.encodedSize()
 	if err != nil {
 		return err

@@ -37,6 +37,7 @@ var longestFields = map[string]wireMember{
 	"lc": {LocalCheck: LocalCheckHTTP},
 	"cp": {Project: "shop"},
 	"ci": {Implicit: true},
+	"sa": {Stopping: (3 * 365 * 24 * time.Hour).Milliseconds()},
 	"sp": {wireSettings: wireSettings{StripPrefix: "true"}},
 	"in": {wireSettings: wireSettings{Internal: "true"}},
 	"st": {wireSettings: wireSettings{Sticky: "true"}},

@@ -164,6 +164,8 @@ func (r fakeRegistration) Drain(ctx context.Context) error {
 	}
 }
 
+func (r fakeRegistration) DrainApplication(ctx context.Context) error { return r.Drain(ctx) }
+
 func (fakeRegistration) Joined() <-chan struct{} {
 	joined := make(chan struct{})
 	close(joined)

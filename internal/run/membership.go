@@ -17,6 +17,7 @@ type registration interface {
 	SetUnhealthy(detail string) error
 	ReportCrashes(*fleet.Crashes) error
 	Drain(context.Context) error
+	DrainApplication(context.Context) error
 	Failed() <-chan error
 	Joined() <-chan struct{}
 	Ready() <-chan struct{}
@@ -150,14 +151,14 @@ func (m *membership) failed() <-chan error {
 }
 
 // drain blocks until no Envoy sends requests, the drain fails, or ctx is done. Any goroutine may call it after the last
-// update.
-func (m *membership) drain(ctx context.Context) {
+// update. how is registration.Drain or registration.DrainApplication.
+func (m *membership) drain(ctx context.Context, how func(registration, context.Context) error) {
 	if m.member == nil || !m.wasHealthy {
 		return
 	}
 	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name)
 	log.Info("draining")
-	switch err := m.member.Drain(ctx); {
+	switch err := how(m.member, ctx); {
 	case ctx.Err() != nil:
 	case err != nil:
 		log.Warn("drain incomplete: stopping anyway", "err", err)

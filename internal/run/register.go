@@ -67,10 +67,10 @@ func (e *Endpoint) monitor(ctx context.Context, m *membership, parent *parentRun
 			e.Manager.Notify(systemd.Alive)
 		case <-ctx.Done():
 			e.Manager.Notify(systemd.Stopping)
-			m.drain(context.WithoutCancel(ctx))
+			m.drain(context.WithoutCancel(ctx), registration.Drain)
 			return nil
 		case <-parent.drainRequested:
-			m.drain(ctx) // If ctx is cancelled, the program is already being stopped.
+			m.drain(ctx, registration.Drain) // If ctx is cancelled, the program is already being stopped.
 			parent.release()
 			// Keep running, because the program's script may treat an early exit as a failure or restart this command.
 			<-ctx.Done()

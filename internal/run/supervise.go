@@ -119,7 +119,7 @@ func (s *supervisor) drainAll(ctx context.Context) {
 				"stopping anyway", "after", s.opts.DrainTimeout)
 		}
 	})
-	s.drain(ctx)
+	s.drain(ctx, registration.DrainApplication)
 }
 
 // cleanUp logs the program's exit and stops any processes that it left running.
