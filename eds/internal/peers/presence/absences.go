@@ -72,6 +72,14 @@ func (t *Tracker) addCutOff(v ledger.Vanished, now time.Time) {
 	t.cutOff[a.process()] = a
 }
 
+// addCutOffUntil is like addCutOff, for an Envoy of a crashed server. Drains wait for it until failoverEnd.
+func (t *Tracker) addCutOffUntil(v ledger.Vanished, failoverEnd, now time.Time) {
+	t.addCutOff(v, now)
+	if a := t.cutOff[ledger.EnvoyProcess{ClientKey: v.ClientKey, Process: v.Process}]; a != nil {
+		a.failoverEnd = failoverEnd
+	}
+}
+
 // compareImportance ranks Envoys above other clients, and then newer records above older ones. Other clients are cheap
 // to fake, and only cause notes in the status.
 func compareImportance(a, b *absence) int {

@@ -137,9 +137,11 @@ func TestEnvoysOfACrashedServerAreMissingUntilTheyReconnect(t *testing.T) {
 				time.Sleep(2 * observed.MissingProblemPeriod)
 				var onDisk disk
 				b.change(func() { onDisk = b.saved })
-				b.exit(fleet.Dead)
 				if c.isClean {
+					b.exit(fleet.Left)
 					onDisk = b.saved
+				} else {
+					b.exit(fleet.Dead)
 				}
 				if c.whileDown != nil {
 					c.whileDown(a)
@@ -199,7 +201,8 @@ func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
 				a.ledger.Close(c, true, time.Now())
 			}
 		}},
-		"it is restarted":   {then: func(f *testFleet, _, _ *testServer) { f.start(2, disk{}) }},
+		"it is restarted without its data": {then: func(f *testFleet, _, _ *testServer) { f.start(2, disk{}) },
+			want: "Envoy x at 10.0.1.1 is cut off; Envoy y at 10.0.1.2 is cut off", isAnyMissing: true},
 		"gossip forgets it": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.forgotten = true }) }, want: two, isAnyMissing: true},
 		"ten minutes pass":  {then: func(*testFleet, *testServer, *testServer) { time.Sleep(observed.MissingProblemPeriod) }, isAnyMissing: true},
 		"it gets dismissed": {then: func(f *testFleet, a, _ *testServer) { f.dismiss(a.Gaps("web").Blocking[0].Dismiss) }, isAnyMissing: true},

@@ -88,9 +88,6 @@ func (t *Tracker) answerExchange(_ context.Context, request message) message {
 	t.adopt(request, now)
 	response := t.compose(s, true)
 	response.lastReleaseFields = t.answerLastRelease(request)
-	if t.servers[request.From] == nil {
-		response.Have = 0
-	}
 	return response
 }
 
@@ -111,10 +108,10 @@ func (t *Tracker) learn(s *server, m message, now time.Time) {
 		s.flags = m.Flags
 	}
 	switch {
-	case m.List != nil && s.apply(*m.List, s.lastContact):
-		t.index = nil
 	case m.List == nil && s.lastRelease == nil:
 		s.lastRelease = newLastRelease()
+	case m.List != nil && s == t.servers[m.From]:
+		t.apply(s, *m.List, s.lastContact)
 	}
 }
 

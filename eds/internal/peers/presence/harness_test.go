@@ -84,7 +84,7 @@ func (f *testFleet) startWith(host byte, restored disk, answer func(context.Cont
 	id := uuid.UUID{byte(len(f.servers) + 1)}
 	f.mu.Unlock()
 	s := &testServer{fleet: f, ledger: ledger.New(100_000, 1000), member: fleet.Member{
-		ID: id, Role: fleet.RoleEDS, Liveness: fleet.Alive, Started: time.Now(),
+		ID: id, Role: fleet.RoleEDS, Liveness: fleet.Alive, Started: time.Now(), Since: time.Now(),
 		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 7946),
 	}}
 	s.ledger.SetMachines(s.member.Gossip.Addr(), nil)

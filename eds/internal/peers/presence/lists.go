@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -46,9 +47,9 @@ func (s *server) needsNews(own *server) bool {
 // takesSightings reports whether s has begun to keep this server's list, and is likely to receive more of it.
 func (s *server) takesSightings() bool { return s.answered && s.has > 0 }
 
-// apply updates the list with changes that were taken at the given time, and reports whether there were any. It ignores
-// changes that do not connect to the list, because the next message tells the sender where to resume.
-func (s *server) apply(changes ledger.SightingChanges, at time.Time) (hasChanged bool) {
+// apply updates the list of s with changes that were taken at the given time, and reports whether there were any. It ignores
+// changes that do not connect to the list, because the next message tells the sender where to resume. The caller must hold mu.
+func (t *Tracker) apply(s *server, changes ledger.SightingChanges, at time.Time) (hasChanged bool) {
 	if changes.From > s.revision || changes.To < s.revision {
 		return false
 	}
@@ -63,13 +64,19 @@ func (s *server) apply(changes ledger.SightingChanges, at time.Time) (hasChanged
 	}
 	if len(s.sightings) >= maxSightings {
 		s.sightings.ForgetIdle(at)
+		t.index = nil
 	}
 	for _, sighting := range changes.Sightings {
-		if len(s.sightings) < maxSightings {
+		switch known := s.sightings[sighting.EnvoyProcess]; {
+		case known != nil:
+			*known = sighting
+		case len(s.sightings) < maxSightings:
 			s.sightings[sighting.EnvoyProcess] = &sighting
+			t.index.add(listed{&sighting, s})
 		}
 	}
 	s.revision = changes.To
+	t.changes++
 	return true
 }
 
@@ -100,29 +107,41 @@ type index struct {
 	byKey map[ledger.ClientKey][]listed
 	// An Envoy on a machine with several addresses may reach each server from another one.
 	byProcess map[string][]listed
-	edges     map[netip.Addr][]listed
+	byAddr    map[netip.Addr][]listed // Without gRPC applications.
+}
+
+// add does nothing if ix is nil.
+func (ix *index) add(l listed) {
+	if ix == nil {
+		return
+	}
+	ix.byKey[l.ClientKey] = append(ix.byKey[l.ClientKey], l)
+	if l.Process != "" {
+		ix.byProcess[l.Process] = append(ix.byProcess[l.Process], l)
+	}
+	if l.Kind != ledger.KindGRPC {
+		ix.byAddr[l.Addr] = append(ix.byAddr[l.Addr], l)
+	}
 }
 
 // lookUp returns the index, which it builds only when it is needed. The caller must hold mu.
 func (t *Tracker) lookUp() *index {
-	if t.index != nil {
-		return t.index
-	}
-	ix := &index{make(map[ledger.ClientKey][]listed), make(map[string][]listed), make(map[netip.Addr][]listed)}
-	for s := range t.allServers() {
-		for _, sighting := range s.sightings {
-			l := listed{sighting, s}
-			ix.byKey[l.ClientKey] = append(ix.byKey[l.ClientKey], l)
-			if l.Process != "" {
-				ix.byProcess[l.Process] = append(ix.byProcess[l.Process], l)
-			}
-			if l.IsEdge {
-				ix.edges[l.Addr] = append(ix.edges[l.Addr], l)
+	if t.index == nil {
+		t.index = &index{make(map[ledger.ClientKey][]listed), make(map[string][]listed), make(map[netip.Addr][]listed)}
+		for s := range t.allServers() {
+			for _, sighting := range s.sightings {
+				t.index.add(listed{sighting, s})
 			}
 		}
 	}
-	t.index = ix
-	return ix
+	return t.index
+}
+
+// isPolling reports whether a REST client has the node ID and address of key. Its reports have a process ID, but its polls
+// do not.
+func (ix *index) isPolling(key ledger.ClientKey) bool {
+	key.Kind = ledger.KindPoller
+	return slices.ContainsFunc(ix.byKey[key], listed.isConnected)
 }
 
 // gather returns what the lists say about an absence. lost is the server that has stranded the client, or nil. The caller
@@ -154,6 +173,7 @@ func (t *Tracker) gather(a *absence, lost *server) evidence {
 			e.isConnected = e.isConnected || (l.Process == a.Process && l.isConnected())
 		}
 	}
+	e.isConnected = e.isConnected || (a.Unconnected && ix.isPolling(a.ClientKey))
 	if a.cause == died {
 		e.hasSuccessor = ix.hasSuccessor(a)
 	}
@@ -168,9 +188,9 @@ func (t *Tracker) gather(a *absence, lost *server) evidence {
 // node ID counts however early it has connected, because a reload starts the new process first, and a paused server notices a
 // move late.
 func (ix *index) hasSuccessor(a *absence) bool {
-	for _, l := range ix.edges[a.Addr] {
+	for _, l := range ix.byAddr[a.Addr] {
 		isActive := l.isConnected() && (l.Node == a.Node || l.Kind == ledger.KindPoller)
-		if isActive || l.OpenedAfter(a.Since) > 0 {
+		if l.IsEdge && (isActive || l.OpenedAfter(a.Since) > 0) {
 			return true
 		}
 	}

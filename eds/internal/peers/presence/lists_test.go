@@ -76,25 +76,39 @@ func TestEnvoyThatWasStoppedBeforeItsServerCrashedHoldsUpNoDrain(t *testing.T) {
 }
 
 func TestDrainWaitsTwentySecondsForAnEnvoyOfACrashedServer(t *testing.T) {
-	for _, isRestarted := range []bool{false, true} {
-		inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
-			b.connect("edge", edgeIP)
-			time.Sleep(time.Second)
-			var onDisk disk
-			b.change(func() { onDisk = b.saved })
-			b.crash()
-			time.Sleep(2 * time.Second)
-			if isRestarted {
-				f.start(2, onDisk).change(func() { f.servers[2].member.Since = time.Now() })
-			}
-			time.Sleep(draintime.SlowFailover - 3*time.Second)
-			if got := a.judgeDrain("web"); !strings.Contains(got.WaitingFor, "edge") {
-				t.Errorf("restarted: %t; shortly before the limit, the verdict is %+v", isRestarted, got)
-			}
-			time.Sleep(time.Second)
-			if got := a.judgeDrain("web"); got.WaitingFor != "" || !strings.Contains(got.Warning, "edge") {
-				t.Errorf("restarted: %t; at the limit, the verdict is %+v", isRestarted, got)
-			}
+	for name, afterCrash := range map[string]func(f *testFleet, onDisk disk) (judging *testServer){
+		"it stays down": func(f *testFleet, _ disk) *testServer { return f.a },
+		"it is restarted": func(f *testFleet, onDisk disk) *testServer {
+			f.start(2, onDisk)
+			return f.a
+		},
+		"it is restarted without its data": func(f *testFleet, _ disk) *testServer {
+			f.start(2, disk{})
+			return f.a
+		},
+		"it was the only server, and gossip has forgotten it": func(f *testFleet, onDisk disk) *testServer {
+			f.a.exit(fleet.Left)
+			f.locked(func() { f.a.forgotten, f.b.forgotten = true, true })
+			return f.start(2, onDisk)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(t *testing.T, f *testFleet, _, b *testServer) {
+				b.connect("edge", edgeIP)
+				time.Sleep(time.Second)
+				var onDisk disk
+				b.change(func() { onDisk = b.saved })
+				b.crash()
+				s := afterCrash(f, onDisk)
+				time.Sleep(draintime.SlowFailover - time.Second)
+				if got := s.judgeDrain("web"); !strings.Contains(got.WaitingFor, "edge") {
+					t.Errorf("shortly before the limit, the verdict is %+v", got)
+				}
+				time.Sleep(2 * time.Second)
+				if got := s.judgeDrain("web"); got.WaitingFor != "" || !strings.Contains(got.Warning, "edge") {
+					t.Errorf("after the limit, the verdict is %+v", got)
+				}
+			})
 		})
 	}
 }
@@ -206,6 +220,15 @@ func TestReportingEnvoyIsNotCutOffWhileAServerMayHaveIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReportingEnvoyThatPollsAgainIsNoLongerCutOff(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.reportFor(time.Minute)
+		expectGaps(t, edgeIsCutOff, true, a, b)
+		b.poll("edge", edgeIP)
+		expectGaps(t, "", false, a, b)
+	})
 }
 
 func TestFindKnowsConnectedAndRecentEnvoysOfEveryServer(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/internal/util/draintime"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -25,9 +24,9 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 	now, servers := time.Now(), t.opts.Roster.Servers()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, v := range t.mergeCutOff(isGap) {
-		if v.Uses(service) {
-			t.addCutOffGap(&gaps, v, servers, now)
+	for _, a := range t.mergeCutOff(isGap) {
+		if a.Uses(service) {
+			t.addCutOffGap(&gaps, a, now)
 		}
 	}
 	for _, listed := range servers {
@@ -46,25 +45,18 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 // isGap is false only for an Envoy that has just reported without being listed, because its list may be on the way.
 func isGap(a *absence) bool { return a.verdict != unjudged || !a.Unconnected }
 
-func (t *Tracker) addCutOffGap(gaps *barrier.Gaps, v ledger.Vanished, servers roster.List, now time.Time) {
+func (t *Tracker) addCutOffGap(gaps *barrier.Gaps, a absence, now time.Time) {
 	gap := barrier.Gap{
-		Text:    v.Describe() + " is cut off",
-		Dismiss: client.Subject{Kind: string(finding.KindClientCutOff), Name: v.Name()},
-	}
-	// A drain waits for the Envoys of a crashed server, even if that server has been restarted already.
-	if v.AfterCrash && now.Sub(v.Since) < resaveInterval+draintime.SlowFailover {
-		for _, s := range servers {
-			if s.State == roster.Replaced && now.Before(s.FailoverEnd()) {
-				gap.Server = s.ID
-			}
-		}
+		Text:        a.Describe() + " is cut off",
+		Dismiss:     client.Subject{Kind: string(finding.KindClientCutOff), Name: a.Name()},
+		FailoverEnd: a.failoverEnd,
 	}
 	gaps.Any = true
 	switch {
-	case !observed.IsCutOffProblem(v, now):
-	case !t.opts.Dismissed().Covers(gap.Dismiss.Kind, "", gap.Dismiss.Name, v.Since):
+	case !observed.IsCutOffProblem(a.Vanished, now):
+	case !t.opts.Dismissed().Covers(gap.Dismiss.Kind, "", gap.Dismiss.Name, a.Since):
 		gaps.Blocking = append(gaps.Blocking, gap)
-	case now.Sub(v.Reported) < reportTimeout:
+	case now.Sub(a.Reported) < reportTimeout:
 		gaps.Running = append(gaps.Running, gap)
 	}
 }
@@ -107,28 +99,32 @@ func (s *server) addApplicationWarning(gaps *barrier.Gaps, service string) {
 }
 
 // mergeCutOff returns one record for all selected processes of each client, oldest first. The caller must hold mu.
-func (t *Tracker) mergeCutOff(include func(*absence) bool) []ledger.Vanished {
-	merged := make(map[ledger.ClientKey]ledger.Vanished)
+func (t *Tracker) mergeCutOff(include func(*absence) bool) []absence {
+	merged := make(map[ledger.ClientKey]absence)
 	for _, a := range t.cutOff {
 		if !include(a) {
 			continue
 		}
-		v := a.Vanished
+		all := *a
 		if other, known := merged[a.ClientKey]; known {
-			v = v.Merge(other)
+			all.Vanished = a.Merge(other.Vanished)
+			all.failoverEnd = slices.MaxFunc([]time.Time{a.failoverEnd, other.failoverEnd}, time.Time.Compare)
 		}
-		merged[a.ClientKey] = v
+		merged[a.ClientKey] = all
 	}
-	return slices.SortedFunc(maps.Values(merged), func(a, b ledger.Vanished) int {
+	return slices.SortedFunc(maps.Values(merged), func(a, b absence) int {
 		return cmp.Or(a.Since.Compare(b.Since), a.ClientKey.Compare(b.ClientKey))
 	})
 }
 
 // CutOff returns the clients that the status should report as cut off, oldest first.
-func (t *Tracker) CutOff() []ledger.Vanished {
+func (t *Tracker) CutOff() (list []ledger.Vanished) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mergeCutOff((*absence).isReported)
+	for _, a := range t.mergeCutOff((*absence).isReported) {
+		list = append(list, a.Vanished)
+	}
+	return list
 }
 
 // Dead returns the Envoys that have died and have not been replaced, oldest first.

@@ -113,8 +113,6 @@ func (t *Tracker) mayBeConnected(p ledger.EnvoyProcess, now time.Time) bool {
 			return true
 		}
 	}
-	// The reports of a REST client have a process ID, but its polls do not.
-	poller := ledger.ClientKey{Node: p.Node, Addr: p.Addr, Kind: ledger.KindPoller}
 	isSilent := func(s roster.Server) bool { return now.Before(s.SilentUntil) }
-	return slices.ContainsFunc(t.lookUp().byKey[poller], listed.isConnected) || slices.ContainsFunc(t.opts.Roster.Servers(), isSilent)
+	return t.lookUp().isPolling(p.ClientKey) || slices.ContainsFunc(t.opts.Roster.Servers(), isSilent)
 }

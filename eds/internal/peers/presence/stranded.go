@@ -18,9 +18,9 @@ const maxNamed = 3
 type stranded struct {
 	envoys       []*absence // Includes REST clients.
 	applications []*absence // Proxyless gRPC applications, which fail over only if one name leads to all servers.
-	judgedWith   *index
-	mayReport    bool   // Some of envoys run under `rollcall envoy run`.
-	envoyText    string // Describes envoys. Empty if there are none.
+	judgedAt     uint64     // The value of Tracker.changes at the latest verdicts.
+	mayReport    bool       // Some of envoys run under `rollcall envoy run`.
+	envoyText    string     // Describes envoys. Empty if there are none.
 }
 
 // judgeStranded updates s.stranded. The caller must hold mu.
@@ -32,10 +32,10 @@ func (t *Tracker) judgeStranded(s *server, now time.Time) {
 		s.stranded = newStranded(s)
 	}
 	st := s.stranded
-	if len(st.envoys)+len(st.applications) == 0 || st.judgedWith == t.lookUp() {
+	if len(st.envoys)+len(st.applications) == 0 || st.judgedAt == t.changes {
 		return
 	}
-	st.judgedWith = t.lookUp()
+	st.judgedAt = t.changes
 	st.applications = slices.DeleteFunc(st.applications, func(a *absence) bool { return judge(a, t.gather(a, s), now) != notMoved })
 	moved, needed, allHaveBegun := 0, 0, true
 	st.mayReport = false
@@ -66,8 +66,8 @@ func newStranded(s *server) *stranded {
 			continue
 		}
 		a := &absence{
-			ClientKey: p.ClientKey, Process: p.Process, Heard: s.listedAt, Since: s.listedAt, Services: sighting.Services,
-			cause: serverLost, streams: sighting.Streams,
+			ClientKey: p.ClientKey, Process: p.Process, Host: sighting.Host, Heard: s.listedAt, Since: s.listedAt,
+			Services: sighting.Services, cause: serverLost, streams: sighting.Streams,
 		}
 		if p.Kind == ledger.KindGRPC {
 			st.applications = append(st.applications, a)
@@ -79,6 +79,23 @@ func newStranded(s *server) *stranded {
 	slices.SortFunc(st.envoys, byKey)
 	slices.SortFunc(st.applications, byKey)
 	return st
+}
+
+// cutOffStranded turns the stranded Envoys of a crashed server that has been restarted into cut-off ones, because the server
+// is no longer unreachable. Its successor does the same from its disk, unless it has lost that. The caller must hold mu.
+func (t *Tracker) cutOffStranded(s *server, failoverEnd, now time.Time) {
+	s.answered = false
+	t.judgeStranded(s, now)
+	if s.stranded == nil {
+		return
+	}
+	for _, a := range s.stranded.envoys[:min(len(s.stranded.envoys), ledger.MaxVanished)] {
+		if a.Kind == ledger.KindEnvoy {
+			a.All, a.Routes, a.AfterCrash = true, true, true
+			t.addCutOffUntil(a.Vanished, failoverEnd, now)
+		}
+	}
+	s.stranded.envoys = nil
 }
 
 // describeStranded describes the Envoys that have not moved from an unreachable server, or returns "" if there are none.

@@ -48,6 +48,7 @@ type absence struct {
 	cause       cause
 	streams     int                  // For serverLost: how many streams it had there.
 	supervision observed.Supervision // For died: what was known when the death was confirmed.
+	failoverEnd time.Time            // For a client of a crashed and restarted server: until when drains wait for it.
 
 	verdict    verdict       // The latest one.
 	age        time.Duration // How long this server has known of it, without the time for which the server was paused.
