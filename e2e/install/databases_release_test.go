@@ -82,7 +82,6 @@ func TestReleaseSecondCopyOfADatabaseGetsNoConnection(t *testing.T) {
 		{name: "restart everything", do: f.restartEverything},
 		{name: "partition the machines", do: f.partition},
 		{name: "cut the power", do: f.cutPower},
-		{name: "restore a backup from before the pin", do: f.restore},
 	} {
 		f.logf("%s", s.name)
 		s.do()
@@ -90,6 +89,7 @@ func TestReleaseSecondCopyOfADatabaseGetsNoConnection(t *testing.T) {
 	}
 	f.promoteStandby()
 	f.moveOffLostMachine()
+	f.restore()
 }
 
 func newDatabaseFleet(t *testing.T) databaseFleet {
@@ -115,6 +115,8 @@ func newDatabaseFleet(t *testing.T) databaseFleet {
 			must.NoError(t, m.Write(harness.Context(t), path, 0o755, []byte(fill.Replace(text))))
 		}
 		m.sh("mkdir -p /usr/local/lib/docker/cli-plugins; ln -sf " + compose + " /usr/local/lib/docker/cli-plugins/")
+		// As with Docker's own unit, it is left to dockerd to stop the containers.
+		m.sh(`sed -i '/^Delegate=/a KillMode=process' /etc/systemd/system/docker.service; systemctl daemon-reload`)
 		m.sh(importPostgres)
 		m.sh("dpkg -i old/*.deb; echo 'tcp: [169.254.80.81:5432=db]' >>/etc/rollcall/calls/envoy.yaml")
 	}
@@ -287,21 +289,6 @@ func (f databaseFleet) bootAfterPowerCut(m *rentedMachine) {
 	must.NoError(f.T, m.Reboot(harness.ContextFor(f.T, 3*harness.Timeout)))
 }
 
-// restore stops the first copy beforehand, so that the restored server finds only the second one running.
-func (f databaseFleet) restore() {
-	f.web1.sh("docker compose stop")
-	f.onBothMachines("systemctl stop rollcall-eds")
-	f.web1.sh("rollcall restore --data-dir /var/lib/rollcall before-the-pin.tar.gz; systemctl start rollcall-eds")
-	f.web1.awaitSuccess("rollcall overrides --server 10.0.0.5 | grep 'first copy'")
-	f.web2.sh("systemctl start rollcall-eds")
-	for _, m := range []*rentedMachine{f.web2, f.web1} { // Their timers would fetch the new gossip key within two minutes.
-		m.awaitSuccess("systemctl start rollcall-renew; rollcall hosts db --server 10.0.0.5 | grep 'may differ'")
-	}
-	f.web1.sh("rollcall dismiss restored --server 10.0.0.5")
-	f.assertUnreachable(f.web1)
-	f.web1.sh("docker compose start")
-}
-
 func (f databaseFleet) promoteStandby() {
 	f.logf("promote a standby")
 	flags := "-l rollcall.service=pair -l rollcall.protocol=tcp-pool --health-interval 1s --health-retries 1 --health-cmd " +
@@ -327,4 +314,24 @@ func (f databaseFleet) moveOffLostMachine() {
 	f.setOffline(f.web1, false)
 	f.web1.awaitSuccess("sql -h 169.254.86.62" + askForName + " | grep -x second")
 	f.web2.awaitSuccess(statusAt(f.web2) + " | grep 'the second copy db@web-1 gets no connections'")
+}
+
+// restore stops the copy that is pinned by now, so that the restored server finds only the outdated one running. The other
+// server stays off, because it would bring the pin back by itself.
+func (f databaseFleet) restore() {
+	f.logf("restore a backup from before the pin")
+	const ask = "sql -h 169.254.86.62" + askForName
+	outdatedRows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t"))
+	f.web2.sh("docker compose stop")
+	f.onBothMachines("systemctl stop rollcall-eds")
+	f.web1.sh("rollcall restore --data-dir /var/lib/rollcall before-the-pin.tar.gz; systemctl start rollcall-eds")
+	f.web1.awaitSuccess("rollcall dismiss restored")
+	f.web2.awaitSuccess("rollcall join") // Its timer would fetch the new gossip key within two minutes.
+	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'the second copy db@web-1 gets no connections'")
+	f.web1.sh("for i in 1 2 3 4 5; do if " + ask + "; then exit 1; fi; done")
+	f.web2.sh("docker compose start")
+	f.web1.awaitSuccess(ask + " | grep -x second")
+	if rows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t")); rows != outdatedRows {
+		f.T.Errorf("the outdated copy had %s rows, and now has %s", outdatedRows, rows)
+	}
 }
