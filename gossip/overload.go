@@ -48,8 +48,13 @@ type overloadBackoff struct {
 
 	tick, lateTick, started lastTime
 
-	// The gossip address of the member whose probe is late, until memberlist has dialled it for the ping over TCP.
-	pingAddr atomic.Pointer[string]
+	ping atomic.Pointer[latePing] // Nil once memberlist has dialled the member.
+}
+
+// latePing is the ping over TCP that follows a late probe.
+type latePing struct {
+	addr      string // The member's gossip address.
+	wasPaused bool   // The pause has used up memberlist's own timeout, even if the backoff has ended since.
 }
 
 // lastTime is the time of the latest event of some kind. It is safe for concurrent use.
@@ -105,10 +110,11 @@ func (b *overloadBackoff) onLateProbe(name string) {
 	if b.isStarved() {
 		b.start()
 	}
-	if b.isActive() {
+	ping := &latePing{addr: b.members.gossipAddr(name).String(), wasPaused: b.isActive()}
+	if ping.wasPaused {
 		_ = backoff.Sleep(b.ctx, backoffProbePause)
 	}
-	b.pingAddr.Store(new(b.members.gossipAddr(name).String()))
+	b.ping.Store(ping)
 }
 
 // NotifyAlive implements memberlist.AliveDelegate. It may change GossipNodes, because memberlist 0.7.0 holds its write lock
@@ -124,10 +130,12 @@ func (b *overloadBackoff) NotifyAlive(n *memberlist.Node) error {
 	return b.members.NotifyAlive(n)
 }
 
-// takePing reports whether a connection to addr is for the ping over TCP of a late probe.
-func (b *overloadBackoff) takePing(addr string) bool {
-	pending := b.pingAddr.Load()
-	return pending != nil && *pending == addr && b.pingAddr.CompareAndSwap(pending, nil)
+// takePing returns the ping for which memberlist connects to addr, or nil if the connection has another purpose.
+func (b *overloadBackoff) takePing(addr string) *latePing {
+	if ping := b.ping.Load(); ping != nil && ping.addr == addr && b.ping.CompareAndSwap(ping, nil) {
+		return ping
+	}
+	return nil
 }
 
 // backoffTransport replaces memberlist's timeouts for outgoing connections during a backoff.
@@ -139,18 +147,19 @@ type backoffTransport struct {
 // DialTimeout implements memberlist.Transport.
 func (t backoffTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	b := t.backoff
-	isPing := b.takePing(addr)
-	if b.isActive() {
+	ping := b.takePing(addr)
+	isPatient := b.isActive() || (ping != nil && ping.wasPaused)
+	if isPatient {
 		timeout = backoffTCPTimeout
 	}
 	conn, err := t.Transport.DialTimeout(addr, timeout)
 	if err != nil {
 		return nil, err
 	}
-	if isPing && b.members.revived.isWithin(evidenceMemory) {
+	if ping != nil && b.members.revived.isWithin(evidenceMemory) {
 		b.start()
 	}
-	if b.isActive() {
+	if isPatient || b.isActive() {
 		return patientConn{conn}, nil
 	}
 	return conn, nil
