@@ -97,6 +97,22 @@ func TestRoutesOfNewServicesAreBatchedOnlyInALargeFleetAndUnlessTheyAreProtected
 	}
 }
 
+func TestEarlierClaimWinsWithinABatch(t *testing.T) {
+	var members []*fleet.Member
+	for i := range minServicesToBatch {
+		members = append(members, memberWithRoutes(byte(i+1), fmt.Sprint("old-", i)))
+	}
+	r := New(Options{})
+	r.Decide(Input{Now: epoch, Settled: true, Members: members})
+	for i, service := range []string{"web", "app"} {
+		members = append(slices.Clone(members), memberWithRoutes(byte(250+i), service, "h"))
+		r.Decide(Input{Now: epoch.Add(time.Duration(i+1) * time.Millisecond), Settled: true, Members: members})
+	}
+	if snap, _ := r.Decide(Input{Now: epoch.Add(maxBatchTime), Settled: true, Members: members}); !slices.Contains(routesOf(snap), "h -> web") {
+		t.Errorf("the conflicts are %+v", snap.Routes.Conflicts)
+	}
+}
+
 // A restarted server knows from its disk which service owned a route, even if it finds a competing service's members
 // first.
 func TestServiceKeepsAContestedRouteAcrossAServerRestart(t *testing.T) {

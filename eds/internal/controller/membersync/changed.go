@@ -88,7 +88,7 @@ const maxEagerlyScanned = 200
 // addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
 // their first client.
 func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member, now time.Time) []*fleet.Member {
-	if len(r.unsubscribed) > maxEagerlyScanned && now.Sub(r.scannedAt) < pendingInterval/2 {
+	if len(r.unsubscribed) > maxEagerlyScanned && now.Sub(r.scannedAt) < pendingInterval {
 		return members // The next tick scans them.
 	}
 	r.scannedAt = now

@@ -44,7 +44,7 @@ func (c *claim) compare(o *claim) int {
 		incumbents = cmp.Or(len(o.Prefix)-len(c.Prefix), cmpx.TrueFirst(c.recordedHolder, o.recordedHolder))
 	}
 	return cmp.Or(
-		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents,
+		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents, -cmp.Compare(c.Waited, o.Waited),
 		-cmp.Compare(c.nameMatch, o.nameMatch), strings.Compare(c.Name, o.Name),
 		strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
