@@ -90,6 +90,11 @@ func TestEveryServerReportsWhereALoginCannotBeEnforced(t *testing.T) {
 	p.Rollcall("dismiss", "unprotected", "--service", "wiki", "alias")
 	awaitProblems(p.Fleet, asked, "all is well after the dismissal", isWell)
 	p.AwaitCommandAt(0, 0, "dismiss --list", "no lasting dismissals")
+
+	// That dismissal does not cover the next time at which the service has no login.
+	p.Rollcall("set", "alias", "--allow", "127.0.0.1")
+	p.Rollcall("set", "alias", "--forward-auth", "auto", "--yes")
+	awaitOnlyProblem(p.Fleet, asked, "unprotected", "wiki: the service alias leads to its endpoint "+app)
 }
 
 func TestSiteChecksAndChallengesNeedNoLogin(t *testing.T) {

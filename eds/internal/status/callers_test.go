@@ -117,13 +117,14 @@ func TestAnEndpointThatFailsOnlyACrawlerIsANote(t *testing.T) {
 	}
 }
 
-func TestErrorsOfAnOutageThatHasJustEndedAreNotBlamedOnTheApplication(t *testing.T) {
+func TestErrorsOfAnOutageThatHasJustEndedMayAlreadyBeOver(t *testing.T) {
 	in := inputWithFailingCallers(1)
 	in.Outcomes.Outages[0].Failing.Since = in.Now.Add(-time.Minute)
 	for _, e := range in.Snapshot.Services[0].Endpoints {
 		e.Since = in.Now.Add(-5 * time.Second)
 	}
-	const want = "its endpoints returned 5s ago, so this may already be over"
+	const want = "its endpoints returned 5s ago, so this may already be over; if not, look for `request failed` in " +
+		"Envoy's log, and read the application's log"
 	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Advice != want {
 		t.Errorf("the problems are %+v", problems)
 	}

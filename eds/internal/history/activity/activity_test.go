@@ -140,7 +140,7 @@ func TestReplacedEndpointsAreADeploy(t *testing.T) {
 		}, []string{"deploy web 1008-1010: 1 [1]>2"}},
 		"a killed process and another version": {[]process{
 			{"web", "1", 1, "0 healthy 1000 dead"}, {"web", "2", 1, "1003 healthy"},
-		}, []string{"deploy web 1000-1003: 1 [1]>2"}},
+		}, []string{"deploy web 1003-1003: 1 [1]>2"}},
 		"a restart under the same ID": {[]process{
 			{"web", "", 1, "0 healthy 1000 left 1003 healthy"},
 		}, []string{"deploy web 1000-1003: 1 []>"}},

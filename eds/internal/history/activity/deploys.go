@@ -27,9 +27,9 @@ func (s step) left() time.Time {
 	return s.old.went
 }
 
-// begin leaves out the crash before a restart, which is an event of its own.
+// begin leaves out a crash before the step, which is an event of its own.
 func (s step) begin() time.Time {
-	if s.isAfterFailure() && s.old.crashed {
+	if s.old != nil && s.old.crashed && !s.old.stopped {
 		return s.successor.arrived()
 	}
 	return cmpx.Earlier(s.left(), s.successor.arrived())
@@ -87,7 +87,8 @@ func otherVersionsAt(at time.Time, version string, all []*run) (versions []strin
 //	nothing, but adds a version                    a reboot only brought it back
 func findSteps(runs, all []*run) []step {
 	steps := matchSuccessors(runs, func(old, r *run) bool { return old.address == r.address })
-	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool { return isRestartOf(old, r, runs) })...)
+	stops := unreplacedStops(runs)
+	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool { return isRestartOf(old, r, stops) })...)
 	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool { return old.stopped || old.machine == r.machine })...)
 	steps = append(steps, matchSuccessors(runs, func(old, r *run) bool {
 		return !old.silent || len(versionsJoinedBy(r, all)) == 0
@@ -105,14 +106,25 @@ func findSteps(runs, all []*run) []step {
 	return steps
 }
 
-// isRestartOf reports whether r looks like old, which crashed, starting again on another port.
-func isRestartOf(old, r *run, runs []*run) bool {
+// unreplacedStops returns the times at which a process stopped that has no successor yet, sorted.
+func unreplacedStops(runs []*run) (times []time.Time) {
+	for _, r := range runs {
+		if r.stopped && !r.isReplaced {
+			times = append(times, r.went)
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times
+}
+
+// isRestartOf reports whether r looks like old, which crashed, starting again on another port. If another process stopped
+// between the two, r more likely replaces that one.
+func isRestartOf(old, r *run, stops []time.Time) bool {
 	if old.stopped || old.machine != r.machine || old.version != r.version {
 		return false
 	}
-	return !slices.ContainsFunc(runs, func(other *run) bool {
-		return other.stopped && !other.isReplaced && other.went.After(old.went) && other.went.Before(r.came)
-	})
+	next, _ := slices.BinarySearchFunc(stops, old.went, time.Time.Compare)
+	return next == len(stops) || !stops[next].Before(r.came)
 }
 
 // versionsJoinedBy returns the versions that were running when r added its own. It returns nil if r added none, because it

@@ -29,6 +29,8 @@ func TestCrashesAndLoneStartsAndStopsAreListedAtTheirOwnTimes(t *testing.T) {
 			[]string{"101 1 stopped", "0 1 started"}},
 		"an exit that turns out to be a stop": {[]process{{"web", "", 1, "0 healthy 100 dead 101 left"}},
 			[]string{"100 1 stopped", "0 1 started"}},
+		"a return that is damped": {[]process{{"web", "", 1, "0 healthy 100 unhealthy 130 damped 200 healthy"}},
+			[]string{"130 1 recovered", "100 1 failing", "0 1 started"}},
 		"a slow start": {[]process{{"web", "", 1, "0 refusing 5 unhealthy 20 healthy"}}, []string{"20 1 started"}},
 	} {
 		t.Run(name, func(t *testing.T) {

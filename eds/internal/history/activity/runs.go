@@ -141,7 +141,7 @@ func (r *run) trackTrouble(e client.StateChange) {
 	if r.starting || r.hasEnded() {
 		return
 	}
-	works := e.Failing == "" && (e.State == registry.StateHealthy || e.State == registry.StateUnprobed)
+	works := e.Failing == "" && isPresent(e.State)
 	if worked := len(r.troubles)%2 == 0; works != worked {
 		r.troubles = append(r.troubles, e)
 	}

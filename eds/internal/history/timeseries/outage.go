@@ -188,15 +188,23 @@ func causeOf(s registry.Service, now time.Time) string {
 func (store *Store) archiveOutage(o *outage, state State, end, now time.Time) {
 	v := o.view(state, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
-	past := maps.Clone(store.pastOutages)
 	// The keys sort by time, so the first one belongs to the oldest outage.
-	past[v.Begin.Format("2006-01-02T15:04:05.000Z ")+v.Service] = v
-	maps.DeleteFunc(past, func(_ string, o client.Outage) bool { return now.Sub(o.End) > outageRetention })
-	if keys := slices.Sorted(maps.Keys(past)); len(keys) > maxOutages {
-		delete(past, keys[0])
+	store.pastOutages[v.Begin.Format("2006-01-02T15:04:05.000Z ")+v.Service] = v
+	store.hasUnsavedOutages = true
+}
+
+// saveOutages drops the oldest outages and saves the rest, if any was archived since the last call. The caller must hold mu.
+func (store *Store) saveOutages(now time.Time) {
+	if !store.hasUnsavedOutages {
+		return
 	}
-	store.pastOutages = past
-	store.SaveOutages(past)
+	store.hasUnsavedOutages = false
+	maps.DeleteFunc(store.pastOutages, func(_ string, o client.Outage) bool { return now.Sub(o.End) > outageRetention })
+	keys := slices.Sorted(maps.Keys(store.pastOutages))
+	for _, key := range keys[:max(0, len(keys)-maxOutages)] {
+		delete(store.pastOutages, key)
+	}
+	store.SaveOutages(maps.Clone(store.pastOutages))
 }
 
 // archiveEarly stores a service's outage that seems to be over, so that a restart of this server within recoveryTime does not

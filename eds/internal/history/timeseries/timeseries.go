@@ -54,7 +54,9 @@ type Store struct {
 	knownPoints int                       // localPoints plus the backfilled points.
 	coverage    coverage
 	peers       map[uuid.UUID]*peerState
-	pastOutages map[string]client.Outage // Finished outages. The map is replaced, never modified.
+	pastOutages map[string]client.Outage // Finished outages, and those that archiveEarly has stored.
+
+	hasUnsavedOutages bool
 }
 
 // New returns a Store with no points.
@@ -136,6 +138,7 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 			store.archiveEarly(series, now)
 		}
 	})
+	store.saveOutages(now)
 }
 
 // AddPoint completes the current point with the requests that the clients of all servers have reported.
@@ -174,6 +177,7 @@ func (store *Store) closePoint(replies []peerReply, callers map[string]client.Ca
 		series.addCallerPoints(callers[s.Name], store.lastIndex, points)
 		series.closePoints(store.lastIndex, points)
 	}
+	store.saveOutages(now)
 	store.coverage.addPoints(store.lastIndex, points, now)
 	store.lastIndex, store.localPoints, store.knownPoints = (store.lastIndex+points)%Points,
 		min(store.localPoints+points, Points), min(store.knownPoints+points, Points)
