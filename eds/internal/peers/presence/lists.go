@@ -137,11 +137,12 @@ func (t *Tracker) lookUp() *index {
 	return t.index
 }
 
-// isPolling reports whether a REST client has the node ID and address of key. Its reports have a process ID, but its polls
-// do not.
-func (ix *index) isPolling(key ledger.ClientKey) bool {
-	key.Kind = ledger.KindPoller
-	return slices.ContainsFunc(ix.byKey[key], listed.isConnected)
+// hasClientWithoutID reports whether a client that gives no process ID has the node ID and address of key. It may be any process
+// that reports from there, because the polls of a REST client never have the ID, and a user's own bootstrap may lack it.
+func (ix *index) hasClientWithoutID(key ledger.ClientKey) bool {
+	poller := ledger.ClientKey{Node: key.Node, Addr: key.Addr, Kind: ledger.KindPoller}
+	isMatch := func(l listed) bool { return l.Process == "" && l.isConnected() }
+	return slices.ContainsFunc(ix.byKey[key], isMatch) || slices.ContainsFunc(ix.byKey[poller], isMatch)
 }
 
 // gather returns what the lists say about an absence. lost is the server that has stranded the client, or nil. The caller
@@ -173,7 +174,7 @@ func (t *Tracker) gather(a *absence, lost *server) evidence {
 			e.isConnected = e.isConnected || (l.Process == a.Process && l.isConnected())
 		}
 	}
-	e.isConnected = e.isConnected || (a.Unconnected && ix.isPolling(a.ClientKey))
+	e.isConnected = e.isConnected || (a.Unconnected && ix.hasClientWithoutID(a.ClientKey))
 	if a.cause == died {
 		e.hasSuccessor = ix.hasSuccessor(a)
 	}

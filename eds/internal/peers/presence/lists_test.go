@@ -207,6 +207,7 @@ func TestEnvoyThatReportsWithoutAServerIsCutOffForAsLongAsItRuns(t *testing.T) {
 func TestReportingEnvoyIsNotCutOffWhileAServerMayHaveIt(t *testing.T) {
 	for name, play := range map[string]func(f *testFleet){
 		"it reaches the other server from another address": func(f *testFleet) { f.b.connectProcess("edge", otherIP, "first") },
+		"its bootstrap has no process ID":                  func(f *testFleet) { f.b.connect("edge", edgeIP) },
 		"the other server does not answer":                 func(f *testFleet) { f.locked(func() { f.b.isDeaf = true }) },
 		"the other server is silent":                       func(f *testFleet) { f.b.crash() },
 		"the other server publishes no list":               func(f *testFleet) { f.startLastRelease(3) },

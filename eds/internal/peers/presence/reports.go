@@ -114,5 +114,5 @@ func (t *Tracker) mayBeConnected(p ledger.EnvoyProcess, now time.Time) bool {
 		}
 	}
 	isSilent := func(s roster.Server) bool { return now.Before(s.SilentUntil) }
-	return t.lookUp().isPolling(p.ClientKey) || slices.ContainsFunc(t.opts.Roster.Servers(), isSilent)
+	return t.lookUp().hasClientWithoutID(p.ClientKey) || slices.ContainsFunc(t.opts.Roster.Servers(), isSilent)
 }
