@@ -49,6 +49,9 @@ func (b *Builder) TCPListener(addr netip.AddrPort, cluster string, settings List
 	return listener
 }
 
+// TCPCallsListenerName is the name of the result of TCPCallsListener.
+const TCPCallsListenerName = "tcp calls"
+
 // TCPTarget is a cluster, and the address at which callers reach it on any port.
 type TCPTarget struct {
 	Address netip.Addr
@@ -59,7 +62,8 @@ type TCPTarget struct {
 // redirected the connection. Each target has its own filter chain, because Envoy then applies an added or removed target
 // without closing the connections of the others. Any other change to this listener would close them all.
 func (b *Builder) TCPCallsListener(addr netip.AddrPort, targets []TCPTarget) *listenerv3.Listener {
-	listener := newListener("tcp calls", addr, false)
+	listener := newListener(TCPCallsListenerName, addr, false)
+	listener.StatPrefix = fmt.Sprint(TCPStatPrefix, addr.Port()) // A shutdown waits for the connections of such listeners.
 	b.addListenerFilter(listener, "envoy.filters.listener.original_dst", &originaldstv3.OriginalDst{})
 	for _, target := range targets {
 		chain := b.TCPListener(addr, target.Cluster, ListenerSettings{}).FilterChains[0]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/envoyadmin"
 	"github.com/rollcall-fleet/rollcall/internal/envoyrun/handover"
 )
@@ -77,7 +78,8 @@ func checkPlainListener(ctx context.Context, admin string, o envoy.Options) erro
 		return fmt.Errorf("list Envoy's listeners: %w", err)
 	}
 	internal := strings.Count(list, "::envoy://") // The stand-in for held requests has no socket.
-	if strings.Count(list, "\n")-internal <= len(o.TCP) {
+	tcp := len(o.TCP) + strings.Count(list, envoyconfig.TCPCallsListenerName+"::")
+	if strings.Count(list, "\n")-internal <= tcp {
 		return listenerError("--listen", o.Listener)
 	}
 	return nil

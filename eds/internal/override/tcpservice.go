@@ -19,6 +19,9 @@ type TCPService struct {
 	Protocol  string // The TCP protocol that the service last had. Empty if it has declared none.
 	FirstCopy string // The first copy that was seen, as NAME@MACHINE or ip:port.
 	Choice    CopyChoice
+	// The IP address in the pin, and that of the agent which registered the pinned container there. They differ if the
+	// container has an address of its own, which may change when it restarts.
+	PinnedIP, PinnedAgent string
 	// When the service got its address for calls. Zero if it has not got it.
 	AddressSince time.Time
 	// Another service had that address first. This never ends, because callers may still expect the other one there.
@@ -55,6 +58,8 @@ func (t TCPService) record() Override {
 			"tcp_protocol":  t.Protocol,
 			"first_copy":    t.FirstCopy,
 			"choice":        string(t.Choice),
+			"pinned_ip":     t.PinnedIP,
+			"pinned_agent":  t.PinnedAgent,
 			"address_since": t.AddressSince.Format(time.RFC3339Nano),
 			"collided":      strconv.FormatBool(t.HasCollided),
 		},
@@ -68,6 +73,8 @@ func tcpServiceOf(o Override) TCPService {
 		Protocol:     o.Extra["tcp_protocol"],
 		FirstCopy:    o.Extra["first_copy"],
 		Choice:       CopyChoice(o.Extra["choice"]),
+		PinnedIP:     o.Extra["pinned_ip"],
+		PinnedAgent:  o.Extra["pinned_agent"],
 		AddressSince: since.UTC(),
 		HasCollided:  o.Extra["collided"] == "true",
 	}

@@ -30,17 +30,23 @@ type CopyPin struct {
 	Addr      netip.AddrPort
 	Container string // NAME@MACHINE, or "" if the copy is whatever has Addr.
 
+	agent  string // The agent that registers the container, or "" if that is unknown.
 	since  time.Time
 	isAway bool // See override.Endpoint.IsAway.
 }
 
-// CopyPinOf returns the copy that a list selects, which is none unless the list is a pin with one entry.
-func CopyPinOf(list override.Override) CopyPin {
+// CopyPinOf returns the copy that a list selects, which is none unless the list is a pin with one entry. record is that of its
+// service, and may be nil.
+func CopyPinOf(list override.Override, record *override.TCPService) CopyPin {
 	if list.Mode != override.Pin || len(list.Endpoints) != 1 {
 		return CopyPin{}
 	}
 	entry := list.Endpoints[0]
-	return CopyPin{Addr: entry.Addr, Container: agentproto.ContainerKey(entry.Tags), since: list.Since, isAway: entry.IsAway}
+	pin := CopyPin{Addr: entry.Addr, Container: agentproto.ContainerKey(entry.Tags), since: list.Since, isAway: entry.IsAway}
+	if record != nil && record.PinnedIP == entry.Addr.Addr().String() {
+		pin.agent = record.PinnedAgent
+	}
+	return pin
 }
 
 // IsSet reports whether p selects a copy.
@@ -53,7 +59,7 @@ func (p CopyPin) Name() string { return cmp.Or(p.Container, p.Addr.String()) }
 //
 //	The endpoint                                    Result
 //	is pinned by its address only                   yes, if it has that address
-//	has the container's name                        yes on any port, if it has the IP address: machines can share a name
+//	has the container's name                        yes, if it has the IP address or the agent: machines can share a name
 //	has had the address since before the pin        yes, because it is the pinned container under a new name
 //	is any other                                    no, even if it has asked for the same port, because it has other data
 func (p CopyPin) Selects(ep *Endpoint) bool {
@@ -61,7 +67,8 @@ func (p CopyPin) Selects(ep *Endpoint) bool {
 	case p.Container == "":
 		return ep.Addr == p.Addr
 	case cmp.Or(ep.Container, agentproto.ContainerKey(ep.Tags)) == p.Container:
-		return ep.Addr.Addr() == p.Addr.Addr()
+		hasSameAgent := p.agent != "" && ep.agent == p.agent
+		return ep.Addr.Addr() == p.Addr.Addr() || hasSameAgent
 	default:
 		return ep.Addr == p.Addr && !p.isAway && ep.Started.Before(p.since)
 	}
@@ -88,7 +95,7 @@ func (svc *serviceCandidates) findCopyRule(entries []override.Endpoint) copyRule
 		list.Endpoints = entries
 	}
 	rule := copyRule{isSingle: true, protocol: svc.protocol()}
-	rule.Pin = CopyPinOf(list)
+	rule.Pin = CopyPinOf(list, svc.tcp)
 	wasPinned := svc.tcp != nil && svc.tcp.Choice == override.CopyPinned
 	rule.IsSettled = list.IsAutomaticPin() || (wasPinned && rule.Pin.IsSet() && !list.IsTemporary())
 	if rule.IsSettled {
@@ -184,7 +191,7 @@ func (x *index) updateTCPServices(records []override.TCPService) {
 // applyCopyRule sets the fields that follow from the rule. An operator's settings are applied afterwards.
 func (s *Service) applyCopyRule(rule copyRule) {
 	if rule.isSingle {
-		s.SingleCopy, s.Protocol = &rule.SingleCopy, rule.protocol
+		s.SingleCopy, s.Protocol = new(rule.SingleCopy), rule.protocol
 	}
 }
 
@@ -213,6 +220,16 @@ func (s *Service) describeOtherCopy() string {
 
 // CopyName returns the name that identifies ep among the copies of its service, also after a restart.
 func (ep *Endpoint) CopyName() string { return cmp.Or(ep.Container, ep.Addr.String()) }
+
+// PinnedAgent returns the agent that has registered the pinned container at the pin's IP address, or "" if none is known.
+func (s *Service) PinnedAgent() string {
+	for ep := range s.Each() {
+		if pin := s.SingleCopy.Pin; ep.agent != "" && pin.Selects(ep) && ep.Addr.Addr() == pin.Addr.Addr() {
+			return ep.agent
+		}
+	}
+	return ""
+}
 
 // RunningCopies returns the registered endpoints whose process is neither known to have stopped nor on a lost machine.
 func (s *Service) RunningCopies() (copies []*Endpoint) {

@@ -74,14 +74,15 @@ func (p *Pipeline) newPinGuard(ctx context.Context, opts Options, snap *registry
 //	is any other                                      allowed
 func (g pinGuard) check(was, next override.Override) error {
 	name := shellword.Quote(was.Service)
+	from, to := registry.CopyPinOf(was, g.service.TCP), registry.CopyPinOf(next, g.service.TCP)
 	switch {
 	case g.service.SingleCopy == nil && !was.IsAutomaticPin():
 		return nil
-	case next.Revoked && g.keepsPin && registry.CopyPinOf(was).IsSet():
+	case next.Revoked && g.keepsPin && from.IsSet():
 		return override.ErrSkipped
 	case next.Revoked:
 		return nil
-	case !registry.CopyPinOf(next).IsSet():
+	case !to.IsSet():
 		return problem.Conflictf("only one copy of %s may get connections, so its list must be a pin to exactly one "+
 			"endpoint; if the copies are interchangeable, first run: rollcall set %s --protocol tcp-pool", was.Service, name)
 	case next.IsTemporary():
@@ -92,7 +93,7 @@ func (g pinGuard) check(was, next override.Override) error {
 	case !g.knowledge.MayServe():
 		return problem.Unavailablef("this EDS server does not know yet which copies of %s are running: try again", was.Service)
 	}
-	if running := g.findDisplacedCopy(registry.CopyPinOf(was), registry.CopyPinOf(next)); running != "" {
+	if running := g.findDisplacedCopy(from, to); running != "" {
 		return problem.Conflictf("the copy %s of %s is still running, and open connections would go on writing to it: "+
 			"stop it first", running, was.Service)
 	}

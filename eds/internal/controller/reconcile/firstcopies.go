@@ -165,6 +165,9 @@ func nextRecord(svc *registry.Service, now time.Time) override.TCPService {
 		next.Choice = override.CopyUnclear
 	case !hasInterchangeableCopies(svc) && svc.SingleCopy != nil && !svc.AwaitsPin():
 		next.Choice = override.CopyPinned
+		if agent := svc.PinnedAgent(); agent != "" {
+			next.PinnedIP, next.PinnedAgent = svc.SingleCopy.Pin.Addr.Addr().String(), agent
+		}
 	}
 	for ep := range svc.Each() {
 		if next.Choice != override.CopyUnchosen || ep.Source != registry.Gossip {

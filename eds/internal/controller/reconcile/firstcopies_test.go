@@ -75,7 +75,7 @@ func (r *copiesRig) container(service, key, addr, protocol string) *fleet.Member
 			Tags: map[string]string{"container": name, "machine": machine},
 		},
 		Probe:      fleet.Probe{Kind: fleet.ProbeTCP},
-		Registered: fleet.Registered{By: machine, Watched: true},
+		Registered: fleet.Registered{By: netip.MustParseAddrPort(addr).Addr().String(), Watched: true},
 	}
 }
 
@@ -154,6 +154,17 @@ func TestNoOtherCopyIsServedEvenAfterThePinnedOneIsForgotten(t *testing.T) {
 			r.run(second, recreated)
 			r.assertServed(recreated)
 		})
+	}
+}
+
+func TestPinFollowsAContainerToAnotherAddressOfItsOwn(t *testing.T) {
+	r := newCopiesRig(t)
+	for _, addr := range []string{"172.18.0.2:5432", "172.18.0.3:5432"} {
+		m := r.container("db", "db@a", addr, fleet.ProtocolTCP)
+		m.Registered.By = "10.0.0.1"
+		r.restart()
+		r.run(m)
+		r.assertServed(m)
 	}
 }
 

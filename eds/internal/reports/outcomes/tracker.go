@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Options provide the dependencies of a Tracker.
@@ -62,13 +63,14 @@ func New(now time.Time, saved map[string]Record, opts Options) *Tracker {
 	return t
 }
 
-// Add counts one report of the named Envoy. It ignores the services that the fleet does not have.
+// Add counts one report of the named Envoy. It ignores the services that the fleet does not have, and TCP services, because
+// Envoy counts each of their connections as a request that never gets a response.
 func (t *Tracker) Add(envoy string, reported map[string]client.OutcomeCounts) {
 	snap := t.opts.Snapshot()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, c := range reported {
-		if _, known := snap.Find(name); !known {
+		if svc, known := snap.Find(name); !known || fleet.IsTCP(svc.Protocol) {
 			continue
 		}
 		s := t.services[name]

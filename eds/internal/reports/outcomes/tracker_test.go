@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric/metrictest"
 )
 
@@ -305,5 +306,14 @@ func TestAnExpiredHoldIsAProblemWithItsFirstErrors(t *testing.T) {
 		if verdicts != tt.want {
 			t.Errorf("%s: the verdicts are %s, want %s", name, verdicts, tt.want)
 		}
+	}
+}
+
+func TestConnectionsToATCPServiceAreNotUnansweredRequests(t *testing.T) {
+	f := newFixture(0.1)
+	f.snap.Services[0].Protocol = fleet.ProtocolTCP
+	f.Add("calls", map[string]client.OutcomeCounts{"shop": {Requests: 100}})
+	if figures := f.CloseInterval(f.now); len(figures) > 0 || f.LastMinute("shop") != nil {
+		t.Errorf("the connections were counted as %v", figures)
 	}
 }
