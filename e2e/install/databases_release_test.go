@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
@@ -62,6 +63,9 @@ done
 	sqlClient  = "#!/bin/sh\nPGCONNECT_TIMEOUT=3 exec timeout ${LIMIT:-10} PREFIX/bin/psql -qAt -v ON_ERROR_STOP=1 -U postgres \"$@\"\n"
 
 	askForName = ` -c "SHOW cluster_name"`
+	askDB      = "sql -h 169.254.86.62" + askForName
+	// psql exits with 2 if it cannot connect.
+	failToAskDB = "for i in 1 2 3 4 5; do code=0; " + askDB + " || code=$?; [ $code = 2 ]; done"
 )
 
 // databaseFleet has PostgreSQL as the service db on web-1, and later a second copy on web-2. Both machines keep writing to db.
@@ -109,7 +113,7 @@ func newDatabaseFleet(t *testing.T) databaseFleet {
 		}
 		fill := strings.NewReplacer("PREFIX", prefix, "NAME", name, "ADDRESS", f.Addr(m.host))
 		for path, text := range map[string]string{
-			"/root/pg/start": startPostgres, "/root/compose.yaml": databaseComposeFile, "/usr/local/bin/sql": sqlClient,
+			"/root/pg/start": startPostgres, "/root/compose.yaml": databaseComposeFile, "/usr/bin/sql": sqlClient,
 			"/usr/local/bin/write-rows": databaseWriter, "/etc/systemd/system/writer.service": writerUnit,
 		} {
 			must.NoError(t, m.Write(harness.Context(t), path, 0o755, []byte(fill.Replace(text))))
@@ -165,7 +169,7 @@ func (f databaseFleet) assertUnreachable(m *rentedMachine) {
 	f.T.Helper()
 	f.web2.awaitSuccess("rollcall hosts db --server 10.0.0.6 | grep 'may differ'; " + f.inContainer("db", "SELECT 1"))
 	m.awaitSuccess("ss -Hltn | grep 169.254.80.80:18081")
-	m.sh("for i in 1 2 3 4 5; do if sql -h 169.254.86.62" + askForName + "; then exit 1; fi; done")
+	m.sh(failToAskDB)
 }
 
 // statusAt returns the command that prints the status of the machine's own server, whether or not it has problems.
@@ -235,6 +239,7 @@ func (f databaseFleet) keepSessionOpen() {
 	f.web2.mentions("curl -sS 'http://127.0.0.1:9911/stats?filter=total_(filter_chains|listeners)_draining'",
 		"total_filter_chains_draining: 0", "total_listeners_draining: 0")
 	f.web2.sh("systemctl reload rollcall-calls")
+	time.Sleep(15 * time.Second) // An Envoy that overlooked the session would exit within this time, and no event marks its end.
 	f.assertSessionIsOpen("routine")
 	f.web2.sh("docker rm -f wiki; rollcall unpin wiki-db --yes")
 }
@@ -310,9 +315,9 @@ func (f databaseFleet) moveOffLostMachine() {
 	f.setOffline(f.web1, true)
 	f.awaitFirstCopyIsLost()
 	f.web2.sh(docs.CommandsStarting(f.T, databasePage, "rollcall pin db")[0])
-	f.web2.awaitSuccess("sql -h 169.254.86.62" + askForName + " | grep -x second")
+	f.web2.awaitSuccess(askDB + " | grep -x second")
 	f.setOffline(f.web1, false)
-	f.web1.awaitSuccess("sql -h 169.254.86.62" + askForName + " | grep -x second")
+	f.web1.awaitSuccess(askDB + " | grep -x second")
 	f.web2.awaitSuccess(statusAt(f.web2) + " | grep 'the second copy db@web-1 gets no connections'")
 }
 
@@ -320,7 +325,6 @@ func (f databaseFleet) moveOffLostMachine() {
 // server stays off, because it would bring the pin back by itself.
 func (f databaseFleet) restore() {
 	f.logf("restore a backup from before the pin")
-	const ask = "sql -h 169.254.86.62" + askForName
 	outdatedRows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t"))
 	f.web2.sh("docker compose stop")
 	f.onBothMachines("systemctl stop rollcall-eds")
@@ -328,9 +332,9 @@ func (f databaseFleet) restore() {
 	f.web1.awaitSuccess("rollcall dismiss restored")
 	f.web2.awaitSuccess("rollcall join") // Its timer would fetch the new gossip key within two minutes.
 	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'the second copy db@web-1 gets no connections'")
-	f.web1.sh("for i in 1 2 3 4 5; do if " + ask + "; then exit 1; fi; done")
+	f.web1.sh(failToAskDB)
 	f.web2.sh("docker compose start")
-	f.web1.awaitSuccess(ask + " | grep -x second")
+	f.web1.awaitSuccess(askDB + " | grep -x second")
 	if rows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t")); rows != outdatedRows {
 		f.T.Errorf("the outdated copy had %s rows, and now has %s", outdatedRows, rows)
 	}

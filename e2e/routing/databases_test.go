@@ -235,3 +235,25 @@ func TestApplicationWithAnHTTPCheckIsNotTakenForADatabase(t *testing.T) {
 		t.Errorf("the service web was pinned:\n%s", overrides)
 	}
 }
+
+func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) {
+	harness.Parallel(t)
+	h := harness.New(t)
+	dataDir, archive := t.TempDir(), filepath.Join(t.TempDir(), "backup.tar.gz")
+	server := h.AddEDS("--data-dir", dataDir)
+	if code, output := harness.Rollcall(t, "backup", "--data-dir", dataDir, archive); code != 0 {
+		t.Fatal(output)
+	}
+	server.Kill()
+	dataDir = t.TempDir()
+	if code, output := harness.Rollcall(t, "restore", "--data-dir", dataDir, archive); code != 0 {
+		t.Fatal(output)
+	}
+	h.AddEDS("--data-dir", dataDir)
+	h.Request(http.StatusOK, http.MethodPut, "/register/db/"+localfleet.LoopbackAddr(h.AddUnregisteredApp().Port), `{"protocol":"tcp"}`)
+	h.AwaitOutput(exitProblem, []string{"db: no copy gets connections", "rollcall dismiss restored"}, "status", "--all")
+	h.AwaitServedCount("db", 0)
+	h.Rollcall("dismiss", "restored")
+	h.AwaitServedCount("db", 1)
+	h.AwaitOutput(0, []string{"all is well"}, "status")
+}
