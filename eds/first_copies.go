@@ -20,13 +20,8 @@ func newFirstCopies(
 	turns *turn.Queue,
 ) *reconcile.FirstCopies {
 	return reconcile.NewFirstCopies(reconcile.FirstCopiesOptions{
-		Overrides: stores.overrides,
-		Forwarded: func() (services []string) {
-			for _, c := range evidence.clients.Clients() {
-				services = append(services, c.TCPServices...)
-			}
-			return services
-		},
+		Overrides:      stores.overrides,
+		Forwarded:      evidence.clients.ForwardedServices,
 		PeersReachable: func() bool { return allRespond(cluster.roster.Servers(), cluster.otherServers.Servers()) },
 		InTurn: func(ctx context.Context, key override.Key, write func() error) error {
 			endTurn, err := turns.Take(ctx)
