@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
@@ -144,7 +143,7 @@ func TestReleaseNoCheckMakesMariaDBBlockAMachine(t *testing.T) {
 		if !strings.Contains(command, "mistaken") {
 			must.NoError(t, registrar.Await(harness.Context(t), func(ctx context.Context) error {
 				s, err := api.Service(ctx, "db")
-				if err == nil && !slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Served }) {
+				if err == nil && !slices.ContainsFunc(s.Hosts, func(h localfleet.Host) bool { return h.Served }) {
 					err = fmt.Errorf("the database is not served: %+v", s.Hosts)
 				}
 				return err
