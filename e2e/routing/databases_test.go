@@ -27,7 +27,7 @@ type redisFleet struct {
 }
 
 func newRedisFleet(t *testing.T, service string, envoyFlags ...string) redisFleet {
-	f := redisFleet{harness.NewPair(t), service, localfleet.LoopbackAddr(harness.FreePort(t))}
+	f := redisFleet{harness.NewPair(t, "--consul"), service, localfleet.LoopbackAddr(harness.FreePort(t))}
 	f.AddDynamicEnvoy(envoy.DeltaADS, append(envoyFlags, "--tcp", f.front+"="+service)...)
 	return f
 }
@@ -167,7 +167,7 @@ func TestForwardedServiceWithOneCopyIsPinnedUntilItIsDeclaredAPool(t *testing.T)
 	f.AwaitCommandAt(0, 0, "status", "all is well")
 
 	f.AwaitCommandAt(1, 0, "set cache --protocol auto")
-	f.AwaitCommandAt(0, exitProblem, "status", "TCP connections are divided", "give it the protocol")
+	f.AwaitCommandAt(0, exitProblem, "status", "TCP connections are divided", "give it the protocol tcp-pool")
 	f.awaitBalanced(second, first)
 }
 
@@ -224,15 +224,22 @@ func TestEveryWayToRegisterAcceptsBothTCPProtocols(t *testing.T) {
 
 func TestApplicationWithAnHTTPCheckIsNotTakenForADatabase(t *testing.T) {
 	harness.Parallel(t)
-	f := newRedisFleet(t, "cache", "--tcp", localfleet.LoopbackAddr(harness.FreePort(t))+"=web")
+	forward := func(service string) string {
+		return "--tcp=" + localfleet.LoopbackAddr(harness.FreePort(t)) + "=" + service
+	}
+	f := newRedisFleet(t, "cache", forward("web"), forward("web-of-consul"))
+	f.Request(http.StatusOK, http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(
+		`{"Name":"web-of-consul","Address":"127.0.0.1","Port":%d,"Check":{"HTTP":"http://127.0.0.1:%[1]d/","Interval":"1s"}}`,
+		f.AddUnregisteredApp().Port))
+	f.AwaitServed("web-of-consul", 1)
 	port := strconv.Itoa(harness.FreePort(t))
 	f.StartRollcall(t.TempDir(), "run", "--join", f.Addresses.Gossip, "--fleet", f.Pool, "--gossip", "127.0.0.1:0", "--service", "web",
 		"--port", port, "--health", "http", "--", "python3", "-m", "http.server", "--bind", "127.0.0.1", port)
 	f.AwaitServed("web", 1)
 
-	f.start("") // The pin of this later service shows that the first has had its chance.
+	f.start("") // The pin of this later service shows that the others have had their chance.
 	if overrides := f.AwaitCommandAt(0, 0, "overrides", "first copy"); strings.Contains(overrides, "web") {
-		t.Errorf("the service web was pinned:\n%s", overrides)
+		t.Errorf("a web application was pinned:\n%s", overrides)
 	}
 }
 

@@ -3,8 +3,10 @@ package override
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
@@ -140,8 +142,8 @@ func (s *Store) hasPinnedCopy(service string) bool {
 
 // MarkRestored prepares a database from a backup. It adds the replaced pins, and forbids automatic pins.
 //
-// If the backup has a pinned copy, the replaced database can have moved that pin only by an operator's command. An automatic
-// pin there was written after a loss of data, perhaps for the wrong copy, and is not kept.
+// If the backup has a pinned copy, only an operator can have moved that pin. An automatic pin to another copy was therefore
+// written after a loss of data, and is not kept.
 func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) error {
 	s, err := openOffline(db)
 	if err != nil {
@@ -149,7 +151,7 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	}
 	var kept []Override
 	for _, o := range replaced.records {
-		isUninformedPin := o.IsAutomaticPin() && s.hasPinnedCopy(o.Service)
+		isUninformedPin := o.IsAutomaticPin() && s.hasPinnedCopy(o.Service) && !pinsSameCopy(o, s.Newest(o.Key))
 		isUninformedRecord := o.isTCPService() && s.hasPinnedCopy(tcpServiceOf(o).Name)
 		if !isUninformedPin && !isUninformedRecord {
 			kept = append(kept, o)
@@ -159,4 +161,11 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 		return fmt.Errorf("keep the pins of the current database: %w", err)
 	}
 	return s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})
+}
+
+// pinsSameCopy reports whether two pins to one copy differ at most in the name of its machine, which follows a rename.
+func pinsSameCopy(a, b Override) bool {
+	return slices.EqualFunc(a.Endpoints, b.Endpoints, func(a, b Endpoint) bool {
+		return a.Addr == b.Addr && a.Tags[agentproto.TagContainer] == b.Tags[agentproto.TagContainer]
+	})
 }

@@ -98,8 +98,11 @@ func (svc *serviceCandidates) findCopyRule(entries []override.Endpoint) copyRule
 	rule.Pin = CopyPinOf(list, svc.tcp)
 	wasPinned := svc.tcp != nil && svc.tcp.Choice == override.CopyPinned
 	rule.IsSettled = list.IsAutomaticPin() || (wasPinned && rule.Pin.IsSet() && !list.IsTemporary())
-	if rule.IsSettled {
+	switch {
+	case rule.IsSettled:
 		rule.protocol = svc.protocolOfCopy(rule.Pin)
+	case wasPinned && svc.tcp.Protocol == fleet.ProtocolTCP: // After an unpin, no copy may serve itself by its own label.
+		rule.protocol = fleet.ProtocolTCP
 	}
 	declared := rule.protocol
 	if set := svc.overrides.settings; set != nil {
@@ -209,6 +212,11 @@ func (s *Service) IsOutsidePin(ep *Endpoint) bool {
 
 // AwaitsPin reports whether s is not served because none of its copies is pinned.
 func (s *Service) AwaitsPin() bool { return s.SingleCopy != nil && !s.SingleCopy.Pin.IsSet() }
+
+// MayGetAutomaticPin reports whether nothing that an operator or another copy has done rules out a pin to the first copy.
+func (s *Service) MayGetAutomaticPin() bool {
+	return s.Mode == override.Auto && (s.TCP == nil || s.TCP.Choice == override.CopyUnchosen)
+}
 
 // describeOtherCopy explains why an endpoint of a service with a SingleCopy is outside the pin.
 func (s *Service) describeOtherCopy() string {

@@ -33,10 +33,10 @@ func (s *statusBuilder) checkCopies(in Input) {
 		case len(copies) == 0:
 		case svc.AwaitsPin():
 			s.checkMissingPin(in, svc, copies)
-			awaitsDismissal = awaitsDismissal || isUnchosen(svc)
+			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
-		case isUndeclared && isUnchosen(svc):
+		case isUndeclared && svc.MayGetAutomaticPin():
 			awaitsDismissal = true
 		case isUndeclared && mayDeclareTCP(in, svc):
 			s.askForProtocol(svc, copies, &notes)
@@ -45,11 +45,6 @@ func (s *statusBuilder) checkCopies(in Input) {
 	if awaitsDismissal {
 		s.checkPinFreeze(in)
 	}
-}
-
-// isUnchosen reports whether svc gets an automatic pin as soon as the EDS servers may write one.
-func isUnchosen(svc *registry.Service) bool {
-	return svc.Mode == override.Auto && (svc.TCP == nil || svc.TCP.Choice == override.CopyUnchosen)
 }
 
 func isForwarded(in Input, svc *registry.Service) bool {
@@ -97,6 +92,9 @@ func (s *statusBuilder) checkOtherCopies(in Input, svc *registry.Service, copies
 	text := fmt.Sprintf("the second copy %s gets no connections, because its data may differ from that of %s; "+
 		"stop it, or give it another service name", nameCopies(others), pinned)
 	switch {
+	case others[0].CopyName() == svc.SingleCopy.Pin.Name(): // This may be the pinned copy, on a machine with a new address.
+		text = fmt.Sprintf("%s at %s gets no connections, because the copy of that name was pinned at %s, and two machines "+
+			"may have the same name", pinned, others[0].Addr.Addr(), svc.SingleCopy.Pin.Addr.Addr())
 	case !isServing(svc):
 		text = joinClauses(text, "bring "+pinned+" back into service")
 	case mayDeclareTCP(in, svc):
@@ -113,9 +111,9 @@ func (s *statusBuilder) checkMissingPin(in Input, svc *registry.Service, copies 
 	switch {
 	case svc.Mode != override.Auto:
 		why = "its manual list is not a pin to one copy; " + choose
-	case !isUnchosen(svc) && svc.TCP.Choice == override.CopyPinned:
-		why = "its pin was removed; " + choose
-	case !isUnchosen(svc):
+	case !svc.MayGetAutomaticPin() && svc.TCP.Choice == override.CopyPinned:
+		why = joinClauses("its pin was removed", choose, "if it is no longer a database, set its protocol with `rollcall set`")
+	case !svc.MayGetAutomaticPin():
 		why = joinClauses("it has had several copies", choose, adviceForPool)
 	case in.PinFreeze.IsActive():
 		why = "a restore or a loss of data may have removed its pin; " + choose
@@ -130,7 +128,9 @@ func (s *statusBuilder) checkMissingPin(in Input, svc *registry.Service, copies 
 
 // askForProtocol reports a forwarded service that has no pin and will get none. That is only a note while it has one copy.
 func (s *statusBuilder) askForProtocol(svc *registry.Service, copies []*registry.Endpoint, notes *int) {
-	const advice = "give it the protocol tcp-pool if its copies are interchangeable, or tcp if only one may get connections"
+	// Without the pin, the protocol tcp would leave no copy in service.
+	const advice = "give it the protocol tcp-pool if its copies are interchangeable; otherwise pin the copy that has the data, " +
+		"and then give it the protocol tcp"
 	if len(copies) > 1 {
 		text := "TCP connections are divided among " + nameCopies(copies) + ", which would split the data of a database; " + advice
 		s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, copies, text)))

@@ -38,7 +38,7 @@ func (s commandStarter) checkStorage(ctx context.Context, running, stopped []con
 		}
 	}
 	p := s.newStoragePlan(writes, old, all)
-	if pinned := s.findSingleCopy(ctx); pinned.IsSingleCopy {
+	if pinned := s.findSingleCopy(ctx, p.old); pinned.IsSingleCopy {
 		return s.refuseSingleCopy(ctx, pinned, p)
 	}
 	if !isRun && len(old) == 0 {
@@ -95,10 +95,9 @@ func (s *composeStarter) checkStorage(ctx context.Context, running []containers.
 	if err != nil {
 		return err
 	}
-	pinned := s.findSingleCopy(ctx)
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		p := s.planStorage(name, all)
-		if pinned.IsSingleCopy {
+		if pinned := s.findSingleCopy(ctx, p.old); pinned.IsSingleCopy {
 			return pinned.refuse(p, func(hazards []hazard) string { return s.safeUpdate(ctx, hazards, p.writes, upCommand, name) })
 		}
 		if hazards := p.hazards(); len(hazards) > 0 {

@@ -14,14 +14,27 @@ import (
 )
 
 // singleCopy says whether only the pinned copy of a service gets connections. A new container would then never be in service.
-type singleCopy struct{ agent.ServiceStatus }
+type singleCopy struct {
+	agent.ServiceStatus
+	service string
+}
 
-// findSingleCopy asks the agents about the service. Without an answer the run goes on, because it keeps the old container
-// unless the new one is served.
-func (o Options) findSingleCopy(ctx context.Context) singleCopy {
-	for _, socket := range o.Stop.Agents {
-		if status, err := agent.QueryService(ctx, socket, o.Service); err == nil {
-			return singleCopy{status}
+// findSingleCopy asks the agents about the service, and about the others that its old containers register. Without an answer
+// the run goes on, because it keeps the old container unless the new one is served.
+func (o Options) findSingleCopy(ctx context.Context, old []containers.Info) singleCopy {
+	services := []string{o.Service}
+	for _, c := range old {
+		for _, other := range containers.ServicesOf(c.Labels) {
+			if !slices.Contains(services, other) {
+				services = append(services, other)
+			}
+		}
+	}
+	for _, service := range services {
+		for _, socket := range o.Stop.Agents {
+			if status, err := agent.QueryService(ctx, socket, service); err == nil && status.IsSingleCopy {
+				return singleCopy{status, service}
+			}
 		}
 	}
 	return singleCopy{}
@@ -40,7 +53,7 @@ func (c singleCopy) container() (name string, isElsewhere bool) {
 // they start a new one.
 func (c singleCopy) refuse(p storagePlan, safeUpdate func([]hazard) string) error {
 	lines := []string{fmt.Sprintf("only one copy of %s may get connections, so a new container cannot take over while the "+
-		"old one runs", p.service)}
+		"old one runs", c.service)}
 	name, isElsewhere := c.container()
 	if isElsewhere {
 		lines = append(lines, fmt.Sprintf("Its data is in %s, so update it on that machine.", c.PinnedCopy))
@@ -49,7 +62,7 @@ func (c singleCopy) refuse(p storagePlan, safeUpdate func([]hazard) string) erro
 	}
 	if name != "" && !isElsewhere {
 		lines = append(lines, fmt.Sprintf("The pin follows the name %s. If the new container has another, move the pin on "+
-			"an EDS server: rollcall pin %s NAME@%s", name, shellword.Quote(p.service), c.Machine))
+			"an EDS server: rollcall pin %s NAME@%s", name, shellword.Quote(c.service), c.Machine))
 	}
 	for i, line := range lines {
 		lines[i] = sanitize.Clean(line)

@@ -25,8 +25,7 @@ func copyWarnings(before, after *registry.Snapshot, keys []override.Key) (warnin
 
 func describeCopyChange(was, next *registry.Service) string {
 	wasPinned := was.SingleCopy != nil && !was.AwaitsPin()
-	isUnchosen := next.TCP == nil || next.TCP.Choice == override.CopyUnchosen
-	getsAutomaticPin := !wasPinned && isUnchosen && next.Mode == override.Auto && len(next.RunningCopies()) <= 1
+	getsAutomaticPin := !wasPinned && next.MayGetAutomaticPin() && len(next.RunningCopies()) <= 1
 	switch {
 	case next.AwaitsPin() && !was.AwaitsPin() && !getsAutomaticPin:
 		return fmt.Sprintf("%s gets no connections until you pin the copy that has the data: rollcall pin %s ENDPOINT",

@@ -123,6 +123,7 @@ func (f *FirstCopies) updateFreeze() (isFrozen bool, err error) {
 type tcpService struct {
 	*registry.Service
 	isForwarded bool // It has declared no protocol, may be a database, and is forwarded by an Envoy of this server.
+	needsNoPin  bool // See needsNoPin.
 }
 
 func findTCPServices(snap *registry.Snapshot, forwarded []string) (services []tcpService) {
@@ -132,7 +133,7 @@ func findTCPServices(snap *registry.Snapshot, forwarded []string) (services []tc
 		_, isForwarded := slices.BinarySearch(forwarded, svc.Name)
 		isForwarded = isForwarded && snap.MayBeDatabase(svc)
 		if isForwarded || fleet.IsTCP(svc.Protocol) || svc.SingleCopy != nil || svc.TCP != nil {
-			services = append(services, tcpService{svc, isForwarded})
+			services = append(services, tcpService{svc, isForwarded, needsNoPin(snap, svc)})
 		}
 	}
 	return services
@@ -144,14 +145,14 @@ func (f *FirstCopies) record(services []tcpService, now time.Time) error {
 	}
 	records := make([]override.TCPService, len(services))
 	for i, svc := range services {
-		records[i] = nextRecord(svc.Service, now)
+		records[i] = nextRecord(svc, now)
 	}
 	return f.opts.Overrides.RecordTCPServices(records)
 }
 
 // nextRecord returns the record of a service with what the Snapshot shows now. A stopped copy counts too, because it may
 // only be restarting.
-func nextRecord(svc *registry.Service, now time.Time) override.TCPService {
+func nextRecord(svc tcpService, now time.Time) override.TCPService {
 	next := *cmp.Or(svc.TCP, &override.TCPService{Name: svc.Name})
 	next.Protocol = ""
 	if fleet.IsTCP(svc.Protocol) {
@@ -161,9 +162,9 @@ func nextRecord(svc *registry.Service, now time.Time) override.TCPService {
 		next.AddressSince = override.WallTime(now)
 	}
 	switch {
-	case hasInterchangeableCopies(svc) && next.Choice == override.CopyPinned:
+	case svc.needsNoPin && next.Choice == override.CopyPinned:
 		next.Choice = override.CopyUnclear
-	case !hasInterchangeableCopies(svc) && svc.SingleCopy != nil && !svc.AwaitsPin():
+	case !svc.needsNoPin && svc.SingleCopy != nil && !svc.AwaitsPin():
 		next.Choice = override.CopyPinned
 		if agent := svc.PinnedAgent(); agent != "" {
 			next.PinnedIP, next.PinnedAgent = svc.SingleCopy.Pin.Addr.Addr().String(), agent
@@ -181,16 +182,24 @@ func nextRecord(svc *registry.Service, now time.Time) override.TCPService {
 	return next
 }
 
-// hasInterchangeableCopies reports whether the service has declared a protocol other than tcp.
-func hasInterchangeableCopies(svc *registry.Service) bool {
-	declared := cmp.Or(svc.ServiceSettings.Protocol, svc.Protocol)
-	return declared != "" && declared != fleet.ProtocolTCP
+// needsNoPin reports whether the service has declared a protocol other than tcp, or has been taken for a database although its
+// only copy has an HTTP check. A 0.10.0 agent does not announce that check.
+func needsNoPin(snap *registry.Snapshot, svc *registry.Service) bool {
+	if declared := cmp.Or(svc.ServiceSettings.Protocol, svc.Protocol); declared != "" {
+		return declared != fleet.ProtocolTCP
+	}
+	copies := svc.RunningCopies()
+	if svc.List == nil || !svc.List.IsAutomaticPin() || len(copies) != 1 || svc.IsOutsidePin(copies[0]) {
+		return false
+	}
+	m, known := snap.Member(copies[0].ID)
+	return known && m.HasHTTPCheck()
 }
 
 // unpinPools removes the automatic pins that an operator or the pinned copy has made unnecessary.
 func (f *FirstCopies) unpinPools(services []tcpService) error {
 	for _, svc := range services {
-		if svc.List == nil || !svc.List.IsAutomaticPin() || !hasInterchangeableCopies(svc.Service) {
+		if svc.List == nil || !svc.List.IsAutomaticPin() || !svc.needsNoPin {
 			continue
 		}
 		reason := "the service has the protocol " + cmp.Or(svc.Protocol, override.HTTP1)
@@ -234,8 +243,7 @@ func (f *FirstCopies) pinOnlyCopies(ctx context.Context, snap *registry.Snapshot
 // never been another copy.
 func findCopyToPin(snap *registry.Snapshot, svc tcpService) *fleet.Member {
 	needsPin := svc.Protocol == fleet.ProtocolTCP || svc.isForwarded
-	wasDecided := svc.TCP != nil && svc.TCP.Choice != override.CopyUnchosen
-	if !needsPin || wasDecided || svc.Mode != override.Auto {
+	if !needsPin || !svc.MayGetAutomaticPin() {
 		return nil
 	}
 	for _, ep := range svc.RunningCopies() {

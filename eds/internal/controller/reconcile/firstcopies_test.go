@@ -189,6 +189,26 @@ func TestOnlyAnOperatorPinsAgainAfterAnUnpin(t *testing.T) {
 	r.restart()
 	r.run(first)
 	r.assertServed()
+	for _, protocol := range []string{"", fleet.ProtocolTCPPool} {
+		r.run(r.container("db", "db@b", "10.0.0.2:1", protocol))
+		r.assertServed()
+	}
+}
+
+func TestPinEndsOnceAnUpgradedAgentAnnouncesTheHTTPCheck(t *testing.T) {
+	r := newCopiesRig(t)
+	r.forwarded = []string{"db"}
+	first := r.container("db", "web@a", "10.0.0.1:1", "")
+	r.run(first)
+	if r.service("db").SingleCopy == nil {
+		t.Fatal("the service was not pinned")
+	}
+	upgraded := *first
+	upgraded.LocalCheck = fleet.LocalCheckHTTP
+	r.run(&upgraded)
+	second := r.container("db", "web@b", "10.0.0.2:1", "")
+	r.run(&upgraded, second)
+	r.assertServed(&upgraded, second)
 }
 
 func TestPinnedCopyCanDeclareAPool(t *testing.T) {
@@ -342,6 +362,17 @@ func TestRestoreKeepsAPinThatWasMovedAfterTheBackup(t *testing.T) {
 	backup.restoreOver(current)
 	backup.run(first, second)
 	backup.assertServed(second)
+}
+
+func TestRestoreKeepsAPinThatHasFollowedARenamedMachine(t *testing.T) {
+	backup, current := newCopiesRig(t), newCopiesRig(t)
+	backup.pinFirst()
+	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
+	current.run(current.container("db", "db@renamed", "10.0.0.1:5432", fleet.ProtocolTCP))
+	backup.restoreOver(current)
+	restarted := backup.container("db", "db@renamed", "10.0.0.1:32768", fleet.ProtocolTCP)
+	backup.run(restarted)
+	backup.assertServed(restarted)
 }
 
 func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {

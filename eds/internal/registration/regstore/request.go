@@ -1,6 +1,7 @@
 package regstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -191,7 +192,7 @@ func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next.Protocol = m.Protocol
 	next.Signature = m.Signature
 	next.Settings = m.Settings
-	next.LocalCheck = m.LocalCheck
+	next.LocalCheck = cmp.Or(m.LocalCheck, next.LocalCheck) // It may come from Options.HasHTTPCheck.
 	next.HealthDetail = m.HealthDetail
 	// The encoded metadata omits these fields.
 	next.Endpoint.Tags = e.member.Endpoint.Tags

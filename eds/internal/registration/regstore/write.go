@@ -88,6 +88,9 @@ func (s *Store) newEntry(r Registration, prev *entry) (*entry, error) {
 	if m.Endpoint.Health == fleet.Unhealthy && s.opts.Maintenance != nil {
 		m.Registered.MaintenanceReason, m.Registered.InMaintenance = s.opts.Maintenance(r)
 	}
+	if s.opts.HasHTTPCheck != nil && s.opts.HasHTTPCheck(r) {
+		m.LocalCheck = fleet.LocalCheckHTTP
+	}
 	if prev != nil && prev.member.Equal(m) {
 		m = prev.member // Keep the pointer, because nothing that the registry sees has changed.
 	}
