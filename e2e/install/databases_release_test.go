@@ -44,6 +44,7 @@ services:
     image: my/pg
     container_name: db
     restart: unless-stopped
+    network_mode: bridge
     environment: {COPY: NAME}
     volumes: ["/usr:/usr:ro", "PREFIX:PREFIX:ro", "data:/data"]
     labels: {rollcall.service: db}
@@ -78,6 +79,11 @@ type databaseFleet struct {
 func TestReleaseSecondCopyOfADatabaseGetsNoConnection(t *testing.T) {
 	harness.Parallel(t)
 	f := newDatabaseFleet(t)
+	defer func() {
+		if t.Failed() {
+			t.Log(f.web1.sh("docker ps -a; ip -br address; docker inspect -f '{{json .NetworkSettings}}' db; docker logs --tail 20 db 2>&1"))
+		}
+	}()
 	for _, s := range []stage{
 		{name: "upgrade, and start a second copy", do: f.upgradeAndStartSecondCopy},
 		{name: "declare the protocol", do: f.declareProtocol},
@@ -291,6 +297,7 @@ func (f databaseFleet) cutPower() {
 }
 
 func (f databaseFleet) bootAfterPowerCut(m *rentedMachine) {
+	f.Script(m.host, "nft flush ruleset; ip link delete docker0") // The namespace outlives the reboot.
 	must.NoError(f.T, m.Reboot(harness.ContextFor(f.T, 3*harness.Timeout)))
 }
 

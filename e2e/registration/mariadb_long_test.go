@@ -26,7 +26,7 @@ const edsMachine = "10.0.0.5"
 const (
 	mariaDBMachine = "10.0.0.9"
 	// maxConnectErrors replaces MariaDB's default of 100, to save time.
-	maxConnectErrors = 5
+	maxConnectErrors = 10
 )
 
 // startMariaDB is a script that runs a new database. MariaDB counts errors only for an address whose name it has been able
@@ -130,7 +130,8 @@ func TestReleaseNoCheckMakesMariaDBBlockAMachine(t *testing.T) {
 	const register = "rollcall register --service db --address 10.0.0.9:3306 --health-interval 100ms"
 	const registerWithConsul = `curl -sSf --noproxy '*' -X PUT 127.0.0.1:8080/v1/agent/service/register ` +
 		`-d '{"Name":"db","Address":"10.0.0.9","Port":3306,"Check":{"TCP":"10.0.0.9:3306","Interval":"1s"}}'; sleep 600`
-	for _, command := range []string{register, register + " --health /mistaken", registerWithConsul} {
+	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "consul.sh"), []byte(m.Renames.Replace(registerWithConsul)), 0o600))
+	for _, command := range []string{register, register + " --health /mistaken", "sh -e consul.sh"} {
 		db.administer("FLUSH HOSTS")
 		before := db.countConnectionAttempts()
 		registrar := m.StartOn(edsMachine, command)
