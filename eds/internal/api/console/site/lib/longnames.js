@@ -4,6 +4,9 @@ import { h } from './dom.js'
 
 const longName = /(\S{25,})/
 
+/** @param {string} text */
+export const hasLongName = (text) => longName.test(text)
+
 /**
  * fitLongNames lets the long words in a cell wrap. Where rows have a fixed height, it shortens them in the middle instead.
  * @param {any} content - anything that h accepts as a child
@@ -13,7 +16,7 @@ const longName = /(\S{25,})/
 export function fitLongNames(content, hasFixedHeight) {
   if (Array.isArray(content)) return content.map((child) => fitLongNames(child, hasFixedHeight))
   if (content?.children && content.tag !== 'svg') return h(content.tag, content.props, fitLongNames(content.children, hasFixedHeight))
-  if (typeof content !== 'string' || !longName.test(content)) return content
+  if (typeof content !== 'string' || !hasLongName(content)) return content
   return content.split(longName).map((part, i) => {
     if (i % 2 === 0) return part
     return hasFixedHeight ? h('span', { title: part }, shorten(part, innerWidth > 760 ? 48 : 21)) : h('span', { class: 'long-name' }, part)

@@ -14,10 +14,11 @@ export const at = (server, path) => (server ? `servers/${server.id}/${path}` : p
 export function seenBy(app) {
   const servers = others(app.state)
   const chosen = servers.find((s) => s.id === app.route.query.at)
-  const name = chosen?.address ?? app.state.status?.server?.address ?? 'this server'
+  const own = app.state.status?.gossip ?? 'this server'
+  const name = chosen?.address ?? own
   return {
     server: chosen,
     line: h('p', { class: 'quiet' }, `Data from EDS server ${name}.`, servers.length > 0 && [' Switch to: ',
-      [undefined, ...servers].filter((s) => s !== chosen).map((s) => [h('a', { key: s?.id ?? 'own', href: withQuery(app.route, { at: s?.id ?? '' }) }, s?.address ?? app.state.status.server.address), ' '])]),
+      [undefined, ...servers].filter((s) => s !== chosen).map((s) => [h('a', { key: s?.id ?? 'own', href: withQuery(app.route, { at: s?.id ?? '' }) }, s?.address ?? own), ' '])]),
   }
 }

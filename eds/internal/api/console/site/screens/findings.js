@@ -59,7 +59,7 @@ const withCode = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 1
  */
 function witnesses(status, { seen_by: ids = [] }) {
   if (!status || ids.length === 0 || ids.length > status.servers.length) return null
-  const servers = [status.server, ...status.servers]
+  const servers = [{ id: status.server.id, address: status.gossip }, ...status.servers]
   const addresses = ids.map((id) => servers.find((server) => server.id === id)?.address ?? id.slice(0, 8))
   return h('small', {}, ` Reported by ${addresses.join(', ')}.`)
 }

@@ -17,18 +17,18 @@ function hasAnsweredRequest({ last_minute: callers, services }) {
 
 /**
  * areStepsOpen reports whether to show the steps, and records their progress. A browser that first sees a fleet with several
- * services shows none, because that fleet may have callers that report no requests.
- * @param {number} services
+ * services or with authentication shows none, because that fleet is past the quick start.
+ * @param {import('../lib/types.js').Status} status
  * @param {Overview} [fleet]
  */
-function areStepsOpen(services, fleet) {
+function areStepsOpen({ services: { known: services }, you }, fleet) {
   const progress = localStorage.getItem(progressKey)
   if (services === 0) {
     if (progress !== 'begun') localStorage.setItem(progressKey, 'begun')
     return true
   }
   if (!fleet || progress === 'done') return false
-  if (!hasAnsweredRequest(fleet)) return progress === 'begun' || services === 1
+  if (!hasAnsweredRequest(fleet)) return progress === 'begun' || (services === 1 && !you.name)
   localStorage.setItem(progressKey, 'done')
   return false
 }
@@ -39,7 +39,7 @@ function areStepsOpen(services, fleet) {
  */
 export function firstSteps(app, fleet) {
   const { status } = app.state
-  if (!status || !areStepsOpen(status.services.known, fleet)) return null
+  if (!status || !areStepsOpen(status, fleet)) return null
   const hasService = status.services.known > 0
   const hide = () => {
     localStorage.setItem(progressKey, 'done')

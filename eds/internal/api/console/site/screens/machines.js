@@ -132,7 +132,7 @@ function machineColumns(app, all) {
   }
   columns.push(['In service', endpointCount], ['Services', serviceLinks, 'text'])
   if (all.some((machine) => machine.joined)) {
-    columns.push(['Role', ({ joined }) => joined && roleCell(app.now, joined), 'wide'])
+    columns.push(['Role', ({ joined }) => joined && roleCell(app.now, joined), 'wide text'])
   }
   columns.push(['', (machine) => drainButton(app, machine), 'action'])
   return columns

@@ -26,7 +26,7 @@ export function pool(app) {
   return [
     h('h1', {}, 'Gossip pool'), servers(app), search(),
     table([
-      ['Member', (m) => h('code', { title: m.id }, m.id.slice(0, 8))], ['Role', (m) => m.role || 'unknown'],
+      ['Member', (m) => h('code', { title: m.id }, m.id.slice(0, 8))], ['Role', (m) => [m.role || 'unknown', m.service && h('small', { class: 'narrow' }, m.service)]],
       ['State', (m) => (m.quarantine ? h('b', {}, `✕ rejected: ${m.quarantine}`) : m.liveness === 'alive' || late(m) ? [late(m) ? '◐ overdue' : '● alive', m.state].filter(Boolean).join(', ') : `✕ ${m.liveness}`), 'text'],
       ['Since', (m) => age(app.now, m.since), 'number'],
       ['Service', (m) => m.service && h('a', { href: link(['services', m.service]), 'data-row': true }, m.service), 'wide'],

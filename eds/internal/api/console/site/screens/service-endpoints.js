@@ -1,6 +1,7 @@
 // The table of a service's endpoints, with the buttons that change them.
 
 import { h } from '../lib/dom.js'
+import { hasLongName } from '../lib/longnames.js'
 import { choose, link } from '../lib/route.js'
 import { penaltyFactors, shareFormatter, weightOf } from '../lib/shares.js'
 import { listedHosts } from '../lib/state.js'
@@ -8,7 +9,7 @@ import { addressOf, age, count, figure, lookOf, overrideOf, percent, placeOf } f
 import { act, may } from './actions.js'
 import { commandOf } from './commands.js'
 import { found } from './search.js'
-import { table } from './table.js'
+import { isVirtualized, table } from './table.js'
 
 /** @typedef {import('../lib/types.js').App} App */
 /** @typedef {import('./service.js').Service} Service */
@@ -72,12 +73,14 @@ const changeColumn = (app, service) =>
 /** @type {(app: App, service: Service) => Column[]} */
 function factColumns(app, service) {
   const tags = versionTags(service)
-  const hasPlaces = service.hosts.some(placeOf)
+  // Long names of containers would leave the other columns no room, so they go below the address.
+  const hasLongPlaces = !isVirtualized(service.hosts) && service.hosts.some((host) => hasLongName(placeOf(host)))
+  const hasPlaces = !hasLongPlaces && service.hosts.some(placeOf)
   const factors = penaltyFactors(app, service)
   const formatShare = shareFormatter(service.hosts, factors)
   /** @type {(Column | false | undefined)[]} */
   const columns = [
-    ['Endpoint', (host) => addressCell(service, host, tags)],
+    ['Endpoint', (host) => [addressCell(service, host, tags), placeLine(host, hasLongPlaces)], hasLongPlaces ? 'text place' : undefined],
     ['State', (host) => [stateCell(host), host.served && servingNotes(host, formatShare(host), factors.get(host) ?? 1)], 'state'],
     ...tags.map(tagColumn),
     hasPlaces && ['Runs', placeCell, 'wide text'],
@@ -111,8 +114,10 @@ function versionTags({ hosts, split }) {
 const addressCell = (service, host, tags) => [
   h('a', { href: link(['services', service.name, addressOf(host)]), 'data-row': true }, addressOf(host)),
   tags.map((tag) => tagOf(host, tag) && h('small', { class: 'narrow' }, `${tag}=${tagOf(host, tag)}`)),
-  placeOf(host) && h('small', { class: 'narrow' }, placeOf(host)),
 ]
+
+/** @type {(host: Host, isAlwaysShown: boolean) => unknown} */
+const placeLine = (host, isAlwaysShown) => placeOf(host) && h('small', { class: !isAlwaysShown && 'narrow' }, placeOf(host))
 
 /** @param {Host} host */
 function stateCell(host) {

@@ -83,7 +83,12 @@ function heading(app, service) {
   const health = healthOfService(app.state.status, name, counts, service.callers)
   // Another EDS server may have a guard that this one lacks.
   const isGuarded = service.guard || app.state.status?.problems.some((p) => p.kind === 'guard' && p.service === name)
-  return pageHeading(name, [badge(health.kind, health.word), ` ${counts.served} of ${counts.of} in service`], may(app) && [
+  const facts = [
+    badge(health.kind, health.word), ` ${counts.served} of ${counts.of} in service`,
+    service.single_copy && ' · only one copy is served',
+    service.call_address && [' · call it at ', h('code', {}, service.call_address)],
+  ]
+  return pageHeading(name, facts, may(app) && [
     listActions(app, service),
     h('button', { onclick: () => editSplit(app, name) }, 'Split traffic'),
     h('button', { onclick: () => editSettings(app, name) }, 'Settings'),
@@ -112,7 +117,8 @@ function troubles(app, service) {
 function overrideBanners(app, service) {
   const ofService = [service.override, service.settings]
   return [
-    ofService.map((override) => override && overrideBanner(app, override)),
+    // The automatic pin of a service with a single copy is its normal state.
+    ofService.map((override) => override && !override.automatic && overrideBanner(app, override)),
     service.split && splitBanner(app, service, service.split),
     isVirtualized(service.hosts) && overriddenEndpoints(service),
   ]
