@@ -29,6 +29,7 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, las
 	defer l.mu.Unlock()
 	delete(l.streams, c)
 	delete(l.nacked, c)
+	delete(l.forwarding, c)
 	if l.streamsByAddress[c.machine]--; l.streamsByAddress[c.machine] <= 0 {
 		delete(l.streamsByAddress, c.machine)
 	}
