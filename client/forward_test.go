@@ -37,3 +37,22 @@ func TestReverseProxyFailsOverWhenAServerIsDown(t *testing.T) {
 	assertResponse(http.MethodGet, "", "1 true")
 	assertResponse(http.MethodPatch, "{}", "1 true")
 }
+
+func TestReverseProxyPrefersTheBrowsersTokenToItsOwn(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("Authorization"))
+	}))
+	defer server.Close()
+	c, err := client.New(client.Options{Servers: []string{server.URL}, Token: "own"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for sent, want := range map[string]string{"": "Bearer own", "Bearer entered": "Bearer entered"} {
+		r, w := httptest.NewRequest(http.MethodGet, "/status", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", sent)
+		if c.Forward().ServeHTTP(w, r); w.Body.String() != want {
+			t.Errorf("with %q from the browser, the server got %q, want %q", sent, w.Body, want)
+		}
+	}
+}
