@@ -32,7 +32,7 @@ var allowedModules = []string{
 }
 
 // allowedOwnPackages lists the packages of this module that such an application may link.
-var allowedOwnPackages = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/limit/fairsem", "internal/util/panics", "internal/limit/logthrottle", "cmd/internal/hello", "internal/latejoin", "internal/machinedir", "internal/util/latest", "internal/sys/localaddr", "internal/sys/hostos", "internal/config/opterr", "internal/limit/ratelimit", "internal/config/reload", "internal/auth/keyfile", "internal/util/swimwire", "internal/util/sanitize", "internal/config/textfile", "internal/config/userinput", "internal/sys/openconns", "internal/healthcheck", "internal/sys/atomicfile", "internal/util/plural", "internal/util/backoff", "internal/util/periodic", "internal/util/draintime", "internal/splitnotice", "upstream"}
+var allowedOwnPackages = []string{"fleet", "gossip", "gossip/internal/link", "gossip/internal/message", "internal/limit/fairsem", "internal/util/panics", "internal/limit/logthrottle", "cmd/internal/hello", "internal/latejoin", "internal/machinedir", "internal/util/latest", "internal/sys/localaddr", "internal/sys/hostos", "internal/config/opterr", "internal/limit/ratelimit", "internal/config/reload", "internal/auth/keyfile", "internal/util/swimwire", "internal/util/sanitize", "internal/config/textfile", "internal/config/userinput", "internal/sys/openconns", "internal/sys/knock", "internal/healthcheck", "internal/sys/atomicfile", "internal/util/plural", "internal/util/backoff", "internal/util/periodic", "internal/util/draintime", "internal/splitnotice", "upstream"}
 
 func TestRegisteringPullsInMemberlistAndLittleElse(t *testing.T) {
 	t.Parallel()
