@@ -2,10 +2,13 @@ package eds
 
 import (
 	"context"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dns"
+	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history/timeseries"
@@ -16,7 +19,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/outcomes"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
 // readerParts holds the parts that serve, export or record the decision loop's Snapshots without influencing them.
@@ -60,8 +62,7 @@ func openReaders(
 	if err != nil {
 		return nil, err
 	}
-	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.unreadableRecords.Add,
-		evidence.loadReports, evidence.fleetClients.outcomes, cluster.otherServers, cluster.pool)
+	series, seriesComponents, err := openTimeSeries(base, evidence.loadReports, evidence.fleetClients.outcomes, cluster.otherServers, cluster.pool)
 	if err != nil {
 		return nil, err
 	}
@@ -87,15 +88,13 @@ func openReaders(
 // openTimeSeries creates the component that keeps the last hour of statistics for each service, and the one that writes
 // outages to disk.
 func openTimeSeries(
-	opts Options,
-	db database.Transactor,
-	onUnreadable func(kind string),
+	base *baseParts,
 	reports *loadstats.Table,
 	callers *outcomes.Tracker,
 	otherServers *peers.Peers,
 	pool *gossip.Pool,
 ) (*timeseries.Store, []component, error) {
-	outages := checkpoint.NewOutages(db, onUnreadable, opts.Logger)
+	outages := checkpoint.NewOutages(base.db, base.unreadableRecords.Add, base.opts.Logger)
 	priorOutages, err := outages.Load()
 	if err != nil {
 		return nil, nil, err
@@ -105,7 +104,8 @@ func openTimeSeries(
 		TakeCallers:  callers.CloseInterval,
 		Servers:      otherServers.Alive,
 		QueryPeer:    pool.Ask,
-		MaxFailed:    opts.MaxFailed,
+		Hanging:      func() map[string]time.Time { return findHangs(callers.Verdict(), base.dismissals.Current()) },
+		MaxFailed:    base.opts.MaxFailed,
 		PastOutages:  priorOutages,
 		SaveOutages:  outages.Update,
 	})
@@ -118,4 +118,17 @@ func openTimeSeries(
 			peerCalls:  []peerquery.Handler{store.Handler()},
 		},
 	}, nil
+}
+
+// findHangs returns since when each service has left its callers without an answer. It leaves out those for which an
+// operator has declared that normal, as it is for idle long polls.
+func findHangs(verdict outcomes.Verdict, dismissed dismissal.Set) map[string]time.Time {
+	hangs := make(map[string]time.Time)
+	for _, o := range verdict.Outages {
+		isNormal := dismissed.Covers(string(finding.KindUnanswered), o.Service, "", dismissal.Forever())
+		if !o.Unanswered.Since.IsZero() && !isNormal {
+			hangs[o.Service] = o.Unanswered.Since
+		}
+	}
+	return hangs
 }

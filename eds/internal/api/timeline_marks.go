@@ -17,8 +17,8 @@ const (
 
 	// rampStepAction is the action of a mark for a step that a ramp has taken by itself, which the audit log lacks.
 	rampStepAction = "ramp step"
-	// maxRampDelay is how far apart a command to a ramp and its effect can be, by the clocks of two servers.
-	maxRampDelay = 3 * time.Second
+	// maxCommandDelay is how far apart a command and its effect can be, by the clocks of two servers.
+	maxCommandDelay = 3 * time.Second
 )
 
 // timelineMarks returns the changes that operators have made since the given time. The console shows them as marks on its
@@ -34,7 +34,7 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 			cursor = e.ID
 			endpointsRead += len(e.Override.Endpoints)
 			isWanted := service == "" || concernsService(snap, e, service)
-			if e.Action != override.Deregistered && isWanted {
+			if e.Action != override.Deregistered && isWanted && !repeatsRollback(e, marks) {
 				marks = append(marks, markOf(snap, e))
 			}
 			if len(marks) == maxMarks {
@@ -45,6 +45,28 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 			return marks, nil
 		}
 	}
+}
+
+// repeatsRollback reports whether e is the rollback of the latest mark again. Each EDS server may decide on it at the same time.
+func repeatsRollback(e override.AuditEntry, marks []client.Mark) bool {
+	if e.Action != override.RampRolledBack || len(marks) == 0 {
+		return false
+	}
+	latest := marks[len(marks)-1]
+	return latest.Action == string(e.Action) && latest.Service == e.Override.Service && latest.At.Sub(e.At).Abs() <= maxCommandDelay
+}
+
+// withReleasedGuards gives each guard that an operator has released that cause, which the history cannot tell from others.
+func withReleasedGuards(guards []client.StateChange, marks []client.Mark) []client.StateChange {
+	for i, g := range guards {
+		isRelease := func(m client.Mark) bool {
+			return m.Action == string(override.Confirmed) && m.Service == g.Service && m.At.Sub(g.At).Abs() <= maxCommandDelay
+		}
+		if g.State == history.Released && slices.ContainsFunc(marks, isRelease) {
+			guards[i].Cause = "an operator released it, so the endpoints that do not answer are removed"
+		}
+	}
+	return guards
 }
 
 func markOf(snap *registry.Snapshot, e override.AuditEntry) client.Mark {
@@ -73,7 +95,7 @@ func withRampSteps(marks []client.Mark, steps []client.StateChange) []client.Mar
 		command := -1
 		for i, m := range slices.Backward(marks) {
 			isUnmatched := m.Action == string(action) && m.Text == m.Action
-			if isUnmatched && m.Service == step.Service && m.At.Sub(step.At).Abs() <= maxRampDelay {
+			if isUnmatched && m.Service == step.Service && m.At.Sub(step.At).Abs() <= maxCommandDelay {
 				command = i
 				break
 			}

@@ -12,6 +12,10 @@ import (
 // steps of one deploy.
 const maxPause = 5 * time.Minute
 
+// maxRestartPause is the same for a process that stopped and one of the same version at another address. After a longer pause,
+// the service was more likely scaled down and up again.
+const maxRestartPause = time.Minute
+
 // step is a part of a deploy. Either a process replaces another, or it adds a version alongside those that run.
 type step struct {
 	old       *run // Nil if nothing was replaced.
@@ -196,7 +200,7 @@ func chooseSuccessor(old *run, candidates []*run, isAllowed func(old, r *run) bo
 		switch {
 		case r.version != old.version && old.wentInReboot == r.cameInReboot:
 			return i
-		case sameVersion < 0 && !isRebooted && isLateEnough(old, r) && !isSiblingOfFailed(old, r):
+		case sameVersion < 0 && !isRebooted && isLateEnough(old, r) && !isSiblingOfFailed(old, r) && !isScaledUpAgain(old, r):
 			sameVersion = i
 		}
 	}
@@ -206,6 +210,11 @@ func chooseSuccessor(old *run, candidates []*run, isAllowed func(old, r *run) bo
 // isSiblingOfFailed reports whether r was already running at another address when old failed, so it cannot be its restart.
 func isSiblingOfFailed(old, r *run) bool {
 	return old.crashed && !old.stopped && old.version == r.version && old.address != r.address && r.came.Before(old.went)
+}
+
+// isScaledUpAgain reports whether r came too long after old stopped to be part of the same operation.
+func isScaledUpAgain(old, r *run) bool {
+	return old.stopped && old.version == r.version && old.address != r.address && r.came.Sub(old.went) > maxRestartPause
 }
 
 // isLateEnough reports whether r began closer to the end of old than to its beginning. Otherwise the two were siblings,

@@ -31,6 +31,8 @@ func TestCrashesAndLoneStartsAndStopsAreListedAtTheirOwnTimes(t *testing.T) {
 			[]string{"100 1 stopped", "0 1 started"}},
 		"a return that is damped": {[]process{{"web", "", 1, "0 healthy 100 unhealthy 130 damped 200 healthy"}},
 			[]string{"130 1 recovered", "100 1 failing", "0 1 started"}},
+		"scaling down and up again": {[]process{{"web", "", 1, "0 healthy"}, {"web", "", 1, "1 healthy 1000 left"}, {"web", "", 1, "1095 healthy"}},
+			[]string{"1095 1 started", "1000 1 stopped", "0 2 started"}},
 		"a slow start": {[]process{{"web", "", 1, "0 refusing 5 unhealthy 20 healthy"}}, []string{"20 1 started"}},
 	} {
 		t.Run(name, func(t *testing.T) {

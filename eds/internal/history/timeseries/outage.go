@@ -21,11 +21,12 @@ const (
 	outageRetention = 24 * time.Hour // How long a finished outage is kept.
 	maxOutages      = 1000
 
+	hangCause        = "requests get no answer, while the health checks pass"
 	unexplainedCause = "requests fail, while the health checks of all endpoints pass"
 )
 
-// outage is an ongoing outage of one service. It starts when the service loses its last endpoint or too many of its
-// requests fail, and ends after recoveryTime without either.
+// outage is an ongoing outage of one service. It starts when the service loses its last endpoint, hangs or fails too
+// many of its requests, and ends after recoveryTime without any of these.
 //
 // Outages are updated once per point, which is one ten-second sample of the service's time series. Throughout this
 // file, lastIndex is the ring buffer index of the latest point.
@@ -41,6 +42,8 @@ type outage struct {
 	// Whether the outage began because the last endpoint was removed on purpose, and no endpoint has returned since.
 	mayBeRetirement bool
 	isDeliberate    bool // It began because the last endpoint was removed on purpose.
+	// It is deliberate, and the service had no requests. It is neither listed nor stored, unless a caller gets an error.
+	isUnnoticed bool
 
 	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
 	baselineRate  float64       // Requests per second before the outage.
@@ -51,13 +54,15 @@ type outage struct {
 // isUnrelatedTo reports whether a service that had recovered from o is now in another outage. That is so if only one of the
 // two is deliberate, because a crash must not be blamed on an operator, nor the reverse.
 func (o *outage) isUnrelatedTo(state State) bool {
+	if o.isUnnoticed && state == Down {
+		return true
+	}
 	hasRecovered := o.emptySince.IsZero()
 	return hasRecovered && (state == Down || state == Out) && o.isDeliberate != (state == Out)
 }
 
-// trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. If the
-// endpoints were removed on purpose, it is only an outage if the service was receiving requests. It reports whether the service
-// has just got an endpoint again.
+// trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. It
+// reports whether the service has just got an endpoint again.
 func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now time.Time) (hasRecovered bool) {
 	empty := series.state == Down || series.state == Out
 	switch o := series.outage; {
@@ -66,13 +71,13 @@ func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now t
 		if !s.OutSince.IsZero() {
 			since = s.OutSince
 		}
-		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
-			o.emptySince = since
-			o.wasTotal = true
-			o.isDeliberate = series.state == Out
-			o.mayBeRetirement = o.isDeliberate
-			series.outage = o
-		}
+		o = series.newOutage(s, lastIndex, since)
+		o.emptySince = since
+		o.wasTotal = true
+		o.isDeliberate = series.state == Out
+		o.mayBeRetirement = o.isDeliberate
+		o.isUnnoticed = o.isDeliberate && o.baselineRate == 0
+		series.outage = o
 	case o == nil:
 	case empty && o.emptySince.IsZero():
 		o.emptySince = now
@@ -101,16 +106,27 @@ func (series *serviceSeries) newOutage(s registry.Service, lastIndex int, at tim
 	}
 }
 
+// callerView is what the Envoys have reported about a service's callers at the end of a point.
+type callerView struct {
+	hasErrors    bool
+	hangingSince time.Time // Zero unless they get no answer.
+}
+
 // updateOutage starts or updates the service's outage at the end of a point. The last two arguments are the start and
 // the end of that point. It returns the outage once it has ended.
 func (series *serviceSeries) updateOutage(
 	s registry.Service,
+	callers callerView,
 	maxFailed float64,
 	lastIndex int,
 	began, now time.Time,
 ) *outage {
 	fails := series.pending.FailsAtLeast(maxFailed)
-	if fails && series.outage == nil {
+	hangs := !callers.hangingSince.IsZero()
+	switch isNew := series.outage == nil || series.outage.isUnnoticed; {
+	case isNew && hangs:
+		series.outage = series.newOutage(s, lastIndex, callers.hangingSince)
+	case isNew && fails:
 		series.outage = series.newOutage(s, lastIndex, began)
 	}
 	o := series.outage
@@ -118,14 +134,18 @@ func (series *serviceSeries) updateOutage(
 		return nil
 	}
 	o.requests = o.requests.Plus(series.pending)
-	if series.pending.FailsAtLeast(1) {
+	o.isUnnoticed = o.isUnnoticed && !callers.hasErrors
+	if hangs || series.pending.FailsAtLeast(1) {
 		o.wasTotal = true
 	}
-	if fails || !o.emptySince.IsZero() {
+	if hangs || fails || !o.emptySince.IsZero() {
 		o.lastBad = now
 	}
 	if o.cause == unexplainedCause { // The failing endpoint may only be identified later.
 		o.cause = causeOf(s, now)
+	}
+	if o.cause == unexplainedCause && hangs {
+		o.cause = hangCause
 	}
 	if now.Sub(o.lastBad) < recoveryTime {
 		return nil
@@ -186,6 +206,9 @@ func causeOf(s registry.Service, now time.Time) string {
 // archiveOutage stores an outage of a service that is in the given state, in place of any earlier version of it. The caller must
 // hold mu.
 func (store *Store) archiveOutage(o *outage, state State, end, now time.Time) {
+	if o.isUnnoticed {
+		return
+	}
 	v := o.view(state, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
 	// The keys sort by time, so the first one belongs to the oldest outage.
@@ -210,7 +233,7 @@ func (store *Store) saveOutages(now time.Time) {
 // archiveEarly stores a service's outage that seems to be over, so that a restart of this server within recoveryTime does not
 // lose it. The caller must hold mu.
 func (store *Store) archiveEarly(series *serviceSeries, now time.Time) {
-	if o := series.outage; !o.archivedEnd.Equal(o.lastBad) {
+	if o := series.outage; !o.isUnnoticed && !o.archivedEnd.Equal(o.lastBad) {
 		o.archivedEnd = o.lastBad
 		store.archiveOutage(o, series.state, o.lastBad, now)
 	}
@@ -229,7 +252,7 @@ func (store *Store) Outages(service string, since time.Time) []client.Outage {
 	defer store.mu.Unlock()
 	list := []client.Outage{}
 	for name, series := range store.series {
-		if series.outage != nil && (service == "" || name == service) {
+		if series.outage != nil && !series.outage.isUnnoticed && (service == "" || name == service) {
 			list = append(list, series.outage.view(series.state, time.Now()))
 		}
 	}

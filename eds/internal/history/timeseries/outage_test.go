@@ -195,3 +195,42 @@ func TestCrashSoonAfterAnOperatorsOutageIsAnOutageOfItsOwn(t *testing.T) {
 		}
 	})
 }
+
+func TestHangsAndDrainsThatOnlyCallersNoticeAreOutages(t *testing.T) {
+	working := func(*registry.Endpoint) {}
+	for name, tt := range map[string]struct {
+		change  func(*registry.Endpoint)
+		callers client.Callers
+		hangs   bool
+		want    string
+	}{
+		"a hang":                  {working, client.Callers{}, true, hangCause},
+		"a drain without callers": {drained, client.Callers{}, false, ""},
+		"a drain with a caller":   {drained, client.Callers{Requests: 1, ServerErrors: 1}, false, "10.0.0.1:80: drained"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			store := New(Options{
+				TakeRequests: func() map[string]loadstats.Requests { return nil },
+				MaxFailed:    0.1,
+				SaveOutages:  func(map[string]client.Outage) {},
+			})
+			for _, change := range []func(*registry.Endpoint){working, tt.change, working} {
+				store.Observe(withOnlyEndpoint(change), time.Now())
+				time.Sleep(2 * time.Second)
+			}
+			hanging := make(map[string]time.Time)
+			if tt.hangs {
+				hanging["web"] = began
+			}
+			store.closePoint(nil, map[string]client.Callers{"web": tt.callers}, hanging, time.Now())
+			var got string
+			for _, o := range store.Outages("web", began) {
+				got += o.Cause
+			}
+			if got != tt.want {
+				t.Errorf("%s: the outages are %q, want %q", name, got, tt.want)
+			}
+		})
+	}
+}

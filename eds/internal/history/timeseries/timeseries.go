@@ -31,6 +31,8 @@ type Options struct {
 	QueryPeer func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	// Returns what the callers of each service got since the last call. It is called once for each point, and may be nil.
 	TakeCallers func(now time.Time) map[string]client.Callers
+	// Returns since when the callers of each hanging service have got no answer. It may be nil.
+	Hanging func() map[string]time.Time
 
 	MaxFailed   float64                  // The fraction of failed requests at which a service has an outage.
 	PastOutages map[string]client.Outage // The outages from before the restart.
@@ -147,13 +149,22 @@ func (store *Store) AddPoint(ctx context.Context) {
 	if store.TakeCallers != nil {
 		callers = store.TakeCallers(time.Now()) // This comes first, so that a slow peer does not stretch the interval.
 	}
-	if source := store.closePoint(store.queryPeers(ctx), callers, time.Now()); source != nil {
+	var hanging map[string]time.Time
+	if store.Hanging != nil {
+		hanging = store.Hanging()
+	}
+	if source := store.closePoint(store.queryPeers(ctx), callers, hanging, time.Now()); source != nil {
 		store.backfill(ctx, source)
 	}
 }
 
 // closePoint completes the current point. It returns a server to backfill from, or nil.
-func (store *Store) closePoint(replies []peerReply, callers map[string]client.Callers, now time.Time) *fleet.Member {
+func (store *Store) closePoint(
+	replies []peerReply,
+	callers map[string]client.Callers,
+	hanging map[string]time.Time,
+	now time.Time,
+) *fleet.Member {
 	store.mu.Lock()
 	defer store.mu.Unlock()
 	// Normally one interval has passed. After a pause of the process, one point is added for each missed interval.
@@ -169,7 +180,8 @@ func (store *Store) closePoint(replies []peerReply, callers map[string]client.Ca
 		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
 			series.state = AvailabilityOf(s, now).State
 		}
-		if o := series.updateOutage(s, store.MaxFailed, store.lastIndex, began, now); o != nil {
+		view := callerView{hasErrors: callers[s.Name].ServerErrors > 0, hangingSince: hanging[s.Name]}
+		if o := series.updateOutage(s, view, store.MaxFailed, store.lastIndex, began, now); o != nil {
 			store.archiveOutage(o, series.state, o.lastBad, now)
 		} else if o := series.outage; o != nil && o.lastBad.Before(now) {
 			store.archiveEarly(series, now)

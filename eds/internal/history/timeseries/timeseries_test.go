@@ -214,7 +214,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	})
 	f.Observe(&snap, time.Now())
 	f.AddPoint(t.Context())
-	f.closePoint(nil, nil, f.lastPointAt.Add(Points*Interval)) // as after a pause of an hour
+	f.closePoint(nil, nil, nil, f.lastPointAt.Add(Points*Interval)) // as after a pause of an hour
 	used := heapInUse() - before
 	t.Logf("%d services take %.1f MB", services, float64(used)/1e6)
 	if used > most {
