@@ -20,7 +20,7 @@ const siblingHold = DefaultProbeRound
 // stops holds the stoppers of one Snapshot and their siblings. It is immutable.
 type stops struct {
 	stoppers []*fleet.Member               // Sorted by ID.
-	siblings map[uuid.UUID][]*fleet.Member // By stopper. They are all draining.
+	siblings map[uuid.UUID][]*fleet.Member // By stopper. They are draining, unless their service may be reserved.
 	drained  map[uuid.UUID]*fleet.Member   // Draining copies of the siblings that do not drain by themselves.
 }
 
@@ -51,7 +51,9 @@ func (r *Registry) findStops(members []*fleet.Member, due *earliestDeadline) (s 
 	s.siblings, s.drained = make(map[uuid.UUID][]*fleet.Member), make(map[uuid.UUID]*fleet.Member)
 	for _, stopper := range s.stoppers {
 		for _, m := range siblingsOf(stopper, byAddr[stopper.Endpoint.Addr]) {
-			if m.Endpoint.Health != fleet.Draining {
+			// Any member can claim a port of its machine, which must not take down a service that is reserved with a key.
+			mayBeReserved := m.Signature != "" || m.Registered.Named
+			if m.Endpoint.Health != fleet.Draining && !mayBeReserved {
 				m = new(*m)
 				m.Endpoint.Health, m.Since = fleet.Draining, stopper.Since
 				s.drained[m.ID] = m

@@ -117,3 +117,17 @@ func TestSiblingReturnsWithTheApplication(t *testing.T) {
 		})
 	}
 }
+
+func TestStopWaitsForAProtectedRegistrationButCannotDrainIt(t *testing.T) {
+	for name, protect := range map[string]func(*fleet.Member){
+		"a service key":           func(m *fleet.Member) { m.Signature = "signed" },
+		"a token for the service": func(m *fleet.Member) { m.Registered = fleet.Registered{By: "deploy", Named: true} },
+	} {
+		s := newSharedAddress()
+		protect(&s.sibling)
+		s.beginStop()
+		if snap, _ := s.decide(); !snap.Serves(&s.sibling) || len(snap.Siblings(&s.supervisor)) != 1 {
+			t.Errorf("with %s, it is served: %t, and the stop waits for %v", name, snap.Serves(&s.sibling), snap.Siblings(&s.supervisor))
+		}
+	}
+}

@@ -28,6 +28,10 @@ func (r *Receipts) advanceSiblings(
 	now time.Time,
 ) (p siblingProgress) {
 	for _, sibling := range snap.Siblings(m) {
+		if sibling.Endpoint.Health != fleet.Draining {
+			p.waitingFor = "the registration of this address in service " + sibling.Service + ", whose key or token protects it: end it first"
+			continue
+		}
 		state := r.stateFor(snap, sibling, now)
 		r.sendIfDue(ctx, snap, sibling, state, acksOf(sibling.Service).StatusAt(sibling.Endpoint.Addr), now)
 		if !state.done {
