@@ -23,7 +23,7 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		{"something is down that needs no action", client.Verdict{EndpointsDown: new(true), Notes: []client.Seen{finding("part", "web", "", "", "rollcall hosts web", "")}},
 			"no problem, but endpoints are down: see the notes\nnotes\n  web is wrong\n    → rollcall hosts web\n"},
 		{"a 0.10.0 server does not say what its notes mean", client.Verdict{Notes: []client.Seen{finding("part", "web", "", "", "", "")}},
-			"no problem, but see the notes\nnotes\n  web is wrong\n"},
+			"no problem, but endpoints are down: see the notes\nnotes\n  web is wrong\n"},
 		{"a note of what a problem says", client.Verdict{Problems: []client.Seen{zone}, Notes: []client.Seen{finding("lost", "web", "10.0.0.1:80", "zone b", "", "")}},
 			"problem: b is wrong → rollcall hosts\n"},
 		{"more follows from a problem than is named", client.Verdict{Problems: []client.Seen{
