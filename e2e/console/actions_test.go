@@ -36,6 +36,7 @@ func TestEveryConsoleActionTakesEffect(t *testing.T) {
 		if what == "Weight" {
 			c.Fill("Weight (1", "3")
 		}
+		c.AwaitPreview()
 		c.AwaitText(preview)
 		c.Click("", what)
 		c.AwaitText("1 of 1 Envoy acknowledged")

@@ -47,6 +47,17 @@ func TestNoDialogChangesWhatAnotherOperatorHasSetMeanwhile(t *testing.T) {
 	c.Click("Action", "Undo")
 	refuses("Undo", "This has ended: bob has set an override: drain", "undo", h.Service, first)
 
+	c.Visit("#/services/myservice")
+	c.Click(first, "Change")
+	c.Click("Action", "Force")
+	c.AwaitPreview()
+	h.Rollcall("drain", "--member-host", "127.0.0.1", "--yes", "--actor", "bob")
+	c.Click("", "Force")
+	c.AwaitText("Review the new effect")
+	c.AwaitText("Your change replaces it")
+	closeDialog(c)
+	h.Rollcall("undrain", "--member-host", "127.0.0.1")
+
 	c.Visit("#/services")
 	c.Click("", "Require a login")
 	c.Fill("Service to protect", "wiki")

@@ -57,6 +57,7 @@ func TestConsoleOverridesAndRestoresASetting(t *testing.T) {
 	c.AwaitText("1 of 1 endpoint will be in service")
 	const warning = `Warning: myservice: "Vary" looks like a header`
 	c.AwaitText(warning)
+	c.AwaitPreview()
 	c.Click("", "Save")
 	c.AwaitText("has the change")
 	c.AwaitText(warning)

@@ -29,6 +29,7 @@ func TestSplitAndPinDialogsStoreTheSameAsTheCLI(t *testing.T) {
 	// Waiting for the outcome ensures that the write has been stored.
 	submit := func(button string) {
 		t.Helper()
+		c.AwaitPreview()
 		c.AwaitText("2 of 2 endpoints will be in service")
 		c.Click("", button)
 		c.AwaitText("The change is active")

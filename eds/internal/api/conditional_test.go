@@ -22,10 +22,12 @@ func TestRampIsSteeredOnlyFromTheStateThatWasRead(t *testing.T) {
 	started, path := r.startRamp()
 	read := func() string { return r.must(200, "GET", path, "").header.Get("ETag") }
 	r.must(200, "PATCH", rampPath+"?dry_run=true", `{"ramp":"go"}`, "If-Match", started)
-	for _, action := range []string{"go", "pause", "resume", "back"} {
+	outdated := []string{started}
+	for _, action := range []string{"go", "pause", "resume", "pause", "back"} {
 		tag := read()
+		outdated = append(outdated, tag)
 		r.must(200, "PATCH", rampPath, `{"ramp":"`+action+`"}`, "If-Match", tag)
-		for _, stale := range []string{tag, started} {
+		for _, stale := range outdated {
 			r.must(412, "PATCH", rampPath, `{"ramp":"go"}`, "If-Match", stale)
 		}
 		r.must(412, "DELETE", path, "", "If-Match", tag)

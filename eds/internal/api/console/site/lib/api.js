@@ -45,6 +45,11 @@ async function refusal(response) {
 // reads ends the requests that only read. Those to a server whose machine is off would wait for minutes after it is back.
 let reads = new AbortController()
 
+let clockOffset = 0 // ms by which the server's clock is ahead
+
+// serverTime is the present by the server's clock. It is up to a second behind, because the Date header has whole seconds.
+export const serverTime = () => Date.now() + clockOffset
+
 const requestTimeout = 30_000 // ms; longer than a write waits for the Envoys
 
 /**
@@ -64,6 +69,7 @@ export async function request(method, path, { body, match, keepGroups } = {}) {
   try {
     response = await fetch(path, { method, headers: headers(more), body: body && JSON.stringify(body), signal, cache: 'no-cache' })
     if (!response.ok) throw await refusal(response)
+    clockOffset = Date.parse(response.headers.get('Date')) - Date.now() || 0
     text = await response.text()
   } catch (err) {
     throw err instanceof Problem ? err : noAnswer()

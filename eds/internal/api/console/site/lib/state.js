@@ -98,6 +98,7 @@ function onEndpoint(state, e, now) {
       since: was.state === e.state ? was.since : new Date(now).toISOString(), condition: e.condition,
       condition_since: was.condition === e.condition ? was.condition_since : undefined, cause: e.cause, cause_code: e.cause_code, tags: { ...was.tags, load_balancing_weight: e.load_balancing_weight },
     }
+    if (was.served !== e.served) host.acked = { ...was.acked, have: 0 } // the counts are about its earlier state
     hosts = at < 0 ? [...service.hosts, host].sort((a, b) => byName(addressOf(a), addressOf(b))) : service.hosts.with(at, host)
   }
   const next = { ...service, hosts }

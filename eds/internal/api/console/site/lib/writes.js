@@ -32,10 +32,11 @@ async function send({ method, path, query, body, basis }, { keepGroups, ...param
 /** @type {(write: Write, safeguards?: object) => Promise<Preview>} */
 export const dryRun = (write, safeguards) => send(write, { dry_run: true, ...safeguards })
 
-/** @param {Write} write */
-function waitOf(write) {
-  // New passwords are in the response, which an Envoy that is behind must not delay for long.
-  return write.cannotWait ? {} : { wait: 'acked', timeout: `${write.body?.users ? 1 : ackTimeout}s` }
+/** @type {(write: Write, isLast: boolean) => object} */
+function waitOf(write, isLast) {
+  // An Envoy that is behind must not delay the other writes for long, nor a response with new passwords.
+  const seconds = isLast && !write.body?.users ? ackTimeout : 1
+  return write.cannotWait ? {} : { wait: 'acked', timeout: `${seconds}s` }
 }
 
 /**
@@ -43,7 +44,7 @@ function waitOf(write) {
  * @param {Write[]} writes
  * @param {object} options
  * @param {Preview} [options.drain] - the confirmed preview of a drain. It may be outdated, so the writes carry safeguards.
- * @param {Write} [options.trial] - the write whose dry run covers all writes, which then belong to one service
+ * @param {Write} [options.trial] - the write whose dry run covers all writes
  * @param {() => void} options.onStored - called after each write
  * @returns {Promise<Outcome>}
  */
@@ -57,10 +58,8 @@ export async function sendAll(writes, { drain, trial, onStored }) {
       drain = await dryRun(write)
       if (!agreed(drain)) throw new Error('Only the endpoints in the preview have been drained.')
     }
-    // An Envoy that has the last change to a service has the earlier ones too.
-    const waits = !trial || i === writes.length - 1
     try {
-      outcome = combine(outcome, await send(write, { ...(drain && safeguardsFor(drain)), ...(waits && waitOf(write)) }))
+      outcome = combine(outcome, await send(write, { ...(drain && safeguardsFor(drain)), ...waitOf(write, i === writes.length - 1) }))
       onStored()
     } catch (err) {
       if (!write.server) throw err

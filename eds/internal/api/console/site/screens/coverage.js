@@ -17,5 +17,5 @@ export function coverageNote({ state: { status }, now }, overview) {
     callers && reporting < status.clients.connected && `${reporting} of ${count(status.clients.connected, 'Envoy')} report their callers to this EDS server`,
     hasFigures && lost.size > 0 && `there is no response from the EDS server ${[...lost].join(', ')}`,
   ].filter(Boolean)
-  return reasons.length > 0 && h('p', { key: 'coverage', class: 'quiet coverage' }, `◐ The traffic figures are partial: ${reasons.join('; ')}.`)
+  return reasons.length > 0 && h('p', { key: 'coverage', class: 'quiet coverage' }, `◐ The traffic figures are partial or inexact: ${reasons.join('; ')}.`)
 }

@@ -1,5 +1,6 @@
 // The fields of dialogs. Each edits one value of a form, and shows what is wrong with that value.
 
+import { serverTime } from '../lib/api.js'
 import { h } from '../lib/dom.js'
 import { age } from '../lib/words.js'
 
@@ -33,7 +34,7 @@ export function field({ form, set, mistakes }, name, label, { tag = 'input', ...
   /** @param {{ target: HTMLInputElement }} event */
   const oninput = ({ target }) => set(name, target.value)
   return h('label', { key: name }, label,
-    h(tag, { value: form[name], oninput, 'aria-invalid': name in mistakes && 'true', ...attributes }, children),
+    h(tag, { value: form[name], oninput, 'data-field': name, 'aria-invalid': name in mistakes && 'true', ...attributes }, children),
     name in mistakes && h('span', { class: 'mistake', role: 'alert', ref: reveal }, mistakes[name]))
 }
 
@@ -90,5 +91,5 @@ export const termsQuery = (form) => ({ [keepsExpiry(form) ? 'until' : 'expires_i
  */
 export function expiresIn({ end, until }) {
   if (!end || end !== until) return end || null
-  return `${Math.max(Math.round((Date.parse(until) - Date.now()) / 1000), 1)}s`
+  return `${Math.max(Math.ceil((Date.parse(until) - serverTime()) / 1000), 1)}s`
 }

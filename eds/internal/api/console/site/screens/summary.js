@@ -55,6 +55,8 @@ export function fleetSummary(app, status) {
       serviceTable(app, fleet, shownServices)),
   ]
   if (stopped.length > 0) return { content, caveat: `${count(stopped.length, 'Envoy')} stopped` }
+  if (status.clients.connected === 0 && fleet?.last_minute) return { content, caveat: 'no Envoy is connected' }
+  if (services.some(({ health }) => health.word === 'Unanswered')) return { content, caveat: 'some requests get no answer' }
   return { content, caveat: problem || (sitesProblem && sites.length > 0) ? 'a part of this page cannot be read' : '' }
 }
 
