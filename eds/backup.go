@@ -25,6 +25,8 @@ type Restored struct {
 	HasCA   bool      // Whether machines join this fleet by invitation.
 	HasKeys bool      // Whether the server kept its gossip keys in DataDir, rather than in Options.KeyFile.
 	MovedTo string    // The directory with the files that were replaced, or "" if there were none.
+	// The services whose pin to one copy is that of the backup, and may have been moved since. Commas separate them.
+	UnconfirmedPins string
 }
 
 // Restore replaces the contents of dataDir with an archive that Backup wrote. No server may be running on it. If

@@ -144,10 +144,12 @@ func (s *Store) hasPinnedCopy(service string) bool {
 //
 // If the backup has a pinned copy, only an operator can have moved that pin. An automatic pin to another copy was therefore
 // written after a loss of data, and is not kept.
-func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) error {
+//
+// It returns the services whose pin only the backup vouches for, so that it may select a copy that has since been given up.
+func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) (unconfirmed []string, err error) {
 	s, err := openOffline(db)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var kept []Override
 	for _, o := range replaced.records {
@@ -158,9 +160,16 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 		}
 	}
 	if _, err := s.Merge(kept); err != nil {
-		return fmt.Errorf("keep the pins of the current database: %w", err)
+		return nil, fmt.Errorf("keep the pins of the current database: %w", err)
 	}
-	return s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})
+	for r := range s.records.Values() {
+		isKept := func(o Override) bool { return o.Key == r.Key }
+		if r.Mode == Pin && !r.Revoked && s.hasPinnedCopy(r.Service) && !slices.ContainsFunc(kept, isKept) {
+			unconfirmed = append(unconfirmed, r.Service)
+		}
+	}
+	slices.Sort(unconfirmed)
+	return unconfirmed, s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})
 }
 
 // pinsSameCopy reports whether two pins to one copy differ at most in the name of its machine, which follows a rename.

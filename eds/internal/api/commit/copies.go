@@ -94,7 +94,7 @@ func (g pinGuard) check(was, next override.Override) error {
 		return problem.Unavailablef("this EDS server does not know yet which copies of %s are running: try again", was.Service)
 	}
 	if running := g.findDisplacedCopy(from, to); running != "" {
-		return problem.Conflictf("the copy %s of %s is still running, and open connections would go on writing to it: "+
+		return problem.Conflictf("the copy %s of %s is still running, and any connections that it has would go on writing to it: "+
 			"stop it first", running, was.Service)
 	}
 	return nil

@@ -336,9 +336,22 @@ func TestLossOfDataStopsAutomaticPinsAtEveryServerUntilItEnds(t *testing.T) {
 }
 
 // restoreOver makes the rig's database the backup that has replaced another database.
-func (r *copiesRig) restoreOver(replaced *copiesRig) {
-	r.check(override.MarkRestored(r.db, override.ReadReplacedPins(replaced.db), time.Now()))
+func (r *copiesRig) restoreOver(replaced *copiesRig) (unconfirmed []string) {
+	unconfirmed, err := override.MarkRestored(r.db, override.ReadReplacedPins(replaced.db), time.Now())
+	r.check(err)
 	r.restart()
+	return unconfirmed
+}
+
+func TestRestoreNamesThePinsThatOnlyTheBackupHas(t *testing.T) {
+	r := newCopiesRig(t)
+	r.run(r.container("db", "db@a", "10.0.0.1:1", fleet.ProtocolTCP))
+	if got := r.restoreOver(r); len(got) > 0 {
+		t.Errorf("the replaced database has the pin, but %q is unconfirmed", got)
+	}
+	if got := r.restoreOver(newCopiesRig(t)); !slices.Equal(got, []string{"db"}) {
+		t.Errorf("the unconfirmed pins are %q, want db", got)
+	}
 }
 
 func TestRestoreWithoutThePinWritesNoneUntilItIsDismissed(t *testing.T) {
