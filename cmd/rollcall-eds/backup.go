@@ -144,8 +144,8 @@ func describeRestore(r eds.Restored, dataDir string) string {
 	// The archive cannot show which logins came later, and a route from a label would publish such a service.
 	b.WriteString("Any login that was set after the backup is lost. Stop such a service until you have set its login again.\n")
 	if r.UnconfirmedPins != "" {
-		fmt.Fprintf(&b, "Warning: these services are pinned to the copy that had their data at the time of the backup: %s.\n"+
-			"If you have moved one since, stop its old copy before you start the EDS server, and then pin the new one again.\n",
+		fmt.Fprintf(&b, "These services are pinned to the copy that had their data at the time of the backup: %s.\n"+
+			"If you have moved one since, stop its old copy and pin the new one again. While both run, neither gets connections.\n",
 			r.UnconfirmedPins)
 	}
 	if r.HasCA {

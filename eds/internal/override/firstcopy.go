@@ -145,7 +145,7 @@ func (s *Store) hasPinnedCopy(service string) bool {
 // If the backup has a pinned copy, only an operator can have moved that pin. An automatic pin to another copy was therefore
 // written after a loss of data, and is not kept.
 //
-// It returns the services whose pin only the backup vouches for, so that it may select a copy that has since been given up.
+// It marks and returns the services whose pin only the backup vouches for. Such a pin may select a copy that has been given up.
 func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) (unconfirmed []string, err error) {
 	s, err := openOffline(db)
 	if err != nil {
@@ -162,11 +162,18 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	if _, err := s.Merge(kept); err != nil {
 		return nil, fmt.Errorf("keep the pins of the current database: %w", err)
 	}
+	var marked []TCPService
 	for r := range s.records.Values() {
 		isKept := func(o Override) bool { return o.Key == r.Key }
 		if r.Mode == Pin && !r.Revoked && s.hasPinnedCopy(r.Service) && !slices.ContainsFunc(kept, isKept) {
 			unconfirmed = append(unconfirmed, r.Service)
+			record := tcpServiceOf(s.records.Get(tcpServiceKey(r.Service)).Override)
+			record.UnconfirmedPin = r.Stamp.String()
+			marked = append(marked, record)
 		}
+	}
+	if err := s.RecordTCPServices(marked); err != nil {
+		return nil, fmt.Errorf("mark the pins of the backup: %w", err)
 	}
 	slices.Sort(unconfirmed)
 	return unconfirmed, s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})

@@ -22,6 +22,8 @@ type TCPService struct {
 	// The IP address in the pin, and that of the agent which registered the pinned container there. They differ if the
 	// container has an address of its own, which may change when it restarts.
 	PinnedIP, PinnedAgent string
+	// The stamp of a pin that only a restored backup vouches for, or "". An operator may have moved it since the backup.
+	UnconfirmedPin string
 	// When the service got its address for calls. Zero if it has not got it.
 	AddressSince time.Time
 	// Another service had that address first. This never ends, because callers may still expect the other one there.
@@ -54,14 +56,15 @@ func (t TCPService) record() Override {
 		Revoked: true,
 		Actor:   SystemActor,
 		Extra: map[string]string{
-			"service":       t.Name,
-			"tcp_protocol":  t.Protocol,
-			"first_copy":    t.FirstCopy,
-			"choice":        string(t.Choice),
-			"pinned_ip":     t.PinnedIP,
-			"pinned_agent":  t.PinnedAgent,
-			"address_since": t.AddressSince.Format(time.RFC3339Nano),
-			"collided":      strconv.FormatBool(t.HasCollided),
+			"service":         t.Name,
+			"tcp_protocol":    t.Protocol,
+			"first_copy":      t.FirstCopy,
+			"choice":          string(t.Choice),
+			"unconfirmed_pin": t.UnconfirmedPin,
+			"pinned_ip":       t.PinnedIP,
+			"pinned_agent":    t.PinnedAgent,
+			"address_since":   t.AddressSince.Format(time.RFC3339Nano),
+			"collided":        strconv.FormatBool(t.HasCollided),
 		},
 	}
 }
@@ -69,14 +72,15 @@ func (t TCPService) record() Override {
 func tcpServiceOf(o Override) TCPService {
 	since, _ := time.Parse(time.RFC3339Nano, o.Extra["address_since"]) // An unreadable time grants no address.
 	return TCPService{
-		Name:         o.Extra["service"],
-		Protocol:     o.Extra["tcp_protocol"],
-		FirstCopy:    o.Extra["first_copy"],
-		Choice:       CopyChoice(o.Extra["choice"]),
-		PinnedIP:     o.Extra["pinned_ip"],
-		PinnedAgent:  o.Extra["pinned_agent"],
-		AddressSince: since.UTC(),
-		HasCollided:  o.Extra["collided"] == "true",
+		Name:           o.Extra["service"],
+		Protocol:       o.Extra["tcp_protocol"],
+		FirstCopy:      o.Extra["first_copy"],
+		Choice:         CopyChoice(o.Extra["choice"]),
+		UnconfirmedPin: o.Extra["unconfirmed_pin"],
+		PinnedIP:       o.Extra["pinned_ip"],
+		PinnedAgent:    o.Extra["pinned_agent"],
+		AddressSince:   since.UTC(),
+		HasCollided:    o.Extra["collided"] == "true",
 	}
 }
 

@@ -23,7 +23,12 @@ type SingleCopy struct {
 	Pin CopyPin // Zero if no copy is pinned, so that none is served.
 	// The EDS servers have recorded the pin as the choice of a copy. That copy alone declares the service's protocol.
 	IsSettled bool
+	// The pin comes from a backup and another copy is running, so either may have the data. Neither is served.
+	IsInDoubt bool
 }
+
+// admits reports whether ep is the copy that may get connections.
+func (c SingleCopy) admits(ep *Endpoint) bool { return c.Pin.Selects(ep) && !c.IsInDoubt }
 
 // CopyPin identifies the copy that a pin selects. The zero value selects none.
 type CopyPin struct {
@@ -94,8 +99,11 @@ func (svc *serviceCandidates) findCopyRule(entries []override.Endpoint) copyRule
 		list = *svc.list
 		list.Endpoints = entries
 	}
-	rule := copyRule{isSingle: true, protocol: svc.protocol()}
-	rule.Pin = CopyPinOf(list, svc.tcp)
+	rule := copyRule{isSingle: true, protocol: svc.protocol(), Pin: CopyPinOf(list, svc.tcp)}
+	isUnconfirmed := svc.tcp != nil && svc.list != nil && svc.tcp.UnconfirmedPin == list.Stamp.String()
+	rule.IsInDoubt = isUnconfirmed && slices.ContainsFunc(svc.ranked, func(cand rankedCandidate) bool {
+		return cand.base.isRunningCopy() && !rule.Pin.Selects(cand.base)
+	})
 	wasPinned := svc.tcp != nil && svc.tcp.Choice == override.CopyPinned
 	rule.IsSettled = list.IsAutomaticPin() || (wasPinned && rule.Pin.IsSet() && !list.IsTemporary())
 	switch {
@@ -145,7 +153,7 @@ func (svc *serviceCandidates) servesManualList() bool {
 // container's last port once the engine may have given it to another container.
 func (svc *serviceCandidates) isOtherCopy(cand *candidate) bool {
 	mayBeReassigned := cand.base.HasLostPort && cand.hasRandomPort
-	return svc.copies.isSingle && (!svc.copies.Pin.Selects(cand.base) || mayBeReassigned)
+	return svc.copies.isSingle && (!svc.copies.admits(cand.base) || mayBeReassigned)
 }
 
 // applyCopyRule updates the rule of a service that has just been refreshed, and reports whether it must be refreshed again.
@@ -205,7 +213,7 @@ func (s *Service) HasFixedList() bool { return s.Mode == override.Pin && s.Singl
 // a SingleCopy.
 func (s *Service) IsOutsidePin(ep *Endpoint) bool {
 	if s.SingleCopy != nil {
-		return !s.SingleCopy.Pin.Selects(ep)
+		return !s.SingleCopy.admits(ep)
 	}
 	return s.Mode == override.Pin && ep.Source == Gossip
 }
@@ -222,6 +230,9 @@ func (s *Service) MayGetAutomaticPin() bool {
 func (s *Service) describeOtherCopy() string {
 	if s.AwaitsPin() {
 		return "a service with the protocol tcp is served only through a pin to one copy, and it has none yet"
+	}
+	if s.SingleCopy.IsInDoubt {
+		return "its service's pin comes from a backup, and another copy may have got the data since"
 	}
 	return "its data may differ from that of the pinned copy " + s.SingleCopy.Pin.Name()
 }
@@ -242,13 +253,17 @@ func (s *Service) PinnedAgent() string {
 // RunningCopies returns the registered endpoints whose process is neither known to have stopped nor on a lost machine.
 func (s *Service) RunningCopies() (copies []*Endpoint) {
 	for _, ep := range s.Endpoints {
-		isGone := ep.State == StateDead || ep.State == StateLeft || ep.State == StateSilent || ep.HasLostPort
 		isRepeated := len(copies) > 0 && copies[len(copies)-1].Addr == ep.Addr
-		if ep.Source == Gossip && !isGone && !isRepeated {
+		if ep.isRunningCopy() && !isRepeated {
 			copies = append(copies, ep)
 		}
 	}
 	return copies
+}
+
+func (ep *Endpoint) isRunningCopy() bool {
+	isGone := ep.State == StateDead || ep.State == StateLeft || ep.State == StateSilent || ep.HasLostPort
+	return ep.Source == Gossip && !isGone
 }
 
 // MayBeDatabase reports whether s has registered endpoints, and neither a protocol nor a health check shows what it is.

@@ -34,6 +34,11 @@ func (s *statusBuilder) checkCopies(in Input) {
 		case svc.AwaitsPin():
 			s.checkMissingPin(in, svc, copies)
 			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
+		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt:
+			text := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
+				"been moved since; stop every copy but the one that has the data, and choose that one with `rollcall pin`",
+				nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()))
+			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, text))
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
 		case isUndeclared && svc.MayGetAutomaticPin():

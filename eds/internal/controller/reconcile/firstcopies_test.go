@@ -395,6 +395,23 @@ func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {
 	second := wiped.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	wiped.run(second)
 	backup.restoreOver(wiped)
-	backup.run(first, second)
+	backup.run(first)
 	backup.assertServed(first)
+}
+
+func TestPinThatOnlyABackupHasServesNoCopyWhileAnotherRuns(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.pinFirst()
+	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	r.restoreOver(newCopiesRig(t))
+	r.run(first, second)
+	r.assertServed()
+	r.isDismissed = true // That does not say which copy has the data.
+	r.run(first, second)
+	r.assertServed()
+
+	r.run(first)
+	r.assertServed(first)
+	r.run(first, second) // The pin is confirmed by now.
+	r.assertServed(first)
 }
