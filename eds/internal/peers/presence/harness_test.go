@@ -80,9 +80,7 @@ func (f *testFleet) start(host byte, restored disk) *testServer {
 
 // startWith is like start. If answer is not nil, the server does nothing but answer calls with it.
 func (f *testFleet) startWith(host byte, restored disk, answer func(context.Context, []byte) []byte) *testServer {
-	f.mu.Lock()
-	id := uuid.UUID{byte(len(f.servers) + 1)}
-	f.mu.Unlock()
+	id := f.nextID()
 	s := &testServer{fleet: f, ledger: ledger.New(100_000, 1000), member: fleet.Member{
 		ID: id, Role: fleet.RoleEDS, Liveness: fleet.Alive, Started: time.Now(), Since: time.Now(),
 		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 7946),
@@ -126,6 +124,13 @@ func (f *testFleet) startWith(host byte, restored disk, answer func(context.Cont
 	s.stop = func() { cancel(); running.Wait() }
 	f.t.Cleanup(s.stop)
 	return s
+}
+
+// nextID returns the ID of the server that is started next.
+func (f *testFleet) nextID() uuid.UUID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return uuid.UUID{byte(len(f.servers) + 1)}
 }
 
 func (s *testServer) change(edit func()) {

@@ -22,6 +22,7 @@ type lastRelease struct {
 
 func (f *testFleet) startLastRelease(host byte) *lastRelease {
 	old := &lastRelease{census: "{}", arrived: "{}"}
+	id := f.nextID()
 	old.testServer = f.startWith(host, disk{}, func(_ context.Context, b []byte) []byte {
 		var request struct {
 			Kind   string `json:"peer"`
@@ -35,7 +36,7 @@ func (f *testFleet) startLastRelease(host byte) *lastRelease {
 			return fmt.Appendf(nil, `{"peer":"deaths","evidence":[{"has_successor":%t}]}`, old.hasEdge)
 		}
 		response := fmt.Sprintf(`{"peer":"clients","from":%q,"now":%q,"census":%s`,
-			old.member.ID, time.Now().Format(time.RFC3339Nano), old.census)
+			id, time.Now().Format(time.RFC3339Nano), old.census)
 		if len(request.Since) > 0 {
 			response += `,"arrived":[` + old.arrived + `]`
 		}
