@@ -17,6 +17,8 @@ type Problem struct {
 	Detail string `json:"detail"` // Safe to print on a terminal.
 	Server string `json:"-"`      // The URL of the server that rejected the request.
 
+	// Field is the name of the field or query parameter that has an invalid value, if the server can tell.
+	Field  string    `json:"field,omitempty"`
 	Errors []Mistake `json:"errors,omitempty"` // The individual errors, for a request body that can have several.
 
 	isFromGateway bool // The response was JSON, but no problem document.

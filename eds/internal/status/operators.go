@@ -59,7 +59,7 @@ func (s *statusBuilder) checkPins(in Input) {
 		if waiting := countStandby(svc); waiting > 0 {
 			f.Text += fmt.Sprintf("; %s", plural.Phrase(waiting, "other endpoint is healthy but gets no traffic",
 				"other endpoints are healthy but get no traffic"))
-			f.Then = "rollcall unpin " + shellQuote(svc.Name)
+			unpinRemedy(svc.Name).offerIn(&f)
 		}
 		s.addProblem(finding.KindPinned, f)
 	}
@@ -120,8 +120,8 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			Name:    o.Selection().String(),
 			Since:   o.Since,
 			Command: "rollcall overrides",
-			Then:    "rollcall undo " + o.Key.ID(),
 		}
+		undoRemedy(o.Key).offerIn(&f)
 		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
 			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]),
 			roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))

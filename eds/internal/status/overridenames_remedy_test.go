@@ -72,6 +72,9 @@ func TestOutageOfAPinnedContainerOnARenamedMachineOffersOnlyAnUndoThatEndsIt(t *
 			if (f.Then == undo) != tt.wantUndo || strings.Contains(f.Text, "tags that the pin lists") != tt.wantPinTags {
 				t.Errorf("the problem says %q, and then %q", f.Text, f.Then)
 			}
+			if (f.ThenRevokes == drain.Key.ID()) != tt.wantUndo {
+				t.Errorf("the remedy %q revokes the override %q", f.Then, f.ThenRevokes)
+			}
 			if svc, _ := decide(pin).Find("cart"); isServing(&svc) != tt.wantUndo {
 				t.Errorf("without the drain, the service has %d endpoints in service", len(svc.Served()))
 			}

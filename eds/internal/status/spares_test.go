@@ -88,6 +88,9 @@ func TestOutageNamesTheOverrideThatKeepsAHealthyEndpointOut(t *testing.T) {
 					if !strings.Contains(f.Text, tt.explanation) || f.Then != tt.then || strings.Contains(f.IfIntended, "retire") {
 						t.Errorf("%s says %q, then %q, and if intended %q", view, f.Text, f.Then, f.IfIntended)
 					}
+					if f.ThenUnpins != (tt.then == "rollcall unpin shop") {
+						t.Errorf("%s has the remedy %q, and then_unpins is %t", view, f.Then, f.ThenUnpins)
+					}
 				}
 			}
 		})

@@ -42,9 +42,11 @@ func (p Patch) TakeAccessEdit(service string) (*AccessEdit, error) {
 		return nil, nil
 	}
 	if p[fieldLogin] != nil {
-		return nil, errTwoLogins
+		return nil, override.InField(fieldLogin, errTwoLogins)
 	}
-	if err := errors.Join(e.readNetworks(p[fieldAllow]), e.readUsers(p[fieldUsers])); err != nil {
+	networksErr := override.InField(fieldAllow, e.readNetworks(p[fieldAllow]))
+	usersErr := override.InField(fieldUsers, e.readUsers(p[fieldUsers]))
+	if err := errors.Join(networksErr, usersErr); err != nil {
 		return nil, err
 	}
 	p.replaceListFields(fleet.AccessList{})
@@ -117,7 +119,7 @@ func (e *AccessEdit) Resolve(p Patch, prev override.Override) (Patch, error) {
 	}
 	if e.setsUsers {
 		if err := e.checkRenewalRevokesNobody(was); err != nil {
-			return nil, err
+			return nil, override.InField(fieldUsers, err)
 		}
 		next.Users = maps.Clone(e.given.Users)
 		for name := range next.Users {

@@ -18,10 +18,12 @@ export const actor = {
 // Problem is an answer that says no, with the sentence of the server.
 export class Problem extends Error {
   // isFromProxy says that something between the browser and the EDS server has responded.
-  constructor(status, detail, isFromProxy = false) {
+  // field is the API's name for the value that was refused, if the server has said which.
+  constructor(status, detail, isFromProxy = false, field = '') {
     super(detail)
     this.status = status
     this.isFromProxy = isFromProxy
+    this.field = field
   }
 }
 
@@ -35,7 +37,7 @@ async function refusal(response) {
   const text = await response.text()
   try {
     const problem = JSON.parse(text)
-    return new Problem(response.status, problem.detail ?? problem.title ?? response.statusText)
+    return new Problem(response.status, problem.detail ?? problem.title ?? response.statusText, false, problem.field)
   } catch {
     const isSentence = response.headers.get('Content-Type')?.startsWith('text/plain') && text.trim() && text.length < 300
     return new Problem(response.status, isSentence ? text.trim() : `the server responded with ${response.status} ${response.statusText}`, true)

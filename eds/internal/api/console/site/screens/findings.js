@@ -85,18 +85,12 @@ const operatorScreens = (app) => app.state.status?.you.role === 'operator' && ap
  * @param {App} app
  * @param {Finding} problem
  */
-function remedyButton(app, { then = '', service = '' }) {
+function remedyButton(app, { then_unpins: unpins, then_revokes: overrideID, service = '' }) {
   const screens = operatorScreens(app)
   if (!screens) return null
-  const [, command, argument] = /^rollcall (unpin|undo) (.*)/.exec(then) ?? []
-  switch (command) {
-    case 'unpin':
-      return h('button', { onclick: () => screens.unpin(app, service) }, 'Unpin')
-    case 'undo':
-      return h('button', { onclick: () => screens.revoke(app, argument) }, 'Revoke')
-    default:
-      return null
-  }
+  if (unpins) return h('button', { onclick: () => screens.unpin(app, service) }, 'Unpin')
+  if (overrideID) return h('button', { onclick: () => screens.revoke(app, overrideID) }, 'Revoke')
+  return null
 }
 
 /**
