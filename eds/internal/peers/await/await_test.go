@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -62,6 +63,7 @@ func newServer(t *testing.T, id byte) *server {
 		defer s.mu.Unlock()
 		return s.stamp, 1
 	}})
+	s.MissedContainer = func(*registry.Snapshot, string) string { return "" }
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); s.Run(ctx) }()
@@ -358,4 +360,22 @@ func TestQuestionsFromTheNetworkAreChecked(t *testing.T) {
 			t.Errorf("an answer is held for %v", took)
 		}
 	})
+}
+
+func TestDrainThatMissesAContainerAtAnyServerFailsAtOnce(t *testing.T) {
+	for i := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			servers := []*server{newServer(t, 1), newServer(t, 2)}
+			servers[i].MissedContainer = func(_ *registry.Snapshot, id string) string { return id + " misses shop-1" }
+			q, began := question(), time.Now()
+			q.NotServed, q.Idle = nil, true
+			for _, s := range servers {
+				s.OpenRequests = func(string) (none loadstats.OpenRequests) { return none }
+			}
+			acked, _, reasons := pool(t, servers...).Wait(t.Context(), q, time.Minute)
+			if acked || !slices.Equal(reasons, []string{"drain misses shop-1"}) || time.Since(began) > time.Second {
+				t.Errorf("server %d: acked is %v after %v, with the reasons %q", i, acked, time.Since(began), reasons)
+			}
+		})
+	}
 }

@@ -32,6 +32,9 @@ type LocalOptions struct {
 	Route       func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
 	// OpenRequests returns the requests in flight to a service's drained endpoints.
 	OpenRequests func(service string) loadstats.OpenRequests
+	// MissedContainer describes a container that the override with the given ID should take out of service, but whose
+	// address it leaves in service. It returns "" if this server knows none.
+	MissedContainer func(snap *registry.Snapshot, id string) string
 	// StampOf returns the version timestamp of an override, and a store revision that includes that version.
 	StampOf func(id string) (replica.Stamp, uint64)
 	Acked   <-chan struct{} // Acked signals that clients may have acknowledged something.
@@ -161,14 +164,28 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 			}
 		}
 		if a.Acked && !a.Busy {
-			return a
+			return l.checkDrains(q, state.snap, a)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return a
+			return l.checkDrains(q, state.snap, a)
 		}
 	}
+}
+
+// checkDrains returns a, unless that would confirm a drain which misses a container. The Question cannot list such a
+// container's address, because only the server of its agent knows it.
+func (l *Local) checkDrains(q Question, snap *registry.Snapshot, a Answer) Answer {
+	if !a.Acked || !q.Idle {
+		return a
+	}
+	for id := range q.Overrides {
+		if reason := l.MissedContainer(snap, id); reason != "" {
+			return Answer{Reason: reason, IsFinal: true}
+		}
+	}
+	return a
 }
 
 // AwaitSettled waits until the server has finished discovering the fleet. It reports false if ctx is done first.

@@ -3,6 +3,7 @@ package await
 import (
 	"context"
 	"encoding/json"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -43,9 +44,9 @@ func New(opts Options) *Pool {
 // Close makes all current and future calls to Wait return immediately.
 func (p *Pool) Close() { p.close() }
 
-// Wait blocks until every client has acknowledged the state that q describes, the timeout has passed, or ctx is done. It
-// waits for every gap, so the result is either confirmed or pending. With q.Idle, it also waits for the requests in flight,
-// but those do not keep the result pending after the timeout.
+// Wait blocks until every client has acknowledged the state that q describes, an Answer is final, the timeout has passed, or
+// ctx is done. It waits for every gap, so the result is either confirmed or pending. With q.Idle, it also waits for
+// the requests in flight, but those do not keep the result pending after the timeout.
 func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) barrier.Result {
 	if !p.waiting.TryAcquire(1) {
 		return barrier.Result{Reasons: []string{"this EDS server: too many requests are already waiting"}}
@@ -54,16 +55,27 @@ func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) barr
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.closed, cancel)()
+	var final atomic.Pointer[Answer]
+	receive := func(a Answer) barrier.Answer {
+		if a.IsFinal {
+			final.Store(&a)
+			cancel()
+		}
+		return a.forBarrier()
+	}
 	result := p.Barrier.Wait(ctx, barrier.Query{
 		Service: q.Service,
 		OnGap:   barrier.WaitForAllGaps,
 		Local: func(ctx context.Context, hold time.Duration) barrier.Answer {
-			return p.Local.Ask(ctx, q.withHold(hold)).forBarrier()
+			return receive(p.Local.Ask(ctx, q.withHold(hold)))
 		},
 		Remote: func(ctx context.Context, server *fleet.Member, hold time.Duration) barrier.Answer {
-			return p.askOther(ctx, server, q.withHold(hold)).forBarrier()
+			return receive(p.askOther(ctx, server, q.withHold(hold)))
 		},
 	}, timeout)
+	if a := final.Load(); a != nil {
+		return barrier.Result{Reasons: []string{a.Reason}}
+	}
 	if result.Outcome == barrier.Pending && ctx.Err() != nil {
 		result.Reasons = append(result.Reasons, "this EDS server: it is shutting down, or the request was canceled")
 	}

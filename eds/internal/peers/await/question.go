@@ -70,6 +70,7 @@ type Answer struct {
 	AckedClients int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
 	Behind       []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
 	Reason       string   `json:"reason,omitempty"` // Any other reason why Acked is false.
+	IsFinal      bool     `json:"final,omitempty"`  // Waiting will not help, and Reason says what will.
 
 	// For a Question with Idle: whether requests may still be in flight, and how many of them load reports show.
 	Busy     bool `json:"busy,omitempty"`
