@@ -128,10 +128,23 @@ func TestReleaseNoCheckMakesMariaDBBlockAMachine(t *testing.T) {
 	server := m.StartOn(edsMachine, m.ManualCommand("rollcall eds --allow-address")+" --consul")
 	must.NoError(t, server.Await(harness.Context(t), api.Ready))
 	const register = "rollcall register --service db --address 10.0.0.9:3306 --health-interval 100ms"
-	const registerWithConsul = `curl -sSf --noproxy '*' -X PUT 127.0.0.1:8080/v1/agent/service/register ` +
-		`-d '{"Name":"db","Address":"10.0.0.9","Port":3306,"Check":{"TCP":"10.0.0.9:3306","Interval":"1s"}}'; sleep 600`
-	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "consul.sh"), []byte(m.Renames.Replace(registerWithConsul)), 0o600))
-	for _, command := range []string{register, register + " --health /mistaken", "sh -e consul.sh"} {
+	const put = "curl -sSf --noproxy '*' -X PUT 127.0.0.1:8080"
+	withConsul := func(check string) string {
+		return put + `/v1/agent/service/register -d '{"Name":"db","Address":"10.0.0.9","Port":3306,"Check":{` + check +
+			`,"Interval":"1s"}}'; sleep 600`
+	}
+	for name, script := range map[string]string{
+		"consul.sh":          withConsul(`"TCP":"10.0.0.9:3306"`),
+		"mistaken-consul.sh": withConsul(`"HTTP":"http://10.0.0.9:3306/"`),
+		"mistaken-put.sh":    "while sleep 0.1; do " + put + `/register/db/10.0.0.9:3306 -d '{"health":"/"}' || true; done`,
+	} {
+		must.NoError(t, os.WriteFile(filepath.Join(m.Home, name), []byte(m.Renames.Replace(script)), 0o600))
+	}
+	for _, command := range []string{
+		register, register + " --health /mistaken", register + " --health grpc --tag check=mistaken",
+		"sh -e mistaken-put.sh", "sh -e consul.sh", "sh -e mistaken-consul.sh",
+	} {
+		t.Log(command)
 		db.administer("FLUSH HOSTS")
 		before := db.countConnectionAttempts()
 		registrar := m.StartOn(edsMachine, command)

@@ -71,6 +71,7 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 		return fmt.Errorf("the EDS server at %s answers %s", target.host, resp.Status)
 	}
 	replies, slots := &agentproto.Writer{Out: bodyWriter}, semaphore.NewWeighted(maxLoopbackChecks)
+	var mysql healthcheck.MySQLGuard
 	running.Go(func() { sendHeartbeats(ctx, replies) })
 	return agentproto.Read(resp.Body, func(request healthcheck.LoopbackRequest) error {
 		if !healthcheck.IsLoopback(request.Spec.Host) || !slots.TryAcquire(1) {
@@ -79,7 +80,7 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 		}
 		running.Go(func() {
 			defer slots.Release(1)
-			result := checkOnLoopback(ctx, request.Spec)
+			result := checkOnLoopback(ctx, &mysql, request.Spec)
 			if ctx.Err() == nil { // An interrupted check says nothing about the application.
 				_ = replies.Write(healthcheck.LoopbackReply{ID: request.ID, Result: result}) // Read notices a broken stream.
 			}
@@ -89,8 +90,8 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 }
 
 // checkOnLoopback runs a check whose host is a loopback address or "localhost".
-func checkOnLoopback(ctx context.Context, spec healthcheck.Spec) healthcheck.Result {
-	return healthcheck.Runner{Dial: hostos.From(ctx).Dial}.Run(ctx, spec, spec.Host)
+func checkOnLoopback(ctx context.Context, mysql *healthcheck.MySQLGuard, spec healthcheck.Spec) healthcheck.Result {
+	return healthcheck.Runner{Dial: mysql.ProtectAs(spec.URL, hostos.From(ctx).Dial)}.Run(ctx, spec, spec.Host)
 }
 
 func sendHeartbeats(ctx context.Context, replies *agentproto.Writer) {

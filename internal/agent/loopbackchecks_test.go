@@ -50,7 +50,7 @@ func TestAgentRunsGRPCChecksOnLoopback(t *testing.T) {
 		spec := tt.spec
 		spec.Protocol, spec.Host, spec.Timeout = healthcheck.GRPC, "localhost", time.Minute
 		spec.Port = netip.MustParseAddrPort(tt.at.Addr().String()).Port()
-		got := checkOnLoopback(t.Context(), spec)
+		got := checkOnLoopback(t.Context(), new(healthcheck.MySQLGuard), spec)
 		if !strings.HasSuffix(got.Output, tt.want) || (got.Outcome == healthcheck.Passed) != (tt.want == "success") {
 			t.Errorf("%+v: got %+v, want %s", tt.spec, got, tt.want)
 		}

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
-	"sync/atomic"
+	"sync"
 	"syscall"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/knock"
@@ -25,30 +25,65 @@ func Knock(ctx context.Context, dial DialFunc, address string) error {
 	return err
 }
 
-// MySQLGuard protects one application from the checks that need a real connection. The zero value is ready for use, and it
-// is safe for concurrent use.
-type MySQLGuard struct{ hasGreeted atomic.Bool }
+// maxMySQLPorts limits the ports that a MySQLGuard remembers.
+const maxMySQLPorts = 1024
 
-// Protect returns a dial function that only knocks once a connection has received MySQL's greeting. It then returns a
-// connection that has already ended. A refusal shows that the process has exited, and makes it connect normally again.
-func (g *MySQLGuard) Protect(dial DialFunc) DialFunc {
+// MySQLGuard protects applications from the checks that need a real connection. The zero value is ready for use, and it is
+// safe for concurrent use.
+type MySQLGuard struct {
+	mu      sync.Mutex
+	greeted map[checkedPort]bool // The ports that have sent MySQL's greeting.
+}
+
+type checkedPort struct{ application, address string }
+
+// Protect is ProtectAs for a guard that has only one application.
+func (g *MySQLGuard) Protect(dial DialFunc) DialFunc { return g.ProtectAs("", dial) }
+
+// ProtectAs returns a dial function that only knocks at an address once a connection to it has received MySQL's greeting. It
+// then returns a connection that has already ended. A refusal shows that the process has exited, and makes it connect normally
+// again. application is any name that keeps the next user of a port from being taken for the database.
+func (g *MySQLGuard) ProtectAs(application string, dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		if !g.hasGreeted.Load() {
+		port := checkedPort{application, address}
+		if !g.HasGreeted(application, address) {
 			conn, err := dial(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}
-			return &greetingConn{Conn: conn, guard: g, in: bufio.NewReaderSize(conn, greetingBufferSize)}, nil
+			return &greetingConn{Conn: conn, guard: g, port: port, in: bufio.NewReaderSize(conn, greetingBufferSize)}, nil
 		}
 		if err := Knock(ctx, dial, address); err != nil {
 			if errors.Is(err, syscall.ECONNREFUSED) {
-				g.hasGreeted.Store(false)
+				g.forget(port)
 			}
 			return nil, err
 		}
 		ended, peer := net.Pipe()
 		return ended, peer.Close()
 	}
+}
+
+// HasGreeted reports whether an application has sent MySQL's greeting from an address.
+func (g *MySQLGuard) HasGreeted(application, address string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.greeted[checkedPort{application, address}]
+}
+
+func (g *MySQLGuard) remember(port checkedPort) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.greeted == nil || len(g.greeted) >= maxMySQLPorts { // A port that is still checked greets again.
+		g.greeted = make(map[checkedPort]bool)
+	}
+	g.greeted[port] = true
+}
+
+func (g *MySQLGuard) forget(port checkedPort) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.greeted, port)
 }
 
 // greetingBufferSize is enough for isMySQLGreeting. Larger reads bypass the buffer.
@@ -58,6 +93,7 @@ const greetingBufferSize = 16
 type greetingConn struct {
 	net.Conn
 	guard     *MySQLGuard
+	port      checkedPort
 	in        *bufio.Reader
 	hasPeeked bool
 }
@@ -70,7 +106,7 @@ func (c *greetingConn) Read(b []byte) (int, error) {
 		}
 		c.hasPeeked = true
 		if start, _ := c.in.Peek(c.in.Buffered()); isMySQLGreeting(start) {
-			c.guard.hasGreeted.Store(true)
+			c.guard.remember(c.port)
 		}
 	}
 	return c.in.Read(b)

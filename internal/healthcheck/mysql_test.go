@@ -101,3 +101,22 @@ func TestOnlyAPortThatHasSentMySQLsGreetingSeesNoFurtherChecks(t *testing.T) {
 		})
 	}
 }
+
+func TestGuardDoesNotTakeAnotherApplicationOrAddressForMySQL(t *testing.T) {
+	var guard healthcheck.MySQLGuard
+	greet := func(context.Context, string, string) (net.Conn, error) {
+		conn, peer := net.Pipe()
+		go func() {
+			_, _ = io.WriteString(peer, "\x49\x00\x00\x00\x0a9.6.0\x00")
+			_ = peer.Close()
+		}()
+		return conn, nil
+	}
+	conn, _ := guard.ProtectAs("db", greet)(t.Context(), "tcp", "192.0.2.1:3306")
+	if _, err := io.ReadAll(conn); err != nil || !guard.HasGreeted("db", "192.0.2.1:3306") {
+		t.Fatalf("the greeting was not recognised: %v", err)
+	}
+	if guard.HasGreeted("web", "192.0.2.1:3306") || guard.HasGreeted("db", "192.0.2.1:80") {
+		t.Error("another application or address is taken for MySQL")
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // checkGRPC returns a check that queries grpc.health.v1 for the whole server. Like checkHTTP, it uses a new
@@ -16,7 +17,12 @@ func checkGRPC(addr netip.AddrPort, baseURL string, config *tls.Config) func(con
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	protocols.SetHTTP2(true)
-	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true, TLSClientConfig: config}}
+	client := &http.Client{Transport: &http.Transport{
+		DialContext:       new(healthcheck.MySQLGuard).Protect(hostos.Dial),
+		Protocols:         protocols,
+		DisableKeepAlives: true,
+		TLSClientConfig:   config,
+	}}
 	return func(ctx context.Context) error {
 		req, err := healthcheck.NewGRPCRequest(ctx, baseURL, "")
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"syscall"
@@ -16,8 +15,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/knock"
 )
 
-// CheckOnce performs one health check of an endpoint that no Prober watches yet.
-func CheckOnce(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), m fleet.Member) error {
+// NewFirstCheck returns a function that performs one health check of an endpoint that no Prober watches yet. It is safe for
+// concurrent use. It remembers MySQL's ports, because a rejected registration is repeated.
+func NewFirstCheck(dial healthcheck.DialFunc) func(context.Context, fleet.Member) error {
+	var mysql healthcheck.MySQLGuard
+	return func(ctx context.Context, m fleet.Member) error {
+		err := checkOnce(ctx, mysql.ProtectAs(m.Service, dial), m)
+		if err != nil && m.Probe.Kind == fleet.ProbeHTTP && mysql.HasGreeted(m.Service, m.Endpoint.Addr.String()) {
+			return fmt.Errorf("%s is MySQL or MariaDB, which cannot pass an HTTP check: use the check tcp", m.Endpoint.Addr)
+		}
+		return err
+	}
+}
+
+func checkOnce(ctx context.Context, dial healthcheck.DialFunc, m fleet.Member) error {
 	if m.Probe.Kind == fleet.ProbeNone {
 		return nil
 	}

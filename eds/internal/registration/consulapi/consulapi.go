@@ -82,7 +82,6 @@ type Agent struct {
 	http.Handler
 	opts            Options
 	throttledLogger *slog.Logger
-	runner          healthcheck.Runner
 	snapshots       latest.Value[*registry.Snapshot]
 	turn            atomic.Pointer[healthcheck.Turn] // This server's position among the live EDS servers. Never nil.
 	ttls            ttlTable
@@ -97,7 +96,6 @@ func New(opts Options) *Agent {
 	a := &Agent{
 		opts:            opts,
 		throttledLogger: logthrottle.Logger(opts.Logger),
-		runner:          healthcheck.Runner{Dial: opts.Dial},
 		snapshots:       latest.New[*registry.Snapshot](),
 		ttls:            ttlTable{machines: make(map[netip.Addr]*machineTTLs)},
 		streams:         checkStreams{byMachine: make(map[netip.Addr][]*checkStream)},

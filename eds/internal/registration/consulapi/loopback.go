@@ -64,9 +64,14 @@ func (a *Agent) reachesLoopback(machine netip.Addr) bool {
 
 // checkOnLoopback runs a check on a machine's loopback interface. It skips the check unless that is this server's
 // machine, or the machine's agent is connected to this server.
-func (a *Agent) checkOnLoopback(ctx context.Context, machine netip.Addr, spec healthcheck.Spec) healthcheck.Result {
+func (a *Agent) checkOnLoopback(
+	ctx context.Context,
+	runner healthcheck.Runner,
+	machine netip.Addr,
+	spec healthcheck.Spec,
+) healthcheck.Result {
 	if machine == a.opts.LocalAddr {
-		return a.runner.Run(ctx, spec, spec.Host)
+		return runner.Run(ctx, spec, spec.Host)
 	}
 	if s := a.streams.find(machine); s != nil {
 		return s.check(ctx, spec)
