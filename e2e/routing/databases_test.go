@@ -142,11 +142,53 @@ func TestOnlyThePinnedCopyOfATCPServiceGetsConnections(t *testing.T) {
 	f.AwaitCommandAt(1, 0, "apply --yes -f "+f.writePinFile(third.addr))
 	f.assertOnly(third)
 
-	f.AwaitCommandAt(1, 0, "unpin db --yes --wait")
-	f.AwaitCommandAt(0, exitProblem, "status", "its pin was removed")
+	const remedy = "stop every copy but the one that has the data"
+	stray := f.start("", "--protocol tcp")
+	f.AwaitCommandAt(0, exitProblem, "status", "the second copy "+stray.addr)
+	f.AwaitCommandAt(1, 0, "unpin db --yes --wait", remedy)
+	f.AwaitCommandAt(0, exitProblem, "status", "its pin was removed", remedy, "rollcall pin db ENDPOINT")
+	f.AwaitCommandAt(0, exitConflict, "pin db "+third.addr, stray.addr+" of db is still running")
 	f.assertOnly(nil)
+	f.stop(stray)
 	f.AwaitCommandAt(0, 0, "pin db "+third.addr)
 	f.assertOnly(third)
+
+	f.AwaitCommandAt(1, 0, "set db --protocol tcp-pool", "db keeps its pin", "rollcall unpin db")
+}
+
+func TestNewDatabaseIsNoProblemWhileItAwaitsItsPin(t *testing.T) {
+	harness.Parallel(t)
+	f := newRedisFleet(t, "db")
+	f.Request(http.StatusOK, http.MethodPut, "/register/db/"+localfleet.LoopbackAddr(f.AddUnregisteredApp().Port), `{"protocol":"tcp"}`)
+	f.AwaitCommandAt(0, 0, "hosts db")
+	var falseAlarm string
+	f.Eventually("the first copy is pinned", harness.Paced(func(context.Context) error {
+		if _, status := harness.Rollcall(t, "status", "--server", f.Addresses.HTTP); strings.Contains(status, "db: 0 of 1") {
+			falseAlarm = status
+		}
+		if overrides := f.AwaitCommandAt(0, 0, "overrides"); !strings.Contains(overrides, "first copy") {
+			return errors.New(overrides)
+		}
+		return nil
+	}))
+	if falseAlarm != "" {
+		t.Errorf("the status has reported an outage:\n%s", falseAlarm)
+	}
+}
+
+func TestStatusSaysHowToChooseACopyAfterAStoppedStrayHasPreventedThePin(t *testing.T) {
+	harness.Parallel(t)
+	h := newRestoredFleet(t) // It writes no pin before both copies have registered.
+	first, stray := localfleet.LoopbackAddr(h.AddUnregisteredApp().Port), localfleet.LoopbackAddr(h.AddUnregisteredApp().Port)
+	for _, addr := range []string{first, stray} {
+		h.Request(http.StatusOK, http.MethodPut, "/register/db/"+addr, `{"protocol":"tcp"}`)
+	}
+	h.AwaitOutput(exitProblem, []string{"it has had several copies"}, "status")
+	h.Rollcall("dismiss", "restored")
+	h.Request(http.StatusNoContent, http.MethodDelete, "/register/db/"+stray, "")
+	h.AwaitOutput(exitProblem, []string{"(running: " + first + ")", "rollcall pin db ENDPOINT"}, "status")
+	h.Rollcall("pin", "db", first)
+	h.AwaitServedCount("db", 1)
 }
 
 func TestForwardedServiceWithOneCopyIsPinnedUntilItIsDeclaredAPool(t *testing.T) {
@@ -243,8 +285,8 @@ func TestApplicationWithAnHTTPCheckIsNotTakenForADatabase(t *testing.T) {
 	}
 }
 
-func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) {
-	harness.Parallel(t)
+// newRestoredFleet returns a fleet without a CA, whose only EDS server has the data of a backup.
+func newRestoredFleet(t *testing.T) *harness.Fleet {
 	h := harness.New(t)
 	dataDir, archive := t.TempDir(), filepath.Join(t.TempDir(), "backup.tar.gz")
 	server := h.AddEDS("--data-dir", dataDir)
@@ -257,6 +299,21 @@ func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) 
 		t.Fatal(output)
 	}
 	h.AddEDS("--data-dir", dataDir)
+	return h
+}
+
+func TestRestoreCanBeDismissedBeforeADatabaseWaitsForIt(t *testing.T) {
+	harness.Parallel(t)
+	h := newRestoredFleet(t)
+	h.AwaitOutput(0, []string{"all is well"}, "status")
+	h.Rollcall("dismiss", "restored")
+	h.Request(http.StatusOK, http.MethodPut, "/register/db/"+localfleet.LoopbackAddr(h.AddUnregisteredApp().Port), `{"protocol":"tcp"}`)
+	h.AwaitServedCount("db", 1)
+}
+
+func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) {
+	harness.Parallel(t)
+	h := newRestoredFleet(t)
 	h.Request(http.StatusOK, http.MethodPut, "/register/db/"+localfleet.LoopbackAddr(h.AddUnregisteredApp().Port), `{"protocol":"tcp"}`)
 	h.AwaitOutput(exitProblem, []string{"db: no copy gets connections", "rollcall dismiss restored"}, "status", "--all")
 	h.AwaitServedCount("db", 0)

@@ -36,8 +36,7 @@ func (s *statusBuilder) checkCopies(in Input) {
 			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
 		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt:
 			text := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
-				"been moved since; stop every copy but the one that has the data, and choose that one with `rollcall pin`",
-				nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()))
+				"been moved since; %s", nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()), adviseToChoose(svc))
 			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, text))
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
@@ -47,9 +46,7 @@ func (s *statusBuilder) checkCopies(in Input) {
 			s.askForProtocol(svc, copies, &notes)
 		}
 	}
-	if awaitsDismissal {
-		s.checkPinFreeze(in)
-	}
+	s.checkPinFreeze(in, awaitsDismissal)
 }
 
 func isForwarded(in Input, svc *registry.Service) bool {
@@ -108,10 +105,30 @@ func (s *statusBuilder) checkOtherCopies(in Input, svc *registry.Service, copies
 	s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, others, text)))
 }
 
+// adviseToChoose says how to get a pin. The other copies must stop first, because any of them may have open connections.
+func adviseToChoose(svc *registry.Service) string {
+	return "stop every copy but the one that has the data, and then choose that one with `rollcall pin " +
+		shellQuote(svc.Name) + " ENDPOINT`"
+}
+
+// isPinOverdue reports whether ep has been fit for an automatic pin for firstPinGracePeriod.
+func isPinOverdue(ep *registry.Endpoint, now time.Time) bool {
+	return ep.IsHealthy() && now.Sub(ep.Since) >= firstPinGracePeriod
+}
+
+// isAboutToBePinned reports whether a new service is out of service only until its first copy gets the automatic pin.
+func isAboutToBePinned(in Input, svc *registry.Service) bool {
+	if !svc.AwaitsPin() || !svc.MayGetAutomaticPin() || in.PinFreeze.IsActive() {
+		return false
+	}
+	copies := svc.RunningCopies()
+	return len(copies) == 1 && copies[0].IsHealthy() && !isPinOverdue(copies[0], in.Now)
+}
+
 // checkMissingPin reports why none of the running copies is pinned.
 func (s *statusBuilder) checkMissingPin(in Input, svc *registry.Service, copies []*registry.Endpoint) {
-	const choose = "stop every copy but the one that has the data, and choose that one with `rollcall pin`"
-	hasWaited := func(ep *registry.Endpoint) bool { return ep.IsHealthy() && in.Now.Sub(ep.Since) >= firstPinGracePeriod }
+	choose := adviseToChoose(svc)
+	hasWaited := func(ep *registry.Endpoint) bool { return isPinOverdue(ep, in.Now) }
 	var why string
 	switch {
 	case svc.Mode != override.Auto:
@@ -147,8 +164,8 @@ func (s *statusBuilder) askForProtocol(svc *registry.Service, copies []*registry
 }
 
 // checkPinFreeze gives operators something to dismiss if this server does not report the cause of the freeze itself. A fleet
-// without a CA has no other report of a restore.
-func (s *statusBuilder) checkPinFreeze(in Input) {
+// without a CA has no other report of a restore. That is a problem only while a service waits for the dismissal.
+func (s *statusBuilder) checkPinFreeze(in Input, isAwaited bool) {
 	kind, cause := finding.KindRestored, "an EDS server's data was restored from a backup"
 	isReported := in.Restore != nil
 	if in.PinFreeze.Cause == override.FrozenByDataLoss {
@@ -158,10 +175,16 @@ func (s *statusBuilder) checkPinFreeze(in Input) {
 	if !in.PinFreeze.IsActive() || isReported {
 		return
 	}
-	s.addProblem(kind, dismissible(kind, client.Finding{
+	f := dismissible(kind, client.Finding{
 		Text: cause + ", so no TCP service is pinned to its first copy; before you dismiss this, make sure that the " +
 			"running copy of each is the one that has the data",
 		Since:   in.PinFreeze.Since,
 		Command: "rollcall services",
-	}))
+	})
+	switch {
+	case isAwaited:
+		s.addProblem(kind, f)
+	case in.ListAll: // An operator can dismiss only a finding that is listed.
+		s.addNote(alwaysListed, kind, f)
+	}
 }

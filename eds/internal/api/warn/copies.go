@@ -28,7 +28,10 @@ func describeCopyChange(was, next *registry.Service) string {
 	getsAutomaticPin := !wasPinned && next.MayGetAutomaticPin() && len(next.RunningCopies()) <= 1
 	switch {
 	case next.AwaitsPin() && !was.AwaitsPin() && !getsAutomaticPin:
-		return fmt.Sprintf("%s gets no connections until you pin the copy that has the data: rollcall pin %s ENDPOINT",
+		return fmt.Sprintf("%s gets no connections until you stop every copy but the one that has the data, and pin that one: "+
+			"rollcall pin %s ENDPOINT", next.Name, shellword.Quote(next.Name))
+	case wasPinned && next.HasFixedList():
+		return fmt.Sprintf("%s keeps its pin, so its other copies still get no connections; to use them, run: rollcall unpin %s",
 			next.Name, shellword.Quote(next.Name))
 	case wasPinned && next.SingleCopy == nil && next.Mode == override.Auto && next.Protocol == "" && next.Name != "":
 		return fmt.Sprintf("connections to %s are now divided among all its copies, which splits the data of a database", next.Name)

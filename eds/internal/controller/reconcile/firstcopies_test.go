@@ -415,3 +415,17 @@ func TestPinThatOnlyABackupHasServesNoCopyWhileAnotherRuns(t *testing.T) {
 	r.run(first, second) // The pin is confirmed by now.
 	r.assertServed(first)
 }
+
+// A machine that cannot be reached may have rebooted, and its engine may have given a random port to another database.
+func TestPinnedContainerOnAnUnreachableMachineIsServedOnlyOnAFixedPort(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.pinFirst()
+	fixed := *first
+	fixed.Registered.Unconfirmed, fixed.PortChoice = true, fleet.PortFixed
+	r.run(&fixed)
+	r.assertServed(&fixed)
+	random := fixed
+	random.PortChoice = fleet.PortRandom
+	r.run(&random)
+	r.assertServed()
+}
