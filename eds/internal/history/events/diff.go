@@ -105,7 +105,7 @@ func diffOverrides(was, current []override.Override, at time.Time, newest func(o
 			event := overrideEvent(change, newerOf(a, b))
 			switch change {
 			case Expired:
-				event.Actor, event.Reason = override.SystemActor, ""
+				event.Actor = override.SystemActor
 			case Removed:
 				tombstone := newest(a.Key)
 				event.Actor, event.Reason = tombstone.Actor, tombstone.Reason
