@@ -60,5 +60,6 @@ func TestEnvoyThatALostServerHasStrandedIsNamedAndKeepsEndpointsUnsafeToStop(t *
 	}
 
 	p.Start(1)
+	p.AwaitCommandAt(0, 0, "undrain "+p.Service+" "+localfleet.LoopbackAddr(drained.Port))
 	p.AwaitVerdictAt("all is well", 0, 1)
 }

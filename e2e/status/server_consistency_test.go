@@ -24,11 +24,11 @@ var alike = []struct {
 	own  []string // * is each element
 }{
 	{"/edsservice", []string{
-		"*.hosts.*.since",          // of a state, by the clock of the server that noticed it
+		"*.hosts.*.since", "*.hosts.*.condition_since", // by the clock of the server that noticed the change
 		"*.hosts.*.load", "*.load", // requests of each moment
 	}},
-	{"/edsservice/myservice", []string{"hosts.*.since", "hosts.*.load", "load"}},
-	{"/edsservice/myservice/hosts/{host}", []string{"endpoint.since", "endpoint.load"}},
+	{"/edsservice/myservice", []string{"hosts.*.since", "hosts.*.condition_since", "hosts.*.load", "load"}},
+	{"/edsservice/myservice/hosts/{host}", []string{"endpoint.since", "endpoint.condition_since", "endpoint.load"}},
 	{"/overrides", nil},
 	{"/overrides?service=myservice", nil},
 	{"/guards", nil},
