@@ -32,7 +32,7 @@ func (s *statusBuilder) checkAgents(in Input) {
 			s.addProblem(finding.KindEngineLost, client.Finding{
 				Name:  a.Name,
 				Since: a.EngineLostAt,
-				Text: fmt.Sprintf("the agent on machine %s has lost its container engine, so new containers are not "+
+				Symptom: fmt.Sprintf("the agent on machine %s has lost its container engine, so new containers are not "+
 					"registered: %s", a.Name, a.EngineError),
 			})
 		}
@@ -66,13 +66,14 @@ func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []observed
 				text = c.Service + ": " + text
 			}
 			s.addNote(alwaysListed, finding.KindContainer,
-				client.Finding{Service: c.Service, Name: a.Name + "/" + c.Container, Since: c.Since, Text: text})
+				client.Finding{Service: c.Service, Name: a.Name + "/" + c.Container, Since: c.Since, Symptom: text})
 		}
 	}
 	if omitted > 0 && listed > 0 {
 		s.addNote(alwaysListed, finding.KindContainer, client.Finding{
 			Name:    "more",
-			Text:    plural.Phrase(omitted, "more container is", "more containers are") + " not served; run this on each machine",
+			Symptom: plural.Phrase(omitted, "more container is", "more containers are") + " not served",
+			Advice:  "run this on each machine",
 			Command: checkAgentCommand,
 		})
 	}
@@ -97,11 +98,11 @@ func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
 	for _, name := range slices.Sorted(maps.Keys(byMachine)) {
 		members := byMachine[name]
 		s.addProblem(finding.KindUnconfirmed, client.Finding{
-			Name:  name,
-			Since: members[0].Since,
-			Text: fmt.Sprintf("the agent of machine %s has not returned after an outage or a restore; %s out of service "+
-				"until an agent confirms what runs there, because the ports may now belong to other containers; "+
-				"start rollcall agent there", name, plural.Phrase(len(members), "endpoint stays", "endpoints stay")),
+			Name:    name,
+			Since:   members[0].Since,
+			Symptom: fmt.Sprintf("the agent of machine %s has not returned after an outage or a restore", name),
+			Advice: fmt.Sprintf("%s out of service until an agent confirms what runs there, because the ports may now belong "+
+				"to other containers; start rollcall agent there", plural.Phrase(len(members), "endpoint stays", "endpoints stay")),
 		})
 	}
 }
@@ -126,9 +127,9 @@ func (s *statusBuilder) checkMachineNames(snap *registry.Snapshot, agents []obse
 	for i, name := range slices.Sorted(maps.Keys(ipsByName)) {
 		s.addNote(1+i, finding.KindSameName, client.Finding{
 			Name: sanitize.Clean(name),
-			Text: fmt.Sprintf("the machines at %s have the same name, %s, so rollcall drain --machine would drain all of "+
-				"them; give each agent its own --name",
+			Symptom: fmt.Sprintf("the machines at %s have the same name, %s, so rollcall drain --machine would drain all of them",
 				strings.Join(slices.Sorted(slices.Values(ipsByName[name])), " and "), sanitize.Clean(name)),
+			Advice: "give each agent its own --name",
 		})
 	}
 }

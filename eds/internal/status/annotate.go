@@ -2,20 +2,18 @@ package status
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
-	"github.com/rollcall-fleet/rollcall/internal/advice"
 )
 
 // annotate fills in the fields of a finished finding that follow from its others. It runs after the merge, so that the
 // findings of every server get them.
 func annotate(f *client.Finding, isProblem bool) {
-	clauses := advice.SplitClauses(f.Text)
-	f.Symptom = clauses[0]
-	f.Advice = joinClauses(slices.DeleteFunc(clauses[1:], func(c string) bool { return c == subscribedClause })...)
+	if f.Symptom == "" { // A 0.10.0 server sends only the text.
+		f.Symptom, f.Advice = f.Text, ""
+	}
 	f.Machine = machineOfFinding(f)
 	if isProblem {
 		f.Harm = harmOf(f)

@@ -20,8 +20,9 @@ const skippedChecksPeriod = 30 * time.Second
 func (s *statusBuilder) checkSkippedChecks(in Input) {
 	if !in.CheckSkippedAt.IsZero() && in.Now.Sub(in.CheckSkippedAt) < skippedChecksPeriod {
 		s.addProblem(finding.KindChecksSkipped, client.Finding{
-			Text: "this server has too few file descriptors and skips some health checks, so dead endpoints may keep " +
-				"getting traffic; raise its limit of open files (LimitNOFILE)",
+			Symptom: "this server has too few file descriptors and skips some health checks, so dead endpoints may keep " +
+				"getting traffic",
+			Advice: "raise its limit of open files (LimitNOFILE)",
 		})
 	}
 }
@@ -40,7 +41,7 @@ func (s *statusBuilder) checkUnreadableMembers(in Input) {
 		s.addNote(notes, finding.KindRefused, client.Finding{
 			Name:    m.Gossip.String(),
 			Since:   m.Since,
-			Text:    fmt.Sprintf("the member at %s is ignored: %s", m.Gossip, sanitize.Clean(m.Quarantine)),
+			Symptom: fmt.Sprintf("the member at %s is ignored: %s", m.Gossip, sanitize.Clean(m.Quarantine)),
 			Command: "rollcall members",
 		})
 	}

@@ -24,8 +24,9 @@ func (s *statusBuilder) checkCallAddresses(in Input) {
 		s.addProblem(finding.KindNoCallAddress, dismissible(finding.KindNoCallAddress, client.Finding{
 			Service: svc.Name,
 			Since:   svc.Served()[0].Started,
-			Text: fmt.Sprintf("%s: it has no address for calls, because its name gives %s, which another service had first; "+
-				"give it another name", svc.Name, calls.AddressOf(svc.Name)),
+			Symptom: fmt.Sprintf("%s: it has no address for calls, because its name gives %s, which another service had first",
+				svc.Name, calls.AddressOf(svc.Name)),
+			Advice:  "give it another name",
 			Command: "rollcall services",
 		}))
 	}
@@ -34,9 +35,9 @@ func (s *statusBuilder) checkCallAddresses(in Input) {
 			continue
 		}
 		s.addProblem(finding.KindNoCallAddress, client.Finding{
-			Name: clientName(e),
-			Text: fmt.Sprintf("%s still runs 0.10.0, so its machine cannot call TCP services at their addresses; "+
-				"upgrade the package there, and run `systemctl reload %s`", clientName(e), calls.Unit),
+			Name:    clientName(e),
+			Symptom: fmt.Sprintf("%s still runs 0.10.0, so its machine cannot call TCP services at their addresses", clientName(e)),
+			Advice:  fmt.Sprintf("upgrade the package there, and run `systemctl reload %s`", calls.Unit),
 			Command: "rollcall clients",
 		})
 	}

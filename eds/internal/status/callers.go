@@ -22,7 +22,7 @@ func (s *statusBuilder) checkCallers(in Input) {
 		}
 		if !o.Failing.Since.IsZero() {
 			f := s.describeSymptom(finding.KindFailing, &svc, o.Failing, "a 5xx response")
-			s.failingCallers[o.Service] = f
+			s.failingCallers[o.Service] = withText(f)
 			s.Problems = append(s.Problems, f)
 		}
 		if !o.Unanswered.Since.IsZero() {
@@ -44,15 +44,15 @@ func (s *statusBuilder) describeSymptom(
 		Since:   symptom.Since,
 		Because: s.causes.keyForService(svc.Name),
 		Command: "rollcall hosts " + shellQuote(svc.Name),
-		Text: fmt.Sprintf("%s: %d of %d requests got %s in the last minute, at %s",
+		Symptom: fmt.Sprintf("%s: %d of %d requests got %s in the last minute, at %s",
 			svc.Name, symptom.Affected, symptom.Requests, result, nameReporters(symptom.Envoys)),
 	}
 	if symptom.Minutes > 1 {
-		f.Text = fmt.Sprintf("%s: %d of %d requests got %s in the last %d minutes",
+		f.Symptom = fmt.Sprintf("%s: %d of %d requests got %s in the last %d minutes",
 			svc.Name, symptom.Affected, symptom.Requests, result, symptom.Minutes)
 	}
 	if symptom.Affected == 0 {
-		f.Text = fmt.Sprintf("%s: requests got %s until an EDS server restarted, which has yet to confirm a recovery",
+		f.Symptom = fmt.Sprintf("%s: requests got %s until an EDS server restarted, which has yet to confirm a recovery",
 			svc.Name, result)
 	}
 	return dismissible(kind, f)

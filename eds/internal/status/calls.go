@@ -18,8 +18,9 @@ func (s *statusBuilder) checkCalls(in Input) {
 		f := dismissible(finding.KindCallsDown, client.Finding{
 			Name:  a.Name,
 			Since: a.CallsOutage.Since,
-			Text: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name (see %s); run this on %[1]s",
+			Symptom: fmt.Sprintf("Envoy calls on %s (%s) is down, so nothing there can call a service by name (see %s)",
 				a.Name, a.IP, finding.Runbook(finding.KindCallsDown)),
+			Advice:  "run this on " + a.Name,
 			Command: "journalctl -u 'rollcall-calls*'",
 		})
 		if a.CallsOutage.Overdue {

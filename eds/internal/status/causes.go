@@ -329,22 +329,22 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		if c.kind == finding.KindVersionDown {
 			f.Command += " " + shellQuote(c.service)
 		}
-		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
+		f.Symptom = fmt.Sprintf("%s: all %d endpoints have been down for %s",
 			c.subject(), len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if c.passesChecks() {
-			f.Text = describeFailingCause(c, in.FailingPaths)
+			f.Symptom, f.Advice = describeFailingCause(c, in.FailingPaths), possibleCauses
 		}
 		if len(c.services) > 1 {
 			f.NamesEffects = true
-			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
+			f.Advice = joinClauses(f.Advice, "affected services: "+strings.Join(sanitize.ShortList(c.services), ", "))
 		}
 		if c.region != "" && c.isUnreachable() {
-			f.Text += "; the region may be cut off from this server"
+			f.Advice = joinClauses(f.Advice, "the region may be cut off from this server")
 		}
 		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && o.Alive && c.kind != finding.KindVersionDown {
-			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
+			f.Symptom, f.Advice = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
-		f.Text = joinClauses(f.Text, adviseAfterReboot(in, c.endpoints...))
+		f.Advice = joinClauses(f.Advice, adviseAfterReboot(in, c.endpoints...))
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		isRecent := in.Now.Sub(since) < lossProblemPeriod
 		if causesProblem[c.key()] || (isRecent && slices.ContainsFunc(c.services, missing)) {

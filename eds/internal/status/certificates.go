@@ -36,12 +36,15 @@ func (s *statusBuilder) checkCertificates(in Input, kind finding.Kind) {
 			continue
 		}
 		left := c.NotAfter.Sub(in.Now)
-		format := "the %s certificate expired %s ago, so clients cannot connect; replace %s"
+		format := "the %s certificate expired %s ago, so clients cannot connect"
 		if kind == finding.KindCertExpiring {
-			format = "the %s certificate expires in %s, after which clients cannot connect; replace %s"
+			format = "the %s certificate expires in %s, after which clients cannot connect"
 		}
-		s.addProblem(kind,
-			client.Finding{Name: c.Flag, Text: fmt.Sprintf(format, c.Flag, formatDays(left.Abs()), c.File)})
+		s.addProblem(kind, client.Finding{
+			Name:    c.Flag,
+			Symptom: fmt.Sprintf(format, c.Flag, formatDays(left.Abs())),
+			Advice:  "replace " + c.File,
+		})
 	}
 }
 
@@ -50,9 +53,9 @@ func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 	for _, p := range problems {
 		subject := fmt.Sprintf("%s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
 		s.addProblem(finding.KindEdgeCert, client.Finding{
-			Name:  "Envoy " + subject,
-			Text:  "Envoy " + ledger.ShortLabel(subject) + ": " + sanitize.Clean(p.Text),
-			Since: p.Since,
+			Name:    "Envoy " + subject,
+			Symptom: "Envoy " + ledger.ShortLabel(subject) + ": " + sanitize.Clean(p.Text),
+			Since:   p.Since,
 		})
 	}
 }
@@ -60,10 +63,11 @@ func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 // checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
 func (s *statusBuilder) checkCAExpiry(ca CARotation) {
 	if !ca.Expires.IsZero() {
-		s.addNote(alwaysListed, finding.KindCAExpiring,
-			client.Finding{Text: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s; "+
-				"joined machines get it automatically, but replace any manual copies of ca.pem before then",
-				ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})
+		s.addNote(alwaysListed, finding.KindCAExpiring, client.Finding{
+			Symptom: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s",
+				ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly)),
+			Advice: "joined machines get it automatically, but replace any manual copies of ca.pem before then",
+		})
 	}
 }
 

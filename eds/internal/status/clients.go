@@ -84,7 +84,7 @@ func (s *statusBuilder) checkClients(in Input) {
 			s.Clients.Refusing++
 			s.addProblem(finding.KindClientNACK, client.Finding{
 				Name: clientName(e),
-				Text: fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s",
+				Symptom: fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s",
 					describeClient(e), sanitize.Clean(e.NACK.Detail)),
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
@@ -96,7 +96,7 @@ func (s *statusBuilder) checkClients(in Input) {
 			withheld++
 		case e.Withheld || e.RoutesWithheld != "":
 			withheld++
-			s.addNote(withheld, finding.KindClientBehind, client.Finding{Name: clientName(e), Text: describeWithholding(e)})
+			s.addNote(withheld, finding.KindClientBehind, describeWithholding(e))
 		}
 	}
 	s.Clients.Behind = len(behind) + withheld
@@ -105,21 +105,24 @@ func (s *statusBuilder) checkClients(in Input) {
 		s.addProblem(finding.KindClientBehind, client.Finding{
 			Name:    l.name,
 			Because: l.because,
-			Text:    fmt.Sprintf("%s has not acknowledged an update for %s", l.description, roundDuration(in.Now.Sub(l.since))),
+			Symptom: fmt.Sprintf("%s has not acknowledged an update for %s", l.description, roundDuration(in.Now.Sub(l.since))),
 			Command: "rollcall clients",
 			Since:   l.since,
 		})
 	}
 }
 
-func describeWithholding(e ledger.Envoy) string {
+func describeWithholding(e ledger.Envoy) client.Finding {
+	f := client.Finding{Name: clientName(e)}
 	if e.RoutesWithheld != "" {
-		return describeClient(e) + " waits for its EDS server, which says: " + e.RoutesWithheld +
-			"; until then, new routes may not apply and a service with a new login may respond with 503, " +
+		f.Symptom = describeClient(e) + " waits for its EDS server, which says: " + e.RoutesWithheld
+		f.Advice = "until then, new routes may not apply and a service with a new login may respond with 503, " +
 			"so start what is missing, or wait"
+		return f
 	}
-	return describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
+	f.Symptom = describeClient(e) + " may have more endpoints than its EDS server has found since it started, " +
 		"so the server withholds updates for now"
+	return f
 }
 
 // defaultPollGap is the longest time between two polls with the default refresh delay, to which Envoy adds jitter.
@@ -150,7 +153,7 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 		if len(parts) > 0 {
 			s.addProblem(finding.KindClientDenied, client.Finding{
 				Name:    clientName(e),
-				Text:    describeClient(e) + " receives " + strings.Join(parts, "; "),
+				Symptom: describeClient(e) + " receives " + strings.Join(parts, "; "),
 				Command: "rollcall clients",
 			})
 		}
@@ -168,7 +171,7 @@ func (s *statusBuilder) checkListeners(envoys []ledger.Envoy) {
 		found++
 		s.addNote(found, finding.KindNoListener, client.Finding{
 			Name: clientName(e),
-			Text: describeClient(e) + " asks for listeners but receives none: " +
+			Symptom: describeClient(e) + " asks for listeners but receives none: " +
 				"set rollcall.listen in its node metadata to a list of IP:PORT, or remove its lds_config",
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 )
 
-const clockAdvice = ", so overrides will expire at different times; check NTP"
+const clockEffect = ", so overrides will expire at different times"
 
 // serverClock says how far the clock of the EDS server at a gossip address is ahead of this server's.
 type serverClock struct {
@@ -41,8 +41,9 @@ func (s *statusBuilder) checkClocks(in Input) {
 		for _, c := range wrong {
 			s.addProblem(finding.KindClockSkew, client.Finding{
 				Name: c.address,
-				Text: fmt.Sprintf("the clock of EDS server %s is off by %s from the majority%s",
-					c.address, roundDuration(c.distanceTo(median)), clockAdvice),
+				Symptom: fmt.Sprintf("the clock of EDS server %s is off by %s from the majority%s",
+					c.address, roundDuration(c.distanceTo(median)), clockEffect),
+				Advice: "check NTP",
 			})
 		}
 		return
@@ -50,8 +51,9 @@ func (s *statusBuilder) checkClocks(in Input) {
 	for _, c := range clocksApartFrom(own, clocks) {
 		s.addProblem(finding.KindClockSkew, client.Finding{
 			Name: c.address,
-			Text: fmt.Sprintf("the clocks of EDS servers %s and %s differ by %s%s",
-				min(own.address, c.address), max(own.address, c.address), roundDuration(c.distanceTo(own)), clockAdvice),
+			Symptom: fmt.Sprintf("the clocks of EDS servers %s and %s differ by %s%s",
+				min(own.address, c.address), max(own.address, c.address), roundDuration(c.distanceTo(own)), clockEffect),
+			Advice: "check NTP",
 		})
 	}
 }

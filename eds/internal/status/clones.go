@@ -27,8 +27,9 @@ func (s *statusBuilder) checkClones(clones []Clone) {
 		s.addProblem(finding.KindClonedMachine, dismissible(finding.KindClonedMachine, client.Finding{
 			Name:  c.Name,
 			Since: c.Since,
-			Text: fmt.Sprintf("the machines at %s share the key of %s, as cloned machines do; on each copy, run "+
-				"`rollcall leave` and join with a new invitation", strings.Join(addresses, " and "), c.Name),
+			Symptom: fmt.Sprintf("the machines at %s share the key of %s, as cloned machines do",
+				strings.Join(addresses, " and "), c.Name),
+			Advice:  "on each copy, run `rollcall leave` and join with a new invitation",
 			Command: "rollcall machines",
 		}))
 	}

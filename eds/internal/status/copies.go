@@ -35,9 +35,9 @@ func (s *statusBuilder) checkCopies(in Input) {
 			s.checkMissingPin(in, svc, copies)
 			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
 		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt:
-			text := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
-				"been moved since; %s", nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()), adviseToChoose(svc))
-			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, text))
+			symptom := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
+				"been moved since", nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()))
+			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, symptom, adviseToChoose(svc)))
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
 		case isUndeclared && svc.MayGetAutomaticPin():
@@ -63,12 +63,19 @@ func mayDeclareTCP(in Input, svc *registry.Service) bool {
 }
 
 // copiesFinding returns a finding about the given copies, which began when the last of them started.
-func copiesFinding(svc *registry.Service, copies []*registry.Endpoint, text string) client.Finding {
+func copiesFinding(svc *registry.Service, copies []*registry.Endpoint, symptom, advice string) client.Finding {
 	newest := slices.MaxFunc(copies, func(a, b *registry.Endpoint) int { return a.Started.Compare(b.Started) })
+	runbook := " (see " + finding.Runbook(finding.KindCopies) + ")"
+	if advice == "" {
+		symptom += runbook
+	} else {
+		advice += runbook
+	}
 	return client.Finding{
 		Service: svc.Name,
 		Since:   newest.Started,
-		Text:    fmt.Sprintf("%s: %s (see %s)", svc.Name, text, finding.Runbook(finding.KindCopies)),
+		Symptom: svc.Name + ": " + symptom,
+		Advice:  advice,
 		Command: "rollcall hosts " + shellQuote(svc.Name),
 	}
 }
@@ -91,18 +98,20 @@ func (s *statusBuilder) checkOtherCopies(in Input, svc *registry.Service, copies
 		return
 	}
 	pinned := sanitize.Clean(svc.SingleCopy.Pin.Name())
-	text := fmt.Sprintf("the second copy %s gets no connections, because its data may differ from that of %s; "+
-		"stop it, or give it another service name", nameCopies(others), pinned)
+	symptom := fmt.Sprintf("the second copy %s gets no connections, because its data may differ from that of %s",
+		nameCopies(others), pinned)
+	advice := "stop it, or give it another service name"
 	switch {
 	case others[0].CopyName() == svc.SingleCopy.Pin.Name(): // This may be the pinned copy, on a machine with a new address.
-		text = fmt.Sprintf("%s at %s gets no connections, because the copy of that name was pinned at %s, and two machines "+
+		symptom = fmt.Sprintf("%s at %s gets no connections, because the copy of that name was pinned at %s, and two machines "+
 			"may have the same name", pinned, others[0].Addr.Addr(), svc.SingleCopy.Pin.Addr.Addr())
+		advice = ""
 	case !isServing(svc):
-		text = joinClauses(text, "bring "+pinned+" back into service")
+		advice = joinClauses(advice, "bring "+pinned+" back into service")
 	case mayDeclareTCP(in, svc):
-		text = joinClauses(text, adviceForPool)
+		advice = joinClauses(advice, adviceForPool)
 	}
-	s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, others, text)))
+	s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, others, symptom, advice)))
 }
 
 // adviseToChoose says how to get a pin. The other copies must stop first, because any of them may have open connections.
@@ -129,23 +138,24 @@ func isAboutToBePinned(in Input, svc *registry.Service) bool {
 func (s *statusBuilder) checkMissingPin(in Input, svc *registry.Service, copies []*registry.Endpoint) {
 	choose := adviseToChoose(svc)
 	hasWaited := func(ep *registry.Endpoint) bool { return isPinOverdue(ep, in.Now) }
-	var why string
+	var why, advice string
 	switch {
 	case svc.Mode != override.Auto:
-		why = "its manual list is not a pin to one copy; " + choose
+		why, advice = "its manual list is not a pin to one copy", choose
 	case !svc.MayGetAutomaticPin() && svc.TCP.Choice == override.CopyPinned:
-		why = joinClauses("its pin was removed", choose, "if it is no longer a database, set its protocol with `rollcall set`")
+		why = "its pin was removed"
+		advice = joinClauses(choose, "if it is no longer a database, set its protocol with `rollcall set`")
 	case !svc.MayGetAutomaticPin():
-		why = joinClauses("it has had several copies", choose, adviceForPool)
+		why, advice = "it has had several copies", joinClauses(choose, adviceForPool)
 	case in.PinFreeze.IsActive():
-		why = "a restore or a loss of data may have removed its pin; " + choose
+		why, advice = "a restore or a loss of data may have removed its pin", choose
 	case slices.ContainsFunc(copies, hasWaited):
-		why = "its first copy is pinned only while all EDS servers respond; if you cannot wait, " + choose
+		why, advice = "its first copy is pinned only while all EDS servers respond", "if you cannot wait, "+choose
 	default:
 		return
 	}
-	text := fmt.Sprintf("no copy gets connections (running: %s), because %s", nameCopies(copies), why)
-	s.addProblem(finding.KindCopies, copiesFinding(svc, copies, text))
+	symptom := fmt.Sprintf("no copy gets connections (running: %s), because %s", nameCopies(copies), why)
+	s.addProblem(finding.KindCopies, copiesFinding(svc, copies, symptom, advice))
 }
 
 // askForProtocol reports a forwarded service that has no pin and will get none. That is only a note while it has one copy.
@@ -154,13 +164,13 @@ func (s *statusBuilder) askForProtocol(svc *registry.Service, copies []*registry
 	const advice = "give it the protocol tcp-pool if its copies are interchangeable; otherwise pin the copy that has the data, " +
 		"and then give it the protocol tcp"
 	if len(copies) > 1 {
-		text := "TCP connections are divided among " + nameCopies(copies) + ", which would split the data of a database; " + advice
-		s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, copies, text)))
+		symptom := "TCP connections are divided among " + nameCopies(copies) + ", which would split the data of a database"
+		s.addProblem(finding.KindCopies, dismissible(finding.KindCopies, copiesFinding(svc, copies, symptom, advice)))
 		return
 	}
 	*notes++
-	text := "a second copy would get a share of its TCP connections; " + advice
-	s.addNote(*notes, finding.KindCopies, copiesFinding(svc, copies, text))
+	symptom := "a second copy would get a share of its TCP connections"
+	s.addNote(*notes, finding.KindCopies, copiesFinding(svc, copies, symptom, advice))
 }
 
 // checkPinFreeze gives operators something to dismiss if this server does not report the cause of the freeze itself. A fleet
@@ -176,8 +186,8 @@ func (s *statusBuilder) checkPinFreeze(in Input, isAwaited bool) {
 		return
 	}
 	f := dismissible(kind, client.Finding{
-		Text: cause + ", so no TCP service is pinned to its first copy; before you dismiss this, make sure that the " +
-			"running copy of each is the one that has the data",
+		Symptom: cause + ", so no TCP service is pinned to its first copy",
+		Advice:  "before you dismiss this, make sure that the running copy of each is the one that has the data",
 		Since:   in.PinFreeze.Since,
 		Command: "rollcall services",
 	})

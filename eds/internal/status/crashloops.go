@@ -31,8 +31,8 @@ func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 				Service: svc.Name,
 				Name:    e.Addr.String(),
 				Since:   e.Crashes.Since,
-				Text: fmt.Sprintf("%s: %s is in a crash loop: %s; %d of %s in service",
-					svc.Name, e.Addr, registry.DescribeCrashes(e.Crashes), served, plural.Count(known, "endpoint")),
+				Symptom: fmt.Sprintf("%s: %s is in a crash loop: %s", svc.Name, e.Addr, registry.DescribeCrashes(e.Crashes)),
+				Advice:  fmt.Sprintf("%d of %s in service", served, plural.Count(known, "endpoint")),
 				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
 			})
 			if causeByService[svc.Name] == "" {
@@ -60,9 +60,9 @@ func (s *statusBuilder) checkContainerCrashLoops(in Input) {
 				Service: loop.Service,
 				Name:    name,
 				Since:   loop.Since,
-				Text: fmt.Sprintf("%s: container %s on machine %s is in a crash loop: %s, and has been restarted %s in a row; %s",
-					loop.Service, loop.Container, a.Name, describeLastCrash(loop), plural.Count(loop.Restarts, "time"),
-					containerLogHint(a.Name, loop.Container)),
+				Symptom: fmt.Sprintf("%s: container %s on machine %s is in a crash loop: %s, and has been restarted %s in a row",
+					loop.Service, loop.Container, a.Name, describeLastCrash(loop), plural.Count(loop.Restarts, "time")),
+				Advice: containerLogHint(a.Name, loop.Container),
 			})
 			// The command would fail for a service whose only container has never been registered.
 			if _, known := in.Snapshot.Find(loop.Service); known {

@@ -26,7 +26,7 @@ func adviseOnCrowds(in Input) map[string]string {
 	advice := make(map[string]string)
 	for _, m := range unanswered {
 		if addr := m.Gossip.Addr(); countAt[addr] >= minCrowd && advice[m.Service] == "" {
-			advice[m.Service] = fmt.Sprintf("; %d members at %s have not answered, so that machine may be losing UDP packets; "+
+			advice[m.Service] = fmt.Sprintf("%d members at %s have not answered, so that machine may be losing UDP packets; "+
 				"if it is short of CPU time instead, run fewer upstreams on it, or change a fleet that uses lan to --profile wan",
 				countAt[addr], addr)
 		}

@@ -27,8 +27,8 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 			Name:    v.Name(),
 			Since:   v.Since,
 			Because: because,
-			Text:    describeCutOff(v, in.Now),
 		})
+		f.Symptom, f.Advice = describeCutOff(v, in.Now)
 		if observed.IsCutOffProblem(v, in.Now) {
 			s.addProblem(finding.KindClientCutOff, f)
 			continue
@@ -38,14 +38,14 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 	}
 }
 
-func describeCutOff(v ledger.Vanished, now time.Time) string {
+func describeCutOff(v ledger.Vanished, now time.Time) (symptom, advice string) {
 	if v.Unconnected {
 		return fmt.Sprintf("%s has reported for %s that it runs, but is not connected to any EDS server, so it is using "+
 			"outdated endpoints: check that its --eds lists every server, and that its machine can reach them",
-			v.Describe(), roundDuration(now.Sub(v.Heard)))
+			v.Describe(), roundDuration(now.Sub(v.Heard))), ""
 	}
-	return fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
-		"if it is still running, it is using outdated endpoints: "+
-		"check its machine's network, and restart it if it hangs; dismiss this only if it is gone for good",
+	symptom = fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server",
 		v.Describe(), roundDuration(now.Sub(v.Heard)))
+	return symptom, "if it is still running, it is using outdated endpoints: " +
+		"check its machine's network, and restart it if it hangs; dismiss this only if it is gone for good"
 }

@@ -26,9 +26,11 @@ func (s *statusBuilder) checkDeadEnvoys(in Input) {
 	}
 	for _, d := range in.DeadEnvoys {
 		f := dismissible(finding.KindEnvoyFailing, client.Finding{
-			Name:  d.Name(),
-			Since: d.Since,
-			Text:  describeDeadEnvoy(in, d),
+			Name:    d.Name(),
+			Since:   d.Since,
+			Symptom: describeDeadEnvoy(in, d),
+			Advice: "read its log, and start it again; with the packaged unit, " +
+				commandHint(envoyLogCommand, cmp.Or(sanitize.Clean(d.Host), d.Addr.String())),
 		})
 		if !isReported[f.Dismiss] {
 			isReported[f.Dismiss] = true
@@ -49,9 +51,7 @@ func describeDeadEnvoy(in Input, d observed.DeadEnvoy) string {
 	default:
 		event = fmt.Sprintf("disconnected %s ago without shutting down, and %s", age, notReplaced)
 	}
-	machine := cmp.Or(sanitize.Clean(d.Host), d.Addr.String())
-	return fmt.Sprintf("%s %s; read its log, and start it again; with the packaged unit, %s",
-		d.Describe(), event, commandHint(envoyLogCommand, machine))
+	return d.Describe() + " " + event
 }
 
 // keyForDeadEnvoyAt returns the key of the finding about a dead Envoy at an address, or "" if there is none.

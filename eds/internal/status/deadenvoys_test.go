@@ -83,7 +83,7 @@ func TestFailingAddressAffectsOnlyTheSitesThatHaveWorkedThere(t *testing.T) {
 func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 	const connected = "; its Envoy is connected, so check its firewall, Envoy's settings and the DNS record"
 	const notConnected = "; its Envoy is not connected; run `journalctl -u rollcall-envoy` on web-1"
-	const unknown = generalAddressAdvice + "; run `journalctl -u rollcall-envoy` on web-1"
+	const unknown = "; check its Envoy, its firewall and the DNS record" + "; run `journalctl -u rollcall-envoy` on web-1"
 	envoyOn := func(host string, isEdge bool) []ledger.Envoy {
 		return []ledger.Envoy{{Node: "edge", Host: host, IsEdge: isEdge}}
 	}
@@ -98,7 +98,7 @@ func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 		"the other has too many to list": {elsewhere: envoyOn("web-2", true), hasTooMany: true, want: unknown},
 		"the other server has no Envoy":  {want: notConnected},
 		"the other server is silent":     {isSilent: true, want: unknown},
-		"no machine has the address":     {hasNoMachine: true, want: generalAddressAdvice},
+		"no machine has the address":     {hasNoMachine: true, want: "; check its Envoy, its firewall and the DNS record"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in, other := inputWithSites(siteSince("a.test", client.SiteDegraded, time.Now())), inputWithSites()

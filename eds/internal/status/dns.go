@@ -13,8 +13,8 @@ func (s *statusBuilder) checkDNSCollisions(taken []dns.Conflict) {
 	for _, t := range taken {
 		s.addProblem(finding.KindDNSNameTaken, client.Finding{
 			Service: t.Service,
-			Text: fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them",
-				t.Service, t.Owner),
+			Symptom: fmt.Sprintf("%s: not in DNS because its name differs from %s only in case", t.Service, t.Owner),
+			Advice:  "rename one of them",
 			Command: "rollcall hosts " + shellQuote(t.Service),
 		})
 	}
@@ -26,14 +26,14 @@ func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 	for i, name := range gaps.Unnamed {
 		s.addNote(i+1, finding.KindNoDNSName, client.Finding{
 			Service: name,
-			Text:    name + ": not in DNS because a name must be at most 62 letters, digits, hyphens and underscores",
+			Symptom: name + ": not in DNS because a name must be at most 62 letters, digits, hyphens and underscores",
 		})
 	}
 	for i, c := range gaps.Truncations {
 		s.addNote(i+1, finding.KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
-			Text: fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset",
+			Symptom: fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset",
 				c.Service, c.Fit, c.Total, c.Type),
 		})
 	}

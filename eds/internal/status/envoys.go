@@ -20,7 +20,7 @@ func (s *statusBuilder) checkReportedEnvoys(envoys []client.ReportedEnvoy) {
 		s.addProblem(finding.KindEnvoyFailing, dismissible(finding.KindEnvoyFailing, client.Finding{
 			Name:  envoyreports.Name(e),
 			Since: e.ProblemSince,
-			Text: fmt.Sprintf("Envoy %s (%s, listener %s) %s",
+			Symptom: fmt.Sprintf("Envoy %s (%s, listener %s) %s",
 				ledger.ShortLabel(ledger.Label(e.Node, e.Machine)), e.Address, e.Listener, e.Problem),
 			Command: "rollcall clients --node " + shellword.Quote(e.Node),
 		}))

@@ -26,12 +26,12 @@ func (s *statusBuilder) checkFailedStarts(in Input) {
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Since:   m.Since,
-			Text: fmt.Sprintf("%s: %s failed to start %s ago: %s",
+			Symptom: fmt.Sprintf("%s: %s failed to start %s ago: %s",
 				m.Service, m.Endpoint.Addr, roundDuration(age), registry.DescribeCrashes(m.Crashes)),
 			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(m.Service), m.Endpoint.Addr),
 		})
 		if unit := sanitize.Clean(m.Crashes.Unit); unit != "" {
-			f.Text += fmt.Sprintf("; see its log with `journalctl -u %s` on that machine", shellQuote(unit))
+			f.Advice = fmt.Sprintf("see its log with `journalctl -u %s` on that machine", shellQuote(unit))
 		}
 		if age >= lossProblemPeriod {
 			notes++

@@ -14,7 +14,7 @@ func (s *statusBuilder) checkFiles(problems []reload.Problem) {
 		if f.Disabled != "" {
 			text = "this server sends no " + f.Disabled + " until a file is fixed: "
 		}
-		s.addProblem(finding.KindFile, client.Finding{Name: f.Files, Text: text + sanitize.Clean(f.Text)})
+		s.addProblem(finding.KindFile, client.Finding{Name: f.Files, Symptom: text + sanitize.Clean(f.Text)})
 	}
 }
 
@@ -22,7 +22,7 @@ func (s *statusBuilder) checkFiles(problems []reload.Problem) {
 func (s *statusBuilder) checkDisk(err error) {
 	if err != nil {
 		s.addProblem(finding.KindDisk, client.Finding{
-			Text: "cannot write to the disk that holds --data-dir, so changes may be rejected or lost on restart: " +
+			Symptom: "cannot write to the disk that holds --data-dir, so changes may be rejected or lost on restart: " +
 				sanitize.Clean(err.Error()),
 		})
 	}

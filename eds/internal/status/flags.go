@@ -51,8 +51,9 @@ func (s *statusBuilder) checkFlags(in Input) {
 		f := client.Finding{
 			Name:  flag,
 			Since: since,
-			Text: fmt.Sprintf("%s differs between EDS servers (%s), so what a client receives depends on its server; "+
-				"restart them with the same value", flag, strings.Join(parts, "; ")),
+			Symptom: fmt.Sprintf("%s differs between EDS servers (%s), so what a client receives depends on its server",
+				flag, strings.Join(parts, "; ")),
+			Advice: "restart them with the same value",
 		}
 		if in.Now.Sub(since) >= flagsGracePeriod {
 			s.addProblem(finding.KindFlagsDiffer, f)

@@ -81,23 +81,23 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		if in.Dismissed.Covers(string(finding.KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}
-		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
+		f := client.Finding{
+			Service: name,
+			Since:   e.Since,
+			Symptom: fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since))),
+			Command: "rollcall history " + shellQuote(name),
+			Dismiss: client.Subject{Kind: string(finding.KindEmpty), Service: name},
+		}
 		switch clients := subscribers[name].byName; {
 		case clients > 0:
-			text = s.withSubscribers(text, clients)
+			f = s.withSubscribers(f, clients)
 		case len(in.Envoys) > 0 && isRouteTarget(in.Overrides, name):
-			text += "; a route leads to it"
+			f.Advice = "a route leads to it"
 		case hasCalls && e.HasFailed:
-			text += "; it did not shut down normally, and applications may still call it"
+			f.Advice = "it did not shut down normally, and applications may still call it"
 		default:
 			continue
 		}
-		s.addProblem(finding.KindEmpty, client.Finding{
-			Service: name,
-			Since:   e.Since,
-			Text:    text,
-			Command: "rollcall history " + shellQuote(name),
-			Dismiss: client.Subject{Kind: string(finding.KindEmpty), Service: name},
-		})
+		s.addProblem(finding.KindEmpty, f)
 	}
 }

@@ -20,7 +20,7 @@ func (s *statusBuilder) checkHoldSettings(in Input) {
 			found++
 			s.addNote(found, finding.KindNoHold, client.Finding{
 				Service: svc.Name,
-				Text:    "setting hold has no effect on " + svc.Name + ": " + svc.HoldObstacle(),
+				Symptom: "setting hold has no effect on " + svc.Name + ": " + svc.HoldObstacle(),
 				Command: "rollcall set " + shellQuote(svc.Name),
 			})
 		default:
@@ -30,12 +30,14 @@ func (s *statusBuilder) checkHoldSettings(in Input) {
 	if len(others) == 0 || !ledger.NoneCanHold(in.Envoys) {
 		return
 	}
-	const ending = " can hold requests; " + ledger.HoldRequirement
-	text := "setting hold has no effect on " + joinFirst(maxListedPerKind, others)
-	s.addNote(alwaysListed, finding.KindNoHold, client.Finding{
-		Text:    s.withClientsClause(text, ": no Envoy of this server"+ending, ": no connected Envoy"+ending),
+	effect := "setting hold has no effect on " + joinFirst(maxListedPerKind, others)
+	f := client.Finding{
+		Symptom: effect + ": no Envoy of this server can hold requests",
+		Advice:  ledger.HoldRequirement,
 		Command: "rollcall clients",
-	})
+	}
+	s.wordForFleet(f, Wording{Symptom: effect + ": no connected Envoy can hold requests", Advice: f.Advice})
+	s.addNote(alwaysListed, finding.KindNoHold, f)
 }
 
 // mergeHoldNotes removes the note that no Envoy can hold requests, if another server has an Envoy that can.

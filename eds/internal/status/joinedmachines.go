@@ -56,10 +56,11 @@ func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachin
 	if since := machines.RevocationsLostSince; !since.IsZero() {
 		s.addProblem(finding.KindRevocationsLost, dismissible(finding.KindRevocationsLost, client.Finding{
 			Since: since,
-			Text: "this server started with an empty database and cannot reach another EDS server that has the data, so " +
-				"routes, logins, other overrides and revocations may have been lost; it does not renew machines that it " +
-				"does not know, or accept changes from operators' machines, until such a server answers; if none will, " +
-				"restore a backup; without one, repeat the revocations and dismiss this, both on the server's own machine",
+			Symptom: "this server started with an empty database and cannot reach another EDS server that has the data, so " +
+				"routes, logins, other overrides and revocations may have been lost",
+			Advice: "it does not renew machines that it does not know, or accept changes from operators' machines, " +
+				"until such a server answers; if none will, restore a backup; " +
+				"without one, repeat the revocations and dismiss this, both on the server's own machine",
 			Command: "rollcall machines",
 		}))
 	}
@@ -72,7 +73,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 	}
 	f := client.Finding{
 		Since: r.Since,
-		Text: fmt.Sprintf("the gossip key is being replaced to lock out %s, whose upstreams can get traffic until then",
+		Symptom: fmt.Sprintf("the gossip key is being replaced to lock out %s, whose upstreams can get traffic until then",
 			joinFirst(maxListedPerKind, r.Revoked)),
 		Command: "rollcall keys list",
 	}
@@ -81,14 +82,14 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 		for _, h := range r.Holdups {
 			members = append(members, h.String())
 		}
-		f.Text += "; waiting for " + joinFirst(maxListedPerKind, members)
+		f.Advice = joinClauses(f.Advice, "waiting for "+joinFirst(maxListedPerKind, members))
 	}
 	if now.Sub(r.Since) < rotationOverdueAfter {
 		s.addNote(alwaysListed, finding.KindRevoking, f)
 		return
 	}
 	if len(r.Holdups) > 0 && r.Holdups[0].Member != uuid.Nil {
-		f.Text += "; run rollcall join on their machines, or continue without those members"
+		f.Advice = joinClauses(f.Advice, "run rollcall join on their machines, or continue without those members")
 		f.Then = "rollcall keys use " + r.Key + " --without " + r.Holdups[0].Member.String()
 		for _, h := range r.Holdups[1:min(len(r.Holdups), maxListedPerCause)] {
 			f.Then += "," + h.Member.String()
@@ -115,16 +116,17 @@ func (h RotationHoldup) String() string {
 
 func describeExpiringMachine(now time.Time, m ExpiringMachine) client.Finding {
 	left := m.Expires.Sub(now)
-	state := "expires in " + formatDays(left.Abs()) + " and is not being renewed; run rollcall join there to see why"
+	state, advice := "expires in "+formatDays(left.Abs())+" and is not being renewed", "run rollcall join there to see why"
 	switch {
 	case left <= 0:
-		state = "expired " + formatDays(left.Abs()) + " ago; join it again with a new invitation, or revoke it"
+		state, advice = "expired "+formatDays(left.Abs())+" ago", "join it again with a new invitation, or revoke it"
 	case m.Unsaved:
-		state = "expires in " + formatDays(left) + ", and it has not saved the new one; check its disk and its directory"
+		state, advice = "expires in "+formatDays(left)+", and it has not saved the new one", "check its disk and its directory"
 	}
 	return client.Finding{
 		Name:    m.Name,
-		Text:    fmt.Sprintf("the certificate of machine %s (%s) %s", sanitize.Name(m.Name), m.Address, state),
+		Symptom: fmt.Sprintf("the certificate of machine %s (%s) %s", sanitize.Name(m.Name), m.Address, state),
+		Advice:  advice,
 		Command: "rollcall machines",
 	}
 }

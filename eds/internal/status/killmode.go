@@ -18,9 +18,9 @@ func (s *statusBuilder) checkKillModes(in Input) {
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Since:   m.Since,
-			Text: fmt.Sprintf("%s: %s stopped %s ago, before its drain had finished, so requests may have failed; add "+
-				"KillMode=mixed to the [Service] section of %s on that machine, and remove any ExecStop=",
-				m.Service, m.Endpoint.Addr, roundDuration(in.Now.Sub(m.Since)),
+			Symptom: fmt.Sprintf("%s: %s stopped %s ago, before its drain had finished, so requests may have failed",
+				m.Service, m.Endpoint.Addr, roundDuration(in.Now.Sub(m.Since))),
+			Advice: fmt.Sprintf("add KillMode=mixed to the [Service] section of %s on that machine, and remove any ExecStop=",
 				cmp.Or(sanitize.Clean(m.Crashes.Unit), "its unit")),
 		})
 	}

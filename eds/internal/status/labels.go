@@ -23,7 +23,7 @@ func (s *statusBuilder) checkContainerLabels(in Input) {
 			s.addNote(alwaysListed, finding.KindLabel, client.Finding{
 				Service: m.Service,
 				Name:    a.Name + "/" + m.Container,
-				Text:    fmt.Sprintf("%s: container %s on machine %s: %s", m.Service, m.Container, a.Name, m.Reason),
+				Symptom: fmt.Sprintf("%s: container %s on machine %s: %s", m.Service, m.Container, a.Name, m.Reason),
 			})
 		}
 	}

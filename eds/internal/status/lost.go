@@ -15,9 +15,9 @@ import (
 
 // lostEndpoint is an endpoint that went down unexpectedly.
 type lostEndpoint struct {
-	service, cause string
-	addr           netip.AddrPort
-	since          time.Time
+	service, cause, advice string
+	addr                   netip.AddrPort
+	since                  time.Time
 }
 
 // checkLostEndpoints adds notes about endpoints that went down within the last hour, which is how long gossip remembers
@@ -27,15 +27,16 @@ func (s *statusBuilder) checkLostEndpoints(in Input) {
 	all := findLostEndpoints(in)
 	slices.SortFunc(all, func(a, b lostEndpoint) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
 	for i, lost := range all[:min(len(all), maxListedPerKind)] {
-		text := fmt.Sprintf("%s: %s has been down for %s: %s",
-			lost.service, lost.addr, roundDuration(in.Now.Sub(lost.since)), lost.cause)
+		advice := lost.advice
 		if !in.Losses.isStillMissing(lost.service, lost.since) {
-			text += "; the service is back to its previous size"
+			advice = joinClauses(advice, "the service is back to its previous size")
 		}
 		s.addNote(i+1, finding.KindEndpointLost, client.Finding{
 			Service: lost.service,
 			Name:    lost.addr.String(),
-			Text:    text,
+			Symptom: fmt.Sprintf("%s: %s has been down for %s: %s",
+				lost.service, lost.addr, roundDuration(in.Now.Sub(lost.since)), lost.cause),
+			Advice:  advice,
 			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(lost.service), lost.addr),
 			Since:   lost.since,
 			Because: s.causes.keyForEndpoint(lost.service, lost.addr),
@@ -59,7 +60,9 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 			failsChecks := e.IsDown() && e.State != registry.StateLying
 			// Of several endpoints at one address, only the first owns it.
 			if failsChecks && svc.EndpointsAt(e.Addr)[0] == e {
-				all = append(all, lostEndpoint{svc.Name, downReason(in, &svc, e), e.Addr, e.Since})
+				lost := lostEndpoint{service: svc.Name, addr: e.Addr, since: e.Since}
+				lost.cause, lost.advice = downReason(in, &svc, e)
+				all = append(all, lost)
 			}
 		}
 	}
@@ -80,10 +83,10 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if m.Registered.Watched && findByAddr(svc.Departed, m.Endpoint.Addr) == nil {
 			continue // The container has restarted on another port.
 		}
-		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
+		lost := lostEndpoint{service: m.Service, cause: "gossip marked it as dead", addr: m.Endpoint.Addr, since: m.Since}
 		// Health checks noticed the failure before gossip did.
 		if e := findByAddr(svc.Departed, lost.addr); e != nil && e.ID == m.ID && e.IsDown() {
-			lost.cause = downReason(in, &svc, e)
+			lost.cause, lost.advice = downReason(in, &svc, e)
 			lost.since = e.Since
 		}
 		all = append(all, lost)
@@ -93,9 +96,9 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 
 // downReason explains why e is down. If an operator has also taken e out, it gives the failure rather than the
 // override.
-func downReason(in Input, svc *registry.Service, e *registry.Endpoint) string {
+func downReason(in Input, svc *registry.Service, e *registry.Endpoint) (cause, advice string) {
 	if isExcludedByOperator(svc, e) {
-		return "it does not respond"
+		return "it does not respond", ""
 	}
-	return joinClauses(in.Snapshot.CurrentCause(in.Now, svc, e), adviseAfterReboot(in, downEndpoint{svc.Name, e}))
+	return in.Snapshot.CurrentCause(in.Now, svc, e), adviseAfterReboot(in, downEndpoint{svc.Name, e})
 }

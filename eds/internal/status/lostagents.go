@@ -23,9 +23,9 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 		f := dismissible(finding.KindAgentLost, client.Finding{
 			Name:    a.Machine,
 			Since:   a.Since,
-			Text:    describeLostAgent(a, in.Now),
 			Command: "rollcall members",
 		})
+		f.Symptom, f.Advice = describeLostAgent(a, in.Now)
 		if a.MachineGone {
 			f.Because = s.causes.keyForIP(a.IP)
 		} else {
@@ -40,7 +40,7 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 	}
 }
 
-func describeLostAgent(a observed.LostAgent, now time.Time) string {
+func describeLostAgent(a observed.LostAgent, now time.Time) (symptom, advice string) {
 	age := roundDuration(now.Sub(a.Since))
 	machine := a.Machine
 	if machine != a.IP.String() {
@@ -49,14 +49,13 @@ func describeLostAgent(a observed.LostAgent, now time.Time) string {
 	switch {
 	case a.Running:
 		return fmt.Sprintf("the agent on machine %s is running, but has not been connected to any EDS server for %s, so "+
-			"nothing new can register through it; check its log, and allow TCP to the EDS servers' gossip port",
-			machine, age)
+			"nothing new can register through it", machine, age), "check its log, and allow TCP to the EDS servers' gossip port"
 	case a.MachineGone:
 		return fmt.Sprintf("the agent on machine %s has not responded for %s, and nothing else on that machine responds",
-			machine, age)
+			machine, age), ""
 	default:
-		return fmt.Sprintf("the agent on machine %s has not responded for %s, so nothing new can register through it; "+
-			"restart rollcall agent there", machine, age)
+		return fmt.Sprintf("the agent on machine %s has not responded for %s, so nothing new can register through it",
+			machine, age), "restart rollcall agent there"
 	}
 }
 

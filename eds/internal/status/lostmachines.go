@@ -97,7 +97,7 @@ func (s *statusBuilder) checkLostMachines(now time.Time, lost []lostMachine) {
 		s.addProblem(finding.KindMachineDown, client.Finding{
 			Name:  m.name,
 			Since: m.since,
-			Text: fmt.Sprintf("machine %s has been down or cut off for %s",
+			Symptom: fmt.Sprintf("machine %s has been down or cut off for %s",
 				sanitize.Clean(m.name), roundDuration(now.Sub(m.since))),
 			Command: "rollcall hosts",
 		})
@@ -114,7 +114,7 @@ func (s *statusBuilder) adviseOnLostMachines(lost []lostMachine) {
 		key := s.causes.keyForIP(m.ip)
 		for i := range s.Problems {
 			if f := &s.Problems[i]; keyOf(f) == key && f.Then == "" {
-				f.Text += "; EDS server " + m.dismiss.Name + " is missing too"
+				f.Advice = joinClauses(f.Advice, "EDS server "+m.dismiss.Name+" is missing too")
 				offerRevocation(f, m.revoke)
 				f.Then, f.ThenDismisses = finding.DismissCommand(m.dismiss), true
 			}

@@ -25,7 +25,7 @@ func (s *statusBuilder) checkMaintenance(snap *registry.Snapshot) {
 			s.addNote(notes, finding.KindOverridePermanent, client.Finding{
 				Service: svc.Name,
 				Name:    e.Addr.String(),
-				Text:    text,
+				Symptom: text,
 				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
 				Since:   e.Since,
 			})

@@ -23,9 +23,10 @@ func (s *statusBuilder) checkMixedSites(in Input) {
 		s.addProblem(finding.KindMixedSites, dismissible(finding.KindMixedSites, client.Finding{
 			Service: svc.Name,
 			Since:   mixed.Since,
-			Text: fmt.Sprintf("%s: %s claims %s and %s claims %s, but they answer each other's requests because service "+
-				"names are fleet-wide; if they are different applications, give each its own service name", svc.Name,
+			Symptom: fmt.Sprintf("%s: %s claims %s and %s claims %s, but they answer each other's requests because service "+
+				"names are fleet-wide", svc.Name,
 				nameEndpoint(mixed.Endpoints[0]), mixed.Hosts[0], nameEndpoint(mixed.Endpoints[1]), mixed.Hosts[1]),
+			Advice:  "if they are different applications, give each its own service name",
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 		}))
 	}

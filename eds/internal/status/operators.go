@@ -37,17 +37,17 @@ func (s *statusBuilder) checkPins(in Input) {
 		switch {
 		case len(down) > 0 && up == 0:
 			f.Since = latestDownTime(down)
-			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s",
+			f.Symptom = fmt.Sprintf("%s: every endpoint in %s has been down for %s",
 				svc.Name, listText, roundDuration(in.Now.Sub(f.Since)))
 		case len(downButServed) > 0:
 			f.Since = latestDownTime(downButServed)
-			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s",
+			f.Symptom = fmt.Sprintf("%s: %s in service because of %s",
 				svc.Name, plural.Phrase(len(downButServed),
-					"endpoint is down but stays", "endpoints are down but stay"),
-				listText, roundDuration(in.Now.Sub(f.Since)))
+					"endpoint is down but stays", "endpoints are down but stay"), listText)
+			f.Advice = fmt.Sprintf("down for %s", roundDuration(in.Now.Sub(f.Since)))
 		case in.MaxFailureRatio > 0 && attemptsWithoutPage(in, svc).FailsAtLeast(unprobedFailureRatio) &&
 			!slices.ContainsFunc(workingEndpoints(svc), isChecked):
-			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have "+
+			f.Symptom = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have "+
 				"no health check", svc.Name, listText)
 		case svc.PlannedMaintenanceLeft(in.Now) > 0:
 			notes++
@@ -57,7 +57,7 @@ func (s *statusBuilder) checkPins(in Input) {
 			continue
 		}
 		if waiting := countStandby(svc); waiting > 0 {
-			f.Text += fmt.Sprintf("; %s", plural.Phrase(waiting, "other endpoint is healthy but gets no traffic",
+			f.Advice = joinClauses(f.Advice, plural.Phrase(waiting, "other endpoint is healthy but gets no traffic",
 				"other endpoints are healthy but get no traffic"))
 			unpinRemedy(svc.Name).offerIn(&f)
 		}
@@ -122,7 +122,7 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			Command: "rollcall overrides",
 		}
 		undoRemedy(o.Key).offerIn(&f)
-		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
+		f.Symptom = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
 			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]),
 			roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))
 		s.addProblem(finding.KindDrained, f)
@@ -151,15 +151,15 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Since:   r.Rollback.Since,
 				Command: "rollcall hosts " + shellQuote(r.Service),
 			}
-			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s",
+			f.Symptom = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s",
 				group, roundDuration(in.Now.Sub(r.Rollback.Since)), sanitize.Clean(r.Rollback.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.GroupOfEndpoint(&e.Endpoint) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
 				if isServing(&svc) {
-					f.Text += "; stop its endpoints, or try again with rollcall split"
+					f.Advice = "stop its endpoints, or try again with rollcall split"
 				} else { // They may be the only ones that still run.
-					f.Text += "; no other endpoint is in service (see " + finding.Runbook(finding.KindRampStopped) + ")"
+					f.Advice = "no other endpoint is in service (see " + finding.Runbook(finding.KindRampStopped) + ")"
 				}
 				s.addProblem(finding.KindRampStopped, f)
 				continue
@@ -180,7 +180,7 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Service: r.Service,
 				Name:    r.Split.GroupName(0),
 				Since:   r.CourseChange.Since,
-				Text: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s (see %s)",
+				Symptom: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s (see %s)",
 					group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason),
 					finding.Runbook(finding.KindRampStopped)),
 				Command: "rollcall clients",
@@ -214,13 +214,13 @@ func (s *statusBuilder) checkLosses(in Input) {
 		size := plural.Count(l.PreviousSize, "endpoint")
 		switch gone := countOutOfService(&svc, l.LostAddrs); {
 		case gone > 0:
-			f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
+			f.Symptom = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
 				svc.Name, gone, size, roundDuration(age), plural.Phrase(served, "is", "are"))
-			f.Text = joinClauses(f.Text, adviseAfterReboot(in, s.causes.downByService[svc.Name]...))
+			f.Advice = adviseAfterReboot(in, s.causes.downByService[svc.Name]...)
 		case svc.Guard != nil, svc.HasFixedList(): // Their own findings report the endpoints that they keep.
 			continue
 		default:
-			f.Text = fmt.Sprintf("%s: %d of %s began to fail %s ago without being taken out of service",
+			f.Symptom = fmt.Sprintf("%s: %d of %s began to fail %s ago without being taken out of service",
 				svc.Name, len(l.LostAddrs), size, roundDuration(age))
 		}
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
@@ -274,7 +274,7 @@ func findFailingServices(
 			Service: name,
 			Command: "rollcall hosts " + shellQuote(name),
 			Because: causes.keyForService(name),
-			Text:    fmt.Sprintf("%s: %.0f%% of attempts are failing", name, 100*float64(n.Failed)/float64(n.Done)),
+			Symptom: fmt.Sprintf("%s: %.0f%% of attempts are failing", name, 100*float64(n.Failed)/float64(n.Done)),
 		})
 	}
 	return found

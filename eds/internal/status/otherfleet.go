@@ -25,8 +25,9 @@ func (s *statusBuilder) checkOtherFleet(other OtherFleet) {
 	}
 	s.addProblem(finding.KindOtherFleet, dismissible(finding.KindOtherFleet, client.Finding{
 		Since: other.FoundedAt,
-		Text: "this fleet is new, but it keeps receiving another fleet's gossip from " +
-			joinFirst(maxListedPerKind, addresses) + "; if this server was rebuilt and belongs to that fleet, " +
+		Symptom: "this fleet is new, but it keeps receiving another fleet's gossip from " +
+			joinFirst(maxListedPerKind, addresses),
+		Advice: "if this server was rebuilt and belongs to that fleet, " +
 			"stop it, run `rollcall leave`, move its --data-dir aside, and join with an invitation from " +
 			"`rollcall invite --role eds` on a server of that fleet",
 	}))

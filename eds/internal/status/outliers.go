@@ -30,22 +30,23 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
 				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(&svc, outlier.Addr, nodes,
-					ifEjected(outlier, "; it has been taken out of service")+possibleCauses))
+					joinClauses(ifEjected(outlier, "it has been taken out of service"), possibleCauses)))
 				continue
 			}
 			unreachableByZone[outlier.Zone]++
 			zone := sanitize.Clean(cmp.Or(outlier.Zone.Zone, outlier.Zone.Region))
-			text := fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed%s",
-				svc.Name, zone, outlier.Addr, ifEjected(outlier, "; clients in that zone now use it only as a last resort"))
+			advice := ifEjected(outlier, "clients in that zone now use it only as a last resort")
 			if len(nodes) > 0 {
-				text += "; reported by " + nameEnvoys(nodes)
+				advice = joinClauses(advice, "reported by "+nameEnvoys(nodes))
 			}
 			s.addProblem(finding.KindPartition, client.Finding{
 				Service: svc.Name,
 				Name:    outlier.Addr.String() + " from " + zone,
 				Command: "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String(),
 				Because: findingKey(string(finding.KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
-				Text:    text,
+				Symptom: fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed",
+					svc.Name, zone, outlier.Addr),
+				Advice: advice,
 			})
 		}
 		for _, addr := range slices.SortedFunc(maps.Keys(paths), netip.AddrPort.Compare) {
@@ -53,11 +54,11 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			if e := findByAddr(svc.Endpoints, addr); e == nil || e.State != registry.StateHealthy || isOutlier(&svc, addr) {
 				continue
 			}
-			ending := possibleCauses
+			advice := possibleCauses
 			if paths[addr].OthersSucceed {
-				ending += "; requests from other Envoys succeed, so check the network and the firewalls in between"
+				advice = joinClauses(advice, "requests from other Envoys succeed, so check the network and the firewalls in between")
 			}
-			f := s.describeFailingEndpoint(&svc, addr, paths[addr].Nodes, ending)
+			f := s.describeFailingEndpoint(&svc, addr, paths[addr].Nodes, advice)
 			if mayBeOneCrawler(in, svc.Name) {
 				notes++
 				s.addNote(notes, finding.KindFailsRequests, f)
@@ -79,29 +80,30 @@ func (s *statusBuilder) checkOutliers(in Input) {
 				Kind:    string(finding.KindZoneDown),
 				Name:    name,
 				Command: "rollcall hosts",
-				Text: fmt.Sprintf("zone %s: requests from this zone to %d endpoints fail, "+
-					"but requests from other zones succeed; check the zone's network", sanitize.Clean(name), n),
+				Symptom: fmt.Sprintf("zone %s: requests from this zone to %d endpoints fail, "+
+					"but requests from other zones succeed", sanitize.Clean(name), n),
+				Advice: "check the zone's network",
 			})
 		}
 	}
 }
 
-// possibleCauses ends a text about failing requests. Load reports count both causes as the same kind of error.
-const possibleCauses = "; they either get 5xx responses or cannot connect"
+// possibleCauses is the advice about failing requests. Load reports count both causes as the same kind of error.
+const possibleCauses = "they either get 5xx responses or cannot connect"
 
 // describeFailingEndpoint describes an endpoint that fails all requests of the given clients, which may be unknown.
-func (s *statusBuilder) describeFailingEndpoint(svc *registry.Service, addr netip.AddrPort, nodes []string, ending string) client.Finding {
+func (s *statusBuilder) describeFailingEndpoint(svc *registry.Service, addr netip.AddrPort, nodes []string, advice string) client.Finding {
 	service := svc.Name
 	if e := findByAddr(svc.Endpoints, addr); e != nil && e.Rest.Cause != "" {
-		ending += "; " + restEffect
+		advice = joinClauses(advice, restEffect)
 	}
 	return client.Finding{
 		Service: service,
 		Name:    addr.String(),
 		Command: "rollcall why " + shellQuote(service) + " " + addr.String(),
 		Because: s.causes.keyForEndpoint(service, addr),
-		Text: fmt.Sprintf("%s: %s to %s fail even though its health check passes%s",
-			service, allRequestsFrom(nodes), addr, ending),
+		Symptom: fmt.Sprintf("%s: %s to %s fail even though its health check passes", service, allRequestsFrom(nodes), addr),
+		Advice:  advice,
 	}
 }
 
@@ -112,8 +114,8 @@ func describeFailingCause(c *cause, paths loadstats.FailingPaths) string {
 		nodes = append(nodes, paths[d.service][d.Addr].Nodes...)
 	}
 	slices.Sort(nodes)
-	return fmt.Sprintf("%s: %s to its %d endpoints fail even though their health checks pass%s",
-		c.subject(), allRequestsFrom(slices.Compact(nodes)), len(c.endpoints), possibleCauses)
+	return fmt.Sprintf("%s: %s to its %d endpoints fail even though their health checks pass",
+		c.subject(), allRequestsFrom(slices.Compact(nodes)), len(c.endpoints))
 }
 
 func allRequestsFrom(nodes []string) string {

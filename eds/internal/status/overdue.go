@@ -39,10 +39,10 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 	}
 	for i, machine := range machines {
 		s.addNote(1+i, finding.KindRenewalOverdue, client.Finding{
-			Name: machine.String(),
-			Text: fmt.Sprintf("lost contact with the agent on machine %s; %s, but new endpoints will not be registered; "+
-				"check that rollcall agent is running there",
-				machine, plural.Phrase(len(viaAgent[machine]), "endpoint still responds", "endpoints still respond")),
+			Name:    machine.String(),
+			Symptom: "lost contact with the agent on machine " + machine.String(),
+			Advice: fmt.Sprintf("%s, but new endpoints will not be registered; check that rollcall agent is running there",
+				plural.Phrase(len(viaAgent[machine]), "endpoint still responds", "endpoints still respond")),
 			Command: whyCommand(viaAgent[machine][0]),
 		})
 	}
@@ -54,8 +54,8 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		s.addNote(1+len(machines)+i, finding.KindRenewalOverdue, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
-			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; %s",
-				m.Service, m.Endpoint.Addr, advice),
+			Symptom: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration", m.Service, m.Endpoint.Addr),
+			Advice:  advice,
 			Command: whyCommand(m),
 		})
 	}

@@ -22,7 +22,7 @@ func (s *statusBuilder) checkOverrideNames(in Input) {
 		isReported[subject{name: r.Name}] = true
 		s.addProblem(finding.KindDrainMissed, client.Finding{
 			Name: r.Name,
-			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
+			Symptom: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
 				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
 			Command: "rollcall overrides",
 			Then:    "rollcall drain --machine " + shellword.Quote(r.NewName) + formatExpiryFlag(in.Now, r.Until),
@@ -46,8 +46,8 @@ func (s *statusBuilder) checkOverrideNames(in Input) {
 			s.addNote(notes, finding.KindDrainMissed, client.Finding{
 				Service: o.Service,
 				Name:    name,
-				Text: fmt.Sprintf("%s: nothing is running under the name %s; it may have been stopped, removed or renamed",
-					describeOverride(o), sanitize.Clean(name)),
+				Symptom: fmt.Sprintf("%s: nothing is running under the name %s", describeOverride(o), sanitize.Clean(name)),
+				Advice:  "it may have been stopped, removed or renamed",
 				Command: "rollcall overrides",
 			})
 		}
@@ -63,7 +63,7 @@ func describeRenamedContainer(now time.Time, r RenamedContainer) client.Finding 
 	f := client.Finding{
 		Service: o.Service,
 		Name:    r.Name,
-		Text: fmt.Sprintf("%s: the container %s is now called %s and %s, because this override stays with the old name: %s%s",
+		Symptom: fmt.Sprintf("%s: the container %s is now called %s and %s, because this override stays with the old name: %s%s",
 			o.Service, sanitize.Clean(r.Name), sanitize.Clean(r.NewName), effect, describeOverride(o), actorSuffix(o)),
 		Command: "rollcall overrides",
 	}

@@ -25,7 +25,7 @@ func describePlannedMaintenance(in Input, svc *registry.Service) client.Finding 
 		Service: svc.Name,
 		Since:   svc.List.Since,
 		Command: "rollcall hosts " + shellQuote(svc.Name),
-		Text: fmt.Sprintf("%s: %s looks like a maintenance page, so its 5xx responses raise no alert for another %s, "+
+		Symptom: fmt.Sprintf("%s: %s looks like a maintenance page, so its 5xx responses raise no alert for another %s, "+
 			"but failures to reach it do",
 			svc.Name, describePin(in.Now, svc.List), roundDuration(svc.PlannedMaintenanceLeft(in.Now))),
 	}

@@ -99,22 +99,22 @@ func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
 }
 
 // describe says that the servers in blocked cannot reach the subject, and that those in reaching can.
-func (o Outage) describe(age time.Duration, blocked, reaching []string) string {
-	text := fmt.Sprintf("%s cannot reach %s (%s, for %s)",
+func (o Outage) describe(age time.Duration, blocked, reaching []string) (symptom, advice string) {
+	symptom = fmt.Sprintf("%s cannot reach %s (%s, for %s)",
 		serverList(blocked), o.Subject, plural.Count(o.Endpoints, "endpoint"), roundDuration(age))
 	if len(reaching) > 0 {
-		text += ", but " + serverList(reaching) + " can"
+		symptom += ", but " + serverList(reaching) + " can"
 	} else {
-		text += ", but the processes there are alive"
+		symptom += ", but the processes there are alive"
 	}
-	text += ": check the network and the firewalls in between"
+	symptom += ": check the network and the firewalls in between"
 	if len(reaching) == 0 {
-		text += ", and the load there" // An overloaded machine's health checks time out too.
+		symptom += ", and the load there" // An overloaded machine's health checks time out too.
 	}
 	if len(o.Services) > 1 {
-		text += "; affected services: " + strings.Join(o.Services, ", ")
+		advice = "affected services: " + strings.Join(o.Services, ", ")
 	}
-	return text
+	return symptom, advice
 }
 
 func serverList(addresses []string) string {
@@ -141,9 +141,12 @@ func nameBlockedServers(findings []client.Seen, reports []Report, now time.Time,
 		case len(reaching) == 0 && (!outage.Alive || isGuard): // There is nothing to add to the text.
 			continue
 		case isGuard:
-			f.Text += fmt.Sprintf("; that is the view of %s, but %s can reach them", serverList(blocked), serverList(reaching))
+			addAdvice(&f.Finding,
+				fmt.Sprintf("that is the view of %s, but %s can reach them", serverList(blocked), serverList(reaching)))
 		default:
-			f.Text = sanitize.Clean(outage.describe(now.Sub(f.Since), blocked, reaching))
+			symptom, advice := outage.describe(now.Sub(f.Since), blocked, reaching)
+			f.Symptom, f.Advice = sanitize.Clean(symptom), sanitize.Clean(advice)
+			f.Finding = withText(f.Finding)
 		}
 		if !slices.Contains(f.SeenBy, localID) {
 			f.Command = strings.Replace(f.Command, "rollcall hosts", "rollcall hosts --at "+f.SeenBy[0], 1)

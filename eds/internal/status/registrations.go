@@ -24,7 +24,7 @@ func (s *statusBuilder) checkRejectedRegistrations(in Input) {
 			Service: name,
 			Name:    r.Sender.String(),
 			Since:   r.Since,
-			Text: fmt.Sprintf("%s: a registration from %s was rejected: %s (correct the request on that machine)",
+			Symptom: fmt.Sprintf("%s: a registration from %s was rejected: %s (correct the request on that machine)",
 				cmp.Or(name, "a service without a name"), r.Sender, sanitize.Clean(r.Reason)),
 		})
 		if served, _ := svc.Count(); served == 0 {
@@ -47,8 +47,9 @@ func (s *statusBuilder) checkReplacedServices(in Input) {
 			Service: r.Service,
 			Name:    r.Addr.String(),
 			Since:   r.Since,
-			Text: fmt.Sprintf("%s was still running at %s when %s registered the same address and replaced it; "+
-				"give each service its own port", r.Service, r.Addr, r.Replacement),
+			Symptom: fmt.Sprintf("%s was still running at %s when %s registered the same address and replaced it",
+				r.Service, r.Addr, r.Replacement),
+			Advice:  "give each service its own port",
 			Command: "rollcall hosts " + shellQuote(r.Replacement),
 		})
 	}

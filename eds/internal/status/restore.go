@@ -34,7 +34,8 @@ func (s *statusBuilder) checkRestore(r *Restore) {
 	}
 	admitted := cmp.Or(joinFirst(maxAdmittedListed, r.Admitted), "none yet")
 	s.addProblem(finding.KindRestored, dismissible(finding.KindRestored, client.Finding{
-		Text: cause + "; later revocations may be lost, so repeat them before you dismiss this; " +
+		Symptom: cause,
+		Advice: "later revocations may be lost, so repeat them before you dismiss this; " +
 			"until then, operators' machines cannot make changes, so use an EDS server's machine; " +
 			"machines that have been let back in: " + admitted,
 		Since:   r.Since,

@@ -9,22 +9,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// routeConflictText says why a claim was not granted, and whether a restart would change that. The remedy is in the text
-// instead of in the finding's command, because rollcall cannot know which of the two services should have the route.
-func routeConflictText(c route.Conflict) string {
-	text := fmt.Sprintf("%s was not granted the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason))
+func describeRouteConflict(c route.Conflict) string {
+	return fmt.Sprintf("%s was not granted the route %s: %s", c.Service, c.Route, sanitize.Clean(c.Reason))
+}
+
+// adviseOnRouteConflict says whether a restart would change who has the route. The remedy is in the advice instead of in
+// the finding's command, because rollcall cannot know which of the two services should have the route.
+func adviseOnRouteConflict(c route.Conflict) string {
 	if !c.IsNextInLine {
-		return text
+		return ""
 	}
-	return text + fmt.Sprintf("; %s serves the route while no copy of %s is running, and keeps it after %.0f minutes; "+
+	return fmt.Sprintf("%s serves the route while no copy of %s is running, and keeps it after %.0f minutes; "+
 		"to settle this, remove one of the claims, or run either `%s` or `%s`",
 		c.Service, c.HeldBy, route.ReservedFor.Minutes(), routeSetCommand(c, c.HeldBy), routeSetCommand(c, c.Service))
 }
 
-func standInText(c route.Conflict) string {
+func describeStandIn(c route.Conflict) string {
 	return fmt.Sprintf("%s serves the route %s while no copy of %s is running, and keeps it unless %[3]s returns within "+
-		"%.0[4]f minutes of its stop; to give it back, run `%[5]s`",
-		c.Service, c.Route, c.HeldBy, route.ReservedFor.Minutes(), routeSetCommand(c, c.HeldBy))
+		"%.0[4]f minutes of its stop", c.Service, c.Route, c.HeldBy, route.ReservedFor.Minutes())
 }
 
 // routeSetCommand returns the command that gives the route of c to a service.

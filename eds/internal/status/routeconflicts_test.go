@@ -30,7 +30,7 @@ func TestRouteConflictOffersACommandForEachService(t *testing.T) {
 }
 
 func TestRemedyForARouteConflictDoesNotTurnAServiceNameIntoAFlag(t *testing.T) {
-	text := routeConflictText(route.Conflict{Host: "h", Prefix: "/", HeldBy: "--yes", IsNextInLine: true})
+	text := adviseOnRouteConflict(route.Conflict{Host: "h", Prefix: "/", HeldBy: "--yes", IsNextInLine: true})
 	if want := "`rollcall route set -- h --yes`"; !strings.Contains(text, want) {
 		t.Errorf("the text is %q, want it to contain %s", text, want)
 	}

@@ -26,24 +26,24 @@ func (s *statusBuilder) checkSelfRegisteredContainers(in Input) {
 		machine := machineNameOf(c.Labels)
 		// The agent omits the tag if the labels have used up all tags.
 		name := sanitize.Clean(cmp.Or(c.Labels.Endpoint.Tags[agentproto.TagContainer], c.Labels.Endpoint.Addr.String()))
-		f := client.Finding{Service: service, Name: machine + "/" + name}
-		cause := fmt.Sprintf("container %s on machine %s: %s; register it in only one way", name, machine, describeIgnoredLabels(c))
+		f := client.Finding{Service: service, Name: machine + "/" + name, Advice: "register it in only one way"}
+		cause := fmt.Sprintf("container %s on machine %s: %s", name, machine, describeIgnoredLabels(c))
 		svc, _ := in.Snapshot.Find(c.Application.Service)
 		if c.Labels.Settings.IsInternal() && !svc.IsInternal() && !isGossipMember(c.Application) {
-			f.Text = fmt.Sprintf("%s is not internal, despite the label rollcall.internal of %s", service, cause)
+			f.Symptom = fmt.Sprintf("%s is not internal, despite the label rollcall.internal of %s", service, cause)
 			s.addProblem(finding.KindExposed, f)
 			continue
 		}
 		hasOperatorDecided := svc.Settings != nil && svc.Settings.ForwardAuth != ""
 		lacksLogin := c.Labels.Settings.RequiresLogin() && !svc.RequiresLogin() && !hasOperatorDecided
 		if lacksLogin && !isGossipMember(c.Application) {
-			f.Text = fmt.Sprintf("%s has no login, despite the label rollcall.forward-auth of %s", service, cause)
+			f.Symptom = fmt.Sprintf("%s has no login, despite the label rollcall.forward-auth of %s", service, cause)
 			s.addProblem(finding.KindUnprotected, f)
 			continue
 		}
 		notes++
 		if notes <= maxListedContainers {
-			f.Text = service + ": " + cause
+			f.Symptom = service + ": " + cause
 			s.addNote(alwaysListed, finding.KindLabel, f)
 		}
 	}

@@ -15,7 +15,7 @@ const listCertsCommand = "rollcall certs list"
 func (s *statusBuilder) checkSiteCertificates(findings []sitecerts.Finding) {
 	notes := 0
 	for _, f := range findings {
-		found := client.Finding{Name: f.Host, Text: sanitize.Clean(f.Text), Since: f.Since, Command: listCertsCommand}
+		found := client.Finding{Name: f.Host, Symptom: sanitize.Clean(f.Text), Since: f.Since, Command: listCertsCommand}
 		if f.IsProblem {
 			s.addProblem(finding.KindSiteCert, found)
 			continue
@@ -31,10 +31,10 @@ func withRenewalAdvice(f client.Finding, automatic []sitecerts.Finding, host str
 	if !isOverdue {
 		// Either the certificate is the user's own, or an Envoy has missed a renewal. The list shows the latter, but it is
 		// not the finding's command, because it fails without --auto-https.
-		f.Text += "; renew Envoy's certificate file, or run `" + listCertsCommand + "` if you use --auto-https"
+		f.Advice = joinClauses(f.Advice, "renew Envoy's certificate file, or run `"+listCertsCommand+"` if you use --auto-https")
 		return f
 	}
-	f.Text += "; its automatic renewal is overdue"
+	f.Advice = joinClauses(f.Advice, "its automatic renewal is overdue")
 	f.Command = listCertsCommand
 	f.Because = findingKey(string(finding.KindSiteCert), "", host)
 	return f

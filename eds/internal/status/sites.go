@@ -37,9 +37,9 @@ func (s *statusBuilder) checkSites(in Input) {
 func describeDownSite(in Input, site sitecheck.Report) client.Finding {
 	// The dismissal has no service, because the host may lead to another one while it is down.
 	f := dismissible(finding.KindSiteDown, client.Finding{
-		Name:  site.Host,
-		Since: site.Since,
-		Text:  fmt.Sprintf("%s has been down for %s: ", site.Host, roundDuration(in.Now.Sub(site.Since))),
+		Name:    site.Host,
+		Since:   site.Since,
+		Symptom: fmt.Sprintf("%s has been down for %s: ", site.Host, roundDuration(in.Now.Sub(site.Since))),
 	})
 	if len(site.Services) == 1 {
 		f.Service = site.Services[0]
@@ -53,10 +53,10 @@ func describeDownSite(in Input, site sitecheck.Report) client.Finding {
 	}
 	hasExpired := slices.ContainsFunc(culprits, func(a client.SiteAddress) bool { return needsRenewal(site, a) })
 	if hasExpired && !site.HasLoss {
-		f.Text += sitecheck.ReasonExpired
+		f.Symptom += sitecheck.ReasonExpired
 		return withRenewalAdvice(f, in.SiteCerts, site.Host)
 	}
-	f.Text += site.Reason
+	f.Symptom += site.Reason
 	return f
 }
 
@@ -139,14 +139,12 @@ func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, host
 	if outage.Machine != "" {
 		place += " (" + outage.Machine + ")"
 	}
-	f.Text = fmt.Sprintf("DNS sends callers of %s to %s, but %s", joinFirst(maxListedPerKind, hosts), place, outage.Reason)
+	f.Symptom = fmt.Sprintf("DNS sends callers of %s to %s, but %s", joinFirst(maxListedPerKind, hosts), place, outage.Reason)
 	switch {
 	case needsRenewal(outage.site, outage.SiteAddress):
 		f = withRenewalAdvice(f, in.SiteCerts, outage.site.Host)
 	case isDispensable(ip, hosts, in.Sites):
-		f.Text += "; no check there has ever passed, so repair it or take it out of DNS"
-	default:
-		f.Text += generalAddressAdvice
+		f.Advice = joinClauses(f.Advice, "no check there has ever passed, so repair it or take it out of DNS")
 	}
 	return f
 }
@@ -181,8 +179,8 @@ func (s *statusBuilder) checkLastHTTPSEnvoy(in Input) {
 		Name:    allSites,
 		Since:   since,
 		Command: "rollcall clients",
-		Text: fmt.Sprintf("no HTTPS Envoy is connected to serve %s; the last one left %s ago",
-			joinFirst(maxListedPerKind, hosts), roundDuration(in.Now.Sub(since))),
+		Symptom: "no HTTPS Envoy is connected to serve " + joinFirst(maxListedPerKind, hosts),
+		Advice:  fmt.Sprintf("the last one left %s ago", roundDuration(in.Now.Sub(since))),
 	}))
 }
 
@@ -216,7 +214,7 @@ func (s *statusBuilder) checkUnwatchedSites(in Input) {
 	}
 	s.addNote(alwaysListed, finding.KindNotWatched, dismissible(finding.KindNotWatched, client.Finding{
 		Since: latest,
-		Text: fmt.Sprintf("%s: not watched by the EDS server %s, because no check from there has ever passed (%s)",
+		Symptom: fmt.Sprintf("%s: not watched by the EDS server %s, because no check from there has ever passed (%s)",
 			joinFirst(maxListedPerKind, names), in.GossipAddr, strings.Join(reasons, "; ")),
 	}))
 }

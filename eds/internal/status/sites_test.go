@@ -158,7 +158,7 @@ func TestOldServerIsNotBlamedWhenTheSitesEnvoyStops(t *testing.T) {
 	site.StrayAddresses = []netip.Addr{site.Addresses[0].Address}
 	site.Addresses[1].Reason = "port 443 refuses connections"
 	site.Reason = "at 192.0.2.2, port 443 refuses connections"
-	if f := describeDownSite(Input{}, site); f.Because != "address_down 192.0.2.2" || !strings.Contains(f.Text, site.Reason) {
+	if f := describeDownSite(Input{}, site); f.Because != "address_down 192.0.2.2" || !strings.Contains(f.Symptom, site.Reason) {
 		t.Errorf("the problem is %+v", f)
 	}
 	site.Addresses = site.Addresses[:1]

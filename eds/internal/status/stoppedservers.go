@@ -35,8 +35,9 @@ func (s *statusBuilder) checkStoppedServers(in Input) {
 			Name:    m.Address.String(),
 			Since:   m.StoppedAt,
 			Because: s.causes.keyForMachineAt(m.Address.String()),
-			Text: fmt.Sprintf("EDS server %s shut down %s ago and has not returned; start rollcall-eds there",
+			Symptom: fmt.Sprintf("EDS server %s shut down %s ago and has not returned",
 				m.Address, roundDuration(in.Now.Sub(m.StoppedAt))),
+			Advice:  "start rollcall-eds there",
 			Command: "rollcall machines",
 		})
 		offerRevocation(&f, revokeCommand(in, m))

@@ -22,8 +22,9 @@ func (s *statusBuilder) checkStrandedContainers(agents []observed.AgentReport) {
 				Service: c.Service,
 				Name:    a.Name + "/" + c.Container,
 				Since:   c.Since,
-				Text: fmt.Sprintf("%s: container %s on machine %s stopped with its container engine, and its restart "+
-					"policy %q has not brought it back; start, replace or remove it", c.Service, c.Container, a.Name, c.RestartPolicy),
+				Symptom: fmt.Sprintf("%s: container %s on machine %s stopped with its container engine, and its restart "+
+					"policy %q has not brought it back", c.Service, c.Container, a.Name, c.RestartPolicy),
+				Advice: "start, replace or remove it",
 			})
 		}
 	}

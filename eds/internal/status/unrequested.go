@@ -27,13 +27,14 @@ func unrequestedNotes(local Report, reports []Report, unknown []string) (notes [
 		if asked := spelling.Nearest(name, misspellings[name]); asked != "" {
 			advice = fmt.Sprintf("an Envoy asks for %q, which does not exist, so check the spelling of both names", asked)
 		}
-		notes = append(notes, client.Seen{
+		f := client.Finding{
 			Kind:    string(finding.KindUnrequested),
 			Service: name,
 			Command: "rollcall clients",
-			Text:    name + ": in service, but no Envoy asks for it; " + advice,
-			SeenBy:  []string{local.Server.ID},
-		})
+			Symptom: name + ": in service, but no Envoy asks for it",
+			Advice:  advice,
+		}
+		notes = append(notes, client.Seen{Finding: withText(f), SeenBy: []string{local.Server.ID}})
 	}
 	return notes
 }

@@ -24,9 +24,9 @@ func (s *statusBuilder) checkUntestedRamps(in Input) {
 			Name:    r.Split.GroupName(0),
 			Since:   since.Round(time.Second),
 			Command: "rollcall hosts " + shellQuote(r.Service),
-			Text: fmt.Sprintf("%s: Envoys have reported no request to %s since counting began %s ago; "+
-				"make sure that it works before you stop the other endpoints",
+			Symptom: fmt.Sprintf("%s: Envoys have reported no request to %s since counting began %s ago",
 				r.Service, sanitize.Clean(r.Split.GroupName(0)), roundDuration(in.Now.Sub(since))),
+			Advice: "make sure that it works before you stop the other endpoints",
 		})
 	}
 }

@@ -77,10 +77,3 @@ func TestFindingSaysWhichMachineItIsAbout(t *testing.T) {
 		}
 	}
 }
-
-func TestSymptomEndsAtTheFirstSemicolonOutsideACommand(t *testing.T) {
-	f := client.Finding{Text: "`a; b` failed (x; y); " + subscribedClause + "; read its log"}
-	if annotate(&f, true); f.Symptom != "`a; b` failed (x; y)" || f.Advice != "read its log" {
-		t.Errorf("the symptom is %q, and the advice %q", f.Symptom, f.Advice)
-	}
-}

@@ -52,7 +52,7 @@ func (s *statusBuilder) checkZones(in Input) {
 				s.addNote(numSpillovers, finding.KindLeavesZone, client.Finding{
 					Service: svc.Name,
 					Name:    sanitize.Clean(zoneaware.NameOf(zone)),
-					Text:    svc.Name + ": " + sanitize.Clean(text),
+					Symptom: svc.Name + ": " + sanitize.Clean(text),
 					Command: "rollcall hosts " + shellQuote(svc.Name),
 				})
 			}
@@ -68,9 +68,9 @@ func (s *statusBuilder) checkZones(in Input) {
 			s.addNote(numEmptyZones, finding.KindNoZone, client.Finding{
 				Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 				Command: "rollcall clients",
-				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
-					"check that the clients' --region and --zone match the upstreams'",
+				Symptom: fmt.Sprintf("zone %s has no endpoints, but %s there",
 					sanitize.Clean(zoneaware.NameOf(zone)), plural.Phrase(clients[zone], "Envoy runs", "Envoys run")),
+				Advice: "check that the clients' --region and --zone match the upstreams'",
 			})
 		}
 	}
