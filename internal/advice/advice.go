@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
 )
 
-// SetByAnother is part of every warning about another operator's override. The CLI adds its own notice only if the EDS server
-// has not sent one.
+// SetByAnother is part of every warning about another operator's override. 0.10.0's CLI looks for it in the EDS server's
+// warnings, and repeats the warning if it is missing.
 const SetByAnother = "what another operator has set: "
 
 // Command is a rollcall command.

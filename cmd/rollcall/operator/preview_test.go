@@ -193,6 +193,9 @@ func TestWhoReplacesAnothersOverrideIsToldOfIt(t *testing.T) {
 		if err := root.ExecuteContext(t.Context()); err != nil || !strings.Contains(errs.String(), "this "+tt.does+"s what another operator has set: "+tt.set) || !strings.HasSuffix(out.String(), "\n"+tt.does+"d: "+tt.set+"\n") {
 			t.Errorf("%s: %v, before it %q, after it %q", tt.command, err, errs.String(), out.String())
 		}
+		if n := strings.Count(errs.String(), "what another operator has set"); n != 1 {
+			t.Errorf("%s warns %d times: %q", tt.command, n, errs.String())
+		}
 	}
 }
 
