@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/denial"
 	"github.com/rollcall-fleet/rollcall/internal/run"
 	"github.com/rollcall-fleet/rollcall/internal/trial"
 	"github.com/rollcall-fleet/rollcall/upstream"
@@ -171,15 +172,12 @@ func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration,
 	return upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
 }
 
-// unprovenReason is part of the reason that an EDS server gives if its UDP challenges are not answered.
-const unprovenReason = "has not answered this server at its gossip address"
-
 // firstProblem returns the problem to fix first, or "" if there is none.
 func firstProblem(s upstream.Status, listenErr, healthErr error) string {
 	const advice = "allow TCP and UDP to it from all members; the port is random unless you set --gossip " +
 		"(see docs/guides/open-the-firewall.md#firewall-ports)"
 	switch {
-	case strings.Contains(s.Refused, unprovenReason):
+	case denial.KindOf(s.Refused) == denial.Unanswered:
 		return fmt.Sprintf("%s: a firewall probably blocks UDP to the gossip port: %s", s.Problem(), advice)
 	case s.Problem() != "":
 		return s.Problem()

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/denial"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
@@ -20,9 +21,6 @@ const (
 	machineTrialService = "rollcall-doctor"
 	machineTrialPort    = 9
 )
-
-// unlistedServiceReason is part of the reason that an EDS server gives if it accepts only the services that have keys.
-const unlistedServiceReason = "has no key in --service-keys"
 
 // diagnoseMachine implements `rollcall doctor` without a service. It checks what all of the machine's processes depend on.
 // address is the machine's IP address, or "" for loopback.
@@ -45,7 +43,7 @@ func diagnoseMachine(c *cobra.Command, flags *programFlags, address string) erro
 		defer stop()
 		s, err := diagnoseRegistration(ctx, out, e, nil, nil)
 		switch {
-		case strings.Contains(s.Refused, unlistedServiceReason):
+		case denial.KindOf(s.Refused) == denial.Unlisted:
 			printRow(out, "", "that is expected, because every service in this fleet needs a key")
 		case err != nil && !s.Joined:
 			printRow(out, "", "check that one runs at "+strings.Join(flags.pool.Join, " or "))

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -18,7 +17,7 @@ func adviseOnCrowds(in Input) map[string]string {
 	var unanswered []*fleet.Member
 	countAt := make(map[netip.Addr]int)
 	for _, m := range in.Snapshot.Members {
-		if admit.IsUnanswered(m) && m.Liveness == fleet.Alive && in.Now.Sub(m.Since) >= admissionGracePeriod {
+		if m.IsUnanswered && in.Now.Sub(m.Since) >= admissionGracePeriod {
 			unanswered = append(unanswered, m)
 			countAt[m.Gossip.Addr()]++
 		}

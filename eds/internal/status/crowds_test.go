@@ -22,7 +22,7 @@ func TestCrowdOfUnansweredMembersGetsTheRemedyForAStorm(t *testing.T) {
 		"dozens at one address": {minCrowd, func(int, *fleet.Member) {}, true},
 		"of different services": {minCrowd, func(i int, m *fleet.Member) { m.Service = fmt.Sprint("web", i%3) }, true},
 		"fewer":                 {minCrowd - 1, func(int, *fleet.Member) {}, false},
-		"for another reason":    {minCrowd, func(_ int, m *fleet.Member) { m.Quarantine = "its service is full" }, false},
+		"for another reason":    {minCrowd, func(_ int, m *fleet.Member) { m.Quarantine, m.IsUnanswered = "its service is full", false }, false},
 		"on many machines": {minCrowd, func(i int, m *fleet.Member) {
 			m.Gossip = netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}), 7946)
 		}, false},
@@ -39,6 +39,7 @@ func TestCrowdOfUnansweredMembersGetsTheRemedyForAStorm(t *testing.T) {
 				Since: now.Add(-time.Minute), Gossip: netip.MustParseAddrPort(fmt.Sprint("10.0.0.7:", 7946+i)),
 			}
 			m.Quarantine = fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)
+			m.IsUnanswered = true
 			tt.change(i, m)
 			snap.Members = append(snap.Members, m)
 		}

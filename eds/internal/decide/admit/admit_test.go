@@ -92,6 +92,9 @@ func TestMemberMayRegisterOnlyItsOwnOrAnAllowedAddress(t *testing.T) {
 		if got := r.Members[0].Quarantine; (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: the reason is %q, want %q", c.name, got, c.want)
 		}
+		if got := r.Members[0].IsUnanswered; got != (c.cause == Unproven) {
+			t.Errorf("%s: IsUnanswered is %t", c.name, got)
+		}
 		if c.cause != "" && r.Refused[c.cause] != 1 {
 			t.Errorf("%s: the refusal counts are %v, want 1 for the cause", c.name, r.Refused)
 		}

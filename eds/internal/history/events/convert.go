@@ -3,7 +3,6 @@ package events
 import (
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -30,7 +29,7 @@ func memberEvent(change Change, m *fleet.Member) Member {
 		// An endpoint that registered over HTTP counts as dead once its renewal is overdue.
 		Late: m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
 	}
-	if admit.IsUnanswered(m) && m.Liveness == fleet.Alive {
+	if m.IsUnanswered {
 		event.Pending, event.Quarantine = true, ""
 	}
 	return event
