@@ -145,7 +145,8 @@ func describeRestore(r eds.Restored, dataDir string) string {
 	b.WriteString("Any login that was set after the backup is lost. Stop such a service until you have set its login again.\n")
 	if r.UnconfirmedPins != "" {
 		fmt.Fprintf(&b, "These services are pinned to the copy that had their data at the time of the backup: %s.\n"+
-			"If you have moved one since, stop its old copy and pin the new one again. While both run, neither gets connections.\n",
+			"They get no connections until you run `rollcall dismiss restored`. If you have moved one since, first stop its\n"+
+			"old copy and pin the new one again.\n",
 			r.UnconfirmedPins)
 	}
 	if r.HasCA {

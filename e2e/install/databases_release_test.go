@@ -100,6 +100,7 @@ func TestReleaseSecondCopyOfADatabaseGetsNoConnection(t *testing.T) {
 	f.promoteStandby()
 	f.moveOffLostMachine()
 	f.restore()
+	f.restoreOutdatedPin()
 }
 
 func newDatabaseFleet(t *testing.T) databaseFleet {
@@ -189,6 +190,7 @@ func (f databaseFleet) upgradeAndStartSecondCopy() {
 	f.web2.sh("systemctl restart rollcall-eds")
 	f.onBothMachines("systemctl restart rollcall-agent")
 	f.web1.awaitSuccess("rollcall overrides | grep 'first copy'")
+	f.web1.sh("rollcall backup --data-dir /var/lib/rollcall before-the-move.tar.gz")
 	f.web2.sh("docker compose up -d")
 	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'the second copy db@web-2 gets no connections'")
 	f.assertSessionIsOpen("upgrade")
@@ -345,4 +347,26 @@ func (f databaseFleet) restore() {
 	if rows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t")); rows != outdatedRows {
 		f.T.Errorf("the outdated copy had %s rows, and now has %s", outdatedRows, rows)
 	}
+}
+
+// restoreOutdatedPin loses the database that knows of the move, so that the pin is the backup's, and selects the outdated copy.
+// The backup has never seen the copy that has the data.
+func (f databaseFleet) restoreOutdatedPin() {
+	f.logf("restore a backup from before the move, without the current database")
+	outdatedRows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t"))
+	f.web1.sh("systemctl stop rollcall-eds; rm /var/lib/rollcall/rollcall.db")
+	f.web1.sh("rollcall restore --data-dir /var/lib/rollcall before-the-move.tar.gz; systemctl start rollcall-eds")
+	// web-2 lacks the new gossip key, so the server sees only the outdated copy at first.
+	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'the pin to db@web-1 comes from a backup'")
+	f.web1.awaitSuccess(failToAskDB)
+	f.web2.awaitSuccess("rollcall join")
+	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'running: db@web-1.*db@web-2'")
+	f.web1.awaitSuccess("rollcall dismiss restored")
+	f.web1.awaitSuccess(failToAskDB)
+	if rows := f.web1.sh(f.inContainer("db", "SELECT count(*) FROM t")); rows != outdatedRows {
+		f.T.Errorf("the outdated copy had %s rows, and now has %s", outdatedRows, rows)
+	}
+	f.web1.sh("docker compose stop")
+	f.web1.awaitSuccess(docs.CommandsStarting(f.T, databasePage, "rollcall pin db")[0])
+	f.web1.awaitSuccess(askDB + " | grep -x second")
 }

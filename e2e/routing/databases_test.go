@@ -286,10 +286,13 @@ func TestApplicationWithAnHTTPCheckIsNotTakenForADatabase(t *testing.T) {
 }
 
 // newRestoredFleet returns a fleet without a CA, whose only EDS server has the data of a backup.
-func newRestoredFleet(t *testing.T) *harness.Fleet {
+func newRestoredFleet(t *testing.T, beforeBackup ...func(*harness.Fleet)) *harness.Fleet {
 	h := harness.New(t)
 	dataDir, archive := t.TempDir(), filepath.Join(t.TempDir(), "backup.tar.gz")
 	server := h.AddEDS("--data-dir", dataDir)
+	for _, prepare := range beforeBackup {
+		prepare(h)
+	}
 	if code, output := harness.Rollcall(t, "backup", "--data-dir", dataDir, archive); code != 0 {
 		t.Fatal(output)
 	}
@@ -320,4 +323,28 @@ func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) 
 	h.Rollcall("dismiss", "restored")
 	h.AwaitServedCount("db", 1)
 	h.AwaitOutput(0, []string{"all is well"}, "status")
+}
+
+func TestPinOfABackupIsServedOnceAnOperatorConfirmsIt(t *testing.T) {
+	harness.Parallel(t)
+	var addr string
+	h := newRestoredFleet(t, func(h *harness.Fleet) {
+		addr = localfleet.LoopbackAddr(h.AddUnregisteredApp().Port)
+		for _, service := range []string{"db", "legacy-db"} {
+			h.AwaitOutput(0, nil, "set", service, "--protocol", "tcp", "--ahead")
+			h.AwaitOutput(0, nil, "pin", service, addr)
+			h.AwaitOutput(0, []string{"call it at " + calls.AddressOf(service).String()}, "services")
+		}
+		h.AwaitOutput(0, nil, "set", "later", "--protocol", "tcp", "--ahead") // Its address shows that both pins are recorded.
+		h.AwaitOutput(0, nil, "pin", "later", addr)
+		h.AwaitOutput(0, []string{"call it at " + calls.AddressOf("later").String()}, "services")
+	})
+	h.AwaitOutput(exitProblem, []string{"rollcall dismiss restored"}, "status")
+	h.AwaitOutput(0, []string{"comes from a backup"}, "hosts", "legacy-db")
+	h.AwaitServedCount("db", 0)
+	h.AwaitOutput(0, nil, "pin", "db", addr)
+	h.AwaitServedCount("db", 1)
+	h.AwaitServedCount("legacy-db", 0)
+	h.Rollcall("dismiss", "restored")
+	h.AwaitServedCount("legacy-db", 1)
 }

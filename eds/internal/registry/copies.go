@@ -23,7 +23,7 @@ type SingleCopy struct {
 	Pin CopyPin // Zero if no copy is pinned, so that none is served.
 	// The EDS servers have recorded the pin as the choice of a copy. That copy alone declares the service's protocol.
 	IsSettled bool
-	// The pin comes from a backup and another copy is running, so either may have the data. Neither is served.
+	// The pin comes from a backup, and may have been moved since to a copy that is not known yet. No copy is served.
 	IsInDoubt bool
 }
 
@@ -100,10 +100,7 @@ func (svc *serviceCandidates) findCopyRule(entries []override.Endpoint) copyRule
 		list.Endpoints = entries
 	}
 	rule := copyRule{isSingle: true, protocol: svc.protocol(), Pin: CopyPinOf(list, svc.tcp)}
-	isUnconfirmed := svc.tcp != nil && svc.list != nil && svc.tcp.UnconfirmedPin == list.Stamp.String()
-	rule.IsInDoubt = isUnconfirmed && slices.ContainsFunc(svc.ranked, func(cand rankedCandidate) bool {
-		return cand.base.isRunningCopy() && !rule.Pin.Selects(cand.base)
-	})
+	rule.IsInDoubt = svc.tcp != nil && svc.list != nil && svc.tcp.UnconfirmedPin == list.Stamp.String()
 	wasPinned := svc.tcp != nil && svc.tcp.Choice == override.CopyPinned
 	rule.IsSettled = list.IsAutomaticPin() || (wasPinned && rule.Pin.IsSet() && !list.IsTemporary())
 	switch {
@@ -248,6 +245,11 @@ func (s *Service) PinnedAgent() string {
 		}
 	}
 	return ""
+}
+
+// HasOtherCopy reports whether a copy is running that the pin of a service with a SingleCopy does not select.
+func (s *Service) HasOtherCopy() bool {
+	return slices.ContainsFunc(s.RunningCopies(), func(ep *Endpoint) bool { return !s.SingleCopy.Pin.Selects(ep) })
 }
 
 // RunningCopies returns the registered endpoints whose process is neither known to have stopped nor on a lost machine.

@@ -146,8 +146,8 @@ func (f *FirstCopies) record(services []tcpService, isFrozen bool, now time.Time
 	records := make([]override.TCPService, len(services))
 	for i, svc := range services {
 		records[i] = nextRecord(svc, now)
-		isInDoubt := svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt
-		if !isFrozen && !isInDoubt { // An operator has reviewed the restore, and no other copy contradicts it.
+		isDisputed := svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt && svc.HasOtherCopy()
+		if !isFrozen && !isDisputed { // An operator has reviewed the restore, and no other copy contradicts it.
 			records[i].UnconfirmedPin = ""
 		}
 	}

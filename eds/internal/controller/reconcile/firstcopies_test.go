@@ -395,15 +395,18 @@ func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {
 	second := wiped.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	wiped.run(second)
 	backup.restoreOver(wiped)
+	backup.isDismissed = true
 	backup.run(first)
 	backup.assertServed(first)
 }
 
-func TestPinThatOnlyABackupHasServesNoCopyWhileAnotherRuns(t *testing.T) {
+func TestPinThatOnlyABackupHasServesNoCopyUntilADismissalFindsNoOther(t *testing.T) {
 	r := newCopiesRig(t)
 	first := r.pinFirst()
 	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	r.restoreOver(newCopiesRig(t))
+	r.run(first) // The other copy's machine has yet to reconnect.
+	r.assertServed()
 	r.run(first, second)
 	r.assertServed()
 	r.isDismissed = true // That does not say which copy has the data.
