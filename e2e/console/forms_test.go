@@ -25,11 +25,23 @@ func TestDialogsOpenWithCurrentValuesAndKeepWhatWasTyped(t *testing.T) {
 	c.Click("", "Save")
 	awaitMistake(c, "request-timeout", `request-timeout "abc" is not valid`)
 	must.NoError(t, c.Page.Do(chromedp.MouseClickXY(5, 5)))
+	c.AnswerConfirmations(false)
+	for range 3 { // A browser treats the second Esc in a row differently.
+		must.NoError(t, c.Page.Do(chromedp.KeyEvent(kb.Escape)))
+		c.AwaitConfirmation("Discard what you have entered?")
+	}
+	c.Until("!void (location.hash = '#/routes')") // This is what the browser's back button does.
+	c.Until("document.querySelector('h1')?.textContent === 'Routes'")
 	awaitValue(c, "request-timeout", "abc")
+	c.Until("!dispatchEvent(new Event('beforeunload', { cancelable: true }))")
+	c.Until("!void (location.hash = '#/services/myservice')")
 	c.Fill("request-timeout", "")
 	c.Click("", "Save")
 	c.AwaitText("There is nothing to change")
-	closeDialog(c)
+	c.AnswerConfirmations(true)
+	must.NoError(t, c.Page.Do(chromedp.KeyEvent(kb.Escape)))
+	c.Until("!document.querySelector('dialog')")
+	c.AnswerConfirmations(false)
 
 	c.Until("!void [...document.querySelectorAll('td button')][0].focus()")
 	must.NoError(t, c.Page.Do(chromedp.KeyEvent(kb.Enter)))

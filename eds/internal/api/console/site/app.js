@@ -24,6 +24,7 @@ const app = {
   ask,
   need,
   open: (dialog) => ((app.dialog = dialog), app.opened++, draw()),
+  hasInput: () => Boolean(app.dialog?.hasInput?.()), // that would be lost with the dialog
   outdated,
   close: () => ((app.dialog = null), draw()),
   draw,
@@ -181,12 +182,13 @@ addEventListener('hashchange', () => {
   app.route = is
   if (was !== is.path.join('/')) { // what is chosen on a screen closes no dialog that was opened since
     answers.clear() // another screen reads what it shows
-    app.dialog = null
+    if (!app.hasInput()) app.dialog = null // a swipe back is easily made by accident
     scrollTo(0, 0)
   }
   app.problem = ''
   draw()
 })
+addEventListener('beforeunload', (e) => app.hasInput() && e.preventDefault())
 addEventListener('scroll', draw, { passive: true })
 addEventListener('resize', draw, { passive: true })
 document.addEventListener('visibilitychange', draw)

@@ -1,14 +1,24 @@
 import { h } from '../lib/dom.js'
 
 // dialog stands before the screen until it is closed. The browser keeps the focus in it. A click outside does not close it,
-// because that would lose its input.
+// because that would lose its input, and Esc asks first if there is any.
 export function dialog(app, title, ...content) {
   const own = app.dialog // another one may be open by the time that the browser says that this one was closed
-  return h('dialog', { key: 'dialog' + app.opened, 'aria-label': title, ref: show, onclose: () => app.dialog === own && app.close(), onclick: ignoreDoubleClick },
+  const onclose = () => app.dialog === own && app.close()
+  const oncancel = (e) => app.hasInput() && !confirm('Discard what you have entered?') && e.preventDefault()
+  return h('dialog', { key: 'dialog' + app.opened, 'aria-label': title, ref: show, onclose, oncancel, onclick: ignoreDoubleClick },
     h('div', { class: 'sheet' },
       h('header', {}, h('h2', {}, title), h('button', { class: 'quiet', 'aria-label': 'Close', onclick: close }, '✕')),
       content))
 }
+
+// Left to itself, the browser closes a dialog at the second Esc in a row, and does not let the page refuse.
+addEventListener('keydown', (e) => {
+  const open = document.querySelector('dialog[open]')
+  if (!open || e.key !== 'Escape' || e.isComposing) return
+  e.preventDefault()
+  if (open.dispatchEvent(new Event('cancel', { cancelable: true }))) open.close()
+})
 
 // closeButton ends a dialog that shows a result.
 export const closeButton = () => h('div', { class: 'buttons' }, h('button', { class: 'primary', autofocus: true, ref: focus, onclick: close }, 'Close'))
