@@ -1,6 +1,8 @@
 package console
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"syscall"
 	"testing"
@@ -30,10 +32,23 @@ func TestGuardIsReleasedAtBothServersAndEachEventHasItsOwnAuthor(t *testing.T) {
 	for _, u := range frozen {
 		must.NoError(t, u.Signal(syscall.SIGSTOP))
 	}
-	for i := range p.Servers {
-		p.AwaitCommandAt(i, 5, "status", "the guard has kept 2 of 3")
+	for _, server := range p.At { // The status cannot tell, because it combines the findings of both servers.
+		api := localfleet.NewAPI(server.HTTP)
+		p.Eventually("the guard at "+server.HTTP, func(ctx context.Context) error {
+			var guard struct{ Hosts []string }
+			err := api.Get(ctx, "/guards/myservice", &guard)
+			if err == nil && len(guard.Hosts) != len(frozen) {
+				err = fmt.Errorf("it keeps %v", guard.Hosts)
+			}
+			return err
+		})
 	}
-	c.Visit("#/services/myservice")
+	p.AwaitCommandAt(0, 5, "status", "the guard has kept 2 of 3")
+	for _, screen := range []string{"#/", "#/activity", "#/services/myservice"} {
+		c.Visit(screen)
+		c.AwaitText("(see the manual)")
+		c.Until(`document.querySelector('main a[href^="https://"][href$="/docs/alerts.md#rollcallguardactive"]')`)
+	}
 	c.Click("", "Release the guard")
 	c.AwaitText("At the EDS server " + p.At[1].Gossip + ": 2 of 3 endpoints will be taken out of service")
 	c.Click("", "Release")

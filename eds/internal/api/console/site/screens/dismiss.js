@@ -2,6 +2,7 @@
 
 import { get } from '../lib/api.js'
 import { h } from '../lib/dom.js'
+import { richText } from '../lib/richtext.js'
 import { idOf } from '../lib/verdict.js'
 import { age } from '../lib/words.js'
 import { may } from './actions.js'
@@ -36,7 +37,7 @@ export function dismiss(app, finding, subject) {
     title: () => 'Dismiss this finding',
     does: () => 'Dismiss',
     fields: (editor) => [
-      h('p', { class: 'preview' }, finding.text),
+      h('p', { class: 'preview' }, richText(finding.text)),
       finding.can_last && checkbox(editor, 'lasting', 'This is normal here, so keep it dismissed if it recurs'),
     ],
     expected: () => h('p', {}, 'All EDS servers will stop reporting this and stop waiting for it, so check first that it has been dealt with. ',

@@ -1,6 +1,7 @@
 // Problems and notes, each with what an operator can do about it.
 
 import { h } from '../lib/dom.js'
+import { richText } from '../lib/richtext.js'
 import { link } from '../lib/route.js'
 import { linkToExplanation } from '../lib/subjects.js'
 import { causesOf, explained, idOf } from '../lib/verdict.js'
@@ -29,7 +30,7 @@ function problemCard(app, problem, effects) {
   const { text, symptom = text } = problem
   const commands = [problem.command, problem.then].filter(Boolean)
   return h('li', { key: idOf(problem), class: 'trouble' },
-    h('p', {}, h('b', {}, withCode(symptom)), withCode(text.slice(symptom.length)), witnesses(app.state.status, problem)),
+    h('p', {}, h('b', {}, richText(symptom)), richText(text.slice(symptom.length)), witnesses(app.state.status, problem)),
     commands.length > 0 &&
       h('p', { class: 'commands' }, commands.map((command, i) => [i > 0 ? ' then ' : 'Run ', h('code', {}, command)])),
     effects.length > 0 && h('details', {},
@@ -43,14 +44,8 @@ function problemCard(app, problem, effects) {
  * @param {Finding} finding
  */
 function findingLine(app, finding) {
-  return h('li', {}, withCode(finding.text), ' ', viewButton(app, finding), ' ', dismissButton(app, finding))
+  return h('li', {}, richText(finding.text), ' ', viewButton(app, finding), ' ', dismissButton(app, finding))
 }
-
-/**
- * withCode shows the commands that a text has in backticks as code.
- * @param {string} text
- */
-const withCode = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 1 ? h('code', {}, part) : part))
 
 /**
  * witnesses says which EDS servers report a problem, unless all of them do.

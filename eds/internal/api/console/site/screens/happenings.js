@@ -1,6 +1,7 @@
 // A list of deploys, reboots, overrides and problems along a vertical line.
 
 import { h } from '../lib/dom.js'
+import { richText } from '../lib/richtext.js'
 import { link } from '../lib/route.js'
 import { age, moment } from '../lib/words.js'
 import { withCommas } from './blocks.js'
@@ -43,7 +44,7 @@ export function happeningList(list, now) {
     happeningIcon(happening),
     h('span', { class: `happening-label ${happening.kind ?? ''}` }, happening.label),
     h('div', {},
-      h('p', {}, subjectLink(happening), ' ', happening.title),
+      h('p', {}, subjectLink(happening), ' ', happening.label === 'Problem' ? richText(happening.title) : happening.title),
       h('p', { class: 'quiet' }, happening.detail, affectedLinks(happening))))))
 }
 
