@@ -28,4 +28,13 @@ type Callers struct {
 	// completed a response.
 	MedianMillis float64 `json:"median_ms,omitzero"`
 	P95Millis    float64 `json:"p95_ms,omitzero"`
+
+	// Partial is set if the server lacks reports for a part of the minute, because it has just started or was paused.
+	Partial *RequestSample `json:"partial,omitempty"`
+}
+
+// RequestSample counts the requests in the latest period for which a server has all reports.
+type RequestSample struct {
+	Requests uint64 `json:"requests"`
+	Seconds  int    `json:"seconds"` // Zero if there is no such period yet.
 }

@@ -15,7 +15,7 @@ type Overview struct {
 	LastMinute    *Callers        `json:"last_minute,omitempty"`    // For all services. Nil if no request was reported.
 	StoppedEnvoys []ReportedEnvoy `json:"stopped_envoys,omitempty"` // As in FollowerList.
 
-	// Gaps lists the indexes of the data points without reliable request counts, because this server was paused.
+	// Gaps lists the indexes of the data points without reliable request counts, because this server was paused or starting.
 	Gaps []int `json:"gaps,omitempty"`
 	// ReportsSince is when this server started, or resumed after a pause. For a minute afterwards, LastMinute is partial.
 	ReportsSince time.Time `json:"reports_since,omitzero"`

@@ -21,6 +21,7 @@ func TestOverviewShowsWhatCallersGotAndThenTheStoppedEnvoy(t *testing.T) {
 	h.AwaitUpstreams(app)
 	c := webconsole.Open(h)
 	c.AwaitText("Errors 0% No request failed")
+	c.Until(`/Requests (– Not measured yet|[\d.]+ per second \d+ in the last \d0 seconds)/.test(says(document.body))`)
 	c.AwaitText("ms Median")
 	c.AwaitText("Requests/s Errors Latency p95")
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -19,7 +20,9 @@ func TestReleaseConsoleMarksWhatItsServerDoesNotKnow(t *testing.T) {
 	p.AddEnvoy(envoy.DeltaADS, "--node-id", "edge-1", "--server", p.At[0].HTTP)
 	p.AddNamedEnvoyAt(1, "edge-2")
 	p.AwaitUpstreams(p.AddUpstream())
-	p.StartLoad()
+	caller := testfleet.NewClient(p.Addresses.Listener, true)
+	t.Cleanup(caller.Close)
+	localfleet.StartLoad(harness.ContextFor(t, 5*time.Minute), caller, 10)
 	c := webconsole.Open(p.Fleet)
 	c.Visit("#/services/myservice?tab=topology")
 	c.Until("/edge-1[^]*edge-2/.test(document.querySelector('.topology')?.textContent)")
@@ -27,9 +30,14 @@ func TestReleaseConsoleMarksWhatItsServerDoesNotKnow(t *testing.T) {
 
 	const runsOfRequests = "document.querySelector('[data-chart=Requests] .trace-line')?.getAttribute('d').split('M').length - 1"
 	c.Until(runsOfRequests + " === 1")
+	// A whole minute would dilute the rate to 2 or 3, and the reports that the pause holds up would multiply it.
+	const hasTrueRate = `/Requests ([6-9]|1[0-3])(\.\d+)? per second \d+ in the last [12]0 seconds/.test(says(document.body))`
+	c.Until(hasTrueRate)
 	must.NoError(t, p.Servers[0].Signal(syscall.SIGSTOP))
 	time.Sleep(25 * time.Second) // A pause must last for more than one and a half points to leave a gap.
 	must.NoError(t, p.Servers[0].Signal(syscall.SIGCONT))
+	c.AwaitText("Requests – Not measured yet")
+	c.Until(hasTrueRate)
 	c.Until(runsOfRequests + " === 2")
 	c.AwaitText("this EDS server has received reports for only")
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -52,7 +53,11 @@ func TestEachServerCountsWhatCallersGotOnce(t *testing.T) {
 		awaitCallers(p.Fleet, server, "refusing", hasCounts(4, 4, 0))
 		awaitCallers(p.Fleet, server, "slow", func(c client.Callers) bool { return c.MedianMillis > 250 && c.P95Millis < 5000 })
 	}
-	p.AwaitWords(p.Service+" merge 1 of 1 2 30 6 4 ", "services")
+	// The rate depends on how long the server has been running.
+	row := regexp.MustCompile(p.Service + ` +merge +1 of 1 +2 +(30|~\d+|-) +6 +4 `)
+	if out := p.AwaitWords(" 6 4 ", "services"); !row.MatchString(out) {
+		t.Errorf("the services are:\n%s", out)
+	}
 	p.AwaitWords("cache merge 1 of 1 1 - - - - -", "services")
 
 	// The WebSocket keeps the old generation running and reporting alongside the new one.

@@ -22,9 +22,20 @@ func callerCells(c *client.Callers) []string {
 		return []string{"-", "-", "-", "-", "-"}
 	}
 	return []string{
-		fmt.Sprint(c.Requests), fmt.Sprint(c.ServerErrors), fmt.Sprint(c.Unanswered),
+		requestsPerMinute(c), fmt.Sprint(c.ServerErrors), fmt.Sprint(c.Unanswered),
 		estimatedLatency(c.MedianMillis), estimatedLatency(c.P95Millis),
 	}
+}
+
+// requestsPerMinute extrapolates from the time for which the EDS server has reports.
+func requestsPerMinute(c *client.Callers) string {
+	switch {
+	case c.Partial == nil:
+		return fmt.Sprint(c.Requests)
+	case c.Partial.Seconds <= 0:
+		return "-"
+	}
+	return fmt.Sprintf("~%.0f", float64(c.Partial.Requests)*60/float64(c.Partial.Seconds))
 }
 
 func estimatedLatency(millis float64) string {

@@ -56,7 +56,7 @@ func (a *apiHandler) overview(
 	v.Gaps, v.ReportsSince = a.TimeSeries.Gaps(points)
 	v.ReportsSince = v.ReportsSince.UTC().Truncate(time.Second)
 	if a.FleetClients != nil {
-		v.LastMinute = a.FleetClients.AllCallers()
+		v.LastMinute = a.withCoverage("", a.FleetClients.AllCallers())
 		v.StoppedEnvoys = a.FleetClients.EnvoyReports().ListStopped(now)
 		for _, report := range a.FleetClients.EnvoyReports().List(now) {
 			if report.Running {
@@ -79,7 +79,7 @@ func (a *apiHandler) overview(
 			Set:      truncateSummaries(summaries[s.Name]),
 		}
 		if a.FleetClients != nil {
-			row.LastMinute = a.FleetClients.Callers(s.Name)
+			row.LastMinute = a.withCoverage(s.Name, a.FleetClients.Callers(s.Name))
 		}
 		// row.Each is the number of requests per second in the latest interval, and row.Failed is the fraction of them
 		// that failed.
@@ -100,6 +100,15 @@ func (a *apiHandler) overview(
 		v.Services[i] = row
 	}
 	return v
+}
+
+// withCoverage marks the figures of a service, or of all services if the name is empty, if they cover less than a minute.
+// callers may be nil.
+func (a *apiHandler) withCoverage(service string, callers *client.Callers) *client.Callers {
+	if callers != nil {
+		callers.Partial = a.TimeSeries.RequestsSinceGap(service)
+	}
+	return callers
 }
 
 func viewCallerSeries(points []timeseries.CallerPoint) *client.CallerSeries {

@@ -110,7 +110,9 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 	defer store.mu.Unlock()
 	var was []registry.Service
 	first := store.snap == nil
-	if !first {
+	if first {
+		store.coverage.since = now
+	} else {
 		was = store.snap.Services
 	}
 	store.snap = snap
@@ -190,7 +192,7 @@ func (store *Store) closePoint(
 		series.closePoints(store.lastIndex, points)
 	}
 	store.saveOutages(now)
-	store.coverage.addPoints(store.lastIndex, points, now)
+	store.coverage.addPoints(store.lastIndex, points, began, now)
 	store.lastIndex, store.localPoints, store.knownPoints = (store.lastIndex+points)%Points,
 		min(store.localPoints+points, Points), min(store.knownPoints+points, Points)
 	return store.backfillSource(replies)

@@ -13,7 +13,7 @@ export function coverageNote({ state: { status }, now }, overview) {
   const lost = new Set([...status.servers.filter(({ reached }) => !reached), ...(status.unheard ?? [])].map(({ address }) => address))
   const hasFigures = Boolean(callers) || services.some(({ done }) => done)
   const reasons = [
-    callers && since && now - Date.parse(since) < 60_000 && `this EDS server has received reports for only ${age(now, since)}`,
+    callers?.partial && since && `this EDS server has received reports for only ${age(now, since)}`,
     callers && reporting < status.clients.connected && `${reporting} of ${count(status.clients.connected, 'Envoy')} report their callers to this EDS server`,
     hasFigures && lost.size > 0 && `there is no response from the EDS server ${[...lost].join(', ')}`,
   ].filter(Boolean)

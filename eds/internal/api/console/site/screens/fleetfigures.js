@@ -8,7 +8,7 @@ import { link } from '../lib/route.js'
 import { count, figure } from '../lib/words.js'
 import { countFigure, figures, proportions } from './blocks.js'
 import { requestChart, requestSpan, seriesOf } from './chart.js'
-import { errorShare, latencyParts, notableShare } from './traffic.js'
+import { errorShare, latencyParts, notableShare, requestFigure } from './traffic.js'
 
 /** @typedef {import('../lib/types.js').App} App */
 /** @typedef {import('../lib/types.js').Callers} Callers */
@@ -66,13 +66,7 @@ function callerFigures(app, status, fleet, callers) {
   const errors = sumSeries(fleet.services.flatMap(({ name, callers: series, last_minute: own }) =>
     [series?.server_errors, isHanging(status, name, own) ? series?.unanswered : undefined]))
   return [
-    {
-      label: 'Requests',
-      value: figure(callers.requests / 60),
-      unit: 'per second',
-      detail: `${callers.requests.toLocaleString('en')} in the last minute`,
-      chart: trend(app, fleet, { done, failures: errors }),
-    },
+    { ...requestFigure(callers), chart: trend(app, fleet, { done, failures: errors }) },
     {
       label: 'Errors',
       value: errorShare(share),

@@ -92,7 +92,7 @@ function callerCharts(series, sampling) {
   ]
 }
 
-/** @typedef {(Required<import('../lib/types.js').Callers> | undefined)[]} CallerPoints */
+/** @typedef {(Required<Omit<import('../lib/types.js').Callers, 'partial'>> | undefined)[]} CallerPoints */
 
 /** @type {(points: CallerPoints) => Chart} */
 function errorChart(points) {

@@ -8,7 +8,7 @@ import { tally } from '../lib/state.js'
 import { byName, count, figure, percent } from '../lib/words.js'
 import { badge, card, figures, withCommas } from './blocks.js'
 import { bar } from './services.js'
-import { latencyParts } from './traffic.js'
+import { latencyParts, requestFigure } from './traffic.js'
 
 /** @typedef {import('../lib/types.js').App} App */
 /** @typedef {import('../lib/types.js').Callers} Callers */
@@ -31,7 +31,7 @@ export function serviceFigures(service) {
 
 /** @type {(callers: Callers) => (Figure | false)[]} */
 function callerFigures(callers) {
-  const { requests, server_errors: errors, p95_ms: p95 = 0, median_ms: median = 0 } = callers
+  const { server_errors: errors, p95_ms: p95 = 0, median_ms: median = 0 } = callers
   const availability = availabilityOf(callers) ?? 1
   const waiting = leftWaiting(callers)
   const failures = [errors > 0 && `${count(errors, 'request')} got a 5xx`, waiting > 0 && `${count(waiting, 'request')} got no answer`]
@@ -43,7 +43,7 @@ function callerFigures(callers) {
       kind: kindOfAvailability(availability),
       detail: failures.filter(Boolean).join(', ') || describeNoFailures(callers),
     },
-    { label: 'Requests', value: figure(requests / 60), unit: 'per second', detail: `${requests.toLocaleString('en')} in the last minute` },
+    requestFigure(callers),
     p95 > 0 && { label: 'Latency p95', value: latency, unit, detail: `Median ${latencyParts(median).join(' ')}` },
   ]
 }

@@ -103,8 +103,9 @@ function listHeading(title, path, rows, shown) {
  */
 function serviceRows(status, fleet) {
   const rows = fleet.services.map((service) => {
+    const isInGap = fleet.gaps?.includes((service.done?.length ?? 0) - 1) // per_s is the rate of the latest data point.
     const unproven = service.zones.reduce((sum, zone) => sum + (zone.unproven ?? 0), 0)
-    const attempts = { perSecond: service.per_s ?? 0, failed: service.failed ?? 0 }
+    const attempts = { perSecond: service.per_s ?? 0, isInGap, failed: service.failed ?? 0 }
     return {
       ...service,
       unproven,

@@ -7,7 +7,7 @@ import { figure, percent } from '../lib/words.js'
 /** @typedef {import('../lib/types.js').Callers} Callers */
 /**
  * @typedef {object} Traffic
- * @property {number} perSecond
+ * @property {number} [perSecond] - absent while the EDS server cannot tell
  * @property {number} failed - the share of requests or of attempts that failed
  * @property {boolean} countsAttempts - the figures come from load reports, which count each retry
  * @property {number} [p95] - in milliseconds
@@ -19,17 +19,38 @@ import { figure, percent } from '../lib/words.js'
  * @param {import('../lib/types.js').Status | null} status
  * @param {string} service
  * @param {Callers | undefined} callers
- * @param {{ perSecond: number, failed: number }} attempts
+ * @param {{ perSecond: number, failed: number, isInGap?: boolean }} attempts
  * @returns {Traffic | undefined}
  */
-export function trafficOf(status, service, callers, attempts) {
-  if (!callers) return attempts.perSecond > 0 ? { ...attempts, countsAttempts: true } : undefined
+export function trafficOf(status, service, callers, { perSecond, failed, isInGap }) {
+  if (!callers) return perSecond > 0 ? { perSecond: isInGap ? undefined : perSecond, failed, countsAttempts: true } : undefined
   return {
-    perSecond: callers.requests / 60,
+    perSecond: requestRate(callers),
     failed: failedRequests(status, service, callers) / callers.requests,
     countsAttempts: false,
     p95: callers.p95_ms,
   }
+}
+
+/**
+ * requestRate returns the requests per second in the time for which the EDS server has reports, or undefined if it has none.
+ * @param {Callers} callers
+ */
+function requestRate(callers) {
+  const { requests, seconds } = callers.partial ?? { requests: callers.requests, seconds: 60 }
+  return seconds > 0 ? requests / seconds : undefined
+}
+
+/**
+ * @param {Callers} callers
+ * @returns {import('./blocks.js').Figure}
+ */
+export function requestFigure(callers) {
+  const rate = requestRate(callers)
+  if (rate === undefined) return { label: 'Requests', value: '–', detail: 'Not measured yet' }
+  const { requests } = callers.partial ?? callers
+  const period = callers.partial ? `${callers.partial.seconds} seconds` : 'minute'
+  return { label: 'Requests', value: figure(rate), unit: 'per second', detail: `${requests.toLocaleString('en')} in the last ${period}` }
 }
 
 /**
@@ -59,7 +80,7 @@ export function trafficColumns(rows) {
   const hasCallers = rows.some(({ traffic }) => traffic && !traffic.countsAttempts)
   /** @type {import('../lib/types.js').Column<Row>[]} */
   const columns = [
-    ['Requests/s', ({ traffic }) => (traffic ? figure(traffic.perSecond) : noFigure), 'wide number'],
+    ['Requests/s', ({ traffic }) => (traffic?.perSecond === undefined ? noFigure : figure(traffic.perSecond)), 'wide number'],
     [hasCallers ? 'Errors' : 'Failed attempts', (row) => errorCell(row, hasCallers), 'number'],
   ]
   if (hasCallers) {
