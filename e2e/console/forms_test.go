@@ -196,6 +196,11 @@ func TestConsoleFollowsTheGuideToReleases(t *testing.T) {
 	c.Submit("Next step")
 	h.AwaitUpstreams(fixed)
 
+	c.Visit("#/activity")
+	c.AwaitText("Stop myservice " + localfleet.LoopbackAddr(bad.Port) + " stopped")
+	c.AwaitText("Deploy myservice got version 3")
+
+	c.Visit("#/services/myservice")
 	must.NoError(t, old.Stop(harness.Context(t)))
 	c.Click("", "Roll back")
 	c.AwaitText("No endpoints will remain, so every request to this service will fail")

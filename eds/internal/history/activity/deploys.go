@@ -195,6 +195,9 @@ func chooseSuccessor(old *run, candidates []*run, isAllowed func(old, r *run) bo
 		if !r.came.After(old.came) || !outlivesOld || !isAllowed(old, r) {
 			continue
 		}
+		if old.isRolledBack && r.version != old.version {
+			continue // The service had already left that version, so its stop is an event of its own.
+		}
 		// What a reboot brings back replaces nothing, unless it comes back in another version.
 		isRebooted := old.wentInReboot || r.cameInReboot
 		switch {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/history/activity"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
@@ -54,5 +55,19 @@ func TestReplacedCanaryNamesTheVersionThatKeptRunning(t *testing.T) {
 	deploys := activity.Find(entries, &registry.Snapshot{}, nil).Deploys
 	if len(deploys) != 1 || !slices.Equal(deploys[0].Alongside, []string{"1"}) {
 		t.Errorf("the deploys are %+v", deploys)
+	}
+}
+
+func TestStopOfARolledBackCanaryIsNoPartOfADeploy(t *testing.T) {
+	entries := entriesOf(t, process{"pay", "1", 1, "0 healthy"},
+		process{"pay", "2", 1, "1000 healthy 1050 healthy 1200 left"}, process{"pay", "3", 1, "1100 healthy"})
+	const losesShare = 2
+	entries[losesShare].CauseCode = client.CauseNoShare
+	entries = slices.Insert(entries, losesShare, client.StateChange{At: second(1050), Kind: "ramp", Service: "pay", State: "rolled back"})
+
+	found := activity.Find(entries, &registry.Snapshot{}, nil)
+	assertActivity(t, found, "deploy pay 1100-1100: 0 [1 2]>3", "deploy pay 1000-1000: 0 [1]>2")
+	if c := found.Endpoints[0]; c.Change != "stopped" || !c.At.Equal(second(1200)) {
+		t.Errorf("the last change is %+v", c)
 	}
 }

@@ -33,6 +33,9 @@ type run struct {
 
 	crashed bool // Its ports refused connections, or its process exited, before it was known to be stopping.
 
+	hasNoShare   bool // A split gives it no requests.
+	isRolledBack bool // It has had no share since a ramp was rolled back.
+
 	endCause string
 	// The entries at which the process began to fail its checks or requests, and recovered, in turn.
 	troubles []client.StateChange
@@ -59,6 +62,9 @@ func runsOf(entries []client.StateChange) []*run {
 	var runs []*run
 	latest := make(map[processKey]*run)
 	for _, e := range slices.Backward(entries) {
+		if e.Kind == history.KindRamp && e.State == history.RolledBack {
+			markRolledBack(runs, e.Service)
+		}
 		if e.Kind != history.KindEndpoint || e.ID == "" {
 			continue
 		}
@@ -89,9 +95,20 @@ func runsOf(entries []client.StateChange) []*run {
 			r.end(e)
 		}
 		r.trackTrouble(e)
+		r.hasNoShare = e.CauseCode == client.CauseNoShare
+		r.isRolledBack = r.isRolledBack && !e.Served
 	}
 	slices.SortStableFunc(runs, func(a, b *run) int { return a.came.Compare(b.came) })
 	return runs
+}
+
+// markRolledBack marks the runs that a rollback has left without requests. Their entries precede that of the ramp.
+func markRolledBack(runs []*run, service string) {
+	for _, r := range runs {
+		if r.service == service && r.hasNoShare && !r.hasEnded() {
+			r.isRolledBack = true
+		}
+	}
 }
 
 // unrecordedRuns returns a run for each healthy endpoint of a service that is not among the recorded runs, because its
