@@ -12,15 +12,16 @@ import (
 // responding server.
 type StateChange struct {
 	At       time.Time      `json:"at"`
-	Service  string         `json:"service,omitempty"` // Empty for an Envoy, and for a guard that covers all services.
+	Service  string         `json:"service,omitempty"` // Empty for an Envoy or a server, and for a guard that covers all services.
 	Host     netip.AddrPort `json:"host,omitzero"`     // Set only for an endpoint.
 	ID       string         `json:"id,omitempty"`      // The process id. Empty for a manually listed host.
-	Kind     string         `json:"kind"`              // One of endpoint, service, guard, ramp or envoy.
+	Kind     string         `json:"kind"`              // One of endpoint, service, guard, ramp, envoy or server.
 	State    string         `json:"state"`             // The state after the change.
 	Served   bool           `json:"served"`
 	Cause    string         `json:"cause"`
 	Exposure *Exposure      `json:"exposure,omitempty"` // Set for a host that was removed.
 	Envoy    string         `json:"envoy,omitempty"`    // Set only for an Envoy, as in edge@10.0.0.7:443.
+	Server   string         `json:"server,omitempty"`   // Set only for another EDS server: its gossip address.
 
 	// These fields are set only for an endpoint. Entries that were stored before 0.5.0 may lack them.
 	CauseCode string `json:"cause_code,omitempty"` // See [CauseState].

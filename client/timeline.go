@@ -15,6 +15,8 @@ type Timeline struct {
 
 	// Envoys has the history's entries about Envoys, whose failures affect all services. Newest first, and at most 300.
 	Envoys []StateChange `json:"envoys,omitempty"`
+	// Servers has the history's entries about the other EDS servers. Newest first, and at most 300.
+	Servers []StateChange `json:"servers,omitempty"`
 
 	Deploys []Deploy `json:"deploys,omitzero"` // Newest first, and at most 300.
 	Reboots []Reboot `json:"reboots,omitzero"` // Newest first, and at most 300.

@@ -58,6 +58,7 @@ func openReaders(
 		Logger:       base.opts.Logger,
 		Removals:     evidence.clients.TakeRemovals,
 		EnvoyChanges: evidence.fleetClients.reports.TakeChanges,
+		Absences:     fleetAbsences{base.feed.Snapshot, evidence.fleetClients},
 	})
 	if err != nil {
 		return nil, err

@@ -68,5 +68,12 @@ func TestConsoleNamesAnEnvoyThatALostServerHasStranded(t *testing.T) {
 	c.Until("/on this page are partial:[^.]*edge-2/.test(says(document.body))")
 	c.Visit("#/services/myservice/" + drained)
 	c.AwaitText("Not safe to stop: this endpoint may still receive requests")
+
+	c.Visit("#/activity")
+	c.AwaitText("Envoy edge-2@127.0.0.1 lost its EDS server")
+	p.Start(1)
+	c.AwaitText("Recovery Envoy edge-2@127.0.0.1 recovered")
+	c.AwaitText("Recovery EDS server " + p.At[1].Gossip + " returned")
+	c.AwaitText("Problem EDS server " + p.At[1].Gossip + " stopped responding")
 	c.AssertNoScriptErrors()
 }

@@ -24,6 +24,9 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		if c.Envoy != "" {
 			subject = "(Envoy " + c.Envoy + ")"
 		}
+		if c.Server != "" {
+			subject = "(EDS server " + c.Server + ")"
+		}
 		if c.Served {
 			served = "yes"
 		}

@@ -28,6 +28,7 @@ type Options struct {
 	Removals func(now time.Time) []ledger.Removal
 	// Returns the entries about Envoys since the last call. Optional.
 	EnvoyChanges func() []client.StateChange
+	Absences     Absences          // Optional.
 	Unreadable   func(kind string) // Called for each stored entry that cannot be read.
 	Logger       *slog.Logger
 }
@@ -45,8 +46,9 @@ type History struct {
 	// The state from before the restart, kept until the server has finished discovering the fleet.
 	restored  lastEntries
 	snap      *registry.Snapshot // The last Snapshot that was recorded.
-	writeDone <-chan error       // Nil unless a write is in progress.
-	retryAt   time.Time          // When to retry after a failed write. Zero if the last write succeeded.
+	absent    openAbsences
+	writeDone <-chan error // Nil unless a write is in progress.
+	retryAt   time.Time    // When to retry after a failed write. Zero if the last write succeeded.
 
 	mu   sync.Mutex
 	ring *ring
@@ -60,6 +62,7 @@ func New(opts Options) (*History, error) {
 		opts.Logger.Warn("ignoring an entry of the history that cannot be read from disk", "err", err)
 		opts.Unreadable(Unreadable)
 	})
+	h.absent = h.restored.openAbsences()
 	return h, err
 }
 
@@ -106,6 +109,7 @@ func (h *History) Run(ctx context.Context) {
 			h.finishWrite(err)
 		case now := <-tick.C:
 			h.recordExposures(now)
+			h.recordAbsences(now)
 			h.recordEnvoyChanges()
 			if h.writeDone == nil && !now.Before(h.retryAt) {
 				h.startWrite()
@@ -131,10 +135,19 @@ func (h *History) Record(snap *registry.Snapshot, now time.Time) {
 }
 
 func (h *History) recordEnvoyChanges() {
-	if h.EnvoyChanges == nil {
-		return
+	if h.EnvoyChanges != nil {
+		h.addDated(h.EnvoyChanges())
 	}
-	changes := h.EnvoyChanges()
+}
+
+func (h *History) recordAbsences(now time.Time) {
+	if h.Absences != nil {
+		h.addDated(h.absent.update(now, h.Absences))
+	}
+}
+
+// addDated adds entries that already have their time.
+func (h *History) addDated(changes []client.StateChange) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, change := range changes {

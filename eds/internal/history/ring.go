@@ -22,10 +22,10 @@ const (
 // The bytes that a record and a subject use in addition to their text, including spare capacity in slices and maps.
 const (
 	recordOverhead  = 128
-	subjectOverhead = 304
+	subjectOverhead = 336
 )
 
-// subject is what an entry is about: an endpoint address, a service, a service's guard, or an Envoy.
+// subject is what an entry is about: an endpoint address, a service, a service's guard, an Envoy or an EDS server.
 // maxEntriesPerSubject applies to each subject. It excludes the process ID, because a process in a crash loop has a new
 // ID each time.
 type subject struct {
@@ -33,9 +33,10 @@ type subject struct {
 	endpoint netip.AddrPort // The zero value for a service or its guard.
 	guard    bool
 	envoy    string // The name of an Envoy, in which case the other fields are zero.
+	server   string // Likewise, the gossip address of an EDS server.
 }
 
-func (s subject) size() int { return subjectOverhead + len(s.service) + len(s.envoy) }
+func (s subject) size() int { return subjectOverhead + len(s.service) + len(s.envoy) + len(s.server) }
 
 // record is an encoded entry with the fields needed to search for it.
 type record struct {

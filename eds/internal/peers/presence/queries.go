@@ -157,13 +157,20 @@ func (t *Tracker) Unconnected() map[string]bool {
 		names[v.Name()] = true
 	}
 	for _, listed := range servers {
-		if s := t.servers[listed.ID]; s != nil && s.stranded != nil && isUnreachable(listed) && s.describeStranded() != "" {
-			for _, a := range s.stranded.envoys {
-				names[a.Name()] = true
-			}
+		for _, a := range t.strandedAt(listed) {
+			names[a.Name()] = true
 		}
 	}
 	return names
+}
+
+// strandedAt returns the Envoys that have not moved from a server, if it is unreachable. The caller must hold mu.
+func (t *Tracker) strandedAt(listed roster.Server) []*absence {
+	s := t.servers[listed.ID]
+	if s == nil || s.stranded == nil || !isUnreachable(listed) || s.describeStranded() == "" {
+		return nil
+	}
+	return s.stranded.envoys
 }
 
 // Flags returns the flags of the other servers that respond and that report them.
