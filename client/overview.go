@@ -29,7 +29,8 @@ type ServiceOverview struct {
 	Served int    `json:"served"` // The number of endpoints in service.
 	// Of is the total number of endpoints, including those that died in the last ten minutes and were not replaced.
 	Of    int            `json:"of"`
-	Out   int            `json:"out,omitzero"` // The number that operators have taken out of service.
+	Total int            `json:"total,omitzero"` // See [Service.Total].
+	Out   int            `json:"out,omitzero"`   // The number that operators have taken out of service.
 	Zones []ZoneOverview `json:"zones"`
 
 	Each   float64  `json:"per_s"`            // The request rate: requests completed each second, in the latest data point.

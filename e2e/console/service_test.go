@@ -43,12 +43,12 @@ func TestReleaseShareOfARestingEndpointIsLowWithAndWithoutLoad(t *testing.T) {
 	c.AssertNoProblems(noMachines)
 }
 
-func TestOverviewAndServicesCountOverridesAlike(t *testing.T) {
+func TestEveryViewCountsOverridesAndEndpointsAlike(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()
 	h.AddUpstream("--service", "api")
-	h.AddUpstream("--service", "shop")
+	crashing := h.AddUpstream("--service", "shop")
 	first, second := h.AddUpstream("--service", "shop"), h.AddUpstream("--service", "shop")
 	h.AwaitServedCount("api", 1)
 	h.AwaitServedCount("shop", 3)
@@ -68,4 +68,21 @@ func TestOverviewAndServicesCountOverridesAlike(t *testing.T) {
 			c.AwaitText(text)
 		}
 	}
+
+	address := localfleet.LoopbackAddr(first.Port)
+	h.Rollcall("undrain", "shop", address)
+	h.AwaitServedCount("shop", 2)
+	crashing.Kill()
+	c.Until("fetch('edsservice/shop').then((r) => r.json()).then((s) => (window.isUnlisted = s.of === 2)) && window.isUnlisted")
+	c.Visit("#/")
+	c.AwaitText("1 of 3 endpoints went down")
+	c.AwaitText("Endpoints in service 2 of 4")
+	awaitRow(c, "shop", "1 of 3")
+	c.Visit("#/services/shop")
+	c.AwaitText("1 of 3 in service")
+	c.Click(address, "Change")
+	c.AwaitText("1 of 3 endpoints, with 100% of the traffic")
+	h.AwaitWords("shop auto 1 of 3", "services")
+	h.AwaitWords("endpoints 2 of 4 in service", "status")
+	h.AwaitWords("0 of 3 endpoints would be served", "drain", "shop", address, "--dry-run")
 }

@@ -1,6 +1,7 @@
 package show
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -56,7 +57,7 @@ func (s Screen) Lines(now time.Time, width, height int) []string {
 func (s Screen) heading(now time.Time) string {
 	served, total := 0, 0
 	for _, svc := range s.Services {
-		served, total = served+svc.Served, total+svc.Of
+		served, total = served+svc.Served, total+cmp.Or(svc.Total, svc.Of)
 	}
 	text := fmt.Sprintf("%s  %s  %d services, %d of %d endpoints served",
 		now.Format(time.TimeOnly), s.Server, len(s.Services), served, total)

@@ -70,6 +70,7 @@ func (a *apiHandler) overview(
 			Name:     s.Name,
 			Served:   availability.Served,
 			Of:       availability.Total,
+			Total:    a.Losses().Total(&s, now),
 			Out:      availability.Out,
 			Zones:    make([]client.ZoneOverview, len(availability.Zones)),
 			Done:     past.Done,

@@ -18,21 +18,21 @@ func isInCrashLoop(e *registry.Endpoint) bool {
 
 // checkCrashLoops reports the applications that "rollcall run" keeps restarting, even while they are briefly healthy.
 // If no other endpoint of their service is down, they are the cause of that service's other findings.
-func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
+func (s *statusBuilder) checkCrashLoops(in Input) {
 	causeByService := make(map[string]string)
-	for i := range snap.Services {
-		svc := &snap.Services[i]
+	for i := range in.Snapshot.Services {
+		svc := &in.Snapshot.Services[i]
 		for _, e := range svc.Endpoints {
 			if !isInCrashLoop(e) || isExcludedByOperator(svc, e) {
 				continue
 			}
-			served, known := svc.Count()
+			served, _ := svc.Count()
 			s.addProblem(finding.KindCrashLoop, client.Finding{
 				Service: svc.Name,
 				Name:    e.Addr.String(),
 				Since:   e.Crashes.Since,
 				Symptom: fmt.Sprintf("%s: %s is in a crash loop: %s", svc.Name, e.Addr, registry.DescribeCrashes(e.Crashes)),
-				Advice:  fmt.Sprintf("%d of %s in service", served, plural.Count(known, "endpoint")),
+				Advice:  fmt.Sprintf("%d of %s in service", served, plural.Count(in.Losses.Total(svc, in.Now), "endpoint")),
 				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
 			})
 			if causeByService[svc.Name] == "" {

@@ -44,7 +44,7 @@ func TestDrainedEndpointDoesNotMakeUpForAnotherOnItsMachine(t *testing.T) {
 	p.memory = LossTracker{} // The move is not part of the test.
 	p.expectProblem(time.Minute, "")
 	p.setVerdict("web", probe.Dead, 2)
-	p.expectProblem(time.Second, "part", "web: 1 of 2 endpoints went down")
+	p.expectProblem(time.Second, "part", "web: 1 of 3 endpoints went down 0s ago, and 1 is left")
 	p.expectProblem(time.Minute, "part")
 }
 

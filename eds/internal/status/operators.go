@@ -211,7 +211,8 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Because: s.causes.keyForService(svc.Name),
 		}
-		size := plural.Count(l.PreviousSize, "endpoint")
+		// The total stops counting the lost endpoints before the note about them expires.
+		size := plural.Count(max(l.PreviousSize, in.Losses.Total(&svc, in.Now)), "endpoint")
 		switch gone := countOutOfService(&svc, l.LostAddrs); {
 		case gone > 0:
 			f.Symptom = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",

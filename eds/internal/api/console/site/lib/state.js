@@ -149,7 +149,7 @@ export function tally(service) {
     }
   }
   const firsts = [...all.values()]
-  t = { served: firsts.filter((h) => h.served).length, held: firsts.filter((h) => h.held).length, of: Math.max(service.of ?? 0, firsts.length), zones,
+  t = { served: firsts.filter((h) => h.served).length, held: firsts.filter((h) => h.held).length, of: Math.max(service.total ?? service.of ?? 0, firsts.filter((h) => !h.gone).length), zones,
     out: firsts.filter((h) => !h.served && h.condition === 'out').length, unproven: firsts.filter((h) => h.served && h.state === 'unprobed').length }
   t.missing = t.of - t.served
   tallies.set(service, t)

@@ -16,6 +16,7 @@ import { count, failing, percent, setBy, shareOf, targetsOf } from '../lib/words
  * @property {string} service
  * @property {Change<number>} served
  * @property {number} of
+ * @property {number} [total]
  * @property {number} clients
  * @property {{ host: string, served: Change<boolean>, share: Change<number> }[]} hosts
  * @property {{ groups: { name: string, reached: number }[], dropped?: number }} [split]
@@ -79,10 +80,8 @@ function effectOf(app, preview) {
 
 /** @type {(app: App, preview: ServicePreview) => object} */
 function effectOnService({ state }, preview) {
-  const { service, served, of, clients, hosts, split } = preview
-  // The service's page also counts the endpoints that have died and are no longer listed.
-  const lost = state.services.get(service)?.hosts.filter((host) => 'gone' in host).length ?? 0
-  const total = count(of + lost, 'endpoint')
+  const { served, clients, hosts, split } = preview
+  const total = count(preview.total ?? preview.of, 'endpoint')
   const removed = hosts.filter((host) => host.served.before && !host.served.after)
   const removedShare = removed.reduce((sum, host) => sum + host.share.before, 0)
   const reweighted = split ? [] : hosts.filter((host) => host.served.before && host.served.after && host.share.before !== host.share.after)
@@ -110,7 +109,7 @@ function effectOnServices(matched, changes) {
     'This affects ', h('b', {}, `${count(matched, 'endpoint')} in ${count(changes.length, 'service')}`), '.',
     emptied.length > 0 && h('strong', {}, ` No endpoints will remain for ${emptied.slice(0, 5).join(', ')}${emptied.length > 5 ? ' …' : ''}.`),
     h('ul', { class: 'plain' }, list.slice(0, 8).map((c) =>
-      h('li', { key: c.service }, `${c.service}: ${c.served.after} of ${c.of} in service (currently ${c.served.before})`, failing(c)))),
+      h('li', { key: c.service }, `${c.service}: ${c.served.after} of ${c.total ?? c.of} in service (currently ${c.served.before})`, failing(c)))),
     list.length > 8 && `and ${list.length - 8} more`)
 }
 

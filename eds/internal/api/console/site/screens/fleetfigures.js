@@ -147,7 +147,7 @@ function latencyFigure(fleet, { p95_ms: p95, median_ms: median = 0 }) {
  */
 function endpointFigure(status, { services }) {
   const served = services.reduce((sum, service) => sum + service.served, 0)
-  const total = services.reduce((sum, service) => sum + service.of, 0)
+  const total = services.reduce((sum, service) => sum + (service.total ?? service.of), 0)
   const out = services.reduce((sum, service) => sum + (service.out ?? 0), 0)
   const down = total - served - out
   const exceptions = [down > 0 && `${down} down`, out > 0 && `${out} taken out`].filter(Boolean)

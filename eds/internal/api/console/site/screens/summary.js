@@ -106,10 +106,10 @@ function serviceRows(status, fleet) {
     const isInGap = fleet.gaps?.includes((service.done?.length ?? 0) - 1) // per_s is the rate of the latest data point.
     const unproven = service.zones.reduce((sum, zone) => sum + (zone.unproven ?? 0), 0)
     const attempts = { perSecond: service.per_s ?? 0, isInGap, failed: service.failed ?? 0 }
+    const counts = { ...service, of: service.total ?? service.of, unproven }
     return {
-      ...service,
-      unproven,
-      health: healthOfService(status, service.name, { ...service, unproven }, service.last_minute),
+      ...counts,
+      health: healthOfService(status, service.name, counts, service.last_minute),
       traffic: trafficOf(status, service.name, service.last_minute, attempts),
     }
   })
