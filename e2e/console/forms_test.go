@@ -1,12 +1,15 @@
 package console
 
 import (
+	"encoding/json"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/webconsole"
@@ -64,6 +67,22 @@ func TestDialogsOpenWithCurrentValuesAndKeepWhatWasTyped(t *testing.T) {
 	c.AwaitText("Your change replaces it")
 	c.Submit("Drain")
 	c.Until("/in (4h|3h 59m) Zoë Müller 田中 Plattenfehler – 交換/.test(says(document.body))")
+
+	// An edit keeps the expiry even if the browser's clock is wrong, and can remove the reason.
+	c.Until("(window.trueNow = Date.now, Date.now = () => trueNow() + 7_200_000)")
+	c.Click(first, "Edit")
+	c.Click("Action", "Exclude")
+	c.Fill("Reason", "")
+	c.Submit("Exclude")
+	c.Until("Date.now = trueNow")
+	var stored struct{ Overrides []client.Override }
+	must.NoError(t, json.Unmarshal([]byte(h.Request(http.StatusOK, http.MethodGet, "/overrides", "")), &stored))
+	if o := stored.Overrides[0]; o.State != "exclude" || o.Reason != "" || time.Until(o.Until).Round(time.Hour) != 4*time.Hour {
+		t.Errorf("the edited override is %+v", o)
+	}
+	c.Visit("#/audit") // The page has timed its reads by the wrong clock, and forgets them only with the screen.
+	c.AwaitText("Plattenfehler")
+	c.Visit("#/overrides")
 
 	c.Click(first, "Revoke")
 	c.Fill("Reason", "disk replaced TICKET-42")
@@ -220,6 +239,8 @@ func TestConsoleMovesADatabaseToAnotherCopy(t *testing.T) {
 	c.Fill("protocol", "tcp")
 	c.Submit("Save")
 	c.AwaitText("1 of 1 in service · only one copy is served")
+
+	c.Until("![...document.querySelectorAll('main .banner')].some((banner) => /pin/i.test(says(banner)))")
 
 	second := localfleet.LoopbackAddr(h.AddUpstream().Port)
 	awaitRow(c, second, "⊘ out")

@@ -59,6 +59,7 @@ func TestGuardIsReleasedAtBothServersAndEachEventHasItsOwnAuthor(t *testing.T) {
 	c.Visit("#/activity")
 	c.AwaitText("Guard myservice had unreachable endpoints kept in service")
 	c.AwaitText("myservice guard released")
+	c.AwaitText("Data from EDS server " + p.At[0].Gossip + ". Switch to: " + p.At[1].Gossip)
 	staying.Kill()
 	c.AwaitText("Crash myservice " + address + " crashed")
 	c.AssertNoScriptErrors()

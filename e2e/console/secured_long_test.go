@@ -61,6 +61,7 @@ func TestLongEveryScreenOfASecuredFleetWithDocker(t *testing.T) {
 		c.AssertNoProblems()
 	}
 	c.AwaitText("operator")
+	c.Until("document.querySelector('.figure') && !says(document.body).includes('Get started')")
 	c.Visit("#/pool?keys=1")
 	c.AwaitText("3 of 3 members 3 of 3 members")
 
@@ -153,6 +154,8 @@ func (f *securedFleet) assertDrainFollowsContainer() {
 	}
 	c.Visit("#/services/" + longService)
 	c.AwaitText("2 of 2 in service")
+	resize(c, laptopWidth)
+	c.Until(fmt.Sprintf("says(document.querySelector('[data-table=Endpoints] td.place')).includes(%q)", longContainer))
 	c.Click(f.addressOf(1), "Change")
 	c.AwaitPreview()
 	awaitRow(c, recreate(), "● up")

@@ -33,3 +33,30 @@ func TestOverviewTableFitsWithoutTruncationAtCommonScreenWidths(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadlineIsNotGreenWhileCallersWaitOrNoEnvoyIsConnected(t *testing.T) {
+	t.Parallel()
+	overviewWith := func(callers object) object {
+		return object{"at": ago(0), "every_s": 10, "last_minute": callers, "services": []object{
+			{"name": "shop", "served": 1, "of": 1, "zones": []object{}, "bar": "uuuu", "last_minute": callers},
+		}}
+	}
+	well := withField(read(t, "incident.json")["verdict"].(object), "problems", []any{})
+	c := openShop(t, "", object{"verdict": well, "overview": overviewWith(callersGot(600, 0, 300, 120))})
+	c.shows("No problems, but some requests get no answer")
+	c.set("overview", overviewWith(callersGot(600, 0, 0, 120)))
+	c.shows("✓ All is well")
+	c.set("verdict", withField(well, "clients", withField(well["clients"].(object), "connected", 0)))
+	c.shows("No problems, but no Envoy is connected")
+}
+
+func TestRateOfAttemptsIsLeftOutDuringAGap(t *testing.T) {
+	t.Parallel()
+	overview := object{"at": ago(0), "every_s": 10, "services": []object{
+		{"name": "shop", "served": 1, "of": 1, "zones": []object{}, "bar": "uuuu", "done": []int{80, 610}, "per_s": 61, "failed": 0},
+	}}
+	c := openShop(t, "", object{"overview": overview})
+	c.until("says(document.querySelector('tbody tr')).includes('1 of 1 61 0%')")
+	c.set("overview", withField(overview, "gaps", []int{1}))
+	c.until("says(document.querySelector('tbody tr')).includes('1 of 1 – 0%')")
+}

@@ -16,6 +16,11 @@ const tests = {
     is(next.services.get('web').hosts[1].tags.az, 'a')
     is(next.services.get('web').hosts[1].since, '1970-01-01T00:00:05.000Z')
   },
+  'an endpoint that leaves service has no acknowledgements until they are read again': (is) => {
+    const ackedAfter = (served) => apply(web, endpoint({ change: 'changed', port: 2, id: 'id2', served }), 0).services.get('web').hosts[1].acked.have
+    is(ackedAfter(false), 0)
+    is(ackedAfter(true), 1)
+  },
   'an event leaves the state before it, and other services, as they are': (is) => {
     const next = apply(web, endpoint({ change: 'removed', port: 1, id: 'id1' }), 0)
     is(served(web), '2 of 2')
