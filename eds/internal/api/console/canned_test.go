@@ -36,7 +36,7 @@ type canned struct {
 	page   *browser.Page
 
 	mu      sync.Mutex
-	answers map[string]any // by path, with the query
+	answers map[string]any // by path, with the query; or "dry run" for all of those
 	writes  []string
 	changed chan struct{} // closed when an event is to be sent
 }
@@ -73,6 +73,9 @@ func (c *canned) answer(w http.ResponseWriter, r *http.Request) {
 	v, ok := c.answers[strings.TrimPrefix(r.RequestURI, "/")]
 	if !ok {
 		v, ok = c.answers[strings.TrimPrefix(r.URL.Path, "/")]
+	}
+	if preview, has := c.answers["dry run"]; has && r.URL.Query().Has("dry_run") {
+		v, ok = preview, true
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("ETag", `"1"`)
