@@ -51,20 +51,20 @@ func (a *apiHandler) listServices(w http.ResponseWriter, r *http.Request) error 
 	views, acks := make(map[string]client.Service, len(list)), a.collectAcks(r.Context(), names...)
 	noneCanHold := a.newLocalHoldCheck()
 	for _, s := range list {
-		views[s.Name] = a.viewService(s, refusals, acks[s.Name], noneCanHold)
+		views[s.Name] = a.viewService(*s, refusals, acks[s.Name], noneCanHold)
 	}
 	return writeJSON(w, http.StatusOK, views)
 }
 
 // allServices returns the services in snap, plus those whose members were all rejected, sorted by name.
-func allServices(snap *registry.Snapshot, refusals map[string]registry.Refusal) []registry.Service {
-	var rejected []registry.Service
+func allServices(snap *registry.Snapshot, refusals map[string]registry.Refusal) []*registry.Service {
+	var rejected []*registry.Service
 	for name := range refusals {
 		if _, known := snap.Find(name); !known {
-			rejected = append(rejected, emptyService(name))
+			rejected = append(rejected, new(emptyService(name)))
 		}
 	}
-	byName := func(a, b registry.Service) int { return strings.Compare(a.Name, b.Name) }
+	byName := func(a, b *registry.Service) int { return strings.Compare(a.Name, b.Name) }
 	slices.SortFunc(rejected, byName)
 	list := slices.Concat(snap.Services, rejected[:min(len(rejected), maxRejectedServices)])
 	slices.SortFunc(list, byName)
@@ -73,7 +73,7 @@ func allServices(snap *registry.Snapshot, refusals map[string]registry.Refusal) 
 
 // pageLength returns how many services of list belong on the first page. A limit of 0 means all. An empty service
 // counts as one endpoint.
-func pageLength(list []registry.Service, limit int) int {
+func pageLength(list []*registry.Service, limit int) int {
 	hosts := 0
 	for i, s := range list {
 		if hosts += max(1, len(s.Endpoints)); hosts >= limit && limit > 0 {

@@ -70,6 +70,7 @@ func TestEventsConformToOpenAPI(t *testing.T) {
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	held := *r.registry.Snapshot()
 	held.Knowledge, held.Services = registry.Conditions{Settled: true, Isolated: true}.Knowledge(), slices.Clone(held.Services)
+	held.Services[0] = new(*held.Services[0])
 	held.Services[0].Guard = &registry.Guard{Since: start, Until: start.Add(time.Hour), Held: 1}
 	seen := make(map[events.Kind]int)
 	synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		list, points = []registry.Service{s}, timeseries.Points
+		list, points = []*registry.Service{&s}, timeseries.Points
 	}
 	markUnsettled(w, snap)
 	overrides, _ := a.Overrides.Active()
@@ -38,7 +38,7 @@ func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 
 func (a *apiHandler) overview(
 	snap *registry.Snapshot,
-	list []registry.Service,
+	list []*registry.Service,
 	points int,
 	overrides []override.Override,
 ) client.Overview {
@@ -65,12 +65,12 @@ func (a *apiHandler) overview(
 		}
 	}
 	for i, s := range list {
-		availability, past := timeseries.AvailabilityOf(s, now), series[i]
+		availability, past := timeseries.AvailabilityOf(*s, now), series[i]
 		row := client.ServiceOverview{
 			Name:     s.Name,
 			Served:   availability.Served,
 			Of:       availability.Total,
-			Total:    a.Losses().Total(&s, now),
+			Total:    a.Losses().Total(s, now),
 			Out:      availability.Out,
 			Zones:    make([]client.ZoneOverview, len(availability.Zones)),
 			Done:     past.Done,

@@ -41,7 +41,7 @@ func newLogRecorder() *logRecorder {
 func (n *logRecorder) logChange(at time.Time, s registry.Service) (log string, due time.Time) {
 	n.log.Reset()
 	s.Name = "web"
-	now := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{s}}
+	now := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []*registry.Service{new(s)}}
 	due = n.logChanges(at, n.before, now)
 	n.before = now
 	return n.log.String(), due

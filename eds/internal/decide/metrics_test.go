@@ -13,7 +13,7 @@ import (
 
 func TestServiceWithoutEndpointsReportsZeroInItsMetrics(t *testing.T) {
 	f := NewFeed()
-	f.latest.Store(&registry.Snapshot{Services: []registry.Service{{Name: "web"}}, Routes: new(route.Table)})
+	f.latest.Store(&registry.Snapshot{Services: []*registry.Service{{Name: "web"}}, Routes: new(route.Table)})
 	for _, name := range []string{"rollcall_endpoints", "rollcall_guard_held", "rollcall_guard_contradicted"} {
 		if got := metrictest.Values(t, f.Metrics(), name); !maps.Equal(got, map[string]float64{"web": 0}) {
 			t.Errorf("%s is %v, want 0 for web", name, got)
@@ -27,7 +27,7 @@ func TestMetricsReportTheLatestSnapshot(t *testing.T) {
 		Knowledge: registry.Conditions{Settled: true}.Knowledge(),
 		Members:   []*fleet.Member{{}, {}, {Quarantine: "rejected"}},
 		Routes:    new(route.Table),
-		Services: []registry.Service{
+		Services: []*registry.Service{
 			{Name: "shop", Mode: override.Pin},
 			{Name: "web", Mode: override.Auto, Guard: &registry.Guard{Held: 3, Contradicted: 1}},
 		},

@@ -273,8 +273,10 @@ func TestUnknownVersionOfEDNS(t *testing.T) {
 
 func TestUnchangedServicesAreBuiltOnce(t *testing.T) {
 	web, other := payments(), serviceOf("other", "10.0.0.1:80")
-	last := zoneOf(t, registrytest.Settled(other, web))
-	next := last.newZone(registrytest.Settled(serviceOf("other", "10.0.0.2:80"), web), last)
+	before, after := registrytest.Settled(other, web), registrytest.Settled(serviceOf("other", "10.0.0.2:80"), web)
+	after.Services[1] = before.Services[1]
+	last := zoneOf(t, before)
+	next := last.newZone(after, last)
 	if next.services["payments"] != last.services["payments"] {
 		t.Error("a service that is the same was built again")
 	}

@@ -30,8 +30,7 @@ type Truncation struct {
 // while the owner has no endpoints for a benign reason (see isVacant).
 func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) map[string]*registry.Service {
 	byLabel, losers := make(map[string]*registry.Service, len(snap.Services)), []*registry.Service(nil)
-	for i := range snap.Services {
-		s := &snap.Services[i]
+	for _, s := range snap.Services {
 		if !isLabel(s.Name) {
 			z.Unnamed = append(z.Unnamed, s.Name)
 			continue

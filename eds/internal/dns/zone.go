@@ -28,7 +28,7 @@ type zone struct {
 
 // service contains the records of all DNS names of one service.
 type service struct {
-	source      registry.Service
+	source      *registry.Service
 	addresses   recordSet            // payments.rollcall.
 	srv         recordSet            // _payments._tcp.rollcall.
 	targets     map[string]recordSet // 0a000007.payments.rollcall., keyed by the first label
@@ -109,24 +109,23 @@ const maxLabelLen = 62
 func (d domain) newZone(snap *registry.Snapshot, previous *zone) *zone {
 	z := &zone{ready: snap.Knowledge.MayServe(), domain: d, services: make(map[string]*service, len(snap.Services))}
 	byLabel := z.assignLabels(snap, previous.owners)
-	for i := range snap.Services {
-		s := &snap.Services[i]
+	for _, s := range snap.Services {
 		label := strings.ToLower(s.Name)
 		if byLabel[label] != s {
 			continue
 		}
 		built := previous.services[label]
-		if built == nil || built.source.Name != s.Name || !built.source.Same(*s) {
-			built = d.newService(label, *s)
+		if built == nil || built.source != s {
+			built = d.newService(label, s)
 		}
 		z.services[label], z.Truncations = built, append(z.Truncations, built.truncations...)
 	}
 	return z
 }
 
-func (d domain) newService(label string, s registry.Service) *service {
+func (d domain) newService(label string, s *registry.Service) *service {
 	built := &service{source: s, targets: make(map[string]recordSet)}
-	scale := weightScale(s)
+	scale := weightScale(*s)
 	served := s.Served()
 	slices.SortFunc(served, func(a, b *registry.Endpoint) int {
 		return cmp.Or(cmp.Compare(hashAddr(a.Addr.Addr()), hashAddr(b.Addr.Addr())), a.Addr.Compare(b.Addr))

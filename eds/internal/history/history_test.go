@@ -41,7 +41,7 @@ func healthy(n, id byte) *registry.Endpoint { return endpoint(n, id, registry.St
 func dead(n, id byte) *registry.Endpoint { return endpoint(n, id, registry.StateDead, false) }
 
 func web(endpoints ...*registry.Endpoint) *registry.Snapshot {
-	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{{Name: "web", Endpoints: endpoints}}}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []*registry.Service{{Name: "web", Endpoints: endpoints}}}
 }
 
 func openDB(t testing.TB, path string) *bbolt.DB {
@@ -147,7 +147,7 @@ func TestHistoryIsFound(t *testing.T) {
 	api := registry.Service{Name: "api", Endpoints: []*registry.Endpoint{healthy(3, 3)}}
 	h.Record(web(healthy(1, 1), healthy(2, 2)), epoch)
 	next := web(dead(1, 1), healthy(2, 2))
-	next.Services = slices.Insert(next.Services, 0, api)
+	next.Services = slices.Insert(next.Services, 0, &api)
 	h.Record(next, epoch.Add(time.Minute))
 	for name, tt := range map[string]struct {
 		query Query
@@ -197,7 +197,7 @@ func TestCauseOfAGuardIsTrueForEachWayItBeginsAndEnds(t *testing.T) {
 		{guarded(registry.Guard{Held: 1}), web(healthy(1, 1)), "its endpoints answer again, or are known to be dead"},
 		{guarded(registry.Guard{Held: 1}), web(silent), "most endpoints answer again, its time was up, or an operator released it: those that are silent are removed"},
 	} {
-		if got := guardChange(&tt.was.Services[0], &tt.now.Services[0]); len(got) != 1 || got[0].Cause != tt.want {
+		if got := guardChange(tt.was.Services[0], tt.now.Services[0]); len(got) != 1 || got[0].Cause != tt.want {
 			t.Errorf("%+v, want %q", got, tt.want)
 		}
 	}

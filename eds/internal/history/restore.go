@@ -64,7 +64,7 @@ func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapsh
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
 		slices.SortFunc(s.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
-		was.Services = append(was.Services, *s)
+		was.Services = append(was.Services, s)
 	}
 	return was
 }

@@ -37,7 +37,7 @@ func TestCachedDigestEqualsThatOfTheLastRelease(t *testing.T) {
 		snap := new(registry.Snapshot)
 		for _, s := range services {
 			if s.Name != "" && random.IntN(10) > 0 {
-				snap.Services = append(snap.Services, s)
+				snap.Services = append(snap.Services, new(s))
 			}
 		}
 		if got, want := cache.get(snap), digestOfEarlierReleases(snap); got != want {

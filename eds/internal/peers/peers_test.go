@@ -87,7 +87,7 @@ func serving(ports ...uint16) *registry.Snapshot {
 	for _, port := range ports {
 		s.Endpoints = append(s.Endpoints, &registry.Endpoint{Served: true, Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, 9}), port), Weight: 1})
 	}
-	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{s}}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []*registry.Service{new(s)}}
 }
 
 // run plays while here follows there.

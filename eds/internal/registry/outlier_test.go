@@ -186,7 +186,7 @@ func TestOutlierEjectionKeepsHalfOfTheUsableEndpoints(t *testing.T) {
 		randomScript(t, opts, verbs, func(s *script) {
 			for _, svc := range s.snap.Services {
 				usable, out, lying := 0, 0, 0
-				for _, h := range s.eligibleEndpoints(svc) {
+				for _, h := range s.eligibleEndpoints(*svc) {
 					drained := h.Override != nil && h.Override.State != "force"
 					switch {
 					case drained || (h.Held && h.State != StateContradicted):

@@ -107,7 +107,7 @@ func TestEndpointKnownToBeUnusableIsServedOnlyIfAnOperatorForcesIt(t *testing.T)
 	rapid.Check(t, func(t *rapid.T) {
 		randomScript(t, defaults, everyVerb, func(s *script) {
 			for _, svc := range s.snap.Services {
-				eligible := s.eligibleEndpoints(svc)
+				eligible := s.eligibleEndpoints(*svc)
 				for _, h := range svc.Endpoints {
 					if h.Served && !slices.ContainsFunc(eligible, func(c *Endpoint) bool { return c.ID == h.ID && c.Addr == h.Addr }) {
 						t.Fatalf("%s is served although it is superseded or not pinned\n%s", nameOf(h), s)
@@ -198,7 +198,7 @@ func TestTimeoutsNeverRemoveMostOfAServiceAtOnce(t *testing.T) {
 			removedAt = make(map[probe.Key]time.Time) // Only the endpoints that still do not answer are carried over.
 			for _, svc := range s.snap.Services {
 				serving, gone, leaves := 0, 0, false
-				for _, h := range slices.DeleteFunc(s.eligibleEndpoints(svc), s.outranked) {
+				for _, h := range slices.DeleteFunc(s.eligibleEndpoints(*svc), s.outranked) {
 					key := probe.Key{ID: h.ID, Addr: h.Addr}
 					was, _ := before.findEndpoint(svc.Name, key)
 					switch h.State {
@@ -230,7 +230,7 @@ func TestFlapDampingDelaysAtMostHalfOfTheUsableEndpoints(t *testing.T) {
 		randomScript(t, defaults, verbs, func(s *script) {
 			for _, svc := range s.snap.Services {
 				usable, waiting := 0, 0
-				for _, h := range s.eligibleEndpoints(svc) {
+				for _, h := range s.eligibleEndpoints(*svc) {
 					switch {
 					case h.State == StateDamped && !h.Served:
 						usable, waiting = usable+1, waiting+1

@@ -144,7 +144,7 @@ func (w *world) decide() {
 			host, path, _ := strings.Cut(claim, "/")
 			claimant.Routes = append(claimant.Routes, fleet.Route{Host: host, Prefix: "/" + path})
 		}
-		snap.Services = append(snap.Services, svc)
+		snap.Services = append(snap.Services, new(svc))
 		in.Services = append(in.Services, claimant)
 	}
 	snap.Routes = route.Resolve(in)

@@ -15,8 +15,7 @@ import (
 // checkCallAddresses reports the TCP services that cannot be called at the address that follows from their name.
 func (s *statusBuilder) checkCallAddresses(in Input) {
 	anyHasAddress := false
-	for i := range in.Snapshot.Services {
-		svc := &in.Snapshot.Services[i]
+	for _, svc := range in.Snapshot.Services {
 		anyHasAddress = anyHasAddress || svc.HasCallAddress()
 		if svc.TCP == nil || !svc.TCP.HasCollided || !fleet.IsTCP(svc.Protocol) || !isServing(svc) {
 			continue
@@ -52,8 +51,8 @@ func addTCPCallers(counts map[string]subscriberCount, snap *registry.Snapshot, e
 	if !slices.ContainsFunc(envoys, func(e ledger.Envoy) bool { return e.Node == calls.NodeID }) {
 		return
 	}
-	for i := range snap.Services {
-		if svc := &snap.Services[i]; svc.HasCallAddress() {
+	for _, svc := range snap.Services {
+		if svc.HasCallAddress() {
 			n := counts[svc.Name]
 			counts[svc.Name] = subscriberCount{total: max(n.total, 1), byName: max(n.byName, 1)}
 		}

@@ -52,8 +52,7 @@ type cause struct {
 func findCauses(snap *registry.Snapshot) causeIndex {
 	c := causeIndex{byEndpoint: make(map[*registry.Endpoint]*cause), downByService: make(map[string][]downEndpoint)}
 	upCounts := make(map[string]int) // Keyed by service. The key "" holds the total.
-	for i := range snap.Services {
-		svc := &snap.Services[i]
+	for _, svc := range snap.Services {
 		list, up := downEndpoints(svc)
 		upCounts[""] += up
 		if len(list) > 0 {

@@ -22,8 +22,7 @@ const firstPinGracePeriod = 15 * time.Second
 // connections, because rollcall cannot know which copy has the data.
 func (s *statusBuilder) checkCopies(in Input) {
 	notes, awaitsDismissal := 0, false
-	for i := range in.Snapshot.Services {
-		svc := &in.Snapshot.Services[i]
+	for _, svc := range in.Snapshot.Services {
 		if svc.TCP == nil && svc.SingleCopy == nil {
 			continue
 		}

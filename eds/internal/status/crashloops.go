@@ -20,8 +20,7 @@ func isInCrashLoop(e *registry.Endpoint) bool {
 // If no other endpoint of their service is down, they are the cause of that service's other findings.
 func (s *statusBuilder) checkCrashLoops(in Input) {
 	causeByService := make(map[string]string)
-	for i := range in.Snapshot.Services {
-		svc := &in.Snapshot.Services[i]
+	for _, svc := range in.Snapshot.Services {
 		for _, e := range svc.Endpoints {
 			if !isInCrashLoop(e) || isExcludedByOperator(svc, e) {
 				continue

@@ -15,7 +15,7 @@ func TestAFailingEnvoyComesFirstAndChangesNoOtherFinding(t *testing.T) {
 		Now: outageBegan,
 		Snapshot: &registry.Snapshot{
 			Knowledge: registry.Conditions{Settled: true}.Knowledge(),
-			Services:  []registry.Service{{Name: "web"}},
+			Services:  []*registry.Service{{Name: "web"}},
 		},
 		Envoys: []ledger.Envoy{envoySubscribedTo("edge", "web")},
 	}

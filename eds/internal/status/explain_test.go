@@ -198,7 +198,7 @@ func incidents() map[string]incident {
 		"a pinned maintenance page": {
 			state: registry.StateUnprobed, isServed: true,
 			change: func(in *Input) {
-				shop := &in.Snapshot.Services[0]
+				shop := in.Snapshot.Services[0]
 				shop.Mode = override.Pin
 				shop.List = &override.Override{Actor: "ann", Reason: "upgrade", Since: now.Add(-time.Minute)}
 				shop.Endpoints[0].Tags = nil

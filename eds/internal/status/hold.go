@@ -13,8 +13,8 @@ import (
 func (s *statusBuilder) checkHoldSettings(in Input) {
 	var others []string
 	found := 0
-	for i := range in.Snapshot.Services {
-		switch svc := &in.Snapshot.Services[i]; {
+	for _, svc := range in.Snapshot.Services {
+		switch {
 		case svc.Hold == "":
 		case svc.HoldObstacle() != "":
 			found++

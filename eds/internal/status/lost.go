@@ -51,7 +51,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if served, _ := svc.Count(); served == 0 {
 			continue
 		}
-		serving[svc.Name] = svc
+		serving[svc.Name] = *svc
 		for _, e := range svc.Endpoints {
 			if e.Served || e.Override != nil || e.IsInMaintenance() {
 				continue
@@ -61,7 +61,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 			// Of several endpoints at one address, only the first owns it.
 			if failsChecks && svc.EndpointsAt(e.Addr)[0] == e {
 				lost := lostEndpoint{service: svc.Name, addr: e.Addr, since: e.Since}
-				lost.cause, lost.advice = downReason(in, &svc, e)
+				lost.cause, lost.advice = downReason(in, svc, e)
 				all = append(all, lost)
 			}
 		}

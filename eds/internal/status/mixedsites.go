@@ -14,8 +14,7 @@ const mixedSitesGracePeriod = time.Minute
 // checkMixedSites reports services whose endpoints seem to be different applications. The finding has no Name, so that
 // its alert and its dismissal outlast the containers.
 func (s *statusBuilder) checkMixedSites(in Input) {
-	for i := range in.Snapshot.Services {
-		svc := &in.Snapshot.Services[i]
+	for _, svc := range in.Snapshot.Services {
 		mixed := svc.MixedSites
 		if mixed == nil || in.Now.Sub(mixed.Since) < mixedSitesGracePeriod {
 			continue

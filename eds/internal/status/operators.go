@@ -23,8 +23,7 @@ import (
 // never removed automatically. A pin for planned maintenance is a note.
 func (s *statusBuilder) checkPins(in Input) {
 	notes := 0
-	for i := range in.Snapshot.Services {
-		svc := &in.Snapshot.Services[i]
+	for _, svc := range in.Snapshot.Services {
 		if !svc.HasFixedList() || svc.List == nil {
 			continue
 		}
@@ -212,8 +211,8 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Because: s.causes.keyForService(svc.Name),
 		}
 		// The total stops counting the lost endpoints before the note about them expires.
-		size := plural.Count(max(l.PreviousSize, in.Losses.Total(&svc, in.Now)), "endpoint")
-		switch gone := countOutOfService(&svc, l.LostAddrs); {
+		size := plural.Count(max(l.PreviousSize, in.Losses.Total(svc, in.Now)), "endpoint")
+		switch gone := countOutOfService(svc, l.LostAddrs); {
 		case gone > 0:
 			f.Symptom = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left",
 				svc.Name, gone, size, roundDuration(age), plural.Phrase(served, "is", "are"))

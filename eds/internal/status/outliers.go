@@ -29,7 +29,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			nodes := paths[outlier.Addr].Nodes
 			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
-				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(&svc, outlier.Addr, nodes,
+				s.addProblem(finding.KindFailsRequests, s.describeFailingEndpoint(svc, outlier.Addr, nodes,
 					joinClauses(ifEjected(outlier, "it has been taken out of service"), possibleCauses)))
 				continue
 			}
@@ -51,14 +51,14 @@ func (s *statusBuilder) checkOutliers(in Input) {
 		}
 		for _, addr := range slices.SortedFunc(maps.Keys(paths), netip.AddrPort.Compare) {
 			// The paths are up to a second older than the Snapshot, in which the endpoint may have failed its check.
-			if e := findByAddr(svc.Endpoints, addr); e == nil || e.State != registry.StateHealthy || isOutlier(&svc, addr) {
+			if e := findByAddr(svc.Endpoints, addr); e == nil || e.State != registry.StateHealthy || isOutlier(svc, addr) {
 				continue
 			}
 			advice := possibleCauses
 			if paths[addr].OthersSucceed {
 				advice = joinClauses(advice, "requests from other Envoys succeed, so check the network and the firewalls in between")
 			}
-			f := s.describeFailingEndpoint(&svc, addr, paths[addr].Nodes, advice)
+			f := s.describeFailingEndpoint(svc, addr, paths[addr].Nodes, advice)
 			if mayBeOneCrawler(in, svc.Name) {
 				notes++
 				s.addNote(notes, finding.KindFailsRequests, f)

@@ -64,7 +64,7 @@ func TestRenameIsReportedWhileOnlyTheNewNameIsInUse(t *testing.T) {
 			shop.Endpoints = append(shop.Endpoints, &registry.Endpoint{Endpoint: m.Endpoint, ID: m.ID, Served: m != old})
 		}
 		slices.SortFunc(shop.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
-		snap := &registry.Snapshot{Members: step.members, Services: []registry.Service{shop}}
+		snap := &registry.Snapshot{Members: step.members, Services: []*registry.Service{new(shop)}}
 		if got := tracker.Observe(snap, drain).Machines; !slices.Equal(got, step.want) {
 			t.Errorf("step %d: got %v, want %v", i, got, step.want)
 		}

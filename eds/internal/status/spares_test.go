@@ -108,7 +108,7 @@ func TestDrainOfTheLastEndpointIsMentionedOnce(t *testing.T) {
 
 func TestOutageMentionsASplitThatWouldStillKeepTheDrainedLastEndpointOut(t *testing.T) {
 	in := incident{state: registry.StateHealthy}.input()
-	shop := &in.Snapshot.Services[0]
+	shop := in.Snapshot.Services[0]
 	shop.Last.Override = &override.Override{Service: "shop", Endpoint: "old@m1", State: override.Drain}
 	shop.Split = splitOfShop("2", split.Whole, 0, 0)
 	if f := Evaluate(in).Problems[0]; !strings.Contains(f.Text, "drained, and kept out by the split") {

@@ -78,7 +78,7 @@ func (p *Pipeline) checkSelectionWrite(
 func (p *Pipeline) previewChanges(opts Options, before, after *registry.Snapshot) ([]*servicePreview, error) {
 	list := []*servicePreview{}
 	var firstErr error
-	slicediff.Sorted(before.Services, after.Services, byName, func(was, next *registry.Service) {
+	slicediff.SortedPointers(before.Services, after.Services, byName, func(was, next *registry.Service) {
 		if was == nil {
 			was = &registry.Service{Name: next.Name}
 		} else if next == nil {

@@ -73,9 +73,9 @@ func (r *rollcallServer) serve(ctx context.Context, lis net.Listener) error { re
 func (r *rollcallServer) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.ServeRESTv3(w, req) }
 
 func (r *rollcallServer) load(size dataSize) error {
-	services := make([]registry.Service, 0, size.Services)
+	services := make([]*registry.Service, 0, size.Services)
 	for i := range size.Services {
-		s := registry.Service{Name: serviceName(i)}
+		s := &registry.Service{Name: serviceName(i)}
 		if r.useAperture {
 			s.Aperture = max(size.Endpoints/10, override.MinAperture)
 		}
@@ -116,10 +116,11 @@ func (r *rollcallServer) change(service, mark int) (time.Time, error) {
 func (r *rollcallServer) snapshotWithMark(service, mark int) *registry.Snapshot {
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
-	i := slices.IndexFunc(snap.Services, func(s registry.Service) bool { return s.Name == serviceName(service) })
+	i := slices.IndexFunc(snap.Services, func(s *registry.Service) bool { return s.Name == serviceName(service) })
 	endpoints := slices.Clone(snap.Services[i].Endpoints)
 	endpoints[0] = new(*endpoints[0])
 	endpoints[0].Tags = map[string]string{"mark": markText(mark)}
+	snap.Services[i] = new(*snap.Services[i])
 	snap.Services[i].Endpoints = endpoints
 	return &snap
 }
@@ -132,9 +133,10 @@ func (r *rollcallServer) addEndpoint() (time.Time, error) {
 	next := *endpoints[1]
 	next.Addr = endpoints[len(endpoints)-1].Addr
 	// Take the next unused address. With an aperture, skip addresses that the measured Envoy would not receive.
-	for first := true; first || (r.useAperture && !isInEnvoysAperture(snap.Services[0], next.Addr)); first = false {
+	for first := true; first || (r.useAperture && !isInEnvoysAperture(*snap.Services[0], next.Addr)); first = false {
 		next.Addr = netip.AddrPortFrom(next.Addr.Addr().Next(), next.Addr.Port())
 	}
+	snap.Services[0] = new(*snap.Services[0])
 	snap.Services[0].Endpoints = append(slices.Clone(endpoints), &next)
 	r.snapshot = &snap
 	r.pushSeq++

@@ -24,7 +24,7 @@ func largeSnapshot(n int) *registry.Snapshot {
 		web.Endpoints = append(web.Endpoints, &registry.Endpoint{Endpoint: m.Endpoint, ID: m.ID, State: registry.StateHealthy, Served: true})
 	}
 	fleet.SortMembers(snap.Members)
-	snap.Services = []registry.Service{web}
+	snap.Services = []*registry.Service{new(web)}
 	return snap
 }
 

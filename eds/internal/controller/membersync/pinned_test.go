@@ -25,7 +25,7 @@ func (o *receiptFixture) pin(members ...*fleet.Member) {
 	snap := &registry.Snapshot{
 		Knowledge: registry.Conditions{Settled: true}.Knowledge(),
 		Members:   members,
-		Services:  []registry.Service{svc},
+		Services:  []*registry.Service{new(svc)},
 	}
 	o.server.Update(snap)
 	o.receipts.Update(snap)

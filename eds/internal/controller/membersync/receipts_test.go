@@ -103,7 +103,7 @@ func (o *receiptFixture) update(of ...fleet.Member) {
 		}
 	}
 	slices.SortFunc(s.Endpoints, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
-	snap := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Members: members, Services: []registry.Service{s}}
+	snap := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Members: members, Services: []*registry.Service{new(s)}}
 	o.server.Update(snap)
 	o.receipts.Update(snap)
 }

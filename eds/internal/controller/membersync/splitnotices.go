@@ -99,8 +99,7 @@ func (n splitNotices) sendChanges(
 // noticesOf returns the notices that are not empty, by the ID of the endpoint.
 func noticesOf(snap *registry.Snapshot) map[uuid.UUID]splitnotice.Notice {
 	notices := make(map[uuid.UUID]splitnotice.Notice)
-	for i := range snap.Services {
-		s := &snap.Services[i]
+	for _, s := range snap.Services {
 		if s.Split == nil {
 			continue
 		}

@@ -128,8 +128,7 @@ type tcpService struct {
 
 func findTCPServices(snap *registry.Snapshot, forwarded []string) (services []tcpService) {
 	slices.Sort(forwarded)
-	for i := range snap.Services {
-		svc := &snap.Services[i]
+	for _, svc := range snap.Services {
 		_, isForwarded := slices.BinarySearch(forwarded, svc.Name)
 		isForwarded = isForwarded && snap.MayBeDatabase(svc)
 		if isForwarded || fleet.IsTCP(svc.Protocol) || svc.SingleCopy != nil || svc.TCP != nil {

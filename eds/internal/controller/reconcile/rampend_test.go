@@ -33,7 +33,7 @@ func (r *rampFixture) decide(versions ...string) *registry.Service {
 		web.Endpoints = append(web.Endpoints, ep)
 	}
 	r.snap = registrytest.Settled(web)
-	return &r.snap.Services[0]
+	return r.snap.Services[0]
 }
 
 func crash(ep *registry.Endpoint) {

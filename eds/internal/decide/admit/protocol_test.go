@@ -66,7 +66,7 @@ func observationsOf(members []*fleet.Member, how []string, previous string) (see
 			seen.Evidence[key] = probe.Evidence{Verdict: probe.Silent}
 		}
 	}
-	seen.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: previous != ""}.Knowledge(), Services: []registry.Service{service}}
+	seen.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: previous != ""}.Knowledge(), Services: []*registry.Service{new(service)}}
 	return seen
 }
 

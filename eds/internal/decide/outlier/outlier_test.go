@@ -100,7 +100,7 @@ func TestPeerServersAreQueriedAtEveryUpdateWhileAnOutlierIsSuspected(t *testing.
 	if runPasses(4); queries != 5 {
 		t.Errorf("after local clients reported failures, the peers were queried %d times, want 5", queries)
 	}
-	reported, snap = nil, &registry.Snapshot{Services: []registry.Service{{Name: "web", Outliers: []registry.Outlier{{Addr: endpoint}}}}}
+	reported, snap = nil, &registry.Snapshot{Services: []*registry.Service{{Name: "web", Outliers: []registry.Outlier{{Addr: endpoint}}}}}
 	if runPasses(4); queries != 9 {
 		t.Errorf("with an outlier in the Snapshot, the peers were queried %d times, want 9", queries)
 	}

@@ -32,7 +32,7 @@ func endpoint(last byte, served bool) *registry.Endpoint {
 }
 
 func snapshot(endpoints ...*registry.Endpoint) *registry.Snapshot {
-	return &registry.Snapshot{Services: []registry.Service{{Name: "s", Mode: override.Auto, Endpoints: endpoints}}}
+	return &registry.Snapshot{Services: []*registry.Service{{Name: "s", Mode: override.Auto, Endpoints: endpoints}}}
 }
 
 // describe returns facts as "kind data".

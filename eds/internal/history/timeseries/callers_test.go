@@ -21,7 +21,7 @@ func TestEachPointHasWhatCallersGot(t *testing.T) {
 				return map[string]client.Callers{"web": {Requests: 9, ServerErrors: 2, Unanswered: 1, MedianMillis: 3, P95Millis: 40}}
 			},
 		})
-		store.Observe(&registry.Snapshot{Services: []registry.Service{{Name: "idle"}, {Name: "web"}}}, time.Now())
+		store.Observe(&registry.Snapshot{Services: []*registry.Service{{Name: "idle"}, {Name: "web"}}}, time.Now())
 		for range Points {
 			time.Sleep(Interval)
 			store.AddPoint(t.Context())

@@ -40,7 +40,7 @@ func TestRequestRateCoversOnlyTheTimeSinceAStartOrAPause(t *testing.T) {
 				return map[string]client.Callers{"api": {Requests: 1}, "web": {Requests: reported}}
 			},
 		})
-		store.Observe(&registry.Snapshot{Services: []registry.Service{{Name: "api"}, {Name: "web"}}}, time.Now())
+		store.Observe(&registry.Snapshot{Services: []*registry.Service{{Name: "api"}, {Name: "web"}}}, time.Now())
 		for i, step := range []struct {
 			after    time.Duration
 			reported uint64

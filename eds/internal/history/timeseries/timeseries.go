@@ -108,7 +108,7 @@ func untilNext(now time.Time) time.Duration {
 func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 	store.mu.Lock()
 	defer store.mu.Unlock()
-	var was []registry.Service
+	var was []*registry.Service
 	first := store.snap == nil
 	if first {
 		store.coverage.since = now
@@ -180,10 +180,10 @@ func (store *Store) closePoint(
 	for _, s := range store.snap.Services {
 		series := store.series[s.Name]
 		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
-			series.state = AvailabilityOf(s, now).State
+			series.state = AvailabilityOf(*s, now).State
 		}
 		view := callerView{hasErrors: callers[s.Name].ServerErrors > 0, hangingSince: hanging[s.Name]}
-		if o := series.updateOutage(s, view, store.MaxFailed, store.lastIndex, began, now); o != nil {
+		if o := series.updateOutage(*s, view, store.MaxFailed, store.lastIndex, began, now); o != nil {
 			store.archiveOutage(o, series.state, o.lastBad, now)
 		} else if o := series.outage; o != nil && o.lastBad.Before(now) {
 			store.archiveEarly(series, now)

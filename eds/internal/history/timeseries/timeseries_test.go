@@ -202,7 +202,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	requests, counts := make(map[string]loadstats.Requests), make(map[string]loadstats.Requests)
 	for i := range services {
 		name := fmt.Sprintf("service-%04d", i)
-		snap.Services = append(snap.Services, registrytest.Service(name, "10.0.0.1:80"))
+		snap.Services = append(snap.Services, new(registrytest.Service(name, "10.0.0.1:80")))
 		requests[name], counts[name] = loadstats.Requests{Done: 70_000, Failed: 7}, loadstats.Requests{Done: 1 << 40, Failed: 1 << 30}
 	}
 	snap.Knowledge = registry.Conditions{Settled: true}.Knowledge()

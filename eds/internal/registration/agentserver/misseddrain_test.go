@@ -44,7 +44,7 @@ func TestDrainMissesAContainerWhileAnotherRegistrationServesItsAddress(t *testin
 			"whose address is drained too": {byName("shop-1@web-1"), override.Drain, false, false},
 		} {
 			endpoints := []*registry.Endpoint{{Endpoint: own.Endpoint, Served: c.isServed}}
-			snap := &registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: endpoints}}}
+			snap := &registry.Snapshot{Services: []*registry.Service{{Name: "shop", Endpoints: endpoints}}}
 			advice := r.DescribeMissedContainer(snap, override.Override{Key: c.key, State: c.state})
 			if strings.HasSuffix(advice, "rollcall drain shop "+address.String()) != c.isMissed {
 				t.Errorf("a drain %s gets the advice %q", name, advice)

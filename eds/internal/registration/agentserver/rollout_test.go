@@ -39,7 +39,7 @@ func TestAgentGetsRequestCountersOnlyForARegisteredEndpoint(t *testing.T) {
 			}
 		},
 	})
-	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
+	s.current.Store(&registry.Snapshot{Services: []*registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 	want := agentproto.RequestCounters{
 		Source:   s.ServerID.String(),
 		Endpoint: agentproto.Requests{Done: 7, Failed: 4},
@@ -71,7 +71,7 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 		s := New(Options{Completed: noRequests, FailsMostRequests: func(service string, key probe.Key) bool {
 			return tt.failsMost && service == "shop" && key == ep.Key()
 		}})
-		s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
+		s.current.Store(&registry.Snapshot{Services: []*registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 		if got := s.decisionAbout("shop", address); got.Failing != tt.want || got.Served != tt.served {
 			t.Errorf("%s: got %+v, want the verdict %q", name, got, tt.want)
 		}
@@ -82,7 +82,7 @@ func TestPenaltyForAStreakDoesNotFailARollout(t *testing.T) {
 	ep := &registry.Endpoint{State: registry.StateHealthy, Served: true, Penalized: true}
 	ep.Addr = address
 	s := New(Options{Completed: noRequests, FailsMostRequests: func(string, probe.Key) bool { return false }})
-	s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
+	s.current.Store(&registry.Snapshot{Services: []*registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 	if got := s.decisionAbout("shop", address); got.Failing != "" || !got.Served {
 		t.Errorf("got %+v, want an endpoint in service without a verdict", got)
 	}

@@ -25,7 +25,7 @@ func (p *program) RevisionAt(netip.AddrPort) uint64 { return p.revision }
 // snapshot has p in service, or not.
 func (p *program) snapshot(served bool) *registry.Snapshot {
 	m := p.member
-	return &registry.Snapshot{RegistrationRevision: p.revision, Members: []*fleet.Member{&m}, Services: []registry.Service{{
+	return &registry.Snapshot{RegistrationRevision: p.revision, Members: []*fleet.Member{&m}, Services: []*registry.Service{{
 		Name: m.Service, Endpoints: []*registry.Endpoint{{Endpoint: m.Endpoint, ID: m.ID, Source: registry.Gossip, State: registry.StateHealthy, Served: served}},
 	}}}
 }

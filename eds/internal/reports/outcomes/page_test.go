@@ -12,7 +12,7 @@ import (
 
 // pin pins shop to one unregistered address. A duration of zero means that the pin has no expiry.
 func (f *fixture) pin(lasts time.Duration) *registry.Service {
-	shop := &f.snap.Services[0]
+	shop := f.snap.Services[0]
 	shop.Mode, shop.List = override.Pin, &override.Override{Since: f.now}
 	shop.Endpoints = []*registry.Endpoint{{Source: registry.Manual, State: registry.StateUnprobed, Served: true}}
 	if lasts > 0 {

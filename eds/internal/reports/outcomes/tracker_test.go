@@ -41,7 +41,7 @@ func newFixture(maxFailed float64) *fixture {
 func (f *fixture) setServices(names ...string) {
 	f.snap = &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		f.snap.Services = append(f.snap.Services, registry.Service{Name: name})
+		f.snap.Services = append(f.snap.Services, &registry.Service{Name: name})
 	}
 }
 
@@ -301,7 +301,7 @@ func TestAnExpiredHoldIsAProblemWithItsFirstErrors(t *testing.T) {
 		f.play(times(windowIntervals, works))
 		f.snap.Services[0].RequestHold.Length = 30 * time.Second
 		verdicts := f.play(times(1, got(15, 0, 0), idle, idle))
-		f.snap.Services[0] = tt.service
+		f.snap.Services[0] = new(tt.service)
 		verdicts += f.play(tt.afterHold)
 		if verdicts != tt.want {
 			t.Errorf("%s: the verdicts are %s, want %s", name, verdicts, tt.want)

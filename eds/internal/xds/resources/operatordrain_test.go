@@ -18,10 +18,10 @@ func TestEndpointThatAnOperatorDrainsLingersOnlyWithoutPanicModeAndWhileItWorks(
 	addr, now := netip.MustParseAddrPort(hostB), time.Now()
 	svc := &serviceState{name: "web", known: true}
 	update := func(state string, o *override.Override) {
-		svc.source = service("web", hostA, hostB)
+		svc.source = new(service("web", hostA, hostB))
 		b := svc.source.Endpoints[1]
 		b.State, b.Override, b.Served = state, o, o == nil
-		endpoints, _ := assignment.ValidEndpoints(svc.source, nil)
+		endpoints, _ := assignment.ValidEndpoints(*svc.source, nil)
 		svc.setEndpoints(endpoints, now, time.Second)
 		svc.updateLingering(func(uuid.UUID) bool { return false }, func() bool { return true }, now, time.Second)
 		svc.stampDepartures(1)

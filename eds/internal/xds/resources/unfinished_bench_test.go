@@ -24,8 +24,8 @@ func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 	for i := range items {
 		names[i] = fmt.Sprintf("service-%04d", i)
 		items[i].Name = names[i]
-		before.Services = append(before.Services, registrytest.Service(names[i], "10.0.0.1:80", "10.0.0.2:80"))
-		after.Services = append(after.Services, registrytest.Service(names[i], "10.0.0.1:80"))
+		before.Services = append(before.Services, new(registrytest.Service(names[i], "10.0.0.1:80", "10.0.0.2:80")))
+		after.Services = append(after.Services, new(registrytest.Service(names[i], "10.0.0.1:80")))
 	}
 	c, _ := l.Open(ledger.TransportADS, "10.0.0.1:2", time.Now())
 	c.Acks.Subscribe(names) // This subscriber keeps the leaving endpoints from being removed.

@@ -9,7 +9,7 @@ import (
 
 func TestPlaceholderIsRecognizedByTheVersionThatAClientReports(t *testing.T) {
 	table, err := routing.New(routing.Options{}).Next(&registry.Snapshot{
-		Services: []registry.Service{{Name: "awaited", HasNoRecords: true}, {Name: "known"}},
+		Services: []*registry.Service{{Name: "awaited", HasNoRecords: true}, {Name: "known"}},
 	})
 	if err != nil {
 		t.Fatal(err)

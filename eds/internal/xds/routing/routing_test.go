@@ -130,6 +130,7 @@ func TestRoutingTableIsNotRebuiltWhenOnlyEndpointsChange(t *testing.T) {
 	table, _ := new(Table).Next(snap)
 	moved := *snap
 	moved.Services = slices.Clone(snap.Services)
+	moved.Services[0] = new(*moved.Services[0])
 	moved.Services[0].Endpoints = nil
 	if again, _ := table.Next(&moved); again != table {
 		t.Error("the table was rebuilt although only endpoints have changed")
