@@ -145,8 +145,8 @@ func describeRestore(r eds.Restored, dataDir string) string {
 	b.WriteString("Any login that was set after the backup is lost. Stop such a service until you have set its login again.\n")
 	if r.UnconfirmedPins != "" {
 		fmt.Fprintf(&b, "These services are pinned to the copy that had their data at the time of the backup: %s.\n"+
-			"They get no connections until you run `rollcall dismiss restored`. If you have moved one since, first stop its\n"+
-			"old copy and pin the new one again.\n",
+			"You may have moved one since, so each gets no connections until you pin the copy that has its data now:\n"+
+			"rollcall pin SERVICE ENDPOINT\n",
 			r.UnconfirmedPins)
 	}
 	if r.HasCA {

@@ -325,7 +325,7 @@ func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) 
 	h.AwaitOutput(0, []string{"all is well"}, "status")
 }
 
-func TestPinOfABackupIsServedOnceAnOperatorConfirmsIt(t *testing.T) {
+func TestPinOfABackupIsServedOnceAnOperatorPinsAgain(t *testing.T) {
 	harness.Parallel(t)
 	var addr string
 	h := newRestoredFleet(t, func(h *harness.Fleet) {
@@ -339,12 +339,11 @@ func TestPinOfABackupIsServedOnceAnOperatorConfirmsIt(t *testing.T) {
 		h.AwaitOutput(0, nil, "pin", "later", addr)
 		h.AwaitOutput(0, []string{"call it at " + calls.AddressOf("later").String()}, "services")
 	})
-	h.AwaitOutput(exitProblem, []string{"rollcall dismiss restored"}, "status")
+	h.AwaitOutput(exitProblem, []string{"rollcall pin db ENDPOINT"}, "status")
+	h.Rollcall("dismiss", "restored")
 	h.AwaitOutput(0, []string{"comes from a backup"}, "hosts", "legacy-db")
 	h.AwaitServedCount("db", 0)
 	h.AwaitOutput(0, nil, "pin", "db", addr)
 	h.AwaitServedCount("db", 1)
 	h.AwaitServedCount("legacy-db", 0)
-	h.Rollcall("dismiss", "restored")
-	h.AwaitServedCount("legacy-db", 1)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
@@ -113,7 +114,11 @@ func (s *Store) SetPinFreeze(f PinFreeze) error {
 
 // ReplacedPins is what a restore keeps from the database that it replaces: the TCPService records, and the pins of the
 // services that have one copy. The zero value is empty.
-type ReplacedPins struct{ records []Override }
+type ReplacedPins struct {
+	records []Override
+	// The stamps of the pins that the database vouches for, which excludes those that it had only from an earlier restore.
+	confirmed map[Key]replica.Stamp
+}
 
 // openOffline opens the Store of a server that is not running. That server applies its own limit when it starts.
 func openOffline(db database.Transactor) (*Store, error) {
@@ -126,19 +131,25 @@ func ReadReplacedPins(db database.Transactor) (pins ReplacedPins) {
 	if err != nil {
 		return pins
 	}
+	pins.confirmed = make(map[Key]replica.Stamp)
 	for r := range s.records.Values() {
 		isChosenCopy := r.Kind() == KindList && (r.IsAutomaticPin() || s.hasPinnedCopy(r.Service))
 		if isChosenCopy || r.isTCPService() {
 			pins.records = append(pins.records, r.Override)
 		}
+		if isChosenCopy && s.tcpService(r.Service).UnconfirmedPin != r.Stamp.String() {
+			pins.confirmed[r.Key] = r.Stamp
+		}
 	}
 	return pins
 }
 
-// hasPinnedCopy needs no lock, because only one goroutine uses an offline Store.
-func (s *Store) hasPinnedCopy(service string) bool {
-	return tcpServiceOf(s.records.Get(tcpServiceKey(service)).Override).Choice == CopyPinned
+// tcpService needs no lock, because only one goroutine uses an offline Store.
+func (s *Store) tcpService(name string) TCPService {
+	return tcpServiceOf(s.records.Get(tcpServiceKey(name)).Override)
 }
+
+func (s *Store) hasPinnedCopy(service string) bool { return s.tcpService(service).Choice == CopyPinned }
 
 // MarkRestored prepares a database from a backup. It adds the replaced pins, and forbids automatic pins.
 //
@@ -164,10 +175,9 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	}
 	var marked []TCPService
 	for r := range s.records.Values() {
-		isKept := func(o Override) bool { return o.Key == r.Key }
-		if r.Mode == Pin && !r.Revoked && s.hasPinnedCopy(r.Service) && !slices.ContainsFunc(kept, isKept) {
+		if r.Mode == Pin && !r.Revoked && s.hasPinnedCopy(r.Service) && replaced.confirmed[r.Key] != r.Stamp {
 			unconfirmed = append(unconfirmed, r.Service)
-			record := tcpServiceOf(s.records.Get(tcpServiceKey(r.Service)).Override)
+			record := s.tcpService(r.Service)
 			record.UnconfirmedPin = r.Stamp.String()
 			marked = append(marked, record)
 		}

@@ -22,7 +22,8 @@ type TCPService struct {
 	// The IP address in the pin, and that of the agent which registered the pinned container there. They differ if the
 	// container has an address of its own, which may change when it restarts.
 	PinnedIP, PinnedAgent string
-	// The stamp of a pin that only a restored backup vouches for, or "". An operator may have moved it since the backup.
+	// The stamp of a pin that only a restored backup vouches for, or "". An operator may have moved it since the backup, and
+	// the copy that got the data may be stopped or unreachable. So only a new pin, which has another stamp, ends the doubt.
 	UnconfirmedPin string
 	// When the service got its address for calls. Zero if it has not got it.
 	AddressSince time.Time

@@ -247,11 +247,6 @@ func (s *Service) PinnedAgent() string {
 	return ""
 }
 
-// HasOtherCopy reports whether a copy is running that the pin of a service with a SingleCopy does not select.
-func (s *Service) HasOtherCopy() bool {
-	return slices.ContainsFunc(s.RunningCopies(), func(ep *Endpoint) bool { return !s.SingleCopy.Pin.Selects(ep) })
-}
-
 // RunningCopies returns the registered endpoints whose process is neither known to have stopped nor on a lost machine.
 func (s *Service) RunningCopies() (copies []*Endpoint) {
 	for _, ep := range s.Endpoints {

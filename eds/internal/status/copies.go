@@ -28,21 +28,15 @@ func (s *statusBuilder) checkCopies(in Input) {
 		}
 		copies := svc.RunningCopies()
 		isUndeclared := svc.SingleCopy == nil && svc.Mode == override.Auto && isForwarded(in, svc) && in.Snapshot.MayBeDatabase(svc)
-		isInDoubt := svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt
-		awaitsDismissal = awaitsDismissal || isInDoubt
 		switch {
 		case len(copies) == 0:
 		case svc.AwaitsPin():
 			s.checkMissingPin(in, svc, copies)
 			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
-		case isInDoubt:
+		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt:
 			symptom := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
 				"been moved since", nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()))
-			advice := adviseToChoose(svc)
-			if !svc.HasOtherCopy() {
-				advice = "if you have not moved the database since the backup, dismiss the restore; otherwise " + advice
-			}
-			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, symptom, advice))
+			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, symptom, adviseToChoose(svc)))
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
 		case isUndeclared && svc.MayGetAutomaticPin():

@@ -88,7 +88,7 @@ func (f *FirstCopies) pass(ctx context.Context, snap *registry.Snapshot, now tim
 		return nil // The Snapshot's records may be outdated.
 	}
 	services := findTCPServices(snap, f.opts.Forwarded())
-	if err := errors.Join(f.record(services, isFrozen, now), f.unpinPools(services)); err != nil {
+	if err := errors.Join(f.record(services, now), f.unpinPools(services)); err != nil {
 		return err
 	}
 	hasStarted := now.Sub(f.settledAt) >= firstCopyStartDelay
@@ -138,17 +138,13 @@ func findTCPServices(snap *registry.Snapshot, forwarded []string) (services []tc
 	return services
 }
 
-func (f *FirstCopies) record(services []tcpService, isFrozen bool, now time.Time) error {
+func (f *FirstCopies) record(services []tcpService, now time.Time) error {
 	if len(services) == 0 {
 		return nil
 	}
 	records := make([]override.TCPService, len(services))
 	for i, svc := range services {
 		records[i] = nextRecord(svc, now)
-		isDisputed := svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt && svc.HasOtherCopy()
-		if !isFrozen && !isDisputed { // An operator has reviewed the restore, and no other copy contradicts it.
-			records[i].UnconfirmedPin = ""
-		}
 	}
 	return f.opts.Overrides.RecordTCPServices(records)
 }

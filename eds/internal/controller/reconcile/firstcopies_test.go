@@ -395,12 +395,14 @@ func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {
 	second := wiped.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	wiped.run(second)
 	backup.restoreOver(wiped)
-	backup.isDismissed = true
-	backup.run(first)
-	backup.assertServed(first)
+	backup.run(first, second)
+	backup.assertServed()
+	if pin := backup.service("db").SingleCopy.Pin; pin.Name() != "db@a" {
+		t.Errorf("db is pinned to %s, want the backup's copy", pin.Name())
+	}
 }
 
-func TestPinThatOnlyABackupHasServesNoCopyUntilADismissalFindsNoOther(t *testing.T) {
+func TestPinThatOnlyABackupHasServesNoCopyUntilAnOperatorPinsAgain(t *testing.T) {
 	r := newCopiesRig(t)
 	first := r.pinFirst()
 	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
@@ -413,10 +415,34 @@ func TestPinThatOnlyABackupHasServesNoCopyUntilADismissalFindsNoOther(t *testing
 	r.run(first, second)
 	r.assertServed()
 
+	r.run(first) // The other copy is restarting.
+	r.assertServed()
+	r.movePin(first)
+	r.run(first, second)
+	r.assertServed(first)
+}
+
+func TestSecondRestoreDoesNotConfirmThePinOfTheFirst(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.pinFirst()
+	r.restoreOver(newCopiesRig(t))
+	if got := r.restoreOver(r); !slices.Equal(got, []string{"db"}) {
+		t.Errorf("the unconfirmed pins are %q, want db", got)
+	}
 	r.run(first)
-	r.assertServed(first)
-	r.run(first, second) // The pin is confirmed by now.
-	r.assertServed(first)
+	r.assertServed()
+}
+
+func TestDatabaseThatIsOlderThanTheBackupDoesNotConfirmItsPin(t *testing.T) {
+	backup, stale := newCopiesRig(t), newCopiesRig(t)
+	backup.pinFirst()
+	_, err := stale.store.Merge(backup.store.DrainOutbox())
+	stale.check(err)
+	second := backup.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	backup.movePin(second)
+	backup.restoreOver(stale)
+	backup.run(second)
+	backup.assertServed()
 }
 
 // A machine that cannot be reached may have rebooted, and its engine may have given a random port to another database.
