@@ -29,14 +29,12 @@ func (s *statusBuilder) checkCopies(in Input) {
 		copies := svc.RunningCopies()
 		isUndeclared := svc.SingleCopy == nil && svc.Mode == override.Auto && isForwarded(in, svc) && in.Snapshot.MayBeDatabase(svc)
 		switch {
+		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt: // A database that does not register has no copies.
+			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, describeDoubt(svc, copies), adviseToChoose(svc)))
 		case len(copies) == 0:
 		case svc.AwaitsPin():
 			s.checkMissingPin(in, svc, copies)
 			awaitsDismissal = awaitsDismissal || svc.MayGetAutomaticPin()
-		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt:
-			symptom := fmt.Sprintf("no copy gets connections (running: %s), because the pin to %s comes from a backup, and may have "+
-				"been moved since", nameCopies(copies), sanitize.Clean(svc.SingleCopy.Pin.Name()))
-			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, symptom, adviseToChoose(svc)))
 		case svc.SingleCopy != nil:
 			s.checkOtherCopies(in, svc, copies)
 		case isUndeclared && svc.MayGetAutomaticPin():
@@ -46,6 +44,15 @@ func (s *statusBuilder) checkCopies(in Input) {
 		}
 	}
 	s.checkPinFreeze(in, awaitsDismissal)
+}
+
+func describeDoubt(svc *registry.Service, copies []*registry.Endpoint) string {
+	running := ""
+	if len(copies) > 0 {
+		running = " (running: " + nameCopies(copies) + ")"
+	}
+	return fmt.Sprintf("no copy gets connections%s, because the pin to %s comes from a backup, and may have been moved since",
+		running, sanitize.Clean(svc.SingleCopy.Pin.Name()))
 }
 
 func isForwarded(in Input, svc *registry.Service) bool {
@@ -63,7 +70,10 @@ func mayDeclareTCP(in Input, svc *registry.Service) bool {
 
 // copiesFinding returns a finding about the given copies, which began when the last of them started.
 func copiesFinding(svc *registry.Service, copies []*registry.Endpoint, symptom, advice string) client.Finding {
-	newest := slices.MaxFunc(copies, func(a, b *registry.Endpoint) int { return a.Started.Compare(b.Started) })
+	since := svc.OutSince
+	if len(copies) > 0 {
+		since = slices.MaxFunc(copies, func(a, b *registry.Endpoint) int { return a.Started.Compare(b.Started) }).Started
+	}
 	runbook := " (see " + finding.Runbook(finding.KindCopies) + ")"
 	if advice == "" {
 		symptom += runbook
@@ -72,7 +82,7 @@ func copiesFinding(svc *registry.Service, copies []*registry.Endpoint, symptom, 
 	}
 	return client.Finding{
 		Service: svc.Name,
-		Since:   newest.Started,
+		Since:   since,
 		Symptom: svc.Name + ": " + symptom,
 		Advice:  advice,
 		Command: "rollcall hosts " + shellQuote(svc.Name),
