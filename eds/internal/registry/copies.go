@@ -99,8 +99,8 @@ func (svc *serviceCandidates) findCopyRule(entries []override.Endpoint) copyRule
 		list = *svc.list
 		list.Endpoints = entries
 	}
-	rule := copyRule{isSingle: true, protocol: svc.protocol(), Pin: CopyPinOf(list, svc.tcp)}
-	rule.IsInDoubt = svc.tcp != nil && svc.list != nil && svc.tcp.UnconfirmedPin == list.Stamp.String()
+	isInDoubt := svc.tcp != nil && svc.list != nil && svc.tcp.UnconfirmedPin == list.Stamp.String()
+	rule := copyRule{isSingle: true, protocol: svc.protocol(), Pin: CopyPinOf(list, svc.tcp), IsInDoubt: isInDoubt}
 	wasPinned := svc.tcp != nil && svc.tcp.Choice == override.CopyPinned
 	rule.IsSettled = list.IsAutomaticPin() || (wasPinned && rule.Pin.IsSet() && !list.IsTemporary())
 	switch {
