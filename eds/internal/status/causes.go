@@ -13,7 +13,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -112,7 +111,14 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 // groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. Containers are grouped by
 // machine name and other endpoints by IP address, so a healthy container would otherwise not show that its machine is up.
 func groupByMachine(snap *registry.Snapshot) func(string, *registry.Endpoint) machineID {
-	working := observed.WorkingMachines(snap)
+	working := make(map[netip.Addr]bool)
+	for _, svc := range snap.Services {
+		for _, e := range svc.Endpoints {
+			if e.State == registry.StateHealthy && !failsOnlyRequests(e) {
+				working[e.Addr.Addr()] = true
+			}
+		}
+	}
 	return func(service string, e *registry.Endpoint) machineID {
 		machine := machineOf(service, e)
 		if working[machine.ip] {
@@ -168,8 +174,8 @@ func addCauses[K comparable](
 		service := snap.Services[i].Name
 		for _, e := range snap.Services[i].Endpoints {
 			// One endpoint that is known to work rules out its group as a cause, even if it is drained.
-			servesWell := e.Served && !e.IsDown() && e.State != registry.StateLying && e.State != registry.StateUnprobed
-			if servesWell || e.State == registry.StateHealthy {
+			serves := e.Served && !e.IsDown() && e.State != registry.StateUnprobed
+			if (serves || e.State == registry.StateHealthy) && !failsOnlyRequests(e) {
 				delete(groups, groupBy(service, e))
 			}
 		}
@@ -204,14 +210,14 @@ func withoutEmptiedPlaces(snap *registry.Snapshot, causes []*cause) []*cause {
 
 // passesChecks reports whether all endpoints of the cause pass their health checks, so that only requests fail.
 func (c *cause) passesChecks() bool {
-	failsChecks := func(d downEndpoint) bool { return d.State != registry.StateLying }
+	failsChecks := func(d downEndpoint) bool { return !failsOnlyRequests(d.Endpoint) }
 	return len(c.endpoints) > 0 && !slices.ContainsFunc(c.endpoints, failsChecks)
 }
 
 // isPartlyReachable reports whether only some endpoints of a zone or machine pass their health checks. They show that
 // it is not down, so the endpoints have failed for different reasons.
 func (c *cause) isPartlyReachable() bool {
-	somePass := slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State == registry.StateLying })
+	somePass := slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return failsOnlyRequests(d.Endpoint) })
 	return c.kind != finding.KindVersionDown && somePass && !c.passesChecks()
 }
 

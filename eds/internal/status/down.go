@@ -20,8 +20,7 @@ func downEndpoints(s *registry.Service) (list []downEndpoint, up int) {
 		switch {
 		// Of several endpoints at one address, only the first owns it.
 		case i > 0 && s.Endpoints[i-1].Addr == e.Addr, isExcludedByOperator(s, e):
-		// StateLying means that the endpoint passes its health check but fails every request.
-		case e.IsDown(), e.State == registry.StateLying:
+		case e.IsDown(), failsOnlyRequests(e):
 			list = append(list, downEndpoint{s.Name, e})
 		case e.Served:
 			up++
@@ -33,6 +32,12 @@ func downEndpoints(s *registry.Service) (list []downEndpoint, up int) {
 		}
 	}
 	return list, up
+}
+
+// failsOnlyRequests reports whether e passes its health check but fails every request. An endpoint that rests for that
+// reason gets too few requests to reach StateLying.
+func failsOnlyRequests(e *registry.Endpoint) bool {
+	return e.State == registry.StateLying || (e.State == registry.StateHealthy && e.Rest.Cause == registry.RequestsFail)
 }
 
 // latestDownTime returns the time at which the last of the endpoints went down.

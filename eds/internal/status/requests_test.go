@@ -54,6 +54,23 @@ func TestRestingEndpointIsAProblemUnlessItMayBeOnlyBusy(t *testing.T) {
 	}
 }
 
+func TestRestingEndpointCountsTowardsTheFailureOfItsMachine(t *testing.T) {
+	web := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true),
+		endpoint("10.0.0.1:81", registry.StateLying, true), endpoint("10.0.0.2:80", registry.StateHealthy, true))
+	web.Endpoints[0].Rest.Cause = registry.RequestsFail
+	web.Outliers = []registry.Outlier{{Addr: web.Endpoints[1].Addr}}
+	var causes []string
+	for _, f := range Evaluate(Input{Now: now, Snapshot: settled(web)}).Problems {
+		if f.Because == "" {
+			causes = append(causes, f.Symptom)
+		}
+	}
+	want := []string{"machine 10.0.0.1: all requests to its 2 endpoints fail even though their health checks pass"}
+	if !slices.Equal(causes, want) {
+		t.Errorf("the causes are %q, want %q", causes, want)
+	}
+}
+
 func TestOutlierThatRestsIsSaidToRest(t *testing.T) {
 	web := serviceWithOutlier(registry.Outlier{})
 	web.Endpoints[0].Rest.Cause = registry.RequestsFail
