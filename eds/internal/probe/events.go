@@ -115,7 +115,7 @@ func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
 	waited = w.waiting
 	w.probed = true
 	w.lastAnswer.At = now
-	w.loop.lastResponseAt = now
+	w.loop.recordResponse(now)
 	w.endWait()
 	if waited {
 		w.lastAnswer.Took = now.Sub(w.sentAt)

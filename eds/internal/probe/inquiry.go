@@ -60,6 +60,10 @@ type inquiry struct {
 	since   time.Time
 	results refusalEvidence // The results so far. Only used for eventRefusalWitness.
 	isRetry bool            // This inquiry repeats one whose results were outdated by the time it finished.
+
+	// Only used for eventHostResult.
+	lastAttemptAt time.Time // The last attempt that leaves time for an answer.
+	firstResponse *firstResponse
 }
 
 // startInquiry cancels the current inquiry, if any, and starts a new one.

@@ -16,7 +16,8 @@ func (w *watcher) onResponseStarted(e event) {
 	// An inquiry cross-checks a failed or overdue probe with other sources, which is no longer necessary.
 	w.cancelInquiry()
 	// End this endpoint's period without a response, and tell the event loop, which all watchers share, that one came.
-	w.silence, w.loop.lastResponseAt = silence{}, time.Now()
+	w.silence = silence{}
+	w.loop.recordResponse(time.Now())
 }
 
 // acceptPartialResponse judges a response by its status line if its body is still incomplete at the deadline. It

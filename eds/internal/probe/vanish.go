@@ -18,12 +18,13 @@ const (
 	minRetransmitTimeout = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
 
 	// A response is overdue after this time plus twice the endpoint's slowest response.
-	overdueAfter    = 50 * time.Millisecond
-	vanishAfter     = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
-	minSearchTime   = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
-	searchInterval  = 200 * time.Millisecond
-	searchExtension = 150 * time.Millisecond // Added if this process was short of CPU time, or no endpoint has responded.
-	maxSearchTime   = 2 * time.Second        // A search is not extended once the silence has lasted this long.
+	overdueAfter      = 50 * time.Millisecond
+	vanishAfter       = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
+	minSearchTime     = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
+	searchInterval    = 200 * time.Millisecond
+	searchExtension   = 150 * time.Millisecond // Added if this process was short of CPU time, or no endpoint has responded.
+	extensionInterval = 50 * time.Millisecond
+	maxSearchTime     = 2 * time.Second // A search is not extended once the silence has lasted this long.
 
 	// If the network may be losing packets, a second and denser search follows the first. Together they make at least
 	// 28 attempts, all of which fail less than once in 100 million times even if 30% of the packets are lost.
@@ -43,6 +44,28 @@ type silence struct {
 	overdue       bool
 	followsLosses bool // An endpoint of the machine had recently timed out when the search began.
 	searchedTwice bool // The second search has begun.
+}
+
+// firstResponse is the first response from any endpoint after a search began. It shows that this server's own network
+// works from then on, and says nothing about the search's earlier attempts.
+type firstResponse struct {
+	at time.Time // Zero until it arrives.
+}
+
+func (r *firstResponse) cameBefore(t time.Time) bool { return !r.at.IsZero() && r.at.Before(t) }
+
+func (l *loop) awaitResponse() *firstResponse {
+	if l.nextResponse == nil {
+		l.nextResponse = new(firstResponse)
+	}
+	return l.nextResponse
+}
+
+func (l *loop) recordResponse(now time.Time) {
+	if l.nextResponse != nil {
+		l.nextResponse.at = now
+		l.nextResponse = nil
+	}
 }
 
 // overdueAt returns when the response that w is waiting for becomes overdue, and whether that is still to come. On a
@@ -86,6 +109,8 @@ func decayingMax(slowest, took time.Duration) time.Duration { return max(took, s
 // searchHost looks for any sign of life from the endpoint's machine, at the given interval and for at most d.
 func (w *watcher) searchHost(d, interval time.Duration) {
 	w.startInquiry(eventHostResult)
+	w.inquiry.lastAttemptAt = w.inquiry.since.Add((d - overdueAfter).Truncate(interval))
+	w.inquiry.firstResponse = w.loop.awaitResponse()
 	neighbours := w.neighbours()
 	w.askWitness(witnessHost, func(ctx context.Context) witnessResult {
 		ctx, cancel := context.WithTimeout(ctx, d)
@@ -173,11 +198,12 @@ func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 //	There was a sign of life                                          The machine is alive
 //	The endpoint is already down, or its silence overlaps an outage   None
 //	Packets may be getting lost, and this was the first search        Search again, more densely
-//	This server was short of CPU time, or received no response        Extend the search, up to maxSearchTime
+//	This server was short of CPU time                                 Extend the search, up to maxSearchTime
+//	No endpoint responded before the search's last attempt            Extend the search, up to maxSearchTime
 //	Otherwise                                                         The machine has vanished
 func (w *watcher) onHostResult(result witnessResult) {
 	now := time.Now()
-	since := w.inquiry.since
+	search := w.inquiry
 	others := w.otherMachines()
 	w.cancelInquiry()
 	othersAreSilent := others.quiet > 0 || others.overdue >= maxOverdue
@@ -191,10 +217,10 @@ func (w *watcher) onHostResult(result witnessResult) {
 		w.searchHost(secondSearchTime+2*w.slowest, secondSearchInterval)
 		w.loop.probeMachine(w.machine, now)
 		w.loop.probeAnotherMachine(w.machine, now)
-	case w.loop.pauses.starvedSince(since) || w.loop.lastResponseAt.Before(since):
+	case w.loop.pauses.starvedSince(search.since) || !search.firstResponse.cameBefore(search.lastAttemptAt):
 		// An answer may be waiting unread, or this server's own network may have failed.
 		if now.Sub(w.silence.since) < maxSearchTime {
-			w.searchHost(searchExtension, searchInterval)
+			w.searchHost(searchExtension, extensionInterval)
 			w.loop.probeAnotherMachine(w.machine, now)
 		}
 	default:
