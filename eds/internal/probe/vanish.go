@@ -109,7 +109,7 @@ func decayingMax(slowest, took time.Duration) time.Duration { return max(took, s
 // searchHost looks for any sign of life from the endpoint's machine, at the given interval and for at most d.
 func (w *watcher) searchHost(d, interval time.Duration) {
 	w.startInquiry(eventHostResult)
-	w.inquiry.lastAttemptAt = w.inquiry.since.Add((d - overdueAfter).Truncate(interval))
+	w.inquiry.lastAttemptAt = w.inquiry.since.Add((d - overdueAfter - w.slowest).Truncate(interval))
 	w.inquiry.firstResponse = w.loop.awaitResponse()
 	neighbours := w.neighbours()
 	w.askWitness(witnessHost, func(ctx context.Context) witnessResult {
@@ -220,7 +220,10 @@ func (w *watcher) onHostResult(result witnessResult) {
 	case w.loop.pauses.starvedSince(search.since) || !search.firstResponse.cameBefore(search.lastAttemptAt):
 		// An answer may be waiting unread, or this server's own network may have failed.
 		if now.Sub(w.silence.since) < maxSearchTime {
-			w.searchHost(searchExtension, extensionInterval)
+			w.searchHost(searchExtension+w.slowest, extensionInterval)
+			if !search.firstResponse.cameBefore(search.lastAttemptAt) {
+				w.inquiry.firstResponse = search.firstResponse // If it has come, it precedes every new attempt.
+			}
 			w.loop.probeAnotherMachine(w.machine, now)
 		}
 	default:
