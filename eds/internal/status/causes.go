@@ -331,6 +331,9 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Since:   since,
 			Command: "rollcall hosts",
 		}
+		if !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State != registry.StateHealthy }) {
+			f.Since = time.Time{} // They all rest, and their state is older than that.
+		}
 		if c.kind == finding.KindVersionDown {
 			f.Command += " " + shellQuote(c.service)
 		}
