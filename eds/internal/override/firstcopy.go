@@ -118,6 +118,7 @@ type ReplacedPins struct {
 	records []Override
 	// The stamps of the pins that the database vouches for, which excludes those that it had only from an earlier restore.
 	confirmed map[Key]replica.Stamp
+	newest    replica.Stamp // Of all its records.
 }
 
 // openOffline opens the Store of a server that is not running. That server applies its own limit when it starts.
@@ -131,7 +132,7 @@ func ReadReplacedPins(db database.Transactor) (pins ReplacedPins) {
 	if err != nil {
 		return pins
 	}
-	pins.confirmed = make(map[Key]replica.Stamp)
+	pins.confirmed, pins.newest = make(map[Key]replica.Stamp), s.clock.Last
 	for r := range s.records.Values() {
 		isChosenCopy := r.Kind() == KindList && (r.IsAutomaticPin() || s.hasPinnedCopy(r.Service))
 		if isChosenCopy || r.isTCPService() {
@@ -161,6 +162,9 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	s, err := openOffline(db)
 	if err != nil {
 		return nil, err
+	}
+	if replaced.newest.Compare(s.clock.Last) < 0 {
+		replaced.confirmed = nil // A database that is older than the backup knows nothing about the time since.
 	}
 	var kept []Override
 	for _, o := range replaced.records {

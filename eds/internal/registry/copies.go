@@ -30,6 +30,9 @@ type SingleCopy struct {
 // admits reports whether ep is the copy that may get connections.
 func (c SingleCopy) admits(ep *Endpoint) bool { return c.Pin.Selects(ep) && !c.IsInDoubt }
 
+// HasPinInDoubt reports whether s has one copy, and a pin that serves nothing. See SingleCopy.IsInDoubt.
+func (s *Service) HasPinInDoubt() bool { return s.SingleCopy != nil && s.SingleCopy.IsInDoubt }
+
 // CopyPin identifies the copy that a pin selects. The zero value selects none.
 type CopyPin struct {
 	Addr      netip.AddrPort

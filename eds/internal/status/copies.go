@@ -29,7 +29,7 @@ func (s *statusBuilder) checkCopies(in Input) {
 		copies := svc.RunningCopies()
 		isUndeclared := svc.SingleCopy == nil && svc.Mode == override.Auto && isForwarded(in, svc) && in.Snapshot.MayBeDatabase(svc)
 		switch {
-		case svc.SingleCopy != nil && svc.SingleCopy.IsInDoubt: // A database that does not register has no copies.
+		case svc.HasPinInDoubt(): // A database that does not register has no copies.
 			s.addProblem(finding.KindCopies, copiesFinding(svc, copies, describeDoubt(svc, copies), adviseToChoose(svc)))
 		case len(copies) == 0:
 		case svc.AwaitsPin():

@@ -101,15 +101,15 @@ func (g pinGuard) check(was, next override.Override) error {
 }
 
 // findDisplacedCopy returns the name of a running copy that may have connections, and that the pin to would leave out. It
-// returns "" if there is none. Without a pin from, any copy may have connections.
+// returns "" if there is none. If the pin from is unset or in doubt, any copy may have connections.
 func (g pinGuard) findDisplacedCopy(from, to registry.CopyPin) string {
 	if g.isPinnedPortOpen && from.Addr != to.Addr {
 		return from.Name()
 	}
 	for _, ep := range g.service.RunningCopies() {
-		mayHaveConnections := !from.IsSet() || from.Selects(ep)
+		mayHaveConnections := !from.IsSet() || g.service.HasPinInDoubt() || from.Selects(ep)
 		// A registrar outlives its application, and then reports it as unhealthy.
-		wasDialed := from.IsSet() && from.Container == ""
+		wasDialed := from.Selects(ep) && from.Container == ""
 		isOnlyRegistered := wasDialed && slices.Contains(statesOfStoppedApplication, ep.State)
 		if mayHaveConnections && !isOnlyRegistered && !to.Selects(ep) {
 			return ep.CopyName()

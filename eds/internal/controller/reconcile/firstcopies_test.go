@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/rename"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/calls"
@@ -446,6 +447,35 @@ func TestDatabaseThatIsOlderThanTheBackupDoesNotConfirmItsPin(t *testing.T) {
 }
 
 // A machine that cannot be reached may have rebooted, and its engine may have given a random port to another database.
+func TestDatabaseThatIsOlderThanTheBackupDoesNotConfirmEvenTheSamePin(t *testing.T) {
+	backup, stale := newCopiesRig(t), newCopiesRig(t)
+	first := backup.pinFirst()
+	_, err := stale.store.Merge(backup.store.DrainOutbox())
+	stale.check(err)
+	backup.run(first, backup.container("cache", "cache@a", "10.0.0.1:2", fleet.ProtocolTCP))
+	if got := backup.restoreOver(stale); !slices.Contains(got, "db") {
+		t.Errorf("the unconfirmed pins are %q, want db among them", got)
+	}
+}
+
+func TestRenameOfItsMachineDoesNotConfirmThePinOfABackup(t *testing.T) {
+	r := newCopiesRig(t)
+	first := r.pinFirst()
+	r.restoreOver(newCopiesRig(t))
+	renames := NewRenames(r.store, slog.New(slog.DiscardHandler))
+	r.run(first)
+	renames.advance(r.decide(), r.now)
+
+	renamed := r.container("db", "db@new", first.Endpoint.Addr.String(), fleet.ProtocolTCP)
+	renamed.ID = first.ID
+	r.run(renamed)
+	for _, later := range []time.Duration{0, rename.SettleTime} {
+		renames.advance(r.decide(), r.now.Add(later))
+	}
+	r.run(renamed)
+	r.assertServed()
+}
+
 func TestPinnedContainerOnAnUnreachableMachineIsServedOnlyOnAFixedPort(t *testing.T) {
 	r := newCopiesRig(t)
 	first := r.pinFirst()

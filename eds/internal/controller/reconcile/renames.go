@@ -70,7 +70,7 @@ func (r *Renames) advance(snap *registry.Snapshot, now time.Time) {
 func (r *Renames) move(m rename.Machine, snap *registry.Snapshot, now time.Time) (isStored bool) {
 	edits := r.copies(m, now)
 	if m.IsVacated(snap.Members) {
-		edits = append(edits, r.cleanup(m, now)...)
+		edits = append(edits, r.cleanup(m, snap, now)...)
 	}
 	_, revision, err := r.overrides.EditAll(edits, nil)
 	if err != nil {
@@ -105,18 +105,20 @@ func (r *Renames) copies(m rename.Machine, now time.Time) (edits []override.Edit
 }
 
 // cleanup returns the edits that revoke the old name's overrides, and put the new name into pins. An override that a file
-// declares stays, because its revocation would make the next apply fail with a conflict.
-func (r *Renames) cleanup(m rename.Machine, now time.Time) (edits []override.Edit) {
+// declares stays, because its revocation would make the next apply fail with a conflict. So does a pin that is in doubt, because
+// any write would confirm it.
+func (r *Renames) cleanup(m rename.Machine, snap *registry.Snapshot, now time.Time) (edits []override.Edit) {
 	active, _ := r.overrides.Active()
 	for _, o := range active {
 		_, hasOldName := m.Key(o.Key)
 		pin, isPinned := m.Retag(o)
+		svc, _ := snap.Find(o.Service)
 		edit := override.Edit{Key: o.Key, IfMatch: func(_, tag string) bool { return tag == o.ETag() }}
 		var next override.Override
 		switch {
 		case hasOldName && o.Owner == "":
 			edit.Actor, next = override.SystemActor, override.Override{Revoked: true, Reason: "the machine is now called " + m.To}
-		case isPinned:
+		case isPinned && !svc.HasPinInDoubt():
 			edit.Actor, next = o.Actor, pin.WithExpiryOf(o, now)
 		default:
 			continue
