@@ -45,6 +45,7 @@ func newDecisionLoop(
 		HasSeeds:      len(base.opts.Seeds) > 0,
 		Remembered:    base.remembered,
 		Departed:      checkpoint.CompleteDeparted(base.departed, stores.registrations.UnlistedMembers(), base.priorStates),
+		IsRevoked:     base.isRevokedMember,
 		ForgetAfter:   base.opts.Forget,
 		SettleAfter:   stores.registrations.ContainersChecked(),
 		ProbeInterval: base.opts.ProbeInterval,

@@ -80,6 +80,11 @@ func (r *revocationParts) isCutOff(m *fleet.Member) bool {
 	return store.HasRevocations() && store.Roster().IsCutOff(time.Now(), m)
 }
 
+// isRevokedMember implements decide.Options.IsRevoked.
+func (b *baseParts) isRevokedMember(m *fleet.Member) bool {
+	return b.verifier != nil && b.verifier.Store.HasRevocations() && b.verifier.Store.Roster().IsRevokedMember(time.Now(), m)
+}
+
 func (r *revocationParts) expiringMachines(now time.Time) []joinserver.Machine {
 	if r.rotator == nil {
 		return nil

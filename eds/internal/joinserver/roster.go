@@ -201,6 +201,12 @@ func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
 	return (isOnlyOwner || isExpelled) && slices.ContainsFunc(revoked, gossipedRecently)
 }
 
+// IsRevokedMember reports whether only a revoked machine can have started a member of the gossip pool.
+func (r *Roster) IsRevokedMember(now time.Time, member *fleet.Member) bool {
+	revoked, valid := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
+	return len(revoked) > 0 && len(valid) == 0
+}
+
 // IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
 // say which machine it is on.
 func (r *Roster) IsRevokedServer(now time.Time, addr netip.Addr) bool {
