@@ -224,3 +224,33 @@ func TestOperatorIsToldOnceOfAServerThatHasJustFallenSilent(t *testing.T) {
 		t.Errorf("the gaps are %+v", got)
 	}
 }
+
+// Such a server has no record of the Envoys that still use the endpoint.
+func TestServerThatStartsWithoutDataInARunningFleetWaitsForEnvoysToReconnect(t *testing.T) {
+	for name, tt := range map[string]struct {
+		applicationAge, otherServerAge time.Duration // The other server exists only if it has an age.
+		waits                          bool
+	}{
+		"the application is older":    {applicationAge: time.Hour, waits: true},
+		"the fleet is new":            {applicationAge: -time.Second},
+		"another server has the data": {applicationAge: time.Hour, otherServerAge: time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			var servers roster.List
+			if tt.otherServerAge > 0 {
+				servers = roster.List{{Member: &fleet.Member{Started: start.Add(-tt.otherServerAge)}, State: roster.Active}}
+			}
+			application := &fleet.Member{Role: fleet.RoleUpstream, Started: start.Add(-tt.applicationAge)}
+			b := barrier.Barrier{
+				Roster:    func() roster.List { return servers },
+				DataSince: func() time.Time { return start },
+				Members:   func() []*fleet.Member { return []*fleet.Member{application} },
+			}
+			result := b.Wait(t.Context(), new(situation).query(barrier.WaitForFailover), time.Minute)
+			if took := time.Since(start); result.Outcome != barrier.Confirmed || (took >= 4*time.Second) != tt.waits {
+				t.Errorf("%s: after %v, the result is %+v", name, took, result)
+			}
+		})
+	}
+}
