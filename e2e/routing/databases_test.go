@@ -325,6 +325,23 @@ func TestRestoreWithoutThePinNeedsADismissalBeforeAnyCopyIsServed(t *testing.T) 
 	h.AwaitOutput(0, []string{"all is well"}, "status")
 }
 
+// No operator has set a route, so only the pin shows the loss.
+func TestNoCopyIsPinnedAfterAllServersHaveLostThePin(t *testing.T) {
+	harness.Parallel(t)
+	f := newRedisFleet(t, "db")
+	first := f.start("", "--protocol tcp")
+	f.assertOnly(first)
+	f.stop(first)
+	for _, server := range f.Servers {
+		must.NoError(t, server.Stop(harness.Context(t)))
+	}
+	must.NoError(t, os.RemoveAll(filepath.Dir(harness.DatabaseOf(f.Fleet))))
+	f.Start(0)
+	f.start("", "--protocol tcp")
+	f.AwaitOutput(exitProblem, []string{dataLost, "db: no copy gets connections"}, "status", "--all")
+	f.assertOnly(nil)
+}
+
 func TestPinOfABackupIsServedOnceAnOperatorPinsAgain(t *testing.T) {
 	harness.Parallel(t)
 	var addr string

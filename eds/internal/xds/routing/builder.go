@@ -50,11 +50,7 @@ func fillResourceSets(t *Table) *Table {
 		}
 	}
 	t.Clusters, t.moreDraws = SetOf(clusters), SetOf(moreDraws)
-	if t.isPublic {
-		t.Hosts = withHiddenServicesMarked(hosts, t.services)
-	} else {
-		t.Hosts = SetOf(hosts)
-	}
+	t.Hosts = markedSetOf(hosts, t.services, t.isPublic)
 	t.Routes = RoutesOf(t.Hosts)
 	return t
 }
