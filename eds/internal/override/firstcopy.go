@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
-	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
@@ -154,8 +153,8 @@ func (s *Store) hasPinnedCopy(service string) bool { return s.tcpService(service
 
 // MarkRestored prepares a database from a backup. It adds the replaced pins, and forbids automatic pins.
 //
-// If the backup has a pinned copy, only an operator can have moved that pin. An automatic pin to another copy was therefore
-// written after a loss of data, and is not kept.
+// If the backup has a pinned copy, only an operator can have moved that pin. An automatic pin from another time was therefore
+// written after a loss of data, and is not kept. Following a renamed machine does not change that time.
 //
 // It marks and returns the services whose pin only the backup vouches for. Such a pin may select a copy that has been given up.
 func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) (unconfirmed []string, err error) {
@@ -168,7 +167,7 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	}
 	var kept []Override
 	for _, o := range replaced.records {
-		isUninformedPin := o.IsAutomaticPin() && s.hasPinnedCopy(o.Service) && !pinsSameCopy(o, s.Newest(o.Key))
+		isUninformedPin := o.IsAutomaticPin() && s.hasPinnedCopy(o.Service) && !o.Since.Equal(s.Newest(o.Key).Since)
 		isUninformedRecord := o.isTCPService() && s.hasPinnedCopy(tcpServiceOf(o).Name)
 		if !isUninformedPin && !isUninformedRecord {
 			kept = append(kept, o)
@@ -191,11 +190,4 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	}
 	slices.Sort(unconfirmed)
 	return unconfirmed, s.SetPinFreeze(PinFreeze{Cause: FrozenByRestore, Since: now})
-}
-
-// pinsSameCopy reports whether two pins to one copy differ at most in the name of its machine, which follows a rename.
-func pinsSameCopy(a, b Override) bool {
-	return slices.EqualFunc(a.Endpoints, b.Endpoints, func(a, b Endpoint) bool {
-		return a.Addr == b.Addr && a.Tags[agentproto.TagContainer] == b.Tags[agentproto.TagContainer]
-	})
 }

@@ -378,11 +378,27 @@ func TestRestoreKeepsAPinThatWasMovedAfterTheBackup(t *testing.T) {
 	backup.assertServed(second)
 }
 
+// renameMachineOf runs the container, and then gives its machine the name "renamed".
+func (r *copiesRig) renameMachineOf(container *fleet.Member) {
+	renames := NewRenames(r.store, slog.New(slog.DiscardHandler))
+	r.run(container)
+	renames.advance(r.decide(), r.now)
+
+	renamed := r.container("db", "db@renamed", container.Endpoint.Addr.String(), fleet.ProtocolTCP)
+	renamed.ID = container.ID
+	r.run(renamed)
+	for _, later := range []time.Duration{0, rename.SettleTime} {
+		renames.advance(r.decide(), r.now.Add(later))
+	}
+	r.run(renamed)
+}
+
 func TestRestoreKeepsAPinThatHasFollowedARenamedMachine(t *testing.T) {
 	backup, current := newCopiesRig(t), newCopiesRig(t)
 	backup.pinFirst()
-	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
-	current.run(current.container("db", "db@renamed", "10.0.0.1:5432", fleet.ProtocolTCP))
+	_, err := current.store.Merge(backup.store.DrainOutbox())
+	current.check(err)
+	current.renameMachineOf(current.container("db", "db@a", "10.0.0.1:5432", fleet.ProtocolTCP))
 	backup.restoreOver(current)
 	restarted := backup.container("db", "db@renamed", "10.0.0.1:32768", fleet.ProtocolTCP)
 	backup.run(restarted)
@@ -421,6 +437,16 @@ func TestPinThatOnlyABackupHasServesNoCopyUntilAnOperatorPinsAgain(t *testing.T)
 	r.movePin(first)
 	r.run(first, second)
 	r.assertServed(first)
+}
+
+func TestPinThatWasWrittenAfterTheDataWasLostDoesNotConfirmTheBackupsPin(t *testing.T) {
+	backup, wiped := newCopiesRig(t), newCopiesRig(t)
+	backup.pinFirst()
+	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
+	wiped.pinFirst()                 // The pin may have been moved to another copy before the loss.
+	if got := backup.restoreOver(wiped); !slices.Equal(got, []string{"db"}) {
+		t.Errorf("the unconfirmed pins are %q, want db", got)
+	}
 }
 
 func TestSecondRestoreDoesNotConfirmThePinOfTheFirst(t *testing.T) {
@@ -462,17 +488,7 @@ func TestRenameOfItsMachineDoesNotConfirmThePinOfABackup(t *testing.T) {
 	r := newCopiesRig(t)
 	first := r.pinFirst()
 	r.restoreOver(newCopiesRig(t))
-	renames := NewRenames(r.store, slog.New(slog.DiscardHandler))
-	r.run(first)
-	renames.advance(r.decide(), r.now)
-
-	renamed := r.container("db", "db@new", first.Endpoint.Addr.String(), fleet.ProtocolTCP)
-	renamed.ID = first.ID
-	r.run(renamed)
-	for _, later := range []time.Duration{0, rename.SettleTime} {
-		renames.advance(r.decide(), r.now.Add(later))
-	}
-	r.run(renamed)
+	r.renameMachineOf(first)
 	r.assertServed()
 }
 
