@@ -110,18 +110,21 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 
 // groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. Containers are grouped by
 // machine name and other endpoints by IP address, so a healthy container would otherwise not show that its machine is up.
+// Nor would it for the containers that ended before the machine was renamed.
 func groupByMachine(snap *registry.Snapshot) func(string, *registry.Endpoint) machineID {
-	working := make(map[netip.Addr]bool)
+	working, hasWorkingContainer := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
 	for _, svc := range snap.Services {
 		for _, e := range svc.Endpoints {
 			if e.State == registry.StateHealthy && !failsOnlyRequests(e) {
-				working[e.Addr.Addr()] = true
+				ip := e.Addr.Addr()
+				working[ip] = true
+				hasWorkingContainer[ip] = hasWorkingContainer[ip] || machineOf(svc.Name, e).name != ""
 			}
 		}
 	}
 	return func(service string, e *registry.Endpoint) machineID {
 		machine := machineOf(service, e)
-		if working[machine.ip] {
+		if working[machine.ip] || hasWorkingContainer[e.Addr.Addr()] {
 			return machineID{}
 		}
 		return machine
