@@ -41,6 +41,7 @@ export function firstSteps(app, fleet) {
   const { status } = app.state
   if (!status || !areStepsOpen(status, fleet)) return null
   const hasService = status.services.known > 0
+  const httpService = fleet?.services.find(({ name }) => !app.state.services.get(name)?.protocol?.startsWith('tcp'))
   const hide = () => {
     localStorage.setItem(progressKey, 'done')
     app.draw()
@@ -62,6 +63,6 @@ export function firstSteps(app, fleet) {
   }, {
     title: 'Send a request',
     text: 'The sample application responds with its id.',
-    command: `curl -H Host:${fleet?.services[0]?.name ?? 'myservice'} localhost:10000`,
+    command: `curl -H Host:${httpService?.name ?? 'myservice'} localhost:10000`,
   }])
 }
