@@ -231,9 +231,10 @@ func TestServerThatStartsWithoutDataInARunningFleetWaitsForEnvoysToReconnect(t *
 		applicationAge, otherServerAge time.Duration // The other server exists only if it has an age.
 		waits                          bool
 	}{
-		"the application is older":    {applicationAge: time.Hour, waits: true},
-		"the fleet is new":            {applicationAge: -time.Second},
-		"another server has the data": {applicationAge: time.Hour, otherServerAge: time.Hour},
+		"the application is older":      {applicationAge: time.Hour, waits: true},
+		"the fleet is new":              {applicationAge: -time.Second},
+		"both servers have lost theirs": {applicationAge: time.Hour, otherServerAge: time.Second, waits: true},
+		"another server has the data":   {applicationAge: time.Hour, otherServerAge: time.Hour},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
