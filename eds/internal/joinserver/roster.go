@@ -204,7 +204,7 @@ func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
 // IsRevokedMember reports whether only a revoked machine can have started a member of the gossip pool.
 func (r *Roster) IsRevokedMember(now time.Time, member *fleet.Member) bool {
 	revoked, valid := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
-	return len(revoked) > 0 && len(valid) == 0
+	return len(valid) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool { return m.couldGossipAt(member.Started) })
 }
 
 // IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
