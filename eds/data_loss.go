@@ -7,6 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dataloss"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // openDataLoss returns the monitor that knows whether this server has lost its data, and the components that run it.
@@ -32,9 +33,10 @@ func openDataLoss(base *baseParts, overrides *override.Store, isRestored bool) (
 // oldestOverride implements dataloss.Options.OldestOverride.
 func oldestOverride(overrides *override.Store) (oldest time.Time) {
 	for o := range overrides.Records(func(byte) bool { return true }) {
-		if !o.Since.IsZero() && (oldest.IsZero() || o.Since.Before(oldest)) {
-			oldest = o.Since
-		}
+		oldest = cmpx.EarlierNonZero(oldest, o.Since)
+	}
+	for _, service := range overrides.TCPServices() {
+		oldest = cmpx.EarlierNonZero(oldest, service.FirstPinSince)
 	}
 	return oldest
 }

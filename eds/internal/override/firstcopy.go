@@ -117,7 +117,7 @@ type ReplacedPins struct {
 	records []Override
 	// The stamps of the pins that the database vouches for, which excludes those that it had only from an earlier restore.
 	confirmed map[Key]replica.Stamp
-	newest    replica.Stamp // Of all its records.
+	newest    replica.Stamp // See newestLastingStamp.
 }
 
 // openOffline opens the Store of a server that is not running. That server applies its own limit when it starts.
@@ -131,7 +131,7 @@ func ReadReplacedPins(db database.Transactor) (pins ReplacedPins) {
 	if err != nil {
 		return pins
 	}
-	pins.confirmed, pins.newest = make(map[Key]replica.Stamp), s.clock.Last
+	pins.confirmed, pins.newest = make(map[Key]replica.Stamp), s.newestLastingStamp()
 	for r := range s.records.Values() {
 		isChosenCopy := r.Kind() == KindList && (r.IsAutomaticPin() || s.hasPinnedCopy(r.Service))
 		if isChosenCopy || r.isTCPService() {
@@ -142,6 +142,17 @@ func ReadReplacedPins(db database.Transactor) (pins ReplacedPins) {
 		}
 	}
 	return pins
+}
+
+// newestLastingStamp returns the highest stamp of an offline Store. It ignores the overrides of processes, because their
+// tombstones are deleted, which would make a database look older than its own backup.
+func (s *Store) newestLastingStamp() (newest replica.Stamp) {
+	for r := range s.records.Values() {
+		if !r.TargetsProcess() && r.Stamp.Compare(newest) > 0 {
+			newest = r.Stamp
+		}
+	}
+	return newest
 }
 
 // tcpService needs no lock, because only one goroutine uses an offline Store.
@@ -162,7 +173,7 @@ func MarkRestored(db database.Transactor, replaced ReplacedPins, now time.Time) 
 	if err != nil {
 		return nil, err
 	}
-	if replaced.newest.Compare(s.clock.Last) < 0 {
+	if replaced.newest.Compare(s.newestLastingStamp()) < 0 {
 		replaced.confirmed = nil // A database that is older than the backup knows nothing about the time since.
 	}
 	var kept []Override

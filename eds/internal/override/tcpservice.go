@@ -25,6 +25,9 @@ type TCPService struct {
 	// The stamp of a pin that only a restored backup vouches for, or "". An operator may have moved it since the backup, and
 	// the copy that got the data may be stopped or unreachable. So only a new pin, which has another stamp, ends the doubt.
 	UnconfirmedPin string
+	// When the service was first pinned, or zero. An Envoy that has missed a later pin still has routes with that time, which
+	// must not look like lost data.
+	FirstPinSince time.Time
 	// When the service got its address for calls. Zero if it has not got it.
 	AddressSince time.Time
 	// Another service had that address first. This never ends, because callers may still expect the other one there.
@@ -64,6 +67,7 @@ func (t TCPService) record() Override {
 			"unconfirmed_pin": t.UnconfirmedPin,
 			"pinned_ip":       t.PinnedIP,
 			"pinned_agent":    t.PinnedAgent,
+			"first_pin_since": t.FirstPinSince.Format(time.RFC3339Nano),
 			"address_since":   t.AddressSince.Format(time.RFC3339Nano),
 			"collided":        strconv.FormatBool(t.HasCollided),
 		},
@@ -71,7 +75,8 @@ func (t TCPService) record() Override {
 }
 
 func tcpServiceOf(o Override) TCPService {
-	since, _ := time.Parse(time.RFC3339Nano, o.Extra["address_since"]) // An unreadable time grants no address.
+	since, _ := time.Parse(time.RFC3339Nano, o.Extra["address_since"])           // An unreadable time grants no address.
+	firstPinSince, _ := time.Parse(time.RFC3339Nano, o.Extra["first_pin_since"]) // An unreadable time is recorded again.
 	return TCPService{
 		Name:           o.Extra["service"],
 		Protocol:       o.Extra["tcp_protocol"],
@@ -80,6 +85,7 @@ func tcpServiceOf(o Override) TCPService {
 		UnconfirmedPin: o.Extra["unconfirmed_pin"],
 		PinnedIP:       o.Extra["pinned_ip"],
 		PinnedAgent:    o.Extra["pinned_agent"],
+		FirstPinSince:  firstPinSince.UTC(),
 		AddressSince:   since.UTC(),
 		HasCollided:    o.Extra["collided"] == "true",
 	}

@@ -165,6 +165,9 @@ func nextRecord(svc tcpService, now time.Time) override.TCPService {
 		next.Choice = override.CopyUnclear
 	case !svc.needsNoPin && svc.SingleCopy != nil && !svc.AwaitsPin():
 		next.Choice = override.CopyPinned
+		if next.FirstPinSince.IsZero() && svc.List != nil {
+			next.FirstPinSince = override.WallTime(svc.List.Since)
+		}
 		if agent := svc.PinnedAgent(); agent != "" {
 			next.PinnedIP, next.PinnedAgent = svc.SingleCopy.Pin.Addr.Addr().String(), agent
 		}

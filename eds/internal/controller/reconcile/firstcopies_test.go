@@ -158,6 +158,19 @@ func TestNoOtherCopyIsServedEvenAfterThePinnedOneIsForgotten(t *testing.T) {
 	}
 }
 
+func TestRecordKeepsTheTimeOfTheFirstPinAfterAMove(t *testing.T) {
+	r := newCopiesRig(t)
+	r.run(r.pinFirst())
+	want := r.service("db").List.Since
+	time.Sleep(2 * time.Millisecond) // Times have whole milliseconds.
+	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
+	r.movePin(second)
+	r.run(second)
+	if got := r.store.TCPServices()[0].FirstPinSince; !got.Equal(want) {
+		t.Errorf("the first pin is dated %v, want %v", got, want)
+	}
+}
+
 func TestPinFollowsAContainerToAnotherAddressOfItsOwn(t *testing.T) {
 	r := newCopiesRig(t)
 	for _, addr := range []string{"172.18.0.2:5432", "172.18.0.3:5432"} {
