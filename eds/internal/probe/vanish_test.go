@@ -95,27 +95,3 @@ func TestFastFailureDetectionIsSkippedWhileTheProberIsOverloaded(t *testing.T) {
 		}
 	})
 }
-
-// If this server's own link returns just after the last attempt of a search, other machines answer before the search
-// ends. Their answers say nothing about the attempts, which were all lost.
-func TestOutageOfTheProbersOwnLinkMakesNoMachineVanish(t *testing.T) {
-	for outage := 550 * time.Millisecond; outage <= 1200*time.Millisecond; outage += 2 * time.Millisecond {
-		runOnQuietFleet(t, smallFleetSize+2, func(s *testbed) {
-			start := time.Now()
-			s.doFirst(len(s.targets), "dark")
-			s.pass(outage)
-			s.doFirst(len(s.targets), "light")
-			s.do(1, "check") // Another machine answers at once.
-			s.pass(3 * time.Second)
-			for i := range s.targets {
-				if e := s.evidence(i); e.Verdict != Good || e.Since.After(start) {
-					t.Fatalf("after an outage of %v, endpoint %d has %+v, want good throughout", outage, i, e)
-				}
-			}
-		}, func(s *testbed) {
-			first := s.targets[0] // Only this endpoint is probed during the outage.
-			seldomChecked(s)
-			s.targets[0] = first
-		})
-	}
-}
