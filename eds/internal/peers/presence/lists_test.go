@@ -62,6 +62,19 @@ func TestLargeListArrivesWholeAndCostsNothingWhileIdle(t *testing.T) {
 	})
 }
 
+func TestDrainWaitsForAnEnvoyThatConnectedJustBeforeItsServerCrashed(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.connect("edge", edgeIP)
+		time.Sleep(10 * time.Millisecond) // Less than a tick.
+		b.exit(fleet.Dead)
+		b.change(func() { b.member.Since = time.Now() })
+		time.Sleep(draintime.FastFailover)
+		if got := a.judgeDrain("web"); !strings.Contains(got.WaitingFor, "edge") {
+			t.Errorf("the verdict is %+v", got)
+		}
+	})
+}
+
 func TestEnvoyThatWasStoppedBeforeItsServerCrashedHoldsUpNoDrain(t *testing.T) {
 	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
 		stopped := b.connect("edge", edgeIP)
