@@ -28,6 +28,7 @@ type copiesRig struct {
 	registry   *registry.Registry
 	controller *FirstCopies
 	now        time.Time
+	clockLead  time.Duration // How far the store's clock is ahead. Writes within one millisecond would have the same time.
 
 	members     []*fleet.Member
 	forwarded   []string
@@ -51,7 +52,7 @@ func (r *copiesRig) check(err error) {
 
 func (r *copiesRig) restart() {
 	var err error
-	r.store, err = override.NewStore(r.db, override.Options{})
+	r.store, err = override.NewStore(r.db, override.Options{Now: func() time.Time { return time.Now().Add(r.clockLead) }})
 	r.check(err)
 	r.registry = registry.New(registry.Options{})
 	r.controller = NewFirstCopies(FirstCopiesOptions{
@@ -162,7 +163,7 @@ func TestRecordKeepsTheTimeOfTheFirstPinAfterAMove(t *testing.T) {
 	r := newCopiesRig(t)
 	r.run(r.pinFirst())
 	want := r.service("db").List.Since
-	time.Sleep(2 * time.Millisecond) // Times have whole milliseconds.
+	r.clockLead = time.Second
 	second := r.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	r.movePin(second)
 	r.run(second)
@@ -421,7 +422,7 @@ func TestRestoreKeepsAPinThatHasFollowedARenamedMachine(t *testing.T) {
 func TestRestoreDropsAPinThatWasWrittenAfterTheDataWasLost(t *testing.T) {
 	backup, wiped := newCopiesRig(t), newCopiesRig(t)
 	first := backup.pinFirst()
-	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
+	wiped.clockLead = time.Second
 	second := wiped.container("db", "db@b", "10.0.0.2:1", fleet.ProtocolTCP)
 	wiped.run(second)
 	backup.restoreOver(wiped)
@@ -455,8 +456,8 @@ func TestPinThatOnlyABackupHasServesNoCopyUntilAnOperatorPinsAgain(t *testing.T)
 func TestPinThatWasWrittenAfterTheDataWasLostDoesNotConfirmTheBackupsPin(t *testing.T) {
 	backup, wiped := newCopiesRig(t), newCopiesRig(t)
 	backup.pinFirst()
-	time.Sleep(2 * time.Millisecond) // Stamps have whole milliseconds.
-	wiped.pinFirst()                 // The pin may have been moved to another copy before the loss.
+	wiped.clockLead = time.Second
+	wiped.pinFirst() // The pin may have been moved to another copy before the loss.
 	if got := backup.restoreOver(wiped); !slices.Equal(got, []string{"db"}) {
 		t.Errorf("the unconfirmed pins are %q, want db", got)
 	}
