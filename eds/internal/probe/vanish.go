@@ -207,6 +207,7 @@ func (w *watcher) onHostResult(result witnessResult) {
 	others := w.otherMachines()
 	w.cancelInquiry()
 	othersAreSilent := others.quiet > 0 || others.overdue >= maxOverdue
+	hasOwnNetworkWorked := search.firstResponse.cameBefore(search.lastAttemptAt)
 	switch {
 	case result == resultAnswered:
 		w.loop.markAlive(w.machine, now)
@@ -217,12 +218,12 @@ func (w *watcher) onHostResult(result witnessResult) {
 		w.searchHost(secondSearchTime+2*w.slowest, secondSearchInterval)
 		w.loop.probeMachine(w.machine, now)
 		w.loop.probeAnotherMachine(w.machine, now)
-	case w.loop.pauses.starvedSince(search.since) || !search.firstResponse.cameBefore(search.lastAttemptAt):
+	case w.loop.pauses.starvedSince(search.since) || !hasOwnNetworkWorked:
 		// An answer may be waiting unread, or this server's own network may have failed.
 		if now.Sub(w.silence.since) < maxSearchTime {
 			w.searchHost(searchExtension+w.slowest, extensionInterval)
-			if !search.firstResponse.cameBefore(search.lastAttemptAt) {
-				w.inquiry.firstResponse = search.firstResponse // If it has come, it precedes every new attempt.
+			if !hasOwnNetworkWorked {
+				w.inquiry.firstResponse = search.firstResponse // A response that came too late still counts for the extension.
 			}
 			w.loop.probeAnotherMachine(w.machine, now)
 		}
