@@ -25,8 +25,8 @@ type TCPService struct {
 	// The stamp of a pin that only a restored backup vouches for, or "". An operator may have moved it since the backup, and
 	// the copy that got the data may be stopped or unreachable. So only a new pin, which has another stamp, ends the doubt.
 	UnconfirmedPin string
-	// When the service was first pinned, or zero. An Envoy that has missed a later pin still has routes with that time, which
-	// must not look like lost data.
+	// When the service was first pinned, or zero. An Envoy that was disconnected while the pin moved still reports that time in
+	// the version of its routes, and a new server would otherwise conclude that it has lost data.
 	FirstPinSince time.Time
 	// When the service got its address for calls. Zero if it has not got it.
 	AddressSince time.Time

@@ -110,7 +110,7 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 
 // groupByMachine is like machineOf, but makes no group for an IP address that has a healthy endpoint. Containers are grouped by
 // machine name and other endpoints by IP address, so a healthy container would otherwise not show that its machine is up.
-// Nor would it for the containers that ended before the machine was renamed.
+// A healthy container also prevents a group under its machine's former name, which containers that exited before a rename keep.
 func groupByMachine(snap *registry.Snapshot) func(string, *registry.Endpoint) machineID {
 	working, hasWorkingContainer := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
 	for _, svc := range snap.Services {
@@ -335,7 +335,7 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Command: "rollcall hosts",
 		}
 		if !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return d.State != registry.StateHealthy }) {
-			f.Since = time.Time{} // They all rest, and their state is older than that.
+			f.Since = time.Time{} // All endpoints are resting, so since is only when they became healthy.
 		}
 		if c.kind == finding.KindVersionDown {
 			f.Command += " " + shellQuote(c.service)

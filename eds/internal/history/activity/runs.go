@@ -102,7 +102,8 @@ func runsOf(entries []client.StateChange) []*run {
 	return runs
 }
 
-// markRolledBack marks the runs that a rollback has left without requests. Their entries precede that of the ramp.
+// markRolledBack marks the runs that get no requests because a ramp was rolled back. The history records the loss of their
+// share before it records the rollback, so hasNoShare is already set.
 func markRolledBack(runs []*run, service string) {
 	for _, r := range runs {
 		if r.service == service && r.hasNoShare && !r.hasEnded() {
