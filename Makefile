@@ -69,7 +69,7 @@ install:
 	@echo "Installing rollcall and rollcall-eds in $(INSTALL_DIR). That takes seconds after make demo, and otherwise minutes."
 	@$(BUILD_ENV) go install $(BUILD_FLAGS) $(COMMANDS)
 	@scripts/fetch/envoy.sh || echo "warning: rollcall is installed, but the download of Envoy failed: run make envoy to try" \
-		"again, or put your own Envoy on your PATH (docs/reference/installation.md#install-envoy)" >&2
+		"again, or put your own Envoy on your PATH (docs/install.md#install-envoy)" >&2
 	@dir="$(INSTALL_DIR)"; [ "$$(command -v rollcall)" -ef "$$dir/rollcall" ] || \
 		echo "$$dir is not on your PATH, or another rollcall comes first. In each terminal, run: export PATH=\"$$dir:\$$PATH\""
 
@@ -99,7 +99,7 @@ lint:
 audit:
 	scripts/package/audit.sh $(VULNDB)
 
-# Runs a benchmark, such as BENCH=peers. docs/internals/performance.md lists them.
+# Runs a benchmark, such as BENCH=peers. docs/performance.md lists them.
 BENCH ?= fleet
 
 bench: build envoy

@@ -46,7 +46,7 @@ const (
 )
 
 // AllDeclared returns the active overrides of all operators as one document, in the format that
-// docs/guides/keep-overrides-in-a-file.md describes.
+// docs/overrides.md describes.
 func (c *Client) AllDeclared(ctx context.Context) (Answer[json.RawMessage], error) {
 	return get[json.RawMessage](ctx, c, "/declared", nil, "")
 }

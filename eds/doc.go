@@ -26,7 +26,7 @@
 //  6. The status explains an outage. It finds symptoms in the Snapshot and in the Envoys' reports
 //     (eds/internal/status/find.go), and adds the cause of each (eds/internal/status/explain.go).
 //
-// The rest of the server is described in docs/internals/architecture.md.
+// The rest of the server is described in design/architecture.md.
 //
 // # The files of this package
 //
@@ -49,5 +49,5 @@
 //
 // Import this package to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options
 // from its flags. [Access], [Trust] and [DNS] describe the limits that you can change, and
-// docs/reference/scale.md#limits-of-an-eds-server has the fixed ones.
+// docs/performance.md#limits-of-an-eds-server has the fixed ones.
 package eds

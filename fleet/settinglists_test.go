@@ -30,10 +30,10 @@ func TestEveryHTTPSettingAppearsInTheAPISpecWebConsoleAndDocs(t *testing.T) {
 			help := strings.ReplaceAll(s.Help, "'", "’")
 			return fmt.Sprintf("  { name: '%s', hasLines: %t, help: '%s' },\n", s.Name, s.Separator() == "\n", help)
 		}},
-		{"../docs/guides/route-requests.md", "(?m)(^\\| `--[a-z-]+` \\| `(false|off)` \\|.*\n)+", func(s fleet.HTTPSetting) string {
+		{"../docs/routes.md", "(?m)(^\\| `--[a-z-]+` \\| `(false|off)` \\|.*\n)+", func(s fleet.HTTPSetting) string {
 			return fmt.Sprintf("| `--%s` | `%s` | %s%s |\n", s.Flag(), s.Default(), strings.ToUpper(s.Help[:1]), s.Help[1:])
 		}},
-		{"../docs/guides/run-and-update-containers.md", "`rollcall.strip-prefix`(, `rollcall.[a-z-]+`)+", func(s fleet.HTTPSetting) string {
+		{"../docs/containers.md", "`rollcall.strip-prefix`(, `rollcall.[a-z-]+`)+", func(s fleet.HTTPSetting) string {
 			return ", `rollcall." + s.Flag() + "`"
 		}},
 	} {

@@ -60,12 +60,12 @@ func TestDocumentedMetadataFieldSizesMatchTheEncodedSizes(t *testing.T) {
 			want = fmt.Sprint(len(`,`) + fieldSize(t, w, name))
 		}
 		if rows[name] != want {
-			t.Errorf("docs/internals/wire-formats.md: field %q takes %q, want %q", name, rows[name], want)
+			t.Errorf("design/wire-formats.md: field %q takes %q, want %q", name, rows[name], want)
 		}
 		delete(rows, name)
 	}
 	for name := range rows {
-		t.Errorf("docs/internals/wire-formats.md has a row for %q, which is not a field", name)
+		t.Errorf("design/wire-formats.md has a row for %q, which is not a field", name)
 	}
 }
 
@@ -110,14 +110,14 @@ func TestDocsStateCorrectlyHowManyMetadataBytesRemainForUserSettings(t *testing.
 		fmt.Sprintf("IPv6 address leaves %d bytes, or %d with a signature", left(v6, false), left(v6, true)),
 	} {
 		if !strings.Contains(doc, want) {
-			t.Errorf("docs/internals/wire-formats.md does not say %q", want)
+			t.Errorf("design/wire-formats.md does not say %q", want)
 		}
 	}
 }
 
 func readWireDoc(t *testing.T) string {
 	t.Helper()
-	doc, err := os.ReadFile("../docs/internals/wire-formats.md")
+	doc, err := os.ReadFile("../design/wire-formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@
 //
 // # Direct messages
 //
-// In addition to gossip, members send each other direct messages, which are specified in docs/internals/wire-formats.md.
+// In addition to gossip, members send each other direct messages, which are specified in design/wire-formats.md.
 // Members ignore message kinds that they do not know. Direct messages allow:
 //   - an upstream to leave within milliseconds
 //   - a restarted EDS server to learn which members are alive

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs one of the benchmarks that docs/internals/performance.md lists. The further arguments are passed on to it.
+# Runs one of the benchmarks that docs/performance.md lists. The further arguments are passed on to it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/test/common.sh

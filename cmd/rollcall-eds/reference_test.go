@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/golden"
 )
 
-const referencePage = "../../docs/reference/command-reference.md"
+const referencePage = "../../docs/reference/commands.md"
 
 const referenceIntro = `# Command reference
 

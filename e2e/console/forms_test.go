@@ -155,7 +155,7 @@ func TestPreviewsAndResultsOfRoutesAndPinsAreTrue(t *testing.T) {
 	c.AssertNoScriptErrors()
 }
 
-// The steps are those of docs/guides/release-gradually.md.
+// The steps are those of docs/releases.md.
 func TestConsoleFollowsTheGuideToReleases(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)

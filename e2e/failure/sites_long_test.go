@@ -249,7 +249,7 @@ func (s twoSites) startGRPCCaller(host string) (awaitOnly func(hosts []string)) 
 }
 
 // The time until both guards have released the endpoints, which this test logs, is the figure in
-// docs/guides/run-in-several-regions.md.
+// docs/balancing.md.
 func TestReleaseSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
 	harness.Parallel(t)
 	s := newTwoSites(t)

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	callsPage    = "docs/guides/call-another-service.md"
+	callsPage    = "docs/calls.md"
 	callsExample = "examples/calls"
 
 	runCart = "docker run -d --restart unless-stopped -p 10.0.0.5::8080 -p 10.0.0.5::9090 -l rollcall.service=cart " +

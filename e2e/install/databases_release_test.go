@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	databasePage = "docs/guides/reach-a-database.md"
+	databasePage = "docs/databases.md"
 
 	// The image has only this script and its users. Read-only mounts provide a shell, and PostgreSQL at PREFIX.
 	startPostgres = `#!/bin/sh

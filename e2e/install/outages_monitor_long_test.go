@@ -60,7 +60,7 @@ func startFleetMonitor(p *productionFleet) *fleetMonitor {
 
 // startPrometheus follows the manual, and uses the packaged rules as they are.
 func (p *productionFleet) startPrometheus() {
-	const page = "docs/guides/monitor-a-fleet.md"
+	const page = "docs/monitoring.md"
 	p.web1.sh(docs.CodeBlockWith(p.T, page, "sh", "keygen token"))
 	p.onBothMachines(fmt.Sprintf(`echo '%s' | install -m 640 -g rollcall /dev/stdin /etc/rollcall/tokens
 echo 'http-tokens: /etc/rollcall/tokens' >>/etc/rollcall/eds.yaml

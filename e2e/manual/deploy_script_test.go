@@ -31,7 +31,7 @@ type deployScript struct {
 // startDeployScript changes only the API's address, and the time that the script allows for requests in flight.
 func startDeployScript(h *harness.Fleet, addresses ...string) deployScript {
 	t, dir := h.T, h.T.TempDir()
-	script := docs.CodeBlockWith(t, "docs/reference/http-api.md", "bash", "./restart")
+	script := docs.CodeBlockWith(t, "docs/scripting.md", "bash", "./restart")
 	script = strings.NewReplacer("localhost:8080", h.Addresses.HTTP, "sleep 10 ", "sleep 1 ").Replace(script)
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "deploy"), []byte(script), 0o600))
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "restart"), []byte(restartHook), 0o700))

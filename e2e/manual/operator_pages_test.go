@@ -123,7 +123,7 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	})
 	docs.Printed(t, docs.MonitoringPage, "rollcall status").Await(t, home)
 	declareFile(t, home)
-	for _, page := range []string{docs.DrainPage, "docs/guides/release-gradually.md", "docs/reference/http-api.md", docs.DeclaredPage} {
+	for _, page := range []string{docs.DrainPage, "docs/releases.md", "docs/scripting.md", docs.DeclaredPage} {
 		steps := stepsOf(t, page)
 		if len(steps) < 5 {
 			t.Errorf("%s has %d commands", page, len(steps))

@@ -18,15 +18,15 @@ import (
 func TestPagesRunOnOneMachine(t *testing.T) {
 	harness.Parallel(t)
 	for page, before := range map[string][]string{
-		"docs/guides/balance-traffic.md": {"rollcall upstream -p 8082 --service payments"},
-		"docs/reference/traffic.md": {
+		"docs/balancing.md": {"rollcall upstream -p 8082 --service payments"},
+		"docs/failures.md": {
 			"rollcall eds", "rollcall upstream -p 8082 --service payments --tag version=1",
 			"rollcall upstream -p 8083 --service payments --tag version=2",
 		},
-		"docs/reference/consul-api.md":            nil,
-		"docs/reference/xds-resources.md":         {"rollcall eds", "rollcall upstream --service payments"},
-		"docs/guides/find-endpoints-by-dns.md":    nil,
-		"docs/guides/keep-your-consul-clients.md": nil,
+		"docs/consul.md":            nil,
+		"docs/own-envoy.md":         {"rollcall eds", "rollcall upstream --service payments"},
+		"docs/dns.md":    nil,
+		"docs/consul.md": nil,
 	} {
 		t.Run(page, func(t *testing.T) {
 			harness.Parallel(t)
@@ -55,7 +55,7 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 // TestFailurePageListsAndReleasesAGuard runs the commands of the page while a guard is active.
 func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
 	harness.Parallel(t)
-	steps := stepsOf(t, "docs/reference/failure-handling.md")
+	steps := stepsOf(t, "docs/failures.md")
 	if len(steps) == 0 {
 		t.Fatal("the page has no commands")
 	}

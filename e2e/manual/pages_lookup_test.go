@@ -12,7 +12,7 @@ import (
 func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	const page, host = "docs/guides/find-endpoints-by-dns.md", "10.0.0.5"
+	const page, host = "docs/dns.md", "10.0.0.5"
 	j := lan.New(t, host)
 	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall eds")[0])
 	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall upstream")[0])
@@ -24,7 +24,7 @@ func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 func TestConsulPageShowsTheRealAnswers(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
-	const page, host = "docs/guides/keep-your-consul-clients.md", "10.0.0.5"
+	const page, host = "docs/consul.md", "10.0.0.5"
 	j := lan.New(t, host)
 	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall eds --consul")[0])
 	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall upstream")[0])

@@ -16,7 +16,7 @@ import (
 )
 
 // listenersPage has the command that opens a plain Envoy to other machines.
-const listenersPage = "docs/reference/applications-behind-envoy.md"
+const listenersPage = "docs/envoy.md"
 
 func TestProductionCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	recipesPage = "docs/guides/settings-for-common-applications.md"
+	recipesPage = "docs/recipes.md"
 	recipeHost  = "10.0.0.5"
 )
 

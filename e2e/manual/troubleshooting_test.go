@@ -89,7 +89,7 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 		},
 	}
 	scenarios := make(map[string][]pageStep)
-	for _, step := range stepsOf(t, "docs/getting-started/troubleshooting.md") {
+	for _, step := range stepsOf(t, "docs/troubleshooting.md") {
 		if strings.HasPrefix(step.command, "journalctl ") {
 			continue // These need systemd, so TestReleaseErrorPageLeadsToTheReasonInTheJournal runs them.
 		}

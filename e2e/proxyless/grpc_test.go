@@ -78,7 +78,7 @@ func needNoProxy(t *testing.T, languages ...string) {
 	}
 }
 
-// worksAsDocumented has the program in docs/guides/call-grpc-services.md call the sample upstream.
+// worksAsDocumented has the program in docs/grpc.md call the sample upstream.
 func worksAsDocumented(h *harness.Fleet, built *callers.Programs, language string) {
 	h.AddEDS()
 	h.AddUpstream("--service", "payments")
@@ -105,7 +105,7 @@ func isAnswered(h *harness.Fleet, built *callers.Programs, language string) {
 	}
 }
 
-// The server that docs/reference/run-register-and-go-library.md names is in service with nothing but its own words, and
+// The server that docs/applications.md names is in service with nothing but its own words, and
 // stays so while it is checked.
 func TestGRPCServerIsRegisteredAsDocumented(t *testing.T) {
 	harness.Parallel(t)

@@ -7,7 +7,7 @@ import (
 
 // intendedDifference is a way in which Envoy may differ from a direct call.
 type intendedDifference struct {
-	subject, text string // The cells of its row in docs/reference/applications-behind-envoy.md.
+	subject, text string // The cells of its row in docs/envoy.md.
 	covers        func(difference) bool
 }
 

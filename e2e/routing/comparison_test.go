@@ -136,7 +136,7 @@ func compare(t *testing.T, base difference, direct, proxied facts) (found []diff
 
 func TestManualListsTheIntendedDifferences(t *testing.T) {
 	harness.Parallel(t)
-	page := string(harness.ReadFile(t, "docs/reference/applications-behind-envoy.md"))
+	page := string(harness.ReadFile(t, "docs/envoy.md"))
 	_, section, _ := strings.Cut(page, "\n## Differences from a direct call\n")
 	_, table, _ := strings.Cut(section, "|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
@@ -145,6 +145,6 @@ func TestManualListsTheIntendedDifferences(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("| %s | %s |", intended.subject, intended.text))
 	}
 	if want := strings.Join(rows, "\n"); table != want {
-		t.Errorf("the table of differences in docs/reference/applications-behind-envoy.md should have these rows:\n%s", want)
+		t.Errorf("the table of differences in docs/envoy.md should have these rows:\n%s", want)
 	}
 }

@@ -261,7 +261,7 @@ func TestJSONAccessLogHasAnObjectForEachRequestAndConnection(t *testing.T) {
 		})
 
 		log := finalLog(t, process)
-		page := string(harness.ReadFile(t, "docs/reference/request-logs.md"))
+		page := string(harness.ReadFile(t, "docs/monitoring.md"))
 		for text, want := range map[string]map[string]any{
 			"/own": {
 				"request_id": strings.TrimSpace(got.Text), "http.request.method": "GET", "url.scheme": "http", "server.address": "app",

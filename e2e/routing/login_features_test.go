@@ -167,7 +167,7 @@ func TestEnvoyThatChecksLoginsItselfSubscribesAsTheGuideShows(t *testing.T) {
 	at := own.Addresses
 	boot := own.BootstrapWith("--service", "wiki", "--api", "ads", "--eds", at.XDS, "--listen", at.Listener, "--admin", at.Admin)
 	var snippet map[string]any
-	for _, block := range docs.CodeBlocks(t, "docs/guides/require-a-login.md", "yaml") {
+	for _, block := range docs.CodeBlocks(t, "docs/login.md", "yaml") {
 		if strings.Contains(block, "eds_cluster_config") {
 			must.NoError(t, yaml.Unmarshal([]byte(strings.ReplaceAll(block, "dash", "wiki")), &snippet))
 		}

@@ -2,7 +2,7 @@
 //
 // # Tests for the security guarantees
 //
-// This section lists the guarantees of docs/reference/security-model.md by actor, with the tests that check them. Anything
+// This section lists the guarantees of docs/security.md by actor, with the tests that check them. Anything
 // without a test is not guaranteed. A test is in this package unless a directory is given.
 //
 // An unauthenticated client cannot open a stream, read anything or join the fleet, and cannot use more resources than
@@ -28,7 +28,7 @@
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
 //   - TestMachineEnrollmentLeaksNoSecretToTheNetworkOrLog in eds
 //
-// A machine that has joined can do only what its role allows (see "Machines that join" in docs/reference/security-model.md).
+// A machine that has joined can do only what its role allows (see "Machines that join" in docs/security.md).
 // Once it is revoked, it is cut off at every port of every server:
 //   - TestAPIAllowsOrDeniesRequestsAccordingToTheMachineRole in eds
 //   - TestRevokedMachineIsDisconnectedFromHTTPAndXDSOnEveryServer in eds

@@ -33,8 +33,8 @@ type faultKind struct {
 	plan   func(*world, *fault) bool
 }
 
-// The times that the manual gives for recovering from a fault (docs/reference/failure-handling.md, "Start and return",
-// and docs/guides/back-up-and-restore.md).
+// The times that the manual gives for recovering from a fault (docs/failures.md, "Start and return",
+// and docs/backup.md).
 const (
 	afterPartition   = 15 * time.Second
 	afterServerStart = 30 * time.Second
@@ -326,7 +326,7 @@ func planRevocation(w *world, f *fault) bool {
 	return w.hasCA
 }
 
-// planRestore follows docs/guides/back-up-and-restore.md for the loss of every EDS server.
+// planRestore follows docs/backup.md for the loss of every EDS server.
 func planRestore(w *world, f *fault) bool {
 	f.text = "all servers lose their data, and eds-1 is restored from a backup"
 	for _, s := range w.servers {

@@ -49,7 +49,7 @@ func followsDelayedRenewal(w *world, v violation) bool {
 }
 
 // followsRebootBehindPartition reports whether a container from before a reboot has returned to service, without its agent,
-// just after a partition that hid the reboot from another server (docs/reference/agent-replace-and-stop.md).
+// just after a partition that hid the reboot from another server (docs/containers.md).
 func followsRebootBehindPartition(w *world, v violation) bool {
 	m := v.app.machine
 	if v.app.kind != inContainer || !v.app.startedAt.Before(m.bootedAt) || m.agent.isRunning() {

@@ -211,7 +211,7 @@ func (w *world) deregister(a *app) bool {
 }
 
 // hasHadFixedGrace reports whether the manual allows a deregistration to cut off an Envoy's requests. For 7 s after that Envoy
-// has reconnected, they get a fixed 5 s, unless an EDS server can see the application's connections (docs/reference/traffic.md).
+// has reconnected, they get a fixed 5 s, unless an EDS server can see the application's connections (docs/failures.md).
 func (w *world) hasHadFixedGrace(a *app, e *envoy, drainedAt time.Time) bool {
 	const affectedTime, grace = 7 * time.Second, 5 * time.Second
 	hasJustReconnected := e.connectedAt.Before(drainedAt) && drainedAt.Sub(e.connectedAt) < affectedTime

@@ -100,7 +100,7 @@ func (w *world) addRegistrar(a *app, killsPrevious bool, pause time.Duration) {
 }
 
 // silentInstanceTime is how long an instance that renews its registration can be dead without rollcall knowing
-// (docs/reference/http-registration.md).
+// (docs/http-registration.md).
 const silentInstanceTime = 40 * time.Second
 
 // reloadApp starts a second instance at an application's address, and lets both run for the overlap. Then either the
@@ -125,7 +125,7 @@ func (w *world) reloadApp(a *app, overlap time.Duration, crashes bool) (hasWorke
 	switch {
 	case isDisturbed:
 		// The instances may have used different servers, or their server may have missed the exit
-		// (docs/reference/http-registration.md).
+		// (docs/http-registration.md).
 		a.deadInstanceHiddenUntil = time.Now().Add(recoveryLimit)
 	case !hasWorked && a.kind != holding:
 		a.deadInstanceHiddenUntil = time.Now().Add(silentInstanceTime)

@@ -134,7 +134,7 @@ func (w *world) releaseWithSplit(next []*slot) {
 	}
 }
 
-// releaseWithRamp follows docs/guides/release-gradually.md, except that its operator may skip the first step, and may
+// releaseWithRamp follows docs/releases.md, except that its operator may skip the first step, and may
 // stop the old version although the ramp was rolled back.
 func (w *world) releaseWithRamp(next []*slot) {
 	version := next[0].release

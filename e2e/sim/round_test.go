@@ -26,7 +26,7 @@ type round struct {
 const agentReconnectLimit = 30 * time.Second
 
 // maxRotationTime is how long after a revocation the servers may remove the old gossip key
-// (docs/guides/add-and-remove-machines.md).
+// (docs/machines.md).
 const maxRotationTime = 2 * time.Minute
 
 func (r *round) has(kind string) bool {

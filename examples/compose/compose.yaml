@@ -1,5 +1,5 @@
 # An EDS server, an Envoy and a program in three languages. The network is this file's alone, so its
-# members need no key: ROLLCALL_INSECURE. Hosts that others can reach do (docs/guides/secure-a-fleet.md).
+# members need no key: ROLLCALL_INSECURE. Hosts that others can reach do (docs/security.md).
 name: rollcall
 services:
   eds:

@@ -1,4 +1,4 @@
-# Prometheus finds its targets at an EDS server with --consul: docs/guides/keep-your-consul-clients.md.
+# Prometheus finds its targets at an EDS server with --consul: docs/consul.md.
 scrape_configs:
 - job_name: rollcall
   consul_sd_configs:

@@ -1,4 +1,4 @@
-# Traefik in front of all services of an EDS server with --consul, each at its name as host: docs/guides/keep-your-consul-clients.md.
+# Traefik in front of all services of an EDS server with --consul, each at its name as host: docs/consul.md.
 #   traefik --configFile=traefik.yaml
 #   curl -H 'Host: myservice' 127.0.0.1:8000
 # Keep the prefix, with which no tag can begin: with the default, any member of the pool can take over the host of another service by its tags.

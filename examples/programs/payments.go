@@ -1,5 +1,5 @@
 // Command payments is a gRPC server that registers itself with rollcall's Go library. See
-// docs/guides/register-an-application.md.
+// docs/applications.md.
 package main
 
 import (

@@ -288,7 +288,7 @@ func FuzzPolicy(f *testing.F) {
 }
 
 func TestThePolicyOfTheManualIsOne(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/reference/security-model.md")
+	manual, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

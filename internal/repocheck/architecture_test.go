@@ -215,7 +215,7 @@ func TestNoDecompressorIsPartOfTheBinary(t *testing.T) {
 
 func TestEachDirectDependencyHasAReason(t *testing.T) {
 	t.Chdir(repositoryRoot)
-	doc, err := os.ReadFile("docs/internals/dependencies.md")
+	doc, err := os.ReadFile("design/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,13 +234,13 @@ func TestEachDirectDependencyHasAReason(t *testing.T) {
 	}
 	for _, r := range mod.Require {
 		if !r.Indirect && !bytes.Contains(doc, []byte("`"+r.Path+"`")) {
-			t.Errorf("docs/internals/dependencies.md does not say why %s", r.Path)
+			t.Errorf("design/dependencies.md does not say why %s", r.Path)
 		}
 	}
 	for name := range bytes.Lines(doc) {
 		cell, ok := bytes.CutPrefix(name, []byte("| `"))
 		if path, _, _ := bytes.Cut(cell, []byte("`")); ok && !bytes.Contains(out, append([]byte(`"Path": "`), path...)) {
-			t.Errorf("docs/internals/dependencies.md has %s, which go.mod has not", path)
+			t.Errorf("design/dependencies.md has %s, which go.mod has not", path)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func (l listener) advice(unit string) string {
 		advice = "publish the container on another port (`docker ps` or `podman ps` shows which one it is)"
 	}
 	if unit == "rollcall-eds" {
-		advice += ", or give the EDS server another port (see docs/getting-started/troubleshooting.md#port-8080-is-in-use)"
+		advice += ", or give the EDS server another port (see docs/troubleshooting.md#port-8080-is-in-use)"
 	}
 	return advice
 }

@@ -132,7 +132,7 @@ func TestStatusHasNoControlCharactersFromTheServer(t *testing.T) {
 }
 
 func TestManualShowsTheRealStatusOfAnIncident(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guides/monitor-a-fleet.md")
+	page, err := os.ReadFile("../../../docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}

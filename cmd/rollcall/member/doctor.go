@@ -175,7 +175,7 @@ func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration,
 // firstProblem returns the problem to fix first, or "" if there is none.
 func firstProblem(s upstream.Status, listenErr, healthErr error) string {
 	const advice = "allow TCP and UDP to it from all members; the port is random unless you set --gossip " +
-		"(see docs/guides/open-the-firewall.md#firewall-ports)"
+		"(see docs/production.md#firewall-ports)"
 	switch {
 	case denial.KindOf(s.Refused) == denial.Unanswered:
 		return fmt.Sprintf("%s: a firewall probably blocks UDP to the gossip port: %s", s.Problem(), advice)

@@ -71,7 +71,7 @@ func TestWhyNamesTheRulesInOrder(t *testing.T) {
 
 // The commands in the troubleshooting page's table of symptoms work as printed.
 func TestCommandsForSymptomsWork(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/getting-started/troubleshooting.md")
+	page, err := os.ReadFile("../../../docs/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}

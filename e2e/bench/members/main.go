@@ -1,5 +1,5 @@
 // Command members runs many real upstreams on this machine, and prints a Markdown table of how the fleet copes.
-// docs/internals/performance.md describes the method. Run it with `make bench BENCH=members`.
+// docs/performance.md describes the method. Run it with `make bench BENCH=members`.
 //
 // Every step has a time limit, because a gossip storm may never end. It exits with 1 if a step does not finish, a
 // request is lost or a running upstream is removed.

@@ -1,6 +1,6 @@
 // Command peers compares rollcall with other ways to keep a proxy's list of endpoints current: Consul with Traefik,
 // Caddy and HAProxy. Each stack in turn gets the same applications, the same load and the same faults, in network
-// namespaces of its own. The results are Markdown tables. docs/internals/performance.md describes the method.
+// namespaces of its own. The results are Markdown tables. docs/performance.md describes the method.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
 // with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go).

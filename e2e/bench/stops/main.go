@@ -1,5 +1,5 @@
 // Command stops stops applications in an orderly way, thousands of times, and prints a Markdown table of the lost
-// requests and the times. docs/internals/performance.md describes the method.
+// requests and the times. docs/performance.md describes the method.
 //
 // It is not a test: a lost request does not make it fail, only a turn that cannot complete does. Run it with
 // `make bench BENCH=stops`. If it is interrupted, it prints the table of what it has measured.

@@ -1,5 +1,5 @@
 # A minimal bootstrap that gets endpoints from an EDS server. To connect your own Envoy, copy the
-# two clusters, load_stats_config and the node's metadata. See docs/guides/use-your-own-envoy.md.
+# two clusters, load_stats_config and the node's metadata. See docs/own-envoy.md.
 node:
   id: envoy-1
   cluster: web

@@ -8,7 +8,7 @@ import (
 )
 
 func TestProxyOfTheDocsWaitsLongerThanAQueryIsHeld(t *testing.T) {
-	const page = "../../../docs/reference/http-api.md"
+	const page = "../../../docs/scripting.md"
 	b, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// The calls of this package. docs/internals/wire-formats.md has the question that each of them asks.
+// The calls of this package. design/wire-formats.md has the question that each of them asks.
 const (
 	stateCall      peerquery.Call[struct{}, peerState]                           = "state"
 	agesCall       peerquery.Call[struct{}, registry.PriorStates]                = "ages"

@@ -108,7 +108,7 @@ func (m *model) statePart(p *port, a *app, part, value string) {
 			p.stated[part] = &statement{value: value, at: time.Now()}
 			p.stated[part].add(s, before, s.record(p.addr).Stamp, true)
 			// If another application has had the address since the server's copy was registered, that application's record
-			// may replace the copy before the copy meets the current one. docs/internals/deciding.md states this limit.
+			// may replace the copy before the copy meets the current one. design/deciding.md states this limit.
 			p.stated[part].lost = claimed.Wall < p.holderSince.UnixMilli()-1
 		}
 		s.waitSaved(p.addr)

@@ -26,7 +26,7 @@ type fault struct {
 	what   string
 	inject func(*pool) // Changes what the EDS server observes, starting from the healthy fleet of newPool.
 	// Either "problem KIND: TEXT" for the first problem, "note KIND: TEXT" for a note while there is no problem, or
-	// "unseen: REASON" for a fault that leaves no trace at an EDS server. docs/reference/failure-handling.md lists the last
+	// "unseen: REASON" for a fault that leaves no trace at an EDS server. docs/failures.md lists the last
 	// group.
 	want string
 }

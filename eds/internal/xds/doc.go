@@ -4,7 +4,7 @@
 //
 // This package handles the protocols and their limits. Packages resources and routing hold the current content, and
 // package ledger records what clients have acknowledged. In these packages, "config" means clusters, routes and
-// listeners, as opposed to endpoints. See docs/internals/xds.md for what is sent when.
+// listeners, as opposed to endpoints. See design/xds.md for what is sent when.
 //
 // # go-control-plane handles the protocol
 //

@@ -1,5 +1,5 @@
 // Command bench prints the predictions of package gossip/internal/model for pools of 10 to 100,000 members, which
-// docs/reference/scale.md summarises. Run it with "go run ./gossip/internal/bench". It takes about a minute.
+// docs/performance.md summarises. Run it with "go run ./gossip/internal/bench". It takes about a minute.
 package main
 
 import (

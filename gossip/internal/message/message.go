@@ -1,6 +1,6 @@
 // Package message defines the direct messages that members send each other in addition to gossip: their kinds, their
 // encoding, and the envelope in which an EDS server signs them. Package gossip is its only caller.
-// docs/internals/wire-formats.md specifies the layout.
+// design/wire-formats.md specifies the layout.
 //
 // All signing happens in envelope.go. A kind is reserved for EDS servers unless [Kind.IsServerOnly] lists it as an
 // exception, so new kinds are signed by default. The signature covers a sequence number and the receiver's ID, which is

@@ -88,7 +88,7 @@ func TestNotificationsAreTheSameHoweverTheFileIsSaved(t *testing.T) {
 }
 
 func TestFilesOfTheDocumentationCanBeUsed(t *testing.T) {
-	doc, err := os.ReadFile("../../../../docs/guides/send-notifications.md")
+	doc, err := os.ReadFile("../../../../docs/notifications.md")
 	if err != nil {
 		t.Fatal(err)
 	}
