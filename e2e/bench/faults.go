@@ -106,6 +106,12 @@ func faultRows() []row {
 			hostsTrial:        disconnectHost(true),
 		},
 		{
+			name:       "5 of 10 hosts' links go down → removed",
+			maxTrials:  3,
+			machines:   10,
+			hostsTrial: disconnectHalf,
+		},
+		{
 			name:       "6 of 10 silent for 20 s → endpoints lost",
 			want:       wantZero,
 			unit:       count,
@@ -349,6 +355,25 @@ func disconnectHost(measureRecovery bool) hostsTrial {
 		}
 		return removalTime, err
 	}
+}
+
+// disconnectHalf measures the loss of a zone: the most hosts that can time out together without activating the guard.
+func disconnectHalf(ctx context.Context, m *scenarios.Machines) (time.Duration, error) {
+	half := []int{1, 2, 3, 4, 5}
+	if err := m.Cut(ctx, true, half...); err != nil {
+		return 0, err
+	}
+	took, err := m.AwaitEndpointCount(ctx, len(half))
+	if err != nil {
+		return 0, err
+	}
+	if err := m.Cut(ctx, false, half...); err != nil {
+		return 0, err
+	}
+	if _, err := m.AwaitEndpointCount(ctx, 2*len(half)); err != nil {
+		return 0, err
+	}
+	return took, m.AwaitAllAlive(ctx)
 }
 
 // majorityHosts lists six of the ten hosts with an upstream. When that many time out together, the EDS server's guard
