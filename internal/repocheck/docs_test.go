@@ -78,10 +78,10 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			check(from, path, found[2])
 		}
 	}
-	named := regexp.MustCompile(`[^/\w](docs/[\w/-]+\.md)#?([\w-]*)`)
+	named := regexp.MustCompile(`[^/\w]((?:docs|design)/[\w/-]+\.md)#?([\w-]*)`)
 	for from, text := range texts(t, ".go", ".yaml", ".js", ".py", ".sh", ".service", ".cfg") {
 		for line := range strings.Lines(text) {
-			if !strings.Contains(line, "docs/") { // This is much faster than the regular expression.
+			if !strings.Contains(line, ".md") { // This is much faster than the regular expression.
 				continue
 			}
 			for _, found := range named.FindAllStringSubmatch(" "+line, -1) {
@@ -110,32 +110,51 @@ func TestLinksOfReleasesStillWork(t *testing.T) {
 	}
 }
 
-func TestIndexListsEveryPageInTheSectionOfItsDirectory(t *testing.T) {
+func TestIndexListsEveryPage(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	const index = "docs/README.md"
-	// This page stays directly in docs/, because installed Prometheus rules link to it.
-	const alerts = "alerts.md"
+	// These pages only keep the links of releases working.
+	pointers := []string{"guides/open-the-firewall.md", "reference/own-keys.md"}
 
 	pages := texts(t, ".md")
 	if !strings.Contains(pages["README.md"], "]("+index+")") {
 		t.Errorf("README.md does not link to %s", index)
 	}
-	sections := make(map[string]string) // The text of each section of the index, by the name of its directory.
-	for _, section := range strings.Split(pages[index], "\n## ")[1:] {
-		title, text, _ := strings.Cut(section, "\n")
-		sections[anchorOf(title)] = text
-	}
 	for path := range pages {
 		name, inDocs := strings.CutPrefix(path, "docs/")
-		if !inDocs || path == index {
+		if !inDocs || path == index || slices.Contains(pointers, name) {
 			continue
 		}
-		listing := sections[filepath.Dir(name)]
-		if name == alerts {
-			listing = pages[index]
+		if !strings.Contains(pages[index], "]("+name+")") {
+			t.Errorf("%s must be listed in %s", path, index)
 		}
-		if !strings.Contains(listing, "]("+name+")") {
-			t.Errorf("%s must be listed in %s, and be in the directory that is named after its section", path, index)
+	}
+}
+
+// The packages do not include design/, so a link to it would lead nowhere in an installed manual.
+func TestManualDoesNotLinkToPagesForContributors(t *testing.T) {
+	t.Chdir(repositoryRoot)
+	for path, text := range texts(t, ".md") {
+		if strings.HasPrefix(path, "docs/") && strings.Contains(text, "../design/") {
+			t.Errorf("%s links to a page in design/: state the fact on the page instead", path)
+		}
+	}
+}
+
+// The manual describes today's product. What an older installation needs belongs in the changelog.
+func TestManualNamesNoOldRelease(t *testing.T) {
+	t.Chdir(repositoryRoot)
+	// Matching all dotted numbers keeps a part of an address, such as 10.0.2.0, from passing for a release.
+	dottedNumber := regexp.MustCompile(`\d+(\.\d+)+`)
+	oldRelease := regexp.MustCompile(`^0\.[1-9]\.\d+$`)
+	for path, text := range texts(t, ".md") {
+		if !strings.HasPrefix(path, "docs/") {
+			continue
+		}
+		for _, number := range dottedNumber.FindAllString(text, -1) {
+			if oldRelease.MatchString(number) {
+				t.Errorf("%s names the release %s: move the sentence to the changelog, or delete it", path, number)
+			}
 		}
 	}
 }
