@@ -49,5 +49,5 @@
 //
 // Import this package to run an EDS server inside your own program. The command `rollcall eds` calls [Run] with options
 // from its flags. [Access], [Trust] and [DNS] describe the limits that you can change, and
-// docs/performance.md#limits-of-an-eds-server has the fixed ones.
+// design/limits.md has the fixed ones.
 package eds

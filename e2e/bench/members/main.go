@@ -1,5 +1,10 @@
 // Command members runs many real upstreams on this machine, and prints a Markdown table of how the fleet copes.
-// docs/performance.md describes the method. Run it with `make bench BENCH=members`.
+// Run it with `make bench BENCH=members`. A run has one EDS server, one Envoy without retries, and four steps:
+//
+//  1. All upstreams start at once.
+//  2. They rest for 15 s.
+//  3. For 30 s, three of them are replaced each second, while Envoy gets 100 POST requests per second.
+//  4. Half of them are killed at once.
 //
 // Every step has a time limit, because a gossip storm may never end. It exits with 1 if a step does not finish, a
 // request is lost or a running upstream is removed.

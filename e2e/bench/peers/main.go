@@ -1,6 +1,23 @@
 // Command peers compares rollcall with other ways to keep a proxy's list of endpoints current: Consul with Traefik,
 // Caddy and HAProxy. Each stack in turn gets the same applications, the same load and the same faults, in network
-// namespaces of its own. The results are Markdown tables. docs/performance.md describes the method.
+// namespaces of its own. The results are Markdown tables, which docs/performance.md shows.
+//
+// Five endpoints run on three machines. For the hang of one of two, two machines have one endpoint each. A fourth machine
+// runs the proxy, the control plane and the load. Every trial starts a new deployment, and its fault comes at a random
+// moment:
+//   - Start to first request: an application is started 2 s after it crashed.
+//   - kill -9: one application is killed, and started again.
+//   - Rolling restart: each application in turn gets SIGTERM, exits without finishing its requests, and is started again.
+//   - Hang: one application is paused with SIGSTOP, and the load continues for 4 s.
+//   - Slow endpoint: one application takes 300 ms instead of 5 ms.
+//   - A machine fails: a machine with two endpoints is disconnected, and the load continues for 4 s.
+//   - Ten reloads: the proxy gets a changed configuration ten times, while every other request opens a new connection.
+//     That replaces the process of rollcall's Envoy and of HAProxy, but only the configuration of Caddy and Traefik.
+//
+// The peers check a path every second with a timeout of 1 s, try a request up to three more times (Traefik: two), and have
+// a connect timeout of 500 ms. Caddy and HAProxy have a fixed list of endpoints, so nothing drains them. One Consul agent
+// checks all endpoints, and each is deregistered before it is stopped. All stacks have net.ipv4.tcp_migrate_req=1, which
+// rollcall's unit sets. stacks.go and reload.go have the configurations.
 //
 // It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
 // with `make bench BENCH=peers`. With -setups, it compares ways to set up rollcall instead (setups.go).

@@ -1,5 +1,9 @@
 // Command stops stops applications in an orderly way, thousands of times, and prints a Markdown table of the lost
-// requests and the times. docs/performance.md describes the method.
+// requests and the times, which docs/performance.md shows.
+//
+// Each application is stopped up to 250 ms after its first response, and exits without finishing its requests, unless it
+// uses the Go library. A request is lost unless its caller gets status 200. The load skips a request while too many are
+// in flight.
 //
 // It is not a test: a lost request does not make it fail, only a turn that cannot complete does. Run it with
 // `make bench BENCH=stops`. If it is interrupted, it prints the table of what it has measured.

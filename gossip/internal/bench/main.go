@@ -1,5 +1,15 @@
 // Command bench prints the predictions of package gossip/internal/model for pools of 10 to 100,000 members, which
 // docs/performance.md summarises. Run it with "go run ./gossip/internal/bench". It takes about a minute.
+//
+// The model has no network latency, so add five to eight one-way delays to each update. It cannot show a gossip storm,
+// because CPU time is free in virtual time.
+//
+// Push/pull limits the size of a pool. Each member regularly exchanges the whole member list, at 223 bytes per member, so
+// the total traffic grows almost with the square of the pool's size. With 30,000 members, the list must travel in both
+// directions within TCPTimeout. At 94,000 it exceeds memberlist's limit of 20 MiB for an encrypted message.
+//
+// Updates that exceed the capacity of gossip arrive late, but are not lost: new updates are sent first, and a member that
+// misses one gets it with its next push/pull.
 package main
 
 import (
