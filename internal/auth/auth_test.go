@@ -149,10 +149,8 @@ func TestTokensFollowTheirFile(t *testing.T) {
 		write(oldLine+"\n"+freshLine, time.Second)
 		known(request("bearer "+old, ""), "alice", Operator)
 		known(request("Bearer "+fresh, ""), "alice", Operator)
-		for _, useless := range []string{"viewer alice", "", "# none\n"} {
-			write(useless, time.Minute)
-			known(request("Bearer "+old, ""), "alice", Operator)
-		}
+		write("viewer alice", time.Minute)
+		known(request("Bearer "+old, ""), "alice", Operator)
 		write(oldLine+"\n"+freshLine, time.Second)
 		write(freshLine, 1500*time.Millisecond) // one that was taken back is refused soon
 		unknown(request("Bearer "+old, ""))
@@ -165,6 +163,49 @@ func TestTokensFollowTheirFile(t *testing.T) {
 		known(request("", "somebody"), "somebody", "")
 		known(request("", ""), "", "")
 	})
+}
+
+func TestLastTokenIsRevokedOnceItsFileStaysEmpty(t *testing.T) {
+	token, line := newToken(t, Identity{Name: "alice", Role: Operator})
+	for name, empty := range map[string]string{"deleted": "", "commented out": "# " + line} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "tokens")
+			synctest.Test(t, func(t *testing.T) {
+				write := func(content string) {
+					if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+						t.Fatal(err)
+					}
+				}
+				write(line)
+				files := &reload.Watcher{Logger: slog.New(slog.DiscardHandler)}
+				a, err := New(Options{TokenFile: path, Files: files})
+				if err != nil {
+					t.Fatal(err)
+				}
+				go files.Run(t.Context())
+				isValidAfter := func(content string, wait time.Duration) bool {
+					write(content)
+					time.Sleep(wait)
+					_, err := a.Identify(request("Bearer "+token, ""))
+					return err == nil
+				}
+				for range 3 {
+					if !isValidAfter(empty, 4*time.Second) || !isValidAfter(line, time.Second) {
+						t.Fatal("the token is refused while its file is being rewritten")
+					}
+				}
+				if isValidAfter(empty, 6*time.Second) {
+					t.Error("the token is still valid")
+				}
+				if id, _ := a.Identify(request("", "")); id.Role != "" {
+					t.Errorf("a client without credentials is %v", id)
+				}
+				if !isValidAfter(line, time.Second) {
+					t.Error("the token is refused after it was added again")
+				}
+			})
+		})
+	}
 }
 
 func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) {

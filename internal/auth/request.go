@@ -58,9 +58,10 @@ func New(o Options) (*Authenticator, error) {
 	}
 	var err error
 	a.tokens, err = reload.Watch(o.Files, reload.Source[Tokens]{
-		Paths: []string{o.TokenFile}, Read: func() (Tokens, error) {
-			return readTokens(o.TokenFile)
-		}, Entries: Tokens.entries,
+		Paths:          []string{o.TokenFile},
+		Read:           func() (Tokens, error) { return readTokens(o.TokenFile) },
+		Entries:        Tokens.entries,
+		MayBecomeEmpty: true, // Deleting the last line revokes the last token.
 	})
 	return a, err
 }

@@ -28,6 +28,10 @@ const (
 	// entries is stable. A revoked permission must not stay active just because a tool rewrites the file every second.
 	maxUnsettledTime = 5 * time.Second
 
+	// emptyTime is how long the files of a Source with MayBecomeEmpty must have no entry before that takes effect. It is
+	// longer than settleTime, because a shell truncates a file before the command that fills it has started.
+	emptyTime = 5 * time.Second
+
 	// retryInterval is how often invalid files are read again while they are unchanged. They may be large, but the
 	// cause of the failure may also be temporary.
 	retryInterval = 5 * time.Second
@@ -58,6 +62,10 @@ type Source[T any] struct {
 	// It is optional and may return duplicates.
 	Entries func(T) []string
 
+	// MayBecomeEmpty is set if removing the last entry must take effect, although Read returns an Incomplete error for
+	// that. It requires Entries.
+	MayBecomeEmpty bool
+
 	// GracePeriod is how long the files may be invalid or mismatched before a Problem is reported. Zero means about a
 	// second.
 	GracePeriod time.Duration
@@ -69,10 +77,11 @@ type Source[T any] struct {
 
 // Value is a T that is reloaded from files. Get is safe for concurrent use.
 //
-// A Watcher polls the files' metadata. When that changes, the files are read, and one of three things happens:
+// A Watcher polls the files' metadata. When that changes, the files are read, and one of four things happens:
 //   - If the new value keeps every entry of the current one (see Source.Entries), it becomes active at once.
 //   - If it lacks an entry, the files may be half written. It becomes active once they have settled, which means that
 //     they have not changed for settleTime.
+//   - If it has no entry and Source.MayBecomeEmpty is set, it becomes active after emptyTime.
 //   - If the files are invalid, the current value stays active, and a Problem is reported once they have settled.
 type Value[T any] struct {
 	source  Source[T]
@@ -88,6 +97,7 @@ type Value[T any] struct {
 	unsettledSince         time.Time // When the current burst of changes began.
 	entryCount             int       // The number of entries last seen in this burst while one was missing. Zero if unknown.
 	entryCountSince        time.Time // When entryCount last changed.
+	emptySince             time.Time // Since when every read has found no entry. Zero if the last one did, or failed.
 }
 
 // Watch reads a value and registers it with watcher, which reloads it when its files change. If Watch returns an error,
@@ -177,7 +187,17 @@ func (v *Value[T]) poll(now time.Time) {
 	settled := now.Sub(v.changedAt) >= settleTime
 	unsettledFor := now.Sub(v.unsettledSince)
 	waitedForWriter := settled || unsettledFor >= maxUnsettledTime
+	isEmpty := v.source.MayBecomeEmpty && Usable(err) && len(v.source.Entries(value)) == 0
+	if !isEmpty {
+		v.emptySince = time.Time{}
+	} else if v.emptySince.IsZero() {
+		v.emptySince = now
+	}
 	switch {
+	case isEmpty:
+		if now.Sub(v.emptySince) >= emptyTime {
+			v.replace(value, err, stats)
+		}
 	case usable:
 		// A value that has lost entries is used only if the files have settled, or if they keep changing but their
 		// number of entries is stable.
@@ -185,9 +205,7 @@ func (v *Value[T]) poll(now time.Time) {
 		if mayBeHalfWritten && !v.trackEntryCount(value, now) {
 			return
 		}
-		v.incomplete = err != nil
-		v.activate(value, stats)
-		v.announceChange(err)
+		v.replace(value, err, stats)
 	case !usable && waitedForWriter && unsettledFor >= v.source.GracePeriod:
 		// The files have been invalid for too long to assume that a write is still in progress.
 		v.rejectedAt = now
@@ -232,8 +250,10 @@ func (v *Value[T]) dropsEntries(next T) bool {
 	return slices.ContainsFunc(v.source.Entries(v.Get()), func(entry string) bool { return !has[entry] })
 }
 
-// announceChange clears the problem, logs the reload and calls OnChange. The error is nil or an Incomplete.
-func (v *Value[T]) announceChange(err error) {
+// replace activates value, clears the problem, logs the reload and calls OnChange. The error is nil or an Incomplete.
+func (v *Value[T]) replace(value T, err error, statsBeforeRead fileStats) {
+	v.incomplete = err != nil
+	v.activate(value, statsBeforeRead)
 	v.problem.Store(nil)
 	if err == nil {
 		v.logger.Info("changed files loaded", "files", strings.Join(v.paths(), " "))
