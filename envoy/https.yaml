@@ -204,6 +204,11 @@ static_resources:
                 - remove: x-forwarded-ssl
                 - remove: x-real-ip
                 - append:
+                    append_action: OVERWRITE_IF_EXISTS_OR_ADD
+                    header:
+                      key: x-forwarded-for
+                      value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
+                - append:
                     append_action: ADD_IF_ABSENT
                     header:
                       key: x-forwarded-host
@@ -431,6 +436,11 @@ static_resources:
                 - remove: x-forwarded-server
                 - remove: x-forwarded-ssl
                 - remove: x-real-ip
+                - append:
+                    append_action: OVERWRITE_IF_EXISTS_OR_ADD
+                    header:
+                      key: x-forwarded-for
+                      value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
                 - append:
                     append_action: ADD_IF_ABSENT
                     header:

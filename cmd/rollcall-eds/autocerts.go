@@ -30,7 +30,6 @@ func (h *httpsFlags) applyAuto(fs *pflag.FlagSet, o *envoy.Options) error {
 			"`rollcall invite --role envoy --https` on an EDS server, and the command that it prints here"))
 	}
 	o.Dynamic = true
-	h.https.DiscardForwardedFor = true
 	if !fs.Changed("listen") {
 		o.Listener = netip.AddrPortFrom(netip.IPv6Unspecified(), 443)
 	}

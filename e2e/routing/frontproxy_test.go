@@ -180,11 +180,12 @@ func checkConcurrentRequests(t *testing.T, f *frontProxy) {
 const forgedHeaders = "\r\nX-Forwarded-Host: forged\r\nX-Forwarded-Port: forged\r\nX-Forwarded-Prefix: /forged" +
 	"\r\nX-Real-IP: forged\r\nForwarded: for=forged\r\nX-Forwarded-Ssl: forged\r\nX-Forwarded-Proto: https" +
 	"\r\nX_Forwarded_Host: forged\r\nX-Forwarded_Prefix: /forged\r\nX_Forwarded-For: forged\r\nX_Real_IP: forged" +
-	"\r\nX_Forwarded_Proto: forged\r\nX_Api_Key: kept"
+	"\r\nX_Forwarded_Proto: forged\r\nX_Api_Key: kept\r\nX-Forwarded-For: 198.51.100.1"
 
 func assertForgeriesRemoved(t *testing.T, got http.Header, caller, scheme string) {
 	t.Helper()
 	if strings.Contains(fmt.Sprint(got), "forged") || got.Get("X-Forwarded-Host") != appHost ||
+		got.Get("X-Forwarded-For") != caller ||
 		got.Get("X-Real-Ip") != caller || got.Get("X-Forwarded-Proto") != scheme || got.Get("X_Api_Key") != "kept" {
 		t.Errorf("the application receives %v", got)
 	}
@@ -195,10 +196,11 @@ func TestListenerFlagsWorkOnEveryListener(t *testing.T) {
 	forEachListener(t, func(t *testing.T, kind listenerKind) {
 		f := newFrontProxy(t, kind, "--proxy-protocol", "--access-log", "--grpc-web",
 			"--trusted-proxies", "192.0.2.0/28,192.0.2.7/28,::/0")
-		got := requestSeenByApp(f.exchange(t, getApp+forgedHeaders+"\r\nX-Forwarded-For: 198.51.100.1\r\nX-Request-Id: 7"), t).Header
+		got := requestSeenByApp(f.exchange(t, getApp+forgedHeaders+"\r\nX-Request-Id: 7"), t).Header
 		for name, want := range map[string]string{
 			"X-Forwarded-Proto": "https", "X-Forwarded-Host": "forged", "X-Forwarded-Prefix": "/forged",
 			"X-Forwarded-For": "198.51.100.1,192.0.2.7", "X_Forwarded_Host": "", "X-Request-Id": "7",
+			"X-Real-Ip": "198.51.100.1",
 		} {
 			if got.Get(name) != want {
 				t.Errorf("from a trusted proxy, %s is %q, want %q", name, got.Get(name), want)
@@ -214,6 +216,12 @@ func TestListenerFlagsWorkOnEveryListener(t *testing.T) {
 		}
 		f.AwaitLogLine(f.process, "POST", "/a.B/C", "192.0.2.99")
 	})
+}
+
+func TestPublicPlainListenerRemovesForgedForwardingHeaders(t *testing.T) {
+	harness.Parallel(t)
+	f := newFrontProxy(t, dynamicListener, "--proxy-protocol") // This makes a listener on loopback public.
+	assertForgeriesRemoved(t, requestSeenByApp(f.exchange(t, getApp+forgedHeaders), t).Header, "192.0.2.7", "http")
 }
 
 func TestStalledDownloadsDelayNoOtherCallerOfAnHTTP2Endpoint(t *testing.T) {

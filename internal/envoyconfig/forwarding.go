@@ -22,15 +22,23 @@ const (
 		"x-forwarded-scheme x-forwarded-server x-forwarded-ssl x-real-ip"
 )
 
-// handleForwardingHeaders decides which of a caller's forwarding headers reach the service. A listener that is not
-// public also carries calls between services, so it passes them on unless it has a list of trusted proxies.
+// handleForwardingHeaders decides which of a caller's forwarding headers reach the service. The first row that matches
+// applies:
+//
+//	The listener                      Kept from a caller         Kept from a trusted proxy
+//	is Public or has DistrustCallers  none                       all but X-Real-IP
+//	has TrustedProxies                only X-Forwarded-For       all
+//	carries calls between services    all but X-Forwarded-Proto
+//
+// The second row is for an Envoy whose node metadata lacks DistrustCallers, and whose listener must not change.
 func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, l Listener, fromTrustedProxy bool) {
 	// Without this setting, Envoy would take any caller's address from X-Forwarded-For.
 	manager.UseRemoteAddress = wrapperspb.Bool(true)
 	if !l.Public || fromTrustedProxy {
 		b.keepRequestID(manager)
 	}
-	if !l.Public && len(l.TrustedProxies) == 0 {
+	distrustsCallers := l.Public || l.DistrustCallers
+	if !distrustsCallers && len(l.TrustedProxies) == 0 {
 		if l.KeepForwardedProto {
 			trustLastHop(manager)
 		}
@@ -51,14 +59,23 @@ func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, 
 	for _, name := range remove {
 		mutations = append(mutations, &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: name}})
 	}
-	if l.DiscardForwardedFor && !fromTrustedProxy {
-		mutations = append(mutations, setHeader("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
-			corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD))
+	const (
+		callerAddress = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
+		overwrite     = corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD
+		addIfAbsent   = corev3.HeaderValueOption_ADD_IF_ABSENT
+	)
+	realIPAction := addIfAbsent
+	switch {
+	case distrustsCallers && fromTrustedProxy:
+		// A CDN or a cloud's load balancer maintains X-Forwarded-For, but may pass on its visitor's X-Real-IP.
+		realIPAction = overwrite
+	case distrustsCallers:
+		mutations = append(mutations, setHeader("x-forwarded-for", callerAddress, overwrite))
 	}
 	// X-Forwarded-Port is not set, because Envoy's own port is often not the one that the caller connected to.
 	mutations = append(mutations,
-		setHeader("x-forwarded-host", "%REQ(:AUTHORITY)%", corev3.HeaderValueOption_ADD_IF_ABSENT),
-		setHeader("x-real-ip", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", corev3.HeaderValueOption_ADD_IF_ABSENT))
+		setHeader("x-forwarded-host", "%REQ(:AUTHORITY)%", addIfAbsent),
+		setHeader("x-real-ip", callerAddress, realIPAction))
 	b.prependFilter(manager, "rollcall.forwarding_headers",
 		&headersv3.HeaderMutation{Mutations: &headersv3.Mutations{RequestMutations: mutations}})
 }
