@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -51,4 +52,30 @@ func TestApplyWarnsIfAnotherServicesClaimTakesOverARemovedRouteButNotIfTheFileMo
 			t.Errorf("applying %s returns %s", file, got)
 		}
 	}
+}
+
+func TestRouteThatTakesAnotherServicesClaimedPathGetsAWarning(t *testing.T) {
+	const (
+		toOwn   = `{"service":"myservice"}`
+		warning = "the route a.test also takes the requests for a.test/api, which other claims\n" +
+			"to leave them with that service: rollcall route set a.test/api other"
+	)
+	newRigWithClaim := func() *rig {
+		r := newRigWithThreeEndpoints(t)
+		r.restartWith(func(o *Options) { o.Clients = func() []ledger.Client { return nil } })
+		other := r.registry.members[2]
+		other.Service, other.Routes = "other", []fleet.Route{{Host: "a.test", Prefix: "/api"}}
+		return r
+	}
+	r := newRigWithClaim()
+	r.assertWarning("PUT", "/routes/a.test", toOwn, warning)
+	r.assertWarning("PUT", "/routes/b.test", toOwn, "") // The conflict is not new.
+
+	newRigWithClaim().assertWarning("PUT", "/declared/127.0.0.1", `{"routes":{"a.test":"myservice"}}`, warning)
+	newRigWithClaim().assertWarning("PUT", "/routes/a.test", `{"service":"other"}`, "")
+	newRigWithClaim().assertWarning("PUT", "/routes/a.test?prefix=/api", toOwn, "")
+
+	r = newRigWithClaim()
+	r.must(http.StatusOK, "PUT", "/routes/a.test?prefix=/api", `{"service":"other"}`)
+	r.assertWarning("PUT", "/routes/a.test", toOwn, "")
 }
