@@ -123,7 +123,7 @@ func sameChanges() map[string]sameChange {
 		"pin under a split": change(with("split", halves), "PUT"+path+" {"+list("8081")+"}",
 			file(`"split":{`+halves+`},"pin":{`+list("8081")+`}`), "its split also applies"),
 		"temporary split": change(with("split", halves), "PUT"+path+"/split?until="+end+" {"+zero+"}",
-			with("split", zero+until), ""),
+			with("split", zero+until), "only until the split expires"),
 		"temporary pin": change(with("merge", list("10")), "PUT"+path+"?until="+end+" {"+list("8081")+"}",
 			with("pin", list("8081")+until), ""),
 		"inherited expiry": change(with("split", halves+until), "PUT"+path+"/split?until="+end+" {"+zero+"}",
