@@ -151,6 +151,7 @@ func TestRampFinishesAfterTenUninterruptedMinutesAlone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := startRamp(t)
+				r.decide("1", "2")
 				r.after(121*time.Second, lastStep)
 				r.decide("2")
 				r.after(split.FinishAfter-time.Second, lastStep)
@@ -167,6 +168,43 @@ func TestRampFinishesAfterTenUninterruptedMinutesAlone(t *testing.T) {
 				// The next release's first endpoint must not become the target of a rollback.
 				crash(r.decide("3", "2", "2").Endpoints[2])
 				r.after(time.Second, lastStep)
+			})
+		})
+	}
+}
+
+func TestRampFinishesAtOnceWhenTheNextReleaseJoinsItsGroup(t *testing.T) {
+	for name, tt := range map[string]struct {
+		then     func(*rampFixture)
+		finishes bool
+	}{
+		"the next release":             {func(r *rampFixture) { r.decide("3", "2") }, true},
+		"the old version":              {func(r *rampFixture) { r.decide("1", "2") }, false},
+		"both of them":                 {func(r *rampFixture) { r.decide("3", "1", "2") }, false},
+		"a listed address":             {func(r *rampFixture) { r.decide("", "2").Endpoints[0].Source = registry.Manual }, false},
+		"a release during a partition": {func(r *rampFixture) { r.alone = true; r.decide("3", "2") }, false},
+		"a release beside the old version": {func(r *rampFixture) {
+			r.decide("1", "2")
+			r.after(time.Second, lastStep)
+			r.decide("3", "2")
+		}, false},
+		"the old version after this server's restart": {func(r *rampFixture) {
+			r.ramps = NewRamps(r.ramps.RampsOptions)
+			r.after(time.Second, lastStep)
+			r.decide("1", "2")
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startRamp(t)
+				r.decide("1", "2")
+				r.after(121*time.Second, lastStep)
+				r.decide("2")
+				r.after(time.Minute, lastStep)
+				tt.then(r)
+				if ramp := r.after(time.Second, lastStep); ramp.Finished != tt.finishes || ramp.HasFinishRecord() != tt.finishes {
+					t.Errorf("the position is %+v, want finished: %t", ramp.Position, tt.finishes)
+				}
 			})
 		})
 	}
