@@ -2,7 +2,7 @@ package balancing
 
 import "slices"
 
-// This file restates the rules of docs/failures.md. It must not use the product's code, because it is what the product is
+// This file restates the rules of docs/balancing.md. It must not use the product's code, because it is what the product is
 // compared with.
 
 // place is the location of an endpoint or an Envoy. The zero value means that it has none.

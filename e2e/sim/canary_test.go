@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// This file holds the splits and ramps of a release, and what the manual says about them (docs/failures.md).
+// This file holds the splits and ramps of a release, and what the manual says about them (docs/releases.md).
 
 // rampShares are the percentages of every ramp's steps.
 var rampShares = []float64{10, 50, 100}

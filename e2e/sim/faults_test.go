@@ -33,7 +33,7 @@ type faultKind struct {
 	plan   func(*world, *fault) bool
 }
 
-// The times that the manual gives for recovering from a fault (docs/failures.md, "Start and return",
+// The times that the manual gives for recovering from a fault (docs/failures.md, "When an EDS server fails",
 // and docs/backup.md).
 const (
 	afterPartition   = 15 * time.Second
