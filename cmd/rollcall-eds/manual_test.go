@@ -25,7 +25,7 @@ func manual(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
 	all.WriteString(read(t, "../../README.md"))
-	for _, dir := range []string{".", "getting-started", "guides", "reference"} {
+	for _, dir := range []string{".", "reference"} {
 		pages, err := filepath.Glob(filepath.Join("../../docs", dir, "*.md"))
 		if err != nil || len(pages) == 0 {
 			t.Fatalf("docs/%s has %d pages: %v", dir, len(pages), err)

@@ -43,7 +43,7 @@ func TestServerWithAMaskedEnvoyUnitGetsNoEnvoy(t *testing.T) {
 		}
 		out := initOutput(t, t.TempDir(), tt.request, m)
 		for text, want := range map[string]bool{
-			"use-your-own-envoy.md": true, https: tt.hasHTTPS, stop: tt.isRunning, "80 and 443": false, "curl": false,
+			"docs/own-envoy.md": true, https: tt.hasHTTPS, stop: tt.isRunning, "80 and 443": false, "curl": false,
 		} {
 			if strings.Contains(out, text) != want {
 				t.Errorf("%s: want %q in the output: %t\n%s", name, text, want, out)
