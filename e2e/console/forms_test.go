@@ -156,7 +156,7 @@ func TestPreviewsAndResultsOfRoutesAndPinsAreTrue(t *testing.T) {
 }
 
 // The steps are those of docs/releases.md.
-func TestConsoleFollowsTheGuideToReleases(t *testing.T) {
+func TestConsoleFollowsThePageOnReleases(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.AddEDS()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
@@ -35,10 +36,10 @@ func newShops(t *testing.T, flags string) *shops {
 	const proxy = "10.0.0.9"
 	s := &shops{Machines: lan.New(t, "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8", proxy)}
 	for _, prefix := range []string{"(umask 077; rollcall keygen gossip", "rollcall certs init"} {
-		must.NoError(t, harness.Terminal(t, s.Home, "sh -c '"+s.ManualCommand(prefix)+"'").Wait(harness.Context(t)))
+		must.NoError(t, harness.Terminal(t, s.Home, "sh -c '"+s.ManualCommand(docs.OwnKeysSection, prefix)+"'").Wait(harness.Context(t)))
 	}
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
-		s.servers = append(s.servers, s.StartOn(host, s.ManualCommand("rollcall eds --gossip "+host)))
+		s.servers = append(s.servers, s.StartOn(host, s.ManualCommand(docs.OwnKeysSection, "rollcall eds --gossip "+host)))
 	}
 	s.machines = engines.StartPodman(s.Machines, "10.0.0.7", "10.0.0.8")
 	for _, m := range s.machines {
@@ -47,7 +48,7 @@ func newShops(t *testing.T, flags string) *shops {
 	dial := s.Dialer(proxy)
 	s.admin, s.client = testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 	t.Cleanup(s.client.Close)
-	must.NoError(t, s.StartOn(proxy, s.ManualCommand("rollcall envoy run --eds")+" --service shop "+flags).Await(harness.Context(t), s.admin.Ready))
+	must.NoError(t, s.StartOn(proxy, s.ManualCommand(docs.OwnKeysSection, "rollcall envoy run --eds")+" --service shop "+flags).Await(harness.Context(t), s.admin.Ready))
 	return s
 }
 

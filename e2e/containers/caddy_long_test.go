@@ -97,7 +97,7 @@ func (s caddySite) followRecipe() {
 	t := s.T
 	s.WriteFile("compose.yaml", s.Renames.Replace(string(harness.ReadFile(t, "examples/caddy/compose.yaml"))))
 	s.WriteFile("Caddyfile", string(harness.ReadFile(t, "examples/caddy/Caddyfile")))
-	s.Sh(docs.CommandsStarting(t, docs.CaddyExample, "docker compose")[0])
+	s.Sh(docs.Command(t, docs.CaddyExample, "docker compose"))
 }
 
 // get requests a path through Envoy.

@@ -148,7 +148,7 @@ func TestReleaseAgentInADockerContainerReportsALostEngineAndRecovers(t *testing.
 tar -C image -c rollcall | docker import -c "ENTRYPOINT [\"/rollcall\"]" - rollcall:1.2.3`)
 	// This fleet has no keys, and the test must not create /etc/rollcall on the real machine.
 	f.Sh(strings.NewReplacer("-v /etc/rollcall:/etc/rollcall", "", "--gossip-key-file /etc/rollcall/gossip.key", "--insecure --name web-1").
-		Replace(docs.CommandsStarting(t, docs.ContainersReference, "docker run -d --name rollcall-agent")[0]))
+		Replace(docs.Command(t, docs.ContainersPage, "docker run -d --name rollcall-agent")))
 	f.Sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
 	// Unlike docker exec, nsenter works while the engine is down.

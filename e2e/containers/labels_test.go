@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	shopLabels  = "--label rollcall.service=shop --label rollcall.health=/healthz"
-	replaceLine = "rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
+	shopLabels   = "--label rollcall.service=shop --label rollcall.health=/healthz"
+	replaceLine  = "rollcall replace shop -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
+	rollbackLine = "rollcall replace shop --settle 0s -- docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop:1"
 )
 
-// containersCommands maps each command in the guide to containers and in its reference to the test that runs it.
+// containersCommands maps each command on the page about containers to the test that runs it.
 var containersCommands = map[string]string{
 	"docker run -d --restart unless-stopped -p 10.0.0.7::8080 " + shopLabels + " my/shop": "TestContainersRegisterByTheirLabels",
 
@@ -24,6 +25,8 @@ var containersCommands = map[string]string{
 
 	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
 	"rollcall replace shop --compose": "TestReleaseReplicasOfComposeAreReplacedWithoutAFailedRequest",
+
+	rollbackLine: "TestReleaseManualRollsBackAFinishedUpdate",
 
 	"for address in 10.0.0.7 10.0.0.8; do": "TestReleaseManualUpdatesMachinesInTurn",
 	"code=0":                               "TestReleaseManualUpdatesMachinesInTurn",
@@ -36,15 +39,15 @@ var containersCommands = map[string]string{
 
 func TestContainersCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	docs.AssertCovered(t, docs.ContainersPage, docs.Commands(t, docs.ContainersPage, docs.ContainersReference), containersCommands)
+	docs.AssertCovered(t, docs.ContainersPage, docs.Commands(t, docs.ContainersPage), containersCommands)
 }
 
 func TestContainersRegisterByTheirLabels(t *testing.T) {
 	harness.Parallel(t)
 	h := systemd.NewPodmanHost(t)
 	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 " + shopLabels + " my/shop", "docker rm --force --time 0 "
-	h.Sh(in + "systemd-run --quiet --same-dir --unit agent " + docs.CommandsStarting(t, docs.OwnKeysReference, "rollcall agent")[0])
-	h.Sh(in + systemd.OnPodmanHost(docs.CommandsStarting(t, docs.ContainersPage, "docker run")[0]))
+	h.Sh(in + "systemd-run --quiet --same-dir --unit agent " + docs.Command(t, docs.OwnKeysSection, "rollcall agent"))
+	h.Sh(in + systemd.OnPodmanHost(docs.Command(t, docs.ContainersPage, "docker run -d --restart")))
 	h.AwaitInService("shop", 1)
 	h.Sh(end + "--latest")
 	h.AwaitInService("shop", 0)
@@ -53,7 +56,7 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 docker run -d --name shop-2 --label rollcall.service=shop my/shop
 docker run -d --name cart-1 -p 9002:8080 --label rollcall.service=cart --label rollcall.health=/healthz my/shop
 docker run -d --name cart-2 -p 9003:8080 --label rollcall.sevice=cart my/shop`)
-	check := docs.CommandsStarting(t, docs.ContainersPage, "rollcall agent")[0]
+	check := docs.Command(t, docs.ContainersPage, "rollcall agent")
 	want := docs.Printed(t, docs.ContainersPage, check).Text      // It is compared exactly, because the ports matter.
 	const saved = " --join 10.0.0.5 --gossip-key-file gossip.key" // The page assumes a machine that has joined.
 	if said := h.Sh(in + check + saved + " | sed 's/ *$//; s/10.0.0.5/10.0.0.7/'"); said != strings.TrimSpace(want) {

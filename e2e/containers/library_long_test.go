@@ -18,7 +18,7 @@ import (
 func TestReleaseReadmeGoProgramInAContainerIsReplacedWithoutAFailedRequest(t *testing.T) {
 	harness.Parallel(t)
 	f := newContainerFleet(t, "docker")
-	program := docs.BuildGoProgram(t, "README.md", "WithMachine")
+	program := docs.BuildGoProgram(t, docs.Readme, "WithMachine")
 	must.NoError(t, harness.WriteScript(filepath.Join(f.Home, "hello"), harness.ReadFile(t, program)))
 	f.Sh(`for tag in 1 2; do tar -c hello | docker import -c "ENTRYPOINT [\"/hello\", \"-listen\", \":9001\"]" - my/hello:$tag; done`)
 	const run = "docker run -d -p 9001 --label rollcall.service=shop --label rollcall.health=/healthz "

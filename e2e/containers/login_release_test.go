@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	listedCaller   = "198.51.100.7" // The guide's allow list has this address.
+	listedCaller   = "198.51.100.7" // The page's allow list has this address.
 	unlistedCaller = "203.0.113.99"
 
 	// identityCaddyfile is the protected application. It answers every path with the headers that identify the user.
@@ -41,7 +41,7 @@ func TestReleasePasswordRecipeProtectsAContainer(t *testing.T) {
 	s.assertRefused(listedCaller, forgedIdentity+site, 401)
 	s.AwaitOutput(fleetServer, lan.PrintStatus, "all is well")
 
-	// The test's machines have other addresses than the guide's.
+	// The test's machines have other addresses than the page's.
 	later := harness.PrintedPasswords(s.run(strings.Replace(s.block("sh", "ann:new"), "198.51.100.0/24", listedCaller, 1)))
 	s.awaitResponse(listedCaller, forgedIdentity+site, "user=[] email=[] uri=/ status 200")
 	s.awaitResponse(unlistedCaller, "-d a=b -u ann:"+later["ann"]+site+"/form?x=1", "user=[ann] email=[] uri=/form?x=1 status 200")
@@ -132,7 +132,7 @@ func newLoginSite(t *testing.T) *loginSite {
 
 	s.run("mkdir tls; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=site " +
 		"-addext 'subjectAltName=DNS:*.example.org' -keyout tls/site.key -out tls/site.crt")
-	// These options take the place of DNS and of a public CA, so that the guide's curl commands run unchanged.
+	// These options take the place of DNS and of a public CA, so that the page's curl commands run unchanged.
 	s.WriteFile(".curlrc", s.Renames.Replace("connect-to = \":443:10.0.0.5:443\"\ncacert = tls/site.crt\nnoproxy = *\n"))
 	s.WriteFile("routes.yaml", `"*": ["*.example.org"]`) // Labels may claim these hosts, as after rollcall init --domain.
 	s.WriteFile("eds.yaml", s.Renames.Replace("ip: 10.0.0.5\nno-site-checks: true\nroute-policy: routes.yaml\n"))
@@ -171,7 +171,7 @@ func (s *loginSite) removeContainers(service string) {
 	s.run("docker rm -f $(docker ps -q -f label=rollcall.service=" + service + ")")
 }
 
-// block returns the guide's only code block in this language that contains the text.
+// block returns the page's only code block in this language that contains the text.
 func (s *loginSite) block(language, text string) string {
 	s.T.Helper()
 	return strings.ReplaceAll(docs.CodeBlockWith(s.T, docs.LoginPage, language, text), "/etc/rollcall", s.Home)
@@ -184,7 +184,7 @@ func (s *loginSite) run(script string) string {
 	return s.Sh("sh -e script.sh")
 }
 
-// follow runs the guide's block of commands that contains the text, and returns its output.
+// follow runs the page's block of commands that contains the text, and returns its output.
 func (s *loginSite) follow(text string) string {
 	s.T.Helper()
 	script := s.block("sh", text)
@@ -204,7 +204,7 @@ func (s *loginSite) startGate() {
 	s.awaitInService("gate")
 }
 
-// addServiceKey follows the guide's section on service keys. It restarts the processes itself, in place of systemctl.
+// addServiceKey follows the page's section on service keys. It restarts the processes itself, in place of systemctl.
 func (s *loginSite) addServiceKey() {
 	s.T.Helper()
 	addLine := func(name, text string) {
@@ -225,7 +225,7 @@ func (s *loginSite) awaitInService(service string) {
 	s.AwaitOutput(fleetServer, "echo served=$(rollcall hosts "+service+" | grep -c ' up .* yes ').", "served=1.")
 }
 
-// awaitRefusal waits until an application is in service, and the request that ends its recipe prints what the guide shows.
+// awaitRefusal waits until an application is in service, and the request that ends its recipe prints what the page shows.
 func (s *loginSite) awaitRefusal(service string) {
 	s.T.Helper()
 	s.awaitInService(service)

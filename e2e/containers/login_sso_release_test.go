@@ -45,7 +45,7 @@ func TestReleaseSingleSignOnRecipeSignsInWithABrowser(t *testing.T) {
 	prereq.Browser(t)
 	proxy, gitea := harness.FetchCondaBinary(t, "oauth2-proxy"), harness.FetchCondaBinary(t, "gitea")
 	s := newLoginSite(t)
-	start := strings.Fields(docs.CommandsStarting(t, docs.LoginPage, "docker run -d --name sso")[0])
+	start := strings.Fields(docs.Command(t, docs.LoginPage, "docker run -d --name sso"))
 	image := start[len(start)-1] // It gets the binary that the harness pins, which may be an earlier patch release.
 	s.WriteFile("import-proxy.sh", importOAuth2Proxy)
 	s.run("sh -e import-proxy.sh " + proxy + " " + image)

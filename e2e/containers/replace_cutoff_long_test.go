@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/engines"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
@@ -31,7 +32,7 @@ func TestReleaseReplaceKeepsTheOldContainerWhileTheOnlyEnvoyIsCutOff(t *testing.
 	s.awaitServerHas("10.0.0.5", old)
 
 	// With another Envoy that gets the new container, the missing one is only worth a warning.
-	s.StartOn("10.0.0.8", s.ManualCommand("rollcall envoy run --eds")+" --service shop --node-id second")
+	s.StartOn("10.0.0.8", s.ManualCommand(docs.OwnKeysSection, "rollcall envoy run --eds")+" --service shop --node-id second")
 	must.NoError(t, localfleet.Eventually(harness.Context(t),
 		testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, s.Dialer("10.0.0.8")).Ready))
 	output = harness.AwaitExit(t, machine.Start(fmt.Sprintf(replace, "1m")), 0)

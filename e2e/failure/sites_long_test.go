@@ -33,24 +33,23 @@ var (
 // failoverTimeout limits each wait for the fleet to react. It is far below the ten minutes of the guard.
 const failoverTimeout = 3 * time.Minute
 
-// twoSites is the fleet of the guide, in which the service shop has three endpoints in eu and two in us.
+// twoSites is the fleet of the page, in which the service shop has three endpoints in eu and two in us.
 type twoSites struct {
 	*lan.Machines
 	hostByID map[string]string // The machine of each endpoint, by the ID with which it responds.
 }
 
-// newTwoSites runs the commands of the guide, and waits until both EDS servers serve all endpoints.
+// newTwoSites runs the commands of the page, and waits until both EDS servers serve all endpoints.
 func newTwoSites(t *testing.T) twoSites {
 	t.Helper()
 	s := twoSites{lan.New(t, slices.Concat(euSite, usSite)...), make(map[string]string)}
-	line := func(prefix string) string { return docs.CommandsStarting(t, docs.SitesPage, prefix)[0] }
+	line := func(prefix string) string { return docs.Command(t, docs.RegionsSection, prefix) }
 	joinEU, joinUS := line("rollcall join 10.0.0.5 TOKEN --region eu"), line("rollcall join 10.0.0.5 TOKEN --region us")
 
-	servers := docs.CommandsStarting(t, docs.SitesPage, "rollcall eds") // The first two commands have no --near.
-	eu := s.StartFirstServer(euServer, servers[0])
+	eu := s.StartFirstServer(euServer, line("rollcall eds --ip 10.0.0.5"))
 	s.Script(euServer, line("rollcall join --region eu"))
 	s.JoinWithToken(usServer, joinUS, s.Script(euServer, line("rollcall invite --role eds")+" --yes"))
-	us := s.StartOn(usServer, servers[1])
+	us := s.StartOn(usServer, line("rollcall eds"))
 	harness.AwaitLog(t, us, "gossip has settled")
 	s.JoinWithToken(euEdge, joinEU, s.Script(euServer, "rollcall invite --role envoy"))
 	for i, host := range slices.Concat(euWebs, usWebs) {
@@ -149,7 +148,7 @@ const siteLoadInterval = 40 * time.Millisecond
 // startEnvoy starts an Envoy on a host, connected to the given EDS server if there is one, and then a load through it.
 func (s twoSites) startEnvoy(host, server string) *siteLoad {
 	s.T.Helper()
-	command := docs.CommandsStarting(s.T, docs.SitesPage, "rollcall envoy run")[0]
+	command := docs.Command(s.T, docs.RegionsSection, "rollcall envoy run")
 	if server != "" {
 		command += " --eds " + server + ":18000"
 	}
@@ -319,7 +318,7 @@ func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
 	harness.Parallel(t)
 	s := newTwoSites(t)
 	// The Envoy in us picks either EDS server. The one in eu must not, because the status in us would then also list it
-	// as cut off, which the guide does not show.
+	// as cut off, which the page does not show.
 	eu, us := s.startEnvoy(euEdge, euServer), s.startEnvoy(usServer, "")
 	start := time.Now()
 	awaitStatus := func(server, prefix string) {
@@ -337,8 +336,8 @@ func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
 
 	s.partition(usSite, euSite)
 	awaitStatus(euServer, "problem: region us: all 2 endpoints")
-	// The guide shows a terminal, where line breaks take the place of semicolons.
-	shown := docs.Printed(t, docs.SitesPage, "rollcall status")
+	// The page shows a terminal, where line breaks take the place of semicolons.
+	shown := docs.Printed(t, docs.RegionsSection, "rollcall status")
 	s.awaitOutputOn(usServer, "rollcall status", func(output string) error {
 		return shown.Compare(strings.ReplaceAll(output, ";", ""))
 	})

@@ -45,7 +45,7 @@ func newEdge(t *testing.T) *systemd.Host {
 	h.SlowSh(startPebble)
 	h.Sh("/root/postinstall.sh; systemctl start rollcall-eds; until [ -e /etc/rollcall/machine/machine.yaml ]; do sleep 0.1; done")
 	for service, host := range map[string]string{"shop": "shop", "cart": "cart", "wiki": "wiki.apps"} {
-		route := strings.NewReplacer("shop.", host+".", "shop", service).Replace(docs.CommandsStarting(t, docs.HTTPSPage, "rollcall route set")[0])
+		route := strings.NewReplacer("shop.", host+".", "shop", service).Replace(docs.Command(t, docs.HTTPSPage, "rollcall route set"))
 		h.Sh(fmt.Sprintf("systemd-run --quiet rollcall upstream -p 0 --service %s; until %s; do sleep 0.2; done", service, route))
 	}
 	h.Sh(`sed -i -E 's/^#(listen|redirect|tls-dir)/\1/' /etc/rollcall/envoy.yaml`)
@@ -55,7 +55,7 @@ func newEdge(t *testing.T) *systemd.Host {
 // getsCertificates runs the lines for three hosts, and one that renews the first, while a caller keeps its connection.
 func getsCertificates(h *systemd.Host, first, wildcard, renew string) {
 	h.T.Helper()
-	h.Sh(docs.CommandsStarting(h.T, docs.OwnCertificatesPage, "systemctl")[0] + "; until curl -s shop.example.org; do sleep 0.1; done")
+	h.Sh(docs.Command(h.T, docs.HTTPSPage, "systemctl") + "; until curl -s shop.example.org; do sleep 0.1; done")
 	h.SlowSh(first)
 	h.SlowSh(strings.ReplaceAll(first, "shop.", "cart."))
 	h.Sh("until rollcall status | grep 'wiki.apps.example.org: the host has a route but no certificate'; do sleep 0.2; done")
@@ -84,11 +84,11 @@ func TestReleaseCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	harness.Parallel(t)
 	h := newEdge(t)
 	h.WriteFile("/etc/letsencrypt/cli.ini", 0o644, []byte("server = "+directory+"\nemail = you@example.org\nagree-tos = true\nnon-interactive = true\n"))
-	lines := docs.CommandsStarting(t, docs.OwnCertificatesPage, "certbot")
+	lines := docs.CommandsStarting(t, docs.HTTPSPage, "certbot")
 	wildcard := strings.NewReplacer("--standalone", "--manual --preferred-challenges dns --manual-auth-hook set-txt", "shop.example.org", "'*.apps.example.org'")
 	getsCertificates(h, lines[0], wildcard.Replace(lines[0]), lines[1]+" --force-renewal --no-random-sleep-on-renew")
 
-	line := docs.CommandsStarting(t, docs.OwnCertificatesPage, "rollcall envoy run --dynamic --listen")[0]
+	line := docs.Command(t, docs.HTTPSPage, "rollcall envoy run --dynamic --listen")
 	h.Sh("systemctl stop rollcall-envoy")
 	if said := h.Sh("! runuser -u rollcall-envoy -G rollcall -g rollcall-envoy -- env PATH=/usr/local/bin:$PATH " + line + " 2>&1"); !strings.Contains(said, "needs permission to use ports below 1024") {
 		t.Errorf("without the unit it says %s", said)
@@ -100,7 +100,7 @@ func TestReleaseLegoGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	harness.Parallel(t)
 	h := newEdge(t)
 	h.Sh("sed -i 's|^tls-dir:.*|tls-dir: /var/lib/rollcall-envoy/certificates|' /etc/rollcall/envoy.yaml")
-	lines := docs.CommandsStarting(t, docs.OwnCertificatesPage, "runuser")
+	lines := docs.CommandsStarting(t, docs.HTTPSPage, "runuser")
 	for i := range lines {
 		lines[i] = strings.Replace(lines[i], " lego ", " lego --server "+directory+" ", 1)
 	}

@@ -28,7 +28,7 @@ func serverLine(f *pebble.Fleet, command string) string {
 
 // httpsPageCommand returns the command on the page about HTTPS that starts with prefix.
 func httpsPageCommand(f *pebble.Fleet, prefix string) string {
-	return docs.CommandsStarting(f.T, docs.HTTPSPage, prefix)[0]
+	return docs.Command(f.T, docs.HTTPSPage, prefix)
 }
 
 // startServers starts an EDS server on FirstServer and, if asked for, on SecondServer. It gives the service shop its endpoint.

@@ -34,8 +34,7 @@ func TestCommandsForHTTPSAreCovered(t *testing.T) {
 	docs.AssertCoveredByPrefix(t, docs.HTTPSPage, map[string]string{
 		"rollcall route": automatic, "rollcall eds": automatic, "rollcall invite": automatic, "rollcall certs": automatic,
 		"rollcall envoy run --dynamic --https": automatic,
-	})
-	docs.AssertCoveredByPrefix(t, docs.OwnCertificatesPage, map[string]string{
+
 		"rollcall envoy run --dynamic --listen": certbot,
 		"systemctl":                             certbot,
 		"certbot":                               certbot,

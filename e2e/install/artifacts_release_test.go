@@ -85,8 +85,8 @@ func imageRuns(t *testing.T, image []byte) {
 	sh("podman --version # Debian: podman")
 	sh("ln -sf podman /usr/bin/docker; mkdir -p /var/lib/containers; mount -t tmpfs tmpfs /var/lib/containers")
 	must.NoError(t, m.Write(harness.Context(t), "/etc/containers/containers.conf", 0o644, []byte("[containers]\ncgroups = \"disabled\"\n")))
-	sh(docs.CommandsStarting(t, docs.InstallationReference, "docker load")[0])
-	sh("systemd-run --quiet " + docs.CommandsStarting(t, docs.InstallationReference, "docker run")[0])
+	sh(docs.Command(t, docs.InstallPage, "docker load"))
+	sh("systemd-run --quiet " + docs.Command(t, docs.InstallPage, "docker run"))
 	const other = "docker run --read-only -v other:/data --network none rollcall:1.2.3 "
 	sh(other + "certs init --dir /data/certs")
 	sh("systemd-run --quiet " + other + "eds --http 127.0.0.1:8443 --http-cert /data/certs/eds.pem --http-key /data/certs/eds-key.pem")
@@ -102,7 +102,7 @@ func installs(t *testing.T, deb []byte) {
 	must.NoError(t, m.Write(harness.Context(t), "/root/dist/rollcall_1.2.3_amd64.deb", 0o644, deb))
 	sh("rm -f /var/lib/man-db/auto-update") // Otherwise dpkg would index all of the machine's man pages.
 	start := time.Now()
-	sh(docs.CodeBlockWith(t, docs.InstallationReference, "sh", "dpkg -i"))
+	sh(docs.CodeBlockWith(t, docs.InstallPage, "sh", "dpkg -i dist/rollcall_"))
 	t.Log("installed and serving after", time.Since(start))
 	sh("systemctl enable --now rollcall@example; until rollcall hosts | grep 127.0.0.1:9000; do sleep 0.1; done")
 
@@ -132,5 +132,5 @@ func installs(t *testing.T, deb []byte) {
 	}
 	sh("dpkg --purge rollcall; test ! -e /var/lib/rollcall; test ! -e /etc/rollcall/eds.yaml; test ! -e /usr/share/doc/rollcall")
 
-	sh(docs.CommandsStarting(t, docs.InstallationReference, "dpkg -i")[0] + "\nrollcall version")
+	sh(docs.Command(t, docs.InstallPage, "dpkg -i dist/rollcall_") + "\nrollcall version")
 }

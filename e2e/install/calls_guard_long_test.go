@@ -76,12 +76,12 @@ func (f callsFleet) letNeighboursInWithoutGuard() {
 	m.mentions("curl -sS http://172.17.0.1:18080/ || echo exit code $?", "exit code 7") // Nothing listens on Docker's bridge.
 }
 
-// allowLinkLocalAddresses follows the guide on a machine whose firewall treats link-local addresses as Oracle Cloud's does.
+// allowLinkLocalAddresses follows the page on a machine whose firewall treats link-local addresses as Oracle Cloud's does.
 func (f callsFleet) allowLinkLocalAddresses() {
 	m := f.worker
 	const block = `iptables -I OUTPUT -d 169.254.0.0/16 -p tcp -j REJECT --reject-with tcp-reset
 		iptables -I INPUT ! -i lo -d 169.254.0.0/16 -j REJECT`
-	rules := docs.CommandsStarting(f.T, callsPage, "iptables")
+	rules := docs.CommandsStarting(f.T, docs.CallsPage, "iptables")
 	allow := strings.Join(rules, "\n")
 
 	m.sh(block)
@@ -92,7 +92,7 @@ func (f callsFleet) allowLinkLocalAddresses() {
 		f.T.Errorf("init warns although the firewall allows calls:\n%s", output)
 	}
 	m.sh(callCartFromContainer)
-	f.assertNeighboursAreDropped("with the guide's rules")
+	f.assertNeighboursAreDropped("with the page's rules")
 	m.sh(strings.ReplaceAll(block+"\n"+allow, " -I ", " -D "))
 }
 

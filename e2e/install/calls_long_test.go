@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	callsPage    = "docs/calls.md"
 	callsExample = "examples/calls"
 
 	runCart = "docker run -d --restart unless-stopped -p 10.0.0.5::8080 -p 10.0.0.5::9090 -l rollcall.service=cart " +
@@ -131,15 +130,15 @@ func (f callsFleet) refuseUnsuitableMachine() {
 }
 
 func (f callsFleet) turnOnAndCallLaterService() {
-	guide := func(prefix string) string { return docs.CommandsStarting(f.T, callsPage, prefix)[0] }
+	page := func(prefix string) string { return docs.Command(f.T, docs.CallsPage, prefix) }
 	machines := []*rentedMachine{f.server, f.worker}
 	for _, m := range machines {
-		m.mentions(guide("rollcall init"), "Started rollcall-calls", "can call every service", "--add-host cart:169.254.80.80")
-		m.sh(guide("echo") + "; echo 169.254.80.80 pay >>/etc/hosts")
-		m.mentions(guide("curl")+" -si", "404 Not Found")
+		m.mentions(page("rollcall init"), "Started rollcall-calls", "can call every service", "--add-host cart:169.254.80.80")
+		m.sh(page("echo") + "; echo 169.254.80.80 pay >>/etc/hosts")
+		m.mentions(page("curl")+" -si", "404 Not Found")
 	}
 	// Docker's rule for this published port must not take the calls.
-	f.worker.sh(strings.Replace(guide("docker run"), " -d ", " -d --name other -p 80:8080 ", 1))
+	f.worker.sh(strings.Replace(page("docker run"), " -d ", " -d --name other -p 80:8080 ", 1))
 	f.runReadme()
 	f.server.sh(runCart)
 	for _, m := range machines {
@@ -154,7 +153,7 @@ func (f callsFleet) turnOnAndCallLaterService() {
 
 // runReadme runs the README's example, and removes its container again.
 func (f callsFleet) runReadme() {
-	readme := func(prefix string) string { return docs.CommandsStarting(f.T, "README.md", prefix)[0] }
+	readme := func(prefix string) string { return docs.Command(f.T, docs.Readme, prefix) }
 	f.server.sh("docker tag my/shop my/cart")
 	f.worker.sh("docker tag my/curl curlimages/curl")
 
@@ -191,8 +190,8 @@ func (f callsFleet) callThroughProxies(nginx string) {
 	m := f.server
 	write := func(path, text string) { must.NoError(f.T, m.Write(harness.Context(f.T), path, 0o644, []byte(text))) }
 	write("/root/nginx.conf", "pid /run/nginx.pid; user root; events {} http { server { listen 127.0.0.1:8001;\n"+
-		docs.CodeBlocks(f.T, callsPage, "nginx")[0]+"\n}}")
-	write("/root/Caddyfile", ":8002 {\n"+docs.CodeBlocks(f.T, callsPage, "caddyfile")[0]+"\n}")
+		docs.CodeBlockWith(f.T, docs.CallsPage, "nginx", "proxy_pass")+"\n}}")
+	write("/root/Caddyfile", ":8002 {\n"+docs.CodeBlockWith(f.T, docs.CallsPage, "caddyfile", "reverse_proxy")+"\n}")
 	m.sh("systemd-run --unit proxy-nginx " + nginx + " -c /root/nginx.conf -g 'daemon off;'")
 	m.sh("systemd-run --unit proxy-caddy caddy run --config /root/Caddyfile")
 	m.awaitSuccess("for port in 8001 8002; do curl -sS -H 'Host: api' http://127.0.0.1:$port/ | grep ^cart; done")

@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	databasePage = "docs/databases.md"
 
 	// The image has only this script and its users. Read-only mounts provide a shell, and PostgreSQL at PREFIX.
 	startPostgres = `#!/bin/sh
@@ -134,7 +133,7 @@ func newDatabaseFleet(t *testing.T) databaseFleet {
 	f.web1.sh("rollcall init --ip 10.0.0.5 --domain example.org")
 	invitation := strings.Fields(f.web1.sh(f.pageCommand("rollcall invite") + " --yes"))
 	f.web2.sh("rollcall join 10.0.0.5 " + invitation[len(invitation)-1] + "; rollcall init")
-	f.onBothMachines(docs.CommandsStarting(t, databasePage, "rollcall init --calls")[0])
+	f.onBothMachines(docs.Command(t, docs.DatabasesPage, "rollcall init --calls"))
 	f.web1.sh("docker compose up -d")
 	f.onBothMachines("touch confirmed; systemctl enable --now writer")
 	f.awaitRows(f.web1, f.web2)
@@ -197,7 +196,7 @@ func (f databaseFleet) upgradeAndStartSecondCopy() {
 }
 
 func (f databaseFleet) declareProtocol() {
-	labels := strings.Split(docs.CodeBlockWith(f.T, databasePage, "yaml", "labels"), "\n")[1]
+	labels := strings.Split(docs.CodeBlockWith(f.T, docs.DatabasesPage, "yaml", "labels"), "\n")[1]
 	f.onBothMachines("sed -i 's/labels: .*/" + strings.TrimSpace(labels) + "/' compose.yaml; docker compose up -d")
 	f.web1.awaitSuccess("rollcall services | grep 'call it at 169.254.86.62'")
 	f.web1.awaitSuccess(statusAt(f.web1) + " | grep 'systemctl reload rollcall-calls'")
@@ -323,7 +322,7 @@ func (f databaseFleet) moveOffLostMachine() {
 	f.assertOnlyFirstCopyHasRows()
 	f.setOffline(f.web1, true)
 	f.awaitFirstCopyIsLost()
-	f.web2.sh(docs.CommandsStarting(f.T, databasePage, "rollcall pin db")[0])
+	f.web2.sh(docs.Command(f.T, docs.DatabasesPage, "rollcall pin db"))
 	f.web2.awaitSuccess(askDB + " | grep -x second")
 	f.setOffline(f.web1, false)
 	f.web1.awaitSuccess(askDB + " | grep -x second")
@@ -367,6 +366,6 @@ func (f databaseFleet) restoreOutdatedPin() {
 		f.T.Errorf("the outdated copy had %s rows, and now has %s", outdatedRows, rows)
 	}
 	f.web1.sh("docker compose stop")
-	f.web1.awaitSuccess(docs.CommandsStarting(f.T, databasePage, "rollcall pin db")[0])
+	f.web1.awaitSuccess(docs.Command(f.T, docs.DatabasesPage, "rollcall pin db"))
 	f.web1.awaitSuccess(askDB + " | grep -x second")
 }

@@ -25,7 +25,7 @@ func TestReleaseEnvoyIsUpdatedByAPackageOfTheSameVersion(t *testing.T) {
 	const serverInfo = "curl -sSf 127.0.0.1:9901/server_info"
 	harness.AssertContains(t, sh(serverInfo), "/"+envoy.Version+"/")
 
-	sh(docs.CodeBlockWith(t, docs.InstallPage, "sh", "dpkg -i"))
+	sh(docs.CodeBlockWith(t, docs.InstallPage, "sh", "dpkg -i dist/rollcall-envoy_"))
 	harness.AssertContains(t, sh(serverInfo), "/"+patched+"/")
 	harness.AssertContains(t, sh("dpkg -s rollcall-envoy"), "Envoy "+patched)
 }

@@ -47,7 +47,7 @@ func TestReleaseExampleForNomadWorks(t *testing.T) {
 		job = strings.Replace(job, `"exec"`, `"raw_exec"`, 1) // exec copies the whole system, for each task
 		h.WriteFile("/root/"+name+".nomad.hcl", 0o600, []byte(job))
 	}
-	for _, line := range docs.Commands(t, "examples/nomad/README.md") {
+	for _, line := range docs.Commands(t, docs.NomadExample) {
 		h.SlowSh("cd /root; " + line)
 	}
 	h.Sh(`until [ "$(nomad alloc exec -job rollcall-eds rollcall hosts | grep -c '10.0.0.5:.* up .* yes ')" = 3 ]; do sleep 0.1; done`)
@@ -81,7 +81,7 @@ func TestReleaseAgentRunsInAContainer(t *testing.T) {
 	h := systemd.NewPodmanHost(t)
 	h.Sh(`mkdir /root/rollcall; cp /usr/bin/rollcall-eds /root/rollcall; ln -s podman/podman.sock /run/docker.sock
 printf 'FROM scratch\nCOPY rollcall-eds /rollcall\nENTRYPOINT ["/rollcall"]\nENV ROLLCALL_JOINED=/data/machine\nUSER 65532\n' | docker build --quiet --tag rollcall:1.2.3 --file - /root/rollcall`)
-	h.Sh(strings.Replace(docs.CommandsStarting(t, docs.ContainersReference, "docker run -d --name rollcall-agent")[0], "--pid host", "", 1))
+	h.Sh(strings.Replace(docs.Command(t, docs.ContainersPage, "docker run -d --name rollcall-agent"), "--pid host", "", 1))
 	h.Sh("docker run -d --name shop-1 -p 8080 --label rollcall.service=shop my/shop")
 	h.AwaitInService("shop", 1)
 	h.Sh("docker exec rollcall-agent /rollcall healthcheck; docker rm --force --time 0 shop-1")

@@ -61,7 +61,7 @@ func TestReleaseExampleOfSeveralHostsWorksInAnyOrder(t *testing.T) {
 		copyPackages(t, m, "/root")
 		e.sh(host, "dpkg -i /root/*.deb")
 	}
-	commands := docs.Commands(t, "examples/hosts/README.md")
+	commands := docs.Commands(t, docs.HostsExample)
 	if len(commands) != 6 {
 		t.Fatalf("the example has the commands %q, want six", commands)
 	}

@@ -90,7 +90,7 @@ func (m *rentedMachine) installWithoutPackages() {
 	}
 	copyToMachine(t, m.Machine, "/root", filepath.Join(m.fleet.Dir, "acme-ca.pem"))
 	must.NoError(t, m.Write(harness.Context(t), "/usr/bin/envoy", 0o755, harness.ReadFile(t, harness.EnvoyPath)))
-	m.sh(docs.CodeBlockWith(t, docs.InstallationReference, "sh", "useradd") + `
+	m.sh(docs.CodeBlockWith(t, docs.InstallPage, "sh", "useradd") + `
 useradd --system --user-group rollcall-envoy
 install -m 644 -t /etc/rollcall packaging/config/envoy.yaml
 install -D -m 644 -t /etc/rollcall/calls packaging/calls/envoy.yaml

@@ -36,7 +36,7 @@ func TestReleaseOnlyCopySurvivesItsRestarts(t *testing.T) {
 	harness.Parallel(t)
 	compose := harness.FetchCondaBinary(t, "docker-compose")
 	m := rentOneMachine(t, "e2e/testdata/graceful")
-	m.sh(docs.CommandsStarting(t, "README.md", "apt install")[0])
+	m.sh(docs.Command(t, docs.Readme, "apt install"))
 	m.sh("rollcall init --domain example.org")
 	for path, content := range map[string]string{
 		"/root/compose.yaml":                                     docs.CodeBlockWith(t, docs.ContainersPage, "yaml", "rollcall.hold"),

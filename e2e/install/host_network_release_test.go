@@ -11,7 +11,7 @@ import (
 func TestReleasePackagedAgentKnowsWhoHasAHostNetworkPort(t *testing.T) {
 	harness.Parallel(t)
 	m := rentOneMachine(t, "e2e/testdata/release")
-	m.sh(docs.CommandsStarting(t, "README.md", "apt install")[0])
+	m.sh(docs.Command(t, docs.Readme, "apt install"))
 	m.sh("rollcall init --domain example.org")
 	const runOnHost = "docker run -d --network host --entrypoint /release "
 	m.sh(runOnHost + "--name waiting -l rollcall.service=blog -l rollcall.port=8080 my/shop hang")

@@ -119,10 +119,10 @@ func (m *rentedMachine) follow(lines string, texts ...string) string {
 	t := m.fleet.T
 	t.Helper()
 	out := m.mentions(lines, texts...)
-	shown := m.fleet.Renames.Replace(strings.Join(docs.CodeBlocks(t, docs.GoToProductionPage, "text"), "\n"))
+	shown := m.fleet.Renames.Replace(strings.Join(docs.CodeBlocks(t, docs.ProductionPage, "text"), "\n"))
 	for _, warning := range warningLine.FindAllString(out, -1) {
 		if !strings.Contains(shown, strings.TrimSpace(warning)) {
-			t.Errorf("%s prints a warning that %s does not show:\n%s", lines, docs.GoToProductionPage, warning)
+			t.Errorf("%s prints a warning that %s does not show:\n%s", lines, docs.ProductionPage, warning)
 		}
 	}
 	return out
@@ -234,9 +234,10 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	first, second := rentTwoMachines(t)
 	f := first.fleet
 
-	unused := docs.Commands(t, docs.GoToProductionPage)
+	aboutPorts := docs.Commands(t, docs.FirewallSection) // TestFirewallTableListsEveryPortThatAFleetUses runs these.
+	unused := slices.DeleteFunc(docs.Commands(t, docs.ProductionPage), func(c string) bool { return slices.Contains(aboutPorts, c) })
 	page := func(prefix string) string {
-		command := docs.CommandsStarting(t, docs.GoToProductionPage, prefix)[0]
+		command := docs.Command(t, docs.ProductionPage, prefix)
 		unused = slices.DeleteFunc(unused, func(c string) bool { return c == command })
 		return command
 	}
@@ -244,7 +245,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 	found, run, update := page("rollcall init --ip"), page("docker run"), page("rollcall replace")
 
 	// The README's three commands give HTTPS on a single machine.
-	readme := func(prefix string) string { return docs.CommandsStarting(t, "README.md", prefix)[0] }
+	readme := func(prefix string) string { return docs.Command(t, docs.Readme, prefix) }
 	start := time.Now()
 	first.sh(readme("apt install"))
 	first.mentions(readme("rollcall init --domain"), "Created a new fleet at 127.0.0.1", "accepts its terms: data:", "-p 127.0.0.1::8080")
@@ -281,7 +282,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 
 	// The second machine joins, from behind ufw. It must leave the kernel's settings and modules alone, which it shares.
 	second.sh("sed -i '/^IPT_SYSCTL=/d; /^IPT_MODULES=/d' /etc/default/ufw; ufw logging off; ufw --force enable")
-	for _, rule := range docs.CommandsStarting(t, docs.GoToProductionPage, "ufw") {
+	for _, rule := range docs.CommandsStarting(t, docs.ProductionPage, "ufw") {
 		second.sh(page(rule))
 	}
 	invitation := first.follow(page("rollcall invite") + " --yes")
@@ -332,7 +333,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 		t.Errorf("the CA has received %d orders, want 1", orders)
 	}
 	if len(unused) > 0 {
-		t.Errorf("these commands of %s were not run: %q", docs.GoToProductionPage, unused)
+		t.Errorf("these commands of %s were not run: %q", docs.ProductionPage, unused)
 	}
 }
 

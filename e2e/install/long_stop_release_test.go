@@ -19,7 +19,7 @@ func TestReleaseOnlyMachineServesAgainAfter100DaysOffAndAfterAWrongClock(t *test
 	harness.Parallel(t)
 	withClock := filepath.Dir(must.Get(harness.Fixtures.RollcallWithClock(t.Context()))(t))
 	m := rentOneMachine(t, "e2e/testdata/release")
-	m.sh(docs.CommandsStarting(t, "README.md", "apt install")[0])
+	m.sh(docs.Command(t, docs.Readme, "apt install"))
 	for _, name := range []string{"rollcall", "rollcall-eds"} {
 		must.NoError(t, m.Write(harness.Context(t), "/usr/bin/"+name, 0o755, harness.ReadFile(t, filepath.Join(withClock, name))))
 	}

@@ -19,7 +19,7 @@ func rentSiteOnVPN(t *testing.T) *rentedMachine {
 	m := rentOneMachine(t, "e2e/testdata/release")
 	m.sh("ip address add " + vpnAddress + "/32 dev lo")
 	for _, prefix := range []string{"apt install", "rollcall init --ip", "docker run", "rollcall route set"} {
-		m.sh(strings.ReplaceAll(docs.CommandsStarting(t, docs.GoToProductionPage, prefix)[0], pebble.FirstServer, vpnAddress))
+		m.sh(strings.ReplaceAll(docs.Command(t, docs.ProductionPage, prefix), pebble.FirstServer, vpnAddress))
 	}
 	m.awaitSite(1, time.Now())
 	return m
@@ -57,7 +57,7 @@ func TestReleaseRetiredMachineKeepsNoUnitOrKey(t *testing.T) {
 	harness.Parallel(t)
 	m := rentSiteOnVPN(t)
 	const findKeys = "grep -rlsE 'PRIVATE KEY' /etc/rollcall /var/lib/rollcall* || true"
-	output := m.mentions(docs.CommandsStarting(t, docs.MachinesPage, "rollcall leave")[0], "DNS", "rollcall-envoy")
+	output := m.mentions(docs.Command(t, docs.MachinesPage, "rollcall leave"), "DNS", "rollcall-envoy")
 	if m.sh(findKeys) == "" {
 		t.Error("the search finds no keys even before they are removed")
 	}
@@ -73,4 +73,5 @@ func TestReleaseRetiredMachineKeepsNoUnitOrKey(t *testing.T) {
 		t.Errorf("the machine still has:\n%s", remains)
 	}
 	m.mentions("sysctl net.ipv4.ip_nonlocal_bind", "= 0")
+	m.sh("dpkg --purge rollcall rollcall-envoy; test ! -e /usr/bin/rollcall; test ! -e /etc/rollcall/eds.yaml")
 }

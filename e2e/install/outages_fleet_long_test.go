@@ -78,7 +78,7 @@ func newProductionFleet(t *testing.T, app string) *productionFleet {
 }
 
 func (p *productionFleet) pageCommand(prefix string) string {
-	return docs.CommandsStarting(p.T, docs.GoToProductionPage, prefix)[0]
+	return docs.Command(p.T, docs.ProductionPage, prefix)
 }
 
 // onBothMachines runs a command on web-1, and then on web-2 with that machine's address.

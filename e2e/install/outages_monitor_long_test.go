@@ -60,15 +60,14 @@ func startFleetMonitor(p *productionFleet) *fleetMonitor {
 
 // startPrometheus follows the manual, and uses the packaged rules as they are.
 func (p *productionFleet) startPrometheus() {
-	const page = "docs/monitoring.md"
-	p.web1.sh(docs.CodeBlockWith(p.T, page, "sh", "keygen token"))
+	p.web1.sh(docs.CodeBlockWith(p.T, docs.MonitoringPage, "sh", "keygen token"))
 	p.onBothMachines(fmt.Sprintf(`echo '%s' | install -m 640 -g rollcall /dev/stdin /etc/rollcall/tokens
 echo 'http-tokens: /etc/rollcall/tokens' >>/etc/rollcall/eds.yaml
 systemctl restart rollcall-eds`, p.web1.sh("cat tokens")))
 	p.WriteFile("prometheus.token", []byte(p.web1.sh("cat prometheus.token")))
 	p.WriteFile("ca.pem", []byte(p.web1.sh("cat /etc/rollcall/machine/ca.pem")))
 	p.WriteFile("rules.yaml", harness.ReadFile(p.T, "packaging/prometheus/rules.yaml"))
-	job := p.Renames.Replace(docs.CodeBlockWith(p.T, page, "yaml", "scrape_configs"))
+	job := p.Renames.Replace(docs.CodeBlockWith(p.T, docs.MonitoringPage, "yaml", "job_name: rollcall-eds"))
 	config := p.WriteFile("prometheus.yaml", []byte("rule_files: [rules.yaml]\n"+job))
 	prometheus := p.StartOn(pebble.CAHost,
 		"prometheus --web.listen-address 127.0.0.1:9090 --config.file "+config+" --storage.tsdb.path "+p.Dir+"/tsdb")

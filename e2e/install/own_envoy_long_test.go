@@ -22,11 +22,11 @@ ExecStart=/opt/envoy --disable-hot-restart --concurrency 1 --log-level warn -c /
 func TestLongFleetWithOwnEnvoyAndGoApplication(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
-	hello, deb := docs.BuildGoProgram(t, docs.ProgramsPage, "WithMachine"), rollcallDeb(t)
+	hello, deb := docs.BuildGoProgram(t, docs.ApplicationsPage, "WithMachine"), rollcallDeb(t)
 	systemd.Reserve(t)
 	m := &systemd.Host{Machine: systemd.Boot(t, systemdhost.Options{PrivateNetwork: true}), Fleet: harness.New(t)}
-	command := func(prefix string) string { return docs.CommandsStarting(t, docs.EnvoyPage, prefix)[0] }
-	block := func(text string) string { return docs.CodeBlockWith(t, docs.EnvoyPage, "yaml", text) + "\n" }
+	command := func(prefix string) string { return docs.Command(t, docs.OwnEnvoyPage, prefix) }
+	block := func(text string) string { return docs.CodeBlockWith(t, docs.OwnEnvoyPage, "yaml", text) + "\n" }
 	await := func(line string) {
 		t.Helper()
 		harness.Eventually(t, func(ctx context.Context) error {
@@ -64,8 +64,8 @@ func TestLongFleetWithOwnEnvoyAndGoApplication(t *testing.T) {
 	// A user who is not in the group rollcall is told so.
 	await("timeout 2 setpriv --reuid envoy --regid envoy --clear-groups env HOME=/nonexistent " +
 		"/usr/local/bin/hello 2>&1 | grep 'the group rollcall'")
-	m.WriteFile("/etc/systemd/system/hello.service", 0o644, []byte(docs.CodeBlockWith(t, docs.ProgramsPage, "ini", "[Service]")))
-	m.Sh(docs.CommandsStarting(t, docs.ProgramsPage, "systemctl enable")[0])
+	m.WriteFile("/etc/systemd/system/hello.service", 0o644, []byte(docs.CodeBlockWith(t, docs.ApplicationsPage, "ini", "/usr/local/bin/hello")))
+	m.Sh(docs.Command(t, docs.ApplicationsPage, "systemctl enable"))
 	await(command("rollcall hosts") + " | grep '10.0.0.5:9001 *up'")
 	const asApplication = `nsenter --mount --target "$(systemctl show --value -p MainPID hello)" ` +
 		"setpriv --reuid nobody --regid rollcall --clear-groups "
@@ -103,7 +103,7 @@ func firstCluster(t *testing.T, bootstrap string) string {
 	_, clusters, _ := strings.Cut(bootstrap, "\n  clusters:\n  ")
 	first, _, _ := strings.Cut(clusters, "\n  - ")
 	if !strings.HasPrefix(first, "- circuit_breakers:") || !strings.Contains(first, "\n    name: xds_cluster\n") {
-		t.Fatalf("the first cluster is not as %s describes it:\n%s", docs.EnvoyPage, first)
+		t.Fatalf("the first cluster is not as %s describes it:\n%s", docs.OwnEnvoyPage, first)
 	}
 	return strings.ReplaceAll(first, "\n  ", "\n") + "\n"
 }

@@ -37,25 +37,25 @@ func TestReleaseInstallationWithoutPackagesWorksAsDocumented(t *testing.T) {
 	for _, name := range []string{"config/eds.yaml", "config/agent.yaml", "systemd/rollcall-agent.service", "systemd/rollcall-eds.service", "systemd/rollcall@.service"} {
 		must.NoError(t, m.Write(harness.Context(t), "/root/packaging/"+name, 0o644, harness.ReadFile(t, "packaging/"+name)))
 	}
-	sh(docs.CodeBlockWith(t, docs.InstallationReference, "sh", "useradd"))
+	sh(docs.CodeBlockWith(t, docs.InstallPage, "sh", "useradd"))
 	sh("systemctl start rollcall-eds rollcall-agent; rollcall ping")
 
 	sh("for i in 5 7; do ip address add 10.0.0.$i/32 dev lo; done")
 	sh("umask 027; rollcall keygen gossip >/etc/rollcall/gossip.key; chgrp rollcall /etc/rollcall/gossip.key")
-	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/eds.yaml", 0o644, []byte(docs.CodeBlockWith(t, docs.OwnKeysReference, "yaml", "near: zone"))))
+	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/eds.yaml", 0o644, []byte(docs.CodeBlockWith(t, docs.OwnKeysSection, "yaml", "near: zone"))))
 	sh("systemctl reload rollcall-eds")
-	check := docs.CommandsStarting(t, docs.InstallPage, "rollcall eds --config")[0]
+	check := docs.Command(t, docs.InstallPage, "rollcall eds --config")
 	docs.Printed(t, docs.InstallPage, check).Check(t, sh(check))
-	sh(docs.CommandsStarting(t, docs.InstallPage, "systemctl restart")[0])
+	sh(docs.Command(t, docs.InstallPage, "systemctl restart"))
 	sh(`rollcall status --all | grep -E '^servers +127\.0\.0\.1:8080 \([^)]+\)'`) // The upgrade steps need the address and version.
-	sh(docs.CommandsStarting(t, docs.InstallationReference, "runuser")[0])
+	sh(docs.Command(t, docs.InstallPage, "runuser"))
 
 	// The page assumes a machine that has joined, which would have saved these settings.
 	const saved = "\naddress: 10.0.0.7\njoin: [10.0.0.5, 10.0.0.6]\ngossip-key-file: /etc/rollcall/gossip.key\n"
-	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/web.yaml", 0o644, []byte(docs.CodeBlockWith(t, docs.SystemdPage, "yaml", "service: web")+saved)))
+	must.NoError(t, m.Write(harness.Context(t), "/etc/rollcall/web.yaml", 0o644, []byte(docs.CodeBlockWith(t, docs.ApplicationsPage, "yaml", "service: web")+saved)))
 	must.NoError(t, m.Write(harness.Context(t), "/srv/web/server", 0o755, []byte("#!/bin/sh\ncd /srv/web; exec python3 -m http.server $2\n")))
-	sh("touch /srv/web/healthz; systemctl start rollcall@web")
+	sh("touch /srv/web/healthz; systemctl enable --now rollcall@web")
 	sh("for i in 1 2; do sed s/9000/900$i/ /etc/rollcall/web.yaml >/etc/rollcall/web$i.yaml; systemctl start rollcall@web$i; done")
-	sh(docs.CommandsStarting(t, docs.SystemdPage, "rollcall rolling-restart")[0])
+	sh(docs.Command(t, docs.ApplicationsPage, "rollcall rolling-restart"))
 	sh("until [ $(rollcall hosts | grep -c '10.0.0.7:900[012] *up ') = 3 ]; do sleep 0.1; done")
 }

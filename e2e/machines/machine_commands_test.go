@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -19,7 +20,7 @@ func TestOperatorCommandsWorkOnAJoinedMachine(t *testing.T) {
 	harness.Parallel(t)
 	const first, web = "10.0.0.5", "10.0.0.7"
 	j := lan.New(t, first, web)
-	harness.AwaitLog(t, j.StartOn(first, j.ManualCommand("rollcall eds --ip")), "gossip has settled")
+	harness.AwaitLog(t, j.StartOn(first, j.ManualCommand(docs.MachinesPage, "rollcall eds --ip 10.0.0.5")), "gossip has settled")
 	awaitOutput := func(command, want string) {
 		t.Helper()
 		harness.Eventually(t, func(context.Context) error {
@@ -30,7 +31,7 @@ func TestOperatorCommandsWorkOnAJoinedMachine(t *testing.T) {
 		})
 	}
 	awaitOutput("rollcall machines", j.Addr(first))
-	j.Script(web, `unshare --uts sh -c "hostname web-1 && `+j.Script(first, j.ManualCommand("rollcall invite"))+`"`)
+	j.Script(web, `unshare --uts sh -c "hostname web-1 && `+j.Script(first, j.ManualCommand(docs.MachinesPage, "rollcall invite"))+`"`)
 
 	// Port 7950 behaves as behind a stateful firewall, which lets in the UDP replies. Port 7951 is blocked entirely.
 	rules := filepath.Join(t.TempDir(), "rules")

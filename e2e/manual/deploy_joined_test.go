@@ -19,9 +19,9 @@ func TestCurlCallsTheAPIFromAJoinedMachine(t *testing.T) {
 	j.Script(web, j.Script(server, "rollcall invite"))
 	j.StartOn(web, "rollcall upstream -p 8081")
 
-	define := docs.CodeBlockWith(t, docs.MachinesReference, "sh", "api()") + "\n"
-	read := define + docs.CommandsStarting(t, docs.MachinesReference, "api https")[0]
-	drain := define + docs.CommandsStarting(t, docs.MachinesReference, "api -X PATCH")[0]
+	define := docs.CodeBlockWith(t, docs.MachinesPage, "sh", "api()") + "\n"
+	read := define + docs.Command(t, docs.MachinesPage, "api https")
+	drain := define + docs.Command(t, docs.MachinesPage, "api -X PATCH")
 	j.AwaitOutput(web, read, `"served":true`)
 	if out := j.Script(web, drain); !strings.Contains(out, `"status":403`) {
 		t.Errorf("a machine with the role upstream got %s, want status 403", out)

@@ -15,13 +15,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
+const (
+	deployScriptPath = "examples/deploy/restart-endpoints.sh"
+	deployCommand    = "./restart-endpoints.sh shop 10.0.0.7:9000 10.0.0.8:9000"
+)
+
 // restartHook stands in for the reader's ./restart. It leaves the work to the test, which owns the processes.
 const restartHook = `#!/bin/sh
 touch "requested-$1"
 until [ -e "stopped-$1" ]; do sleep 0.05; done
 `
 
-// deployScript is a run of the script under "Drain in a deploy script".
+// deployScript is a run of the script in examples/deploy.
 type deployScript struct {
 	*localfleet.Process
 	t   *testing.T
@@ -31,11 +36,14 @@ type deployScript struct {
 // startDeployScript changes only the API's address, and the time that the script allows for requests in flight.
 func startDeployScript(h *harness.Fleet, addresses ...string) deployScript {
 	t, dir := h.T, h.T.TempDir()
-	script := docs.CodeBlockWith(t, "docs/scripting.md", "bash", "./restart")
+	script := string(harness.ReadFile(t, deployScriptPath))
+	mode := must.Get(os.Stat(deployScriptPath))(t).Mode()
 	script = strings.NewReplacer("localhost:8080", h.Addresses.HTTP, "sleep 10 ", "sleep 1 ").Replace(script)
-	must.NoError(t, os.WriteFile(filepath.Join(dir, "deploy"), []byte(script), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, filepath.Base(deployScriptPath)), []byte(script), mode))
 	must.NoError(t, os.WriteFile(filepath.Join(dir, "restart"), []byte(restartHook), 0o700))
-	return deployScript{harness.Terminal(t, dir, "bash deploy "+h.Service+" "+strings.Join(addresses, " ")), t, dir}
+	command := strings.Replace(docs.Command(t, docs.DeployExample, deployCommand),
+		"shop 10.0.0.7:9000 10.0.0.8:9000", h.Service+" "+strings.Join(addresses, " "), 1)
+	return deployScript{harness.Terminal(t, dir, command), t, dir}
 }
 
 // stopOnRequest waits until the script restarts the address, and lets it continue once stop has returned.
@@ -47,6 +55,13 @@ func (s deployScript) stopOnRequest(address string, stop func()) {
 	}))
 	stop()
 	must.NoError(s.t, os.WriteFile(filepath.Join(s.dir, "stopped-"+address), nil, 0o600))
+}
+
+func TestDeployExampleCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	docs.AssertCovered(t, docs.DeployExample, docs.Commands(t, docs.DeployExample), map[string]string{
+		deployCommand: "TestDeployScriptLosesNoRequestAndKeepsOperatorsOverrides",
+	})
 }
 
 func TestDeployScriptLosesNoRequestAndKeepsOperatorsOverrides(t *testing.T) {

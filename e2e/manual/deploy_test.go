@@ -2,21 +2,54 @@ package manual
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 )
 
-// deployCommands maps each command on the pages about installation to the test that runs it.
-var deployCommands = map[string]string{
+// applicationsCommands maps each command on the page about applications to the test that runs it.
+var applicationsCommands = map[string]string{
+	"rollcall run --service shop --port 9000 --health /healthz -- " +
+		"gunicorn --workers 2 --bind 127.0.0.1:9000 app:app": "TestReleaseClientsInWebFrameworksStopWithoutAFailedRequest",
+	"rollcall run --service shop --port 9000 --health /healthz -- " +
+		"uvicorn --workers 2 --port 9000 app:app": "TestReleaseClientsInWebFrameworksStopWithoutAFailedRequest",
+
+	"rollcall run --service myservice --port 9000 --health / -- " +
+		"python3 -m http.server --bind 127.0.0.1 9000": "TestApplicationsPageRunsItsPrograms",
+
+	"go mod init example.org/hello":                                       "TestApplicationsPageRunsItsPrograms",
+	"go mod edit -replace github.com/rollcall-fleet/rollcall=../rollcall": "TestApplicationsPageRunsItsPrograms",
+	"go mod tidy": "TestApplicationsPageRunsItsPrograms",
+	"go run .":    "TestApplicationsPageRunsItsPrograms",
+
+	"systemctl enable --now hello": "TestLongFleetWithOwnEnvoyAndGoApplication",
+	"rollcall hosts myservice":     "TestLongFleetWithOwnEnvoyAndGoApplication",
+
+	"rollcall register --service cache --address 10.0.0.9:6379 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
+	"rollcall eds --allow-address 10.0.0.9":                                  "TestProgramOfAnotherMachineIsRegistered",
+
+	"systemctl enable --now rollcall@web":      "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall rolling-restart 'rollcall@web*'": "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
+	"rollcall register --config admin.yaml &":  "TestAProgramUnderRunRegistersAnotherService",
+}
+
+// installCommands maps each command on the page about installation to the test that runs it.
+var installCommands = map[string]string{
+	"apt install ./rollcall_*_amd64.deb ./rollcall-envoy_*_amd64.deb": "TestLongFromAnEmptyMachineToProduction",
+
+	"rollcall leave":                                   "TestReleaseRetiredMachineKeepsNoUnitOrKey",
+	"dpkg --purge rollcall rollcall-envoy":             "TestReleaseRetiredMachineKeepsNoUnitOrKey",
+	"rm -rf ~/.local/state/rollcall ~/.cache/rollcall": "TestInstallPageRemovesEverything",
+	"rm -f ~/go/bin/rollcall ~/go/bin/rollcall-eds":    "TestInstallPageRemovesEverything",
+
+	"systemctl restart rollcall-agent": "TestReleaseOverridesSurviveAnUpgradeAndANewHostName",
+
 	"dpkg -i dist/rollcall_*_amd64.deb":       "TestReleaseIsReproducibleAndCanBeInstalled",
 	"systemctl enable --now rollcall-eds":     "TestReleaseIsReproducibleAndCanBeInstalled",
 	"rollcall ping":                           "TestReleaseIsReproducibleAndCanBeInstalled",
 	"systemctl enable --now rollcall@example": "TestReleaseIsReproducibleAndCanBeInstalled",
 	"systemctl enable --now rollcall-agent":   "TestReleaseIsReproducibleAndCanBeInstalled",
-	"dpkg --purge rollcall":                   "TestReleaseIsReproducibleAndCanBeInstalled",
 
 	"docker load -i dist/rollcall_*_image_amd64.tar":                         "TestReleaseIsReproducibleAndCanBeInstalled",
 	"docker run --read-only -v rollcall:/data --network host rollcall:1.2.3": "TestReleaseIsReproducibleAndCanBeInstalled",
@@ -34,8 +67,6 @@ var deployCommands = map[string]string{
 	"systemctl daemon-reload": "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 
 	"systemctl reload rollcall-envoy":                                             "TestReleaseUnitReloadsWithoutLosingRequests",
-	"systemctl start rollcall@web":                                                "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
-	"rollcall rolling-restart 'rollcall@web*'":                                    "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 	"rollcall rolling-restart 'rollcall@*'":                                       "TestReleaseTenRestartsLoseNoRequest",
 	"rollcall eds --config /etc/rollcall/eds.yaml --check":                        "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 	"runuser -u rollcall -- rollcall eds --config /etc/rollcall/eds.yaml --check": "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
@@ -44,10 +75,9 @@ var deployCommands = map[string]string{
 	"systemctl reload rollcall-eds":                                               "TestReleaseInstallationWithoutPackagesWorksAsDocumented",
 }
 
-// notRun are the commands on the pages about installation that no test runs, and why.
+// notRun are the commands in the text of these pages that no test runs, and why.
 var notRun = map[string]string{
 	"rpm -U --nosignature dist/rollcall_*_amd64.rpm": "the tests have no rpm-based distribution, as the page says",
-	"rollcall envoy run":                             "the page only mentions the command by name",
 	"rollcall envoy bootstrap":                       "the page only mentions the command by name",
 	"systemctl edit rollcall@web":                    "it opens an editor",
 }
@@ -57,18 +87,13 @@ var inline = regexp.MustCompile("`((?:dpkg|rpm|docker|podman|systemctl|runuser|r
 
 func TestDeployCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	pages := []string{docs.InstallPage, docs.SystemdPage, docs.InstallationReference}
-	lines := docs.Commands(t, pages...)
-	for _, page := range pages {
-		for _, found := range inline.FindAllStringSubmatch(string(harness.ReadFile(t, page)), -1) {
+	for page, by := range map[string]map[string]string{docs.ApplicationsPage: applicationsCommands, docs.InstallPage: installCommands} {
+		lines := docs.Commands(t, page)
+		for _, found := range inline.FindAllStringSubmatch(docs.Text(t, page), -1) {
 			if notRun[found[1]] == "" {
 				lines = append(lines, found[1])
 			}
 		}
+		docs.AssertCovered(t, page, lines, by)
 	}
-	docs.AssertCovered(t, strings.Join(pages, " or "), lines, deployCommands)
-	docs.AssertCoveredByPrefix(t, docs.MachinesReference, map[string]string{
-		"machine=": "TestCurlCallsTheAPIFromAJoinedMachine",
-		"api":      "TestCurlCallsTheAPIFromAJoinedMachine",
-	})
 }

@@ -28,10 +28,10 @@ func TestConsulNamesResolveAfterMigrating(t *testing.T) {
 	prereq.Program(t, "curl", "curl")
 	const host = "10.0.0.5"
 	j := lan.New(t, host)
-	j.StartOn(host, docs.CommandsStarting(t, docs.MigratingPage, "rollcall eds")[0])
+	j.StartOn(host, docs.Command(t, docs.MigratingPage, "rollcall eds"))
 	j.StartOn(host, "rollcall run --service web --port 9000 --health / --tag version=2 -- "+
 		"python3 -m http.server --bind 127.0.0.1 9000")
-	j.AwaitPrinted(host, docs.Printed(t, docs.MigratingPage, docs.CommandsStarting(t, docs.MigratingPage, "dig")[0]))
+	j.AwaitPrinted(host, docs.Printed(t, docs.MigratingPage, docs.Command(t, docs.MigratingPage, "dig")))
 	j.AwaitOutput(host, "dig @127.0.0.1 -p 8600 +short _web._tcp.service.consul SRV", " 9000 ")
 	j.AwaitOutput(host, "curl -sS '127.0.0.1:8500/v1/health/service/web?passing&tag=version=2'", `"Port":9000`)
 }
@@ -44,7 +44,7 @@ func TestLabelsTranslatedFromTraefikCreateTheRoute(t *testing.T) {
 systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 \
 	--gossip-key-file /root/gossip.key --route-policy /root/routes.yaml
 systemd-run --quiet --unit agent rollcall agent --join 10.0.0.5 --gossip-key-file /root/gossip.key`)
-	h.Sh(systemd.OnPodmanHost(docs.CommandsStarting(t, docs.MigratingPage, "docker run -d")[0]))
+	h.Sh(systemd.OnPodmanHost(docs.Command(t, docs.MigratingPage, "docker run -d")))
 	h.AwaitInService("shop", 1)
 	h.Sh("until rollcall routes | grep -q shop.example.org; do sleep 0.05; done")
 	want := docs.Output{Page: t.Name(), Command: "rollcall routes", Text: `

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -22,46 +23,51 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// manualCommands maps the commands on pages to the tests that run them. TestOperatorPagesWorkAsDocumented runs all of other pages.
+func TestOperatorPageCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	for _, page := range []string{docs.OverridesPage, docs.ReleasesPage, docs.ScriptingPage} {
+		by := make(map[string]string)
+		for _, step := range stepsOf(t, page) {
+			by[step.command] = cmp.Or(sectionTests[step.section], "TestOperatorPagesWorkAsDocumented")
+		}
+		docs.AssertCovered(t, page, docs.Commands(t, page), by)
+	}
+}
+
+// manualCommands maps the commands in the sh and console blocks of pages to the tests that run them.
 var manualCommands = map[string]map[string]string{
-	docs.ConsolePage: {
+	docs.MonitoringPage: {
+		"rollcall status": "TestOperatorPagesWorkAsDocumented",
+
+		"(umask 077; rollcall keygen token --role viewer --name prometheus > prometheus.token 2>> tokens)": "TestPrometheusScrapesAJoinedFleetWithAToken",
+
 		"ssh -t -L 9001:127.0.0.1:9001 root@203.0.113.5 rollcall console --no-browser --listen 127.0.0.1:9001": "TestConsoleOpensAtTheEndOfTheTunnel",
 
 		"rollcall invite --role operator": "TestConsoleOpensFromAnotherMachine",
 		"rollcall console":                "TestConsoleOpensFromAnotherMachine",
 	},
-	docs.OwnKeysReference: {
-		"(umask 077; rollcall keygen gossip > gossip.key)":         "TestFleetWithUserManagedKeysWorksAsDocumented",
-		"rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6": "TestFleetWithUserManagedKeysWorksAsDocumented",
-		"rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file gossip.key --xds 10.0.0.5:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem":                 "TestFleetWithUserManagedKeysWorksAsDocumented",
-		"rollcall eds --gossip 10.0.0.6:7946 --join 10.0.0.5 --gossip-key-file gossip.key --xds 10.0.0.6:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem": "TestFleetWithUserManagedKeysWorksAsDocumented",
-		"rollcall upstream -p 8081 --address 10.0.0.7 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key":                                                                                      "TestFleetWithUserManagedKeysWorksAsDocumented",
-		"rollcall envoy run --eds 10.0.0.5:18000,10.0.0.6:18000 --tls-ca certs/ca.pem --tls-cert certs/envoy.pem --tls-key certs/envoy-key.pem":                                                   "TestFleetWithUserManagedKeysWorksAsDocumented",
-
-		"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
-
-		"rollcall keygen token --role operator --name alice > alice.token 2>> tokens":                       "TestTokensOpenTheConsoleAndServeAPipeline",
-		"rollcall eds --http 10.0.0.5:8080 --http-cert eds.pem --http-key eds-key.pem --http-tokens tokens": "TestTokensOpenTheConsoleAndServeAPipeline",
-	},
-	docs.NotifyPage: {
-		"install -m 600 /dev/null slack-url":                                 "TestNotifyPageWorksAsDocumented",
-		"echo 'https://hooks.slack.com/services/T000/B000/XXXX' > slack-url": "TestNotifyPageWorksAsDocumented",
-		"echo 'webhook_file: slack-url' > notify.yaml":                       "TestNotifyPageWorksAsDocumented",
-		"rollcall eds --notify notify.yaml --check":                          "TestNotifyPageWorksAsDocumented",
-		"rollcall eds --notify notify.yaml":                                  "TestNotifyPageWorksAsDocumented",
+	docs.NotificationsPage: {
+		"install -m 600 /dev/null slack-url":                                 "TestNotificationsPageWorksAsDocumented",
+		"echo 'https://hooks.slack.com/services/T000/B000/XXXX' > slack-url": "TestNotificationsPageWorksAsDocumented",
+		"echo 'webhook_file: slack-url' > notify.yaml":                       "TestNotificationsPageWorksAsDocumented",
+		"rollcall eds --notify notify.yaml --check":                          "TestNotificationsPageWorksAsDocumented",
+		"rollcall eds --notify notify.yaml":                                  "TestNotificationsPageWorksAsDocumented",
 	},
 }
 
 const (
-	maintenanceSection = "Show a maintenance page"
-	retireSection      = "Retire a service"
-	fixedShareSection  = "Set a fixed share"
+	maintenanceHeading = "Show a maintenance page"
+	retireHeading      = "Retire a service"
+	fixedShareHeading  = "Set a fixed share"
 )
 
-// sectionTests maps the sections of docs.DrainPage that need a fleet of their own to the tests that run them.
+const fileSection = docs.OverridesPage + "#Keep overrides in a file"
+
+// sectionTests maps the sections of the pages for operators that need a fleet of their own to the tests that run them.
 var sectionTests = map[string]string{
-	maintenanceSection: "TestMaintenancePageOutlivesTheApplicationAndEndsByItself",
-	retireSection:      "TestServiceAndMachineAreRetired",
+	maintenanceHeading: "TestMaintenancePageOutlivesTheApplicationAndEndsByItself",
+	retireHeading:      "TestServiceAndMachineAreRetired",
+	versionsHeading:    "TestPagesRunOnOneMachine",
 }
 
 // typedOf returns the commands in a page's console blocks.
@@ -81,6 +87,9 @@ func typedOf(t *testing.T, page string) (lines []string) {
 func TestManualCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
 	for page, by := range manualCommands {
+		if page == docs.MonitoringPage {
+			by = withSections(t, by, "TestReleaseGoAccessReadsTheAccessLog", goAccessSection)
+		}
 		docs.AssertCovered(t, page, append(docs.Commands(t, page), typedOf(t, page)...), by)
 	}
 }
@@ -123,14 +132,18 @@ func TestOperatorPagesWorkAsDocumented(t *testing.T) {
 	})
 	docs.Printed(t, docs.MonitoringPage, "rollcall status").Await(t, home)
 	declareFile(t, home)
-	for _, page := range []string{docs.DrainPage, "docs/releases.md", "docs/scripting.md", docs.DeclaredPage} {
-		steps := stepsOf(t, page)
+	// The file comes last, because it takes over the overrides that the other pages would change.
+	overrides, inFile := stepsOf(t, docs.OverridesPage), stepsOf(t, fileSection)
+	byHand := slices.DeleteFunc(overrides, func(step pageStep) bool {
+		return slices.ContainsFunc(inFile, func(other pageStep) bool { return other.section == step.section })
+	})
+	for _, steps := range [][]pageStep{byHand, stepsOf(t, docs.ReleasesPage), stepsOf(t, docs.ScriptingPage), inFile} {
 		if len(steps) < 5 {
-			t.Errorf("%s has %d commands", page, len(steps))
+			t.Errorf("a page has only the commands %+v", steps)
 		}
 		var canary *localfleet.Process
 		for _, step := range steps {
-			if step.section == fixedShareSection && canary != nil { // The guide says to stop a version that was rolled back.
+			if step.section == fixedShareHeading && canary != nil { // The page says to stop a version that was rolled back.
 				must.NoError(t, canary.Stop(harness.Context(t)))
 				canary = nil
 			}
@@ -156,7 +169,7 @@ func TestMaintenancePageOutlivesTheApplicationAndEndsByItself(t *testing.T) {
 	shop := h.AddUpstream("--route", host)
 	h.AwaitPathUpstreams(host, "/", shop)
 
-	commands := sectionCommands(t, docs.DrainPage, maintenanceSection, 5)
+	commands := sectionCommands(t, docs.OverridesPage, maintenanceHeading, 5)
 	setRoute, startPage, pin, unpin := commands[0], commands[1], commands[2], commands[3]
 	run := func(line string) { h.Rollcall(strings.Fields(line)[1:]...) }
 	run(setRoute)
@@ -247,10 +260,10 @@ func runStep(t *testing.T, home string, step pageStep) {
 	}
 }
 
-// declareFile writes the first file of the page about overrides in a file.
+// declareFile writes the file that the commands of fileSection apply.
 func declareFile(t *testing.T, home string) {
 	t.Helper()
-	text := docs.CodeBlocks(t, docs.DeclaredPage, "yaml")[0]
+	text := docs.CodeBlockWith(t, fileSection, "yaml", "request_timeout")
 	must.NoError(t, os.WriteFile(filepath.Join(home, "fleet.yaml"), []byte(text), 0o600))
 }
 
@@ -262,8 +275,8 @@ func TestConsoleOpensFromAnotherMachine(t *testing.T) {
 	if err := eds.Await(harness.Context(t), func(context.Context) error { _, err := os.Stat(joined); return err }); err != nil {
 		t.Fatal(err)
 	}
-	j.Join(desk, server, docs.CommandsStarting(t, docs.ConsolePage, "rollcall invite")[0])
-	console := j.StartOn(desk, docs.CommandsStarting(t, docs.ConsolePage, "rollcall console")[0]+" --no-browser")
+	j.Join(desk, server, docs.Command(t, docs.MonitoringPage, "rollcall invite"))
+	console := j.StartOn(desk, docs.Command(t, docs.MonitoringPage, "rollcall console")+" --no-browser")
 	browser := &http.Client{Jar: must.Get(cookiejar.New(nil))(t)}
 	err := console.Await(harness.Context(t), func(context.Context) error {
 		at := strings.TrimSpace(console.Log())
@@ -290,7 +303,7 @@ func TestConsoleOpensAtTheEndOfTheTunnel(t *testing.T) {
 	const server = "10.0.0.5"
 	j := lan.New(t, server)
 	j.StartFirstServer(server, "rollcall eds --ip "+server)
-	ssh, remote, _ := strings.Cut(docs.Commands(t, docs.ConsolePage)[0], " root@203.0.113.5 ")
+	ssh, remote, _ := strings.Cut(docs.Command(t, docs.MonitoringPage, "ssh "), " root@203.0.113.5 ")
 	localPort, target, _ := strings.Cut(strings.TrimPrefix(ssh, "ssh -t -L "), ":")
 	console := j.StartOn(server, remote)
 	browser := &http.Client{Jar: must.Get(cookiejar.New(nil))(t)}
@@ -310,7 +323,7 @@ func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
 	harness.Parallel(t)
 	const server, other = "10.0.0.5", "10.0.0.6" // the other one is down
 	m := lan.New(t, server, other)
-	lines := typedOf(t, docs.OwnKeysReference)
+	lines := typedOf(t, docs.OwnKeysSection)
 	for _, line := range []string{
 		"rollcall certs init --dir . --host " + server, lines[0],
 		"rollcall keygen token --role operator --name ci > ci.token 2>> tokens", "rollcall keygen token --name viewer > viewer.token 2>> tokens",
@@ -326,18 +339,18 @@ func TestTokensOpenTheConsoleAndServeAPipeline(t *testing.T) {
 		t.Fatal(err)
 	}
 	declareFile(t, m.Home)
-	pipeline := typedOf(t, docs.DeclaredPage)
+	pipeline := typedOf(t, fileSection)
 	p := m.StartOn(server, "sh -c '"+strings.Join(slices.Insert(pipeline, 2, "test $? = 5 || exit 1"), "\n")+"'")
 	if err := p.Wait(harness.Context(t)); err != nil || !strings.Contains(p.Log(), "3 created") {
 		t.Errorf("%v:\n%s", err, p.Log())
 	}
 }
 
-func TestNotifyPageWorksAsDocumented(t *testing.T) {
+func TestNotificationsPageWorksAsDocumented(t *testing.T) {
 	harness.Parallel(t)
 	harness.AcquireDefaultPorts(t)
 	home, hook := t.TempDir(), harness.NewWebhook(t)
-	lines := docs.Commands(t, docs.NotifyPage)
+	lines := docs.Commands(t, docs.NotificationsPage)
 	last := len(lines) - 1
 	for _, line := range lines[:last] {
 		line = strings.Replace(line, "https://hooks.slack.com/services/T000/B000/XXXX", hook.URL, 1)
@@ -345,7 +358,7 @@ func TestNotifyPageWorksAsDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	docs.Printed(t, docs.NotifyPage, "rollcall eds --notify notify.yaml --check").Await(t, home)
+	docs.Printed(t, docs.NotificationsPage, "rollcall eds --notify notify.yaml --check").Await(t, home)
 	if err := harness.Terminal(t, home, lines[last]).Await(harness.Context(t), localfleet.NewAPI(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
 		t.Error(err)
 	}

@@ -14,31 +14,57 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// TestPagesRunOnOneMachine runs all commands of these pages, each page in its order on a machine of its own.
+const (
+	guardSection    = docs.FailuresPage + "#The guard"
+	outlierSection  = docs.FailuresPage + "#Outlier detection"
+	versionsHeading = "Choose a version per request"
+)
+
+// balancingSections are the sections of the page about balancing that need only one machine.
+var balancingSections = []string{
+	docs.BalancingPage + "#Prefer nearby endpoints",
+	docs.BalancingPage + "#Warm up new endpoints",
+	docs.BalancingPage + "#Choose a balancing policy",
+}
+
+func TestFailuresPageCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	by := withSections(t, nil, "TestFailuresPageListsAndReleasesAGuard", guardSection)
+	by = withSections(t, by, "TestPagesRunOnOneMachine", outlierSection)
+	docs.AssertCovered(t, docs.FailuresPage, docs.Commands(t, docs.FailuresPage), by)
+}
+
+// TestPagesRunOnOneMachine runs all commands of these pages or sections in order, each case on a machine of its own.
 func TestPagesRunOnOneMachine(t *testing.T) {
 	harness.Parallel(t)
-	for page, before := range map[string][]string{
-		"docs/balancing.md": {"rollcall upstream -p 8082 --service payments"},
-		"docs/failures.md": {
-			"rollcall eds", "rollcall upstream -p 8082 --service payments --tag version=1",
-			"rollcall upstream -p 8083 --service payments --tag version=2",
+	for name, tt := range map[string]struct{ before, pages []string }{
+		"balancing": {[]string{"rollcall upstream -p 8082 --service payments"}, balancingSections},
+		"outliers and versions": {
+			[]string{
+				"rollcall eds", "rollcall upstream -p 8082 --service payments --tag version=1",
+				"rollcall upstream -p 8083 --service payments --tag version=2",
+				"rollcall split payments version=2:5% version=1:95% --reason canary",
+			},
+			[]string{outlierSection, docs.ReleasesPage + "#" + versionsHeading},
 		},
-		"docs/consul.md":            nil,
-		"docs/own-envoy.md":         {"rollcall eds", "rollcall upstream --service payments"},
-		"docs/dns.md":    nil,
-		"docs/consul.md": nil,
+		"large services": {
+			[]string{"rollcall eds", "rollcall upstream --service payments"},
+			[]string{docs.OwnEnvoyPage + "#Large services"},
+		},
+		"consul": {nil, []string{docs.ConsulPage}},
+		"dns":    {nil, []string{docs.DNSPage}},
 	} {
-		t.Run(page, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
-			steps := stepsOf(t, page)
-			if len(steps) == 0 {
-				t.Fatal("it has no commands")
+			var steps []pageStep
+			for _, page := range tt.pages {
+				steps = append(steps, stepsOf(t, page)...)
 			}
 			const host = "10.0.0.5"
 			m := lan.New(t, host)
 			must.NoError(t, harness.Terminal(t, m.Home, "sh -c 'umask 077; rollcall keygen gossip >gossip.key'").Wait(harness.Context(t)))
 			running := make(map[string]*localfleet.Process)
-			for _, line := range before {
+			for _, line := range tt.before {
 				typeCommand(m, host, line, running)
 			}
 			for _, step := range steps {
@@ -52,13 +78,10 @@ func TestPagesRunOnOneMachine(t *testing.T) {
 	}
 }
 
-// TestFailurePageListsAndReleasesAGuard runs the commands of the page while a guard is active.
-func TestFailurePageListsAndReleasesAGuard(t *testing.T) {
+// TestFailuresPageListsAndReleasesAGuard runs the commands of the section while a guard is active.
+func TestFailuresPageListsAndReleasesAGuard(t *testing.T) {
 	harness.Parallel(t)
-	steps := stepsOf(t, "docs/failures.md")
-	if len(steps) == 0 {
-		t.Fatal("the page has no commands")
-	}
+	steps := stepsOf(t, guardSection)
 	f := startExampleFleet(t)
 	f.freezeTwoUpstreams()
 	for _, step := range steps {

@@ -22,7 +22,7 @@ func TestReleaseAlertsPageHasCommandsThatRun(t *testing.T) {
 rollcall certs init --dir /etc/rollcall; systemctl start rollcall-eds rollcall@web
 systemd-run --quiet rollcall upstream -p 0 --service web --az eu-1b; systemd-run --quiet rollcall upstream -p 0 --service web`)
 	h.AwaitInService("web", 3)
-	for _, line := range docs.Commands(t, "docs/alerts.md") {
+	for _, line := range docs.Commands(t, docs.AlertsPage) {
 		switch {
 		case strings.HasPrefix(line, "prometheus "):
 			line += " & until curl -s localhost:9090/api/v1/rules | grep -q RollcallNoServer; do kill -0 $!; sleep 0.1; done; kill $!"

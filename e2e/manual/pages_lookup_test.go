@@ -12,10 +12,10 @@ import (
 func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "dig", "bind9-dnsutils")
-	const page, host = "docs/dns.md", "10.0.0.5"
+	const page, host = docs.DNSPage, "10.0.0.5"
 	j := lan.New(t, host)
-	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall eds")[0])
-	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall upstream")[0])
+	j.StartOn(host, docs.Command(t, page, "rollcall eds"))
+	j.StartOn(host, docs.Command(t, page, "rollcall upstream"))
 	for _, query := range docs.CommandsStarting(t, page, "dig") {
 		j.AwaitPrinted(host, docs.Printed(t, page, query))
 	}
@@ -24,11 +24,11 @@ func TestDNSPageShowsTheRealAnswers(t *testing.T) {
 func TestConsulPageShowsTheRealAnswers(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "curl", "curl")
-	const page, host = "docs/consul.md", "10.0.0.5"
+	const page, host = docs.ConsulPage, "10.0.0.5"
 	j := lan.New(t, host)
-	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall eds --consul")[0])
-	j.StartOn(host, docs.CommandsStarting(t, page, "rollcall upstream")[0])
+	j.StartOn(host, docs.Command(t, page, "rollcall eds --consul"))
+	j.StartOn(host, docs.Command(t, page, "rollcall upstream"))
 	for _, prefix := range []string{"curl -s 127.0.0.1:8080", "curl -s '127.0.0.1:8080"} {
-		j.AwaitPrinted(host, docs.Printed(t, page, docs.CommandsStarting(t, page, prefix)[0]))
+		j.AwaitPrinted(host, docs.Printed(t, page, docs.Command(t, page, prefix)))
 	}
 }

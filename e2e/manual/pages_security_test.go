@@ -14,7 +14,45 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The test runs the commands of both pages in order, alongside an EDS server that has a gossip key.
+// keySections are the sections that TestSecurityPageRotatesAKeyAndLocksAService runs. The rotation comes before the section
+// that starts an EDS server without a gossip key.
+var keySections = []string{
+	docs.SecurityPage + "#Check a configuration",
+	docs.SecurityPage + "#Rotate the gossip key",
+	docs.SecurityPage + "#Reserve a service",
+	docs.SecurityPage + "#Create a token for the API",
+}
+
+// securityCommands maps the commands of the page's other sections to the tests that run them.
+var securityCommands = map[string]string{
+	"(umask 077; rollcall keygen gossip > gossip.key)":         "TestFleetWithUserManagedKeysWorksAsDocumented",
+	"rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6": "TestFleetWithUserManagedKeysWorksAsDocumented",
+	"rollcall eds --gossip 10.0.0.5:7946 --gossip-key-file gossip.key --xds 10.0.0.5:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem":                 "TestFleetWithUserManagedKeysWorksAsDocumented",
+	"rollcall eds --gossip 10.0.0.6:7946 --join 10.0.0.5 --gossip-key-file gossip.key --xds 10.0.0.6:18000 --xds-cert certs/eds.pem --xds-key certs/eds-key.pem --xds-client-ca certs/ca.pem": "TestFleetWithUserManagedKeysWorksAsDocumented",
+	"rollcall upstream -p 8081 --address 10.0.0.7 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key":                                                                                      "TestFleetWithUserManagedKeysWorksAsDocumented",
+	"rollcall envoy run --eds 10.0.0.5:18000,10.0.0.6:18000 --tls-ca certs/ca.pem --tls-cert certs/envoy.pem --tls-key certs/envoy-key.pem":                                                   "TestFleetWithUserManagedKeysWorksAsDocumented",
+
+	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
+
+	"rollcall keygen token --role operator --name alice > alice.token 2>> tokens":                       "TestTokensOpenTheConsoleAndServeAPipeline",
+	"rollcall eds --http 10.0.0.5:8080 --http-cert eds.pem --http-key eds-key.pem --http-tokens tokens": "TestTokensOpenTheConsoleAndServeAPipeline",
+
+	"(umask 077; wg genkey > /etc/wireguard/private.key)": "TestFleetRunsOverWireGuard",
+	"wg pubkey < /etc/wireguard/private.key":              "TestFleetRunsOverWireGuard",
+	"wg-quick up wg0":                                     "TestFleetRunsOverWireGuard",
+	"rollcall eds --ip 10.99.0.5":                         "TestFleetRunsOverWireGuard",
+	"rollcall join 10.99.0.5 TOKEN":                       "TestFleetRunsOverWireGuard",
+	"rollcall upstream -p 8081":                           "TestFleetRunsOverWireGuard",
+}
+
+func TestSecurityPageCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	lines := append(docs.Commands(t, docs.SecurityPage), typedOf(t, docs.SecurityPage)...)
+	docs.AssertCovered(t, docs.SecurityPage, lines,
+		withSections(t, securityCommands, "TestSecurityPageRotatesAKeyAndLocksAService", keySections...))
+}
+
+// The test runs the commands of keySections in order, alongside an EDS server that has a gossip key.
 func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	harness.Parallel(t)
 	const host = "10.0.0.5"
@@ -34,17 +72,17 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	running := make(map[string]*localfleet.Process)
 	typeCommand(j, host, "rollcall eds --gossip-key-file gossip.key", running)
 	old := keys(1)[0]
-	for _, line := range docs.Commands(t, docs.SecurityReference, docs.SecurityPage) {
+	for _, line := range docs.Commands(t, keySections...) {
 		switch {
 		case strings.HasPrefix(line, "rollcall security check"):
 			p := j.StartOn(host, line)
 			if p.Wait(harness.Context(t)) == nil || p.ExitCode() != 1 {
 				t.Errorf("%s\nexit code %d: %s", line, p.ExitCode(), p.Log())
 			}
-			docs.Printed(t, docs.SecurityReference, line).Check(t, p.Log())
+			docs.Printed(t, docs.SecurityPage, line).Check(t, p.Log())
 		case line == "rollcall keys list":
 			keys(2)
-			docs.Printed(t, docs.SecurityReference, line).InAnyOrder().Check(t, j.Script(host, line))
+			docs.Printed(t, docs.SecurityPage, line).InAnyOrder().Check(t, j.Script(host, line))
 		case strings.HasPrefix(line, "("):
 			j.Script(host, line)
 		case strings.HasPrefix(line, "rollcall keys use"):

@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-func TestSitesPageCommandsAreCovered(t *testing.T) {
+func TestBalancingPageCommandsAreCovered(t *testing.T) {
 	harness.Parallel(t)
-	const sites, wireGuard = "TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut", "TestFleetRunsOverWireGuard"
-	docs.AssertCovered(t, docs.SitesPage, docs.Commands(t, docs.SitesPage, docs.WireGuardPage), map[string]string{
+	const sites = "TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut"
+	by := map[string]string{
 		"rollcall eds --ip 10.0.0.5 --near region":              sites,
 		"rollcall eds --ip 10.0.0.5":                            sites,
 		"rollcall eds":                                          sites,
@@ -30,15 +30,12 @@ func TestSitesPageCommandsAreCovered(t *testing.T) {
 		"rollcall envoy run --dynamic":                          sites,
 		"rollcall join --region eu":                             sites,
 		"rollcall status":                                       sites,
-
-		"(umask 077; wg genkey > /etc/wireguard/private.key)": wireGuard,
-		"wg pubkey < /etc/wireguard/private.key":              wireGuard,
-		"wg-quick up wg0":                                     wireGuard,
-		"rollcall eds --ip 10.99.0.5":                         wireGuard,
-		"rollcall join 10.99.0.5 TOKEN":                       wireGuard,
-		"rollcall upstream -p 8081":                           wireGuard,
-	})
+	}
+	docs.AssertCovered(t, docs.BalancingPage, docs.Commands(t, docs.BalancingPage),
+		withSections(t, by, "TestPagesRunOnOneMachine", balancingSections...))
 }
+
+const wireGuardSection = docs.SecurityPage + "#Encrypt with WireGuard"
 
 // allowOnlyWireGuard is a firewall that lets nothing but the tunnel's packets into a host.
 const allowOnlyWireGuard = `nft 'table inet tunnel { chain in { type filter hook input priority 0; ` +
@@ -50,14 +47,14 @@ func TestFleetRunsOverWireGuard(t *testing.T) {
 	prereq.Program(t, "wireguard-go", "wireguard-go") // wg-quick uses it if the kernel has no WireGuard.
 	const first, second = "203.0.113.5", "203.0.113.7"
 	j := lan.New(t, first, second)
-	line := func(prefix string) string { return docs.CommandsStarting(t, docs.WireGuardPage, prefix)[0] }
+	line := func(prefix string) string { return docs.Command(t, wireGuardSection, prefix) }
 
 	dirs, publicKeys := map[string]string{first: t.TempDir(), second: t.TempDir()}, make(map[string]string)
 	for host, dir := range dirs {
-		createKey := docs.CodeBlockWith(t, docs.WireGuardPage, "sh", "wg genkey")
+		createKey := docs.CodeBlockWith(t, wireGuardSection, "sh", "wg genkey")
 		publicKeys[host] = j.Script(host, strings.ReplaceAll(createKey, "/etc/wireguard", dir))
 	}
-	config := docs.CodeBlockWith(t, docs.WireGuardPage, "ini", "[Interface]")
+	config := docs.CodeBlockWith(t, wireGuardSection, "ini", "[Interface]")
 	swapped := strings.NewReplacer("10.99.0.5", "10.99.0.7", "10.99.0.7", "10.99.0.5", second, first).Replace(config)
 	for _, end := range []struct{ host, peer, config string }{{first, second, config}, {second, first, swapped}} {
 		// The file's name is that of the interface. It must be unique, because the hosts share /run/wireguard.

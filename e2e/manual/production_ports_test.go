@@ -56,7 +56,7 @@ type firewallRule struct {
 // firewallRules turns the table on the production page into rules for each machine.
 func firewallRules(t *testing.T) map[string][]firewallRule {
 	t.Helper()
-	page := string(harness.ReadFile(t, docs.FirewallPage))
+	page := docs.Text(t, docs.FirewallSection)
 	ephemeral := regexp.MustCompile(`\d{5}-\d{5}`).FindString(page)
 	// These are the ports that the test chooses where the table leaves the choice to the reader.
 	chosen := map[string]map[string]string{
@@ -149,7 +149,7 @@ func checkListeningSockets(m *lan.Machines, machine string, rules []firewallRule
 			return r.protocol == protocol && r.low <= port && port <= r.high
 		})
 		if i < 0 {
-			m.T.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, docs.FirewallPage)
+			m.T.Errorf("%s listens on %s port %d, which %s does not list", machine, protocol, port, docs.FirewallSection)
 			continue
 		}
 		delete(unused, rules[i].row+" ("+protocol+")")
@@ -173,7 +173,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 
 	j.StartFirstServer(firstServer,
 		"rollcall eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:8053 --dns-allow-cidr 10.0.0.11/32")
-	joined := j.Script(secondServer, j.Script(firstServer, machinesCommand(t, "rollcall invite")+" --yes"))
+	joined := j.Script(secondServer, j.Script(firstServer, docs.Command(t, docs.MachinesPage, "rollcall invite --role eds")+" --yes"))
 	if strings.Contains(joined, "firewall") || strings.Contains(joined, "Random ports") {
 		t.Errorf("rollcall join warns although an EDS server's ports are fixed and open:\n%s", joined)
 	}
@@ -189,7 +189,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		gossip := map[string]string{shopMachine: " --gossip 10.0.0.7:7950", otherAppMachine: " --gossip 10.0.0.10:7950"}
 		joined := j.Script(machine, j.Script(firstServer, "rollcall invite --role "+role)+gossip[machine])
 		if machine == otherAppMachine && !strings.Contains(joined, "cannot reach this machine") {
-			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", docs.FirewallPage, joined)
+			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", docs.FirewallSection, joined)
 		}
 		// After a stall, the server's test can time out at any port, so only the firewall's record is reliable.
 		if dropped := j.Script(machine, "nft list set ip manual dropped"); machine == shopMachine &&
@@ -198,12 +198,12 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		}
 		forgetReachabilityTest(j, machine)
 	}
-	shop := j.StartOn(shopMachine, productionCommand(t, "rollcall run"))
+	shop := j.StartOn(shopMachine, docs.Command(t, docs.FirewallSection, "rollcall run"))
 	upstream := j.StartOn(otherAppMachine, "rollcall upstream -p 8081")
 	j.StartOn(otherAppMachine, "rollcall register --service registered --address 10.0.0.10:8081 --health tcp")
 	j.StartOn(otherAppMachine, "rollcall agent --containers none --http 127.0.0.1:8080")
-	j.StartOn(plainEnvoy, productionCommand(t, "rollcall envoy run"))
-	j.Script(httpsEnvoy, "mkdir certs; cd certs; "+docs.CommandsStarting(t, docs.OwnCertificatesPage, "openssl")[0])
+	j.StartOn(plainEnvoy, docs.Command(t, docs.EnvoyPage, "rollcall envoy run"))
+	j.Script(httpsEnvoy, "mkdir certs; cd certs; "+docs.Command(t, docs.HTTPSPage, "openssl"))
 	j.StartOn(httpsEnvoy, "rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir certs")
 
 	const curl = "curl -sS --max-time 5 -o /dev/null -w '%{http_code}' "
@@ -217,7 +217,7 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		j.AwaitOutput(workstation, "dig @10.0.0.5 -p 8053 +short "+transport+" shop.rollcall", shopMachine)
 	}
 	j.AwaitOutput(workstation,
-		docs.CodeBlockWith(t, docs.MachinesReference, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
+		docs.CodeBlockWith(t, docs.MachinesPage, "sh", "api()")+"\napi -sS https://10.0.0.5:8500/v1/catalog/services", `"shop"`)
 	j.AwaitOutput(workstation, "rollcall members", "agent")
 	j.AwaitOutput(workstation, "rollcall status --server 10.0.0.6", "all is well")
 	for _, machine := range firewalledMachines {

@@ -15,10 +15,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-func TestReadmeAndGuideShowTheSameGoProgram(t *testing.T) {
+func TestReadmeAndManualShowTheSameGoProgram(t *testing.T) {
 	harness.Parallel(t)
-	if docs.CodeBlockWith(t, "README.md", "go", "hello") != docs.CodeBlockWith(t, docs.ProgramsPage, "go", "hello") {
-		t.Errorf("the programs in README.md and %s differ", docs.ProgramsPage)
+	if docs.CodeBlockWith(t, docs.Readme, "go", "hello") != docs.CodeBlockWith(t, docs.ApplicationsPage, "go", "hello") {
+		t.Errorf("the programs in README.md and %s differ", docs.ApplicationsPage)
 	}
 }
 
@@ -27,8 +27,8 @@ func TestReadmeGoProgramRegistersOnASecuredFleetAndIsDrainedFromGo(t *testing.T)
 	harness.Parallel(t)
 	const server, web, desk, laptop = "10.0.0.5", "10.0.0.7", "10.0.0.9", "10.0.0.10"
 	j := lan.New(t, server, web, desk, laptop)
-	hello := docs.BuildGoProgram(t, "README.md", "WithMachine")
-	drain := docs.BuildGoProgram(t, docs.ApplicationsReference, "Machine: true") + " myservice "
+	hello := docs.BuildGoProgram(t, docs.Readme, "WithMachine")
+	drain := docs.BuildGoProgram(t, docs.ApplicationsPage, "Machine: true") + " myservice "
 
 	j.StartFirstServer(server, "rollcall eds --ip "+server)
 	j.Script(web, j.Script(server, "rollcall invite")+" --region eu --zone eu-1")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
@@ -18,7 +19,7 @@ func TestReadmeInstallReusesTheBuildAndSurvivesAFailedDownload(t *testing.T) {
 	runInCheckout(t, "make build BIN="+t.TempDir(), verbose)
 	bin := t.TempDir()
 	// The download refuses a cache with a relative path.
-	output := runInCheckout(t, readmeStarting(t, "make install")[0]+" GOBIN="+bin, verbose, "ROLLCALL_CACHE=relative")
+	output := runInCheckout(t, docs.Command(t, docs.Readme, "make install")+" GOBIN="+bin, verbose, "ROLLCALL_CACHE=relative")
 
 	assertBothBinariesWork(t, bin)
 	harness.AssertContains(t, output, "warning: rollcall is installed, but the download of Envoy failed", `export PATH="`+bin+`:$PATH"`)

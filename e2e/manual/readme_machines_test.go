@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/testfleet"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -15,24 +16,24 @@ func TestFleetWithUserManagedKeysWorksAsDocumented(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8")
 	for _, prefix := range []string{"(umask 077; rollcall keygen gossip", "rollcall certs init"} {
-		if err := harness.Terminal(t, m.Home, "sh -c '"+m.ManualCommand(prefix)+"'").Wait(harness.Context(t)); err != nil {
+		if err := harness.Terminal(t, m.Home, "sh -c '"+m.ManualCommand(docs.OwnKeysSection, prefix)+"'").Wait(harness.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var servers []*localfleet.Process
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
-		p := m.StartOn(host, m.ManualCommand("rollcall eds --gossip "+host))
+		p := m.StartOn(host, m.ManualCommand(docs.OwnKeysSection, "rollcall eds --gossip "+host))
 		if err := p.Await(harness.Context(t), m.API(host).Ready); err != nil {
 			t.Fatal(err)
 		}
 		servers = append(servers, p)
 	}
-	upstream := m.StartOn("10.0.0.7", m.ManualCommand("rollcall upstream -p 8081 --address"))
+	upstream := m.StartOn("10.0.0.7", m.ManualCommand(docs.OwnKeysSection, "rollcall upstream -p 8081 --address"))
 	for _, host := range []string{"10.0.0.5", "10.0.0.6"} {
 		m.AwaitEndpoint(upstream, m.API(host), "myservice", m.Addr("10.0.0.7"))
 	}
 	admin := testfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, m.Dialer("10.0.0.8"))
-	envoy := m.StartOn("10.0.0.8", m.ManualCommand("rollcall envoy run --eds"))
+	envoy := m.StartOn("10.0.0.8", m.ManualCommand(docs.OwnKeysSection, "rollcall envoy run --eds"))
 	has := func(want int) {
 		t.Helper()
 		err := envoy.Await(harness.Context(t), func(ctx context.Context) error {
@@ -57,10 +58,10 @@ func TestProgramOfAnotherMachineIsRegistered(t *testing.T) {
 	m := lan.New(t, "10.0.0.5", "10.0.0.9")
 	cache := m.StartOn("10.0.0.9", "python3 -m http.server 6379 --bind 10.0.0.9")
 	api := m.API("10.0.0.5")
-	if err := m.StartOn("10.0.0.5", m.ManualCommand("rollcall eds --allow-address")).Await(harness.Context(t), api.Ready); err != nil {
+	if err := m.StartOn("10.0.0.5", m.ManualCommand(docs.ApplicationsPage, "rollcall eds --allow-address")).Await(harness.Context(t), api.Ready); err != nil {
 		t.Fatal(err)
 	}
-	p := m.StartOn("10.0.0.5", m.ManualCommand("rollcall register"))
+	p := m.StartOn("10.0.0.5", m.ManualCommand(docs.ApplicationsPage, "rollcall register"))
 	m.AwaitEndpoint(p, api, "cache", m.Addr("10.0.0.9"))
 	cache.Kill()
 	err := p.Await(harness.Context(t), func(ctx context.Context) error {

@@ -21,7 +21,7 @@ import (
 
 // The page's Go server and its application under rollcall run both get requests through Envoy, and both are removed
 // when they stop.
-func TestProgramsPageRunsItsPrograms(t *testing.T) {
+func TestApplicationsPageRunsItsPrograms(t *testing.T) {
 	harness.Parallel(t)
 	// In a network namespace, the programs can neither be reached from outside nor find a fleet on this machine.
 	const laptop = "10.0.0.5"
@@ -30,18 +30,18 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 	folder := filepath.Join(home, "hello")
 	must.NoError(t, os.Mkdir(folder, 0o700))
 	must.NoError(t, os.Symlink(must.Get(filepath.Abs("."))(t), filepath.Join(home, "rollcall")))
-	must.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(docs.CodeBlockWith(t, docs.ProgramsPage, "go", "hello")), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(docs.CodeBlockWith(t, docs.ApplicationsPage, "go", "hello")), 0o600))
 	must.NoError(t, os.WriteFile(filepath.Join(home, "index.html"), []byte("hello from python\n"), 0o600))
-	for _, line := range docs.CommandsStarting(t, docs.ProgramsPage, "go mod") {
+	for _, line := range docs.CommandsStarting(t, docs.ApplicationsPage, "go mod") {
 		if err := harness.Terminal(t, folder, withGoCaches(t, line)).Wait(harness.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	j.StartOn(laptop, "rollcall eds")
 	proxy := j.StartOn(laptop, "rollcall envoy run")
-	runLine := docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service myservice")[0]
+	runLine := docs.Command(t, docs.ApplicationsPage, "rollcall run --service myservice")
 	app := j.StartOn(laptop, runLine)
-	own := j.StartOn(laptop, "env -C hello "+withGoCaches(t, docs.CommandsStarting(t, docs.ProgramsPage, "go run")[0]))
+	own := j.StartOn(laptop, "env -C hello "+withGoCaches(t, docs.Command(t, docs.ApplicationsPage, "go run")))
 	caller := testfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.Dialer(laptop))
 	defer caller.Close()
 	for _, want := range []string{"hello from python\n", "hello\n"} {
@@ -50,7 +50,7 @@ func TestProgramsPageRunsItsPrograms(t *testing.T) {
 		}
 	}
 	harness.AwaitLog(t, own, "endpoint in service envoys=1 ")
-	runLog := docs.Printed(t, docs.ProgramsPage, runLine).Ignoring(`pid=\d+`)
+	runLog := docs.Printed(t, docs.ApplicationsPage, runLine).Ignoring(`pid=\d+`)
 	must.NoError(t, app.Await(harness.Context(t), func(context.Context) error { return runLog.Compare(app.Log()) }))
 	must.NoError(t, syscall.Kill(-own.PID(), syscall.SIGINT)) // Ctrl-C
 	_ = own.Wait(harness.Context(t))                          // go run reports an interrupt as a failure

@@ -3,6 +3,7 @@ package manual
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,16 +16,33 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-const (
-	recipesPage = "docs/recipes.md"
-	recipeHost  = "10.0.0.5"
-)
+const recipeHost = "10.0.0.5"
+
+func TestRecipesPageCommandsAreCovered(t *testing.T) {
+	harness.Parallel(t)
+	by := map[string]string{
+		docs.Command(t, docs.RecipesPage+"#Django", "rollcall run"):       "TestReleaseDjangoWithProductionSettingsIsServedUnderRun",
+		docs.Command(t, docs.RecipesPage+"#Django", "docker run"):         "TestReleaseDjangoWithProductionSettingsIsServedInAContainer",
+		docs.Command(t, docs.RecipesPage+"#MariaDB", "rollcall register"): "TestReleaseMariaDBDoesNotBlockTheManualsHealthCheck",
+	}
+	by = withSections(t, by, "TestReleaseGiteaRecipeServesGit", docs.RecipesPage+"#Gitea")
+	by = withSections(t, by, "TestReleaseJupyterLabRecipeRunsANotebook", docs.RecipesPage+"#JupyterLab")
+	by = withSections(t, by, "TestReleaseMinIORecipeStoresObjects", docs.RecipesPage+"#MinIO")
+
+	// No test installs these applications, so their recipes have to be tried by hand.
+	var untested []string
+	for _, name := range []string{"Docker Registry", "Node-RED", "Radicale", "Rails", "WordPress"} {
+		untested = append(untested, docs.Commands(t, docs.RecipesPage+"#"+name)...)
+	}
+	lines := slices.DeleteFunc(docs.Commands(t, docs.RecipesPage), func(line string) bool { return slices.Contains(untested, line) })
+	docs.AssertCovered(t, docs.RecipesPage, lines, by)
+}
 
 func TestReleaseGiteaRecipeServesGit(t *testing.T) {
 	harness.Parallel(t)
 	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "gitea"))
 	// These settings and the next two commands do the work of Gitea's installer.
-	m.WriteFile("app.ini", docs.CodeBlockWith(t, recipesPage, "ini", "[server]")+`
+	m.WriteFile("app.ini", docs.CodeBlockWith(t, docs.RecipesPage, "ini", "[server]")+`
 [database]
 DB_TYPE = sqlite3
 [security]
@@ -80,7 +98,7 @@ func TestReleaseJupyterLabRecipeRunsANotebook(t *testing.T) {
 	harness.Parallel(t)
 	m := newRecipeMachine(t, harness.FetchCondaBinary(t, "jupyter"))
 	m.env = append(m.env, "JUPYTER_TOKEN=correct-horse")
-	m.WriteFile(".jupyter/jupyter_server_config.py", docs.CodeBlockWith(t, recipesPage, "python", "ServerApp"))
+	m.WriteFile(".jupyter/jupyter_server_config.py", docs.CodeBlockWith(t, docs.RecipesPage, "python", "ServerApp"))
 	m.followRecipe("jupyter")
 
 	// The cell prints the command that started its kernel, which shows that it ran in JupyterLab and not in the client.
@@ -144,7 +162,7 @@ func newRecipeMachine(t *testing.T, programs ...string) *recipeMachine {
 func (m *recipeMachine) followRecipe(service string) {
 	t := m.T
 	t.Helper()
-	commands := docs.CommandsIn(docs.CodeBlockWith(t, recipesPage, "sh", "--service "+service+" "))
+	commands := docs.CommandsIn(docs.CodeBlockWith(t, docs.RecipesPage, "sh", "--service "+service+" "))
 	if len(commands) != 2 {
 		t.Fatalf("the recipe for %s has the commands %q, want two", service, commands)
 	}

@@ -26,7 +26,7 @@ func TestRegistrationScriptPassesOnlyIfTheServiceRegisters(t *testing.T) {
 		harness.AwaitExit(t, p, code)
 	}
 
-	script := docs.CodeBlockWith(t, docs.ProgramsPage, "bash", "./registers")
+	script := docs.CodeBlockWith(t, docs.ApplicationsPage, "bash", "./registers")
 	run(script, "myservice", 0)
 	const timedOut = 124
 	run(strings.Replace(script, "timeout 30 ", "timeout 3 ", 1), "my-service", timedOut)

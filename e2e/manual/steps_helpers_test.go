@@ -3,6 +3,7 @@ package manual
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -33,7 +34,7 @@ func stepsOf(t *testing.T, page string) []pageStep {
 	t.Helper()
 	var steps []pageStep
 	var section string
-	for _, match := range headingOrCommands.FindAllStringSubmatch(string(harness.ReadFile(t, page)), -1) {
+	for _, match := range headingOrCommands.FindAllStringSubmatch(docs.Text(t, page), -1) {
 		heading, commands, output := match[1], match[2], match[3]
 		if heading != "" {
 			section = heading
@@ -45,6 +46,9 @@ func stepsOf(t *testing.T, page string) []pageStep {
 			last := &steps[len(steps)-1]
 			last.output = &docs.Output{Page: page, Command: last.command, Text: output}
 		}
+	}
+	if len(steps) == 0 {
+		t.Fatalf("%s has no commands", page)
 	}
 	if want := len(docs.Commands(t, page)); len(steps) != want {
 		t.Fatalf("found %d of the %d commands in %s", len(steps), want, page)
@@ -66,6 +70,17 @@ func sectionCommands(t *testing.T, page, section string, want int) []string {
 		t.Fatalf("%s has the commands %q under %q, want %d", page, commands, section, want)
 	}
 	return commands
+}
+
+// withSections returns a copy of by that also assigns every command of the sections to a test that runs them all.
+func withSections(t *testing.T, by map[string]string, test string, sections ...string) map[string]string {
+	t.Helper()
+	all := make(map[string]string)
+	for _, command := range docs.Commands(t, sections...) {
+		all[command] = test
+	}
+	maps.Copy(all, by)
+	return all
 }
 
 // showsFailure reports whether the page shows the command failing: with an error message, or with a problem in the

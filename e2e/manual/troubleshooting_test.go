@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/lan"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -89,7 +90,7 @@ func TestTroubleshootingPageShowsRealOutput(t *testing.T) {
 		},
 	}
 	scenarios := make(map[string][]pageStep)
-	for _, step := range stepsOf(t, "docs/troubleshooting.md") {
+	for _, step := range stepsOf(t, docs.TroubleshootingPage) {
 		if strings.HasPrefix(step.command, "journalctl ") {
 			continue // These need systemd, so TestReleaseErrorPageLeadsToTheReasonInTheJournal runs them.
 		}

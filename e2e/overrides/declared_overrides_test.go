@@ -44,7 +44,7 @@ func TestDeclaredOverridesAreSharedAndReachEnvoy(t *testing.T) {
 	at(1, 0, "1 revoked", "apply", "-f", file, "--actor", "ci", "--yes", "--wait")
 	p.AwaitUpstreams(stays, drained)
 
-	for _, example := range docs.CodeBlocks(t, docs.DeclaredPage, "yaml") {
+	for _, example := range docs.CodeBlocks(t, docs.OverridesPage, "yaml") {
 		write(strings.ReplaceAll(example, "10.0.0.7, port: 8081", fmt.Sprintf("127.0.0.1, port: %d", stays.Port)))
 		at(0, 0, "created", "apply", "-f", file, "--actor", "reader", "--yes")
 		at(0, 0, "nothing to change", "diff", "-f", file, "--actor", "reader")

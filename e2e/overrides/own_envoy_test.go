@@ -24,7 +24,7 @@ func writeTempFile(t *testing.T, name, text string) string {
 	return path
 }
 
-func TestRampFromTheGuidesFileIsRolledBackThroughTheSampleListener(t *testing.T) {
+func TestRampFromTheManualsFileIsRolledBackThroughTheSampleListener(t *testing.T) {
 	harness.Parallel(t)
 	h := harness.New(t)
 	h.Service = "payments"
@@ -48,7 +48,7 @@ func TestRampFromTheGuidesFileIsRolledBackThroughTheSampleListener(t *testing.T)
 	t.Cleanup(bad.Close)
 	addr := bad.Listener.Addr().(*net.TCPAddr)
 	h.RequestService(http.StatusCreated, http.MethodPost, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%d,"tags":{"version":"2"}}]}`, addr.IP, addr.Port))
-	apply(docs.CodeBlocks(t, "docs/releases.md", "yaml")[0])
+	apply(docs.CodeBlockWith(t, docs.ReleasesPage, "yaml", "split:"))
 	load := h.StartLoadOn(h.Service)
 	h.AwaitWords("version=2 no longer gets traffic: its ramp was rolled back", "status")
 	load.Stop()

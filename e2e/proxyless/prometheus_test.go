@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-// prometheusConfig is that of docs/reference/metrics.md, with other addresses.
+// prometheusConfig is that of docs/monitoring.md, with other addresses.
 const prometheusConfig = `
 scrape_configs:
 - job_name: rollcall
@@ -35,8 +36,8 @@ scrape_configs:
 func TestPrometheusFollowsTheFleet(t *testing.T) {
 	harness.Parallel(t)
 	prereq.Program(t, "prometheus", "prometheus")
-	if doc := string(harness.ReadFile(t, "docs/reference/metrics.md")); !strings.Contains(doc, strings.TrimSpace(prometheusConfig)) {
-		t.Error("docs/reference/metrics.md has another configuration")
+	if docs.CodeBlockWith(t, docs.MonitoringPage, "yaml", "http_sd_configs") != strings.TrimSpace(prometheusConfig) {
+		t.Errorf("%s has another configuration", docs.MonitoringPage)
 	}
 	h := harness.New(t)
 	eds, first, second := h.AddEDS(), h.AddUpstream(), h.AddUpstream()

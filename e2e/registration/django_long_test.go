@@ -44,8 +44,8 @@ application = get_wsgi_application()
 func writeDjangoProject(t *testing.T, dir string) (packages string) {
 	t.Helper()
 	files := maps.Clone(djangoFiles)
-	files["settings.py"] += docs.CodeBlockWith(t, docs.ProgramsPage, "python", "SECURE_SSL_REDIRECT")
-	files["health.py"] = docs.CodeBlockWith(t, docs.ProgramsPage, "python", "get_response")
+	files["settings.py"] += docs.CodeBlockWith(t, docs.RecipesPage, "python", "SECURE_SSL_REDIRECT")
+	files["health.py"] = docs.CodeBlockWith(t, docs.RecipesPage, "python", "get_response")
 	must.NoError(t, os.Mkdir(filepath.Join(dir, "mysite"), 0o700))
 	for name, text := range files {
 		must.NoError(t, os.WriteFile(filepath.Join(dir, "mysite", name), []byte(text), 0o600))
@@ -74,7 +74,7 @@ func TestReleaseDjangoWithProductionSettingsIsServedUnderRun(t *testing.T) {
 	c.AddEDS()
 	c.AddDynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.LiveDir())
 	port := harness.FreePort(t)
-	line := strings.ReplaceAll(docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service site")[0], "8000", fmt.Sprint(port))
+	line := strings.ReplaceAll(docs.Command(t, docs.RecipesPage, "rollcall run --service site"), "8000", fmt.Sprint(port))
 	app := harness.Terminal(t, dir, fmt.Sprintf("env PYTHONPATH=%[1]s PATH=%[1]s/bin:$PATH ROLLCALL_JOIN=%s ROLLCALL_FLEET=%s %s",
 		packages, c.Addresses.Gossip, c.Pool, line))
 	t.Cleanup(func() { harness.KillGroup(app) })
@@ -122,7 +122,7 @@ func TestReleaseDjangoWithProductionSettingsIsServedInAContainer(t *testing.T) {
 	engine.ShExit(0, "packages="+packages+"\n"+importDjangoImage)
 	engine.Start("rollcall agent --insecure --join 10.0.0.5 --name web-1")
 
-	engine.Sh(docs.CommandsStarting(t, docs.ProgramsPage, "docker run")[0])
+	engine.Sh(docs.Command(t, docs.RecipesPage, "docker run"))
 	m.AwaitEndpoint(server, m.API(fleetServer), "site", m.Addr(fleetMachine))
 	harness.AwaitExit(t, m.StartOn(fleetServer, "rollcall route set "+djangoHost+" site"), 0)
 	dial := m.Dialer(fleetServer)

@@ -82,13 +82,13 @@ func TestReleaseMariaDBDoesNotBlockTheManualsHealthCheck(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
-	db.administer(docs.CodeBlockWith(t, docs.ApplicationsReference, "sql", "CREATE USER"))
-	options := m.Renames.Replace(docs.CodeBlockWith(t, docs.ApplicationsReference, "ini", "[client]"))
+	db.administer(docs.CodeBlockWith(t, docs.RecipesPage, "sql", "CREATE USER"))
+	options := m.Renames.Replace(docs.CodeBlockWith(t, docs.RecipesPage, "ini", "[client]"))
 	must.NoError(t, os.WriteFile(filepath.Join(m.Home, "check.cnf"), []byte(options), 0o600))
 	api := m.API(edsMachine)
-	must.NoError(t, m.StartOn(edsMachine, m.ManualCommand("rollcall eds --allow-address")).Await(harness.Context(t), api.Ready))
+	must.NoError(t, m.StartOn(edsMachine, m.ManualCommand(docs.ApplicationsPage, "rollcall eds --allow-address")).Await(harness.Context(t), api.Ready))
 	envoy := m.StartOn(edsMachine, "rollcall envoy run --dynamic --tcp 127.0.0.1:3306=db")
-	register := m.StartOn(edsMachine, m.ManualCommand("rollcall register --service db")+" --health-interval 100ms --health-timeout 10s")
+	register := m.StartOn(edsMachine, m.ManualCommand(docs.RecipesPage, "rollcall register --service db")+" --health-interval 100ms --health-timeout 10s")
 	m.AwaitEndpoint(register, api, "db", m.Addr(mariaDBMachine))
 	harness.AwaitLog(t, envoy, "Envoy takes requests")
 
@@ -119,13 +119,13 @@ func TestReleaseNoCheckMakesMariaDBBlockAMachine(t *testing.T) {
 	harness.Parallel(t)
 	m := lan.New(t, edsMachine, mariaDBMachine)
 	db := newMariaDB(t, m)
-	db.administer(docs.CodeBlockWith(t, docs.ApplicationsReference, "sql", "CREATE USER"))
+	db.administer(docs.CodeBlockWith(t, docs.RecipesPage, "sql", "CREATE USER"))
 	const login = "mariadb --no-defaults --host=10.0.0.9 --user=rollcall --password=PASSWORD -e 'SELECT 1'"
 	db.checkLikeTCP() // This is the control.
 	harness.AssertContains(t, harness.AwaitExit(t, m.StartOn(edsMachine, login), 1), "is blocked")
 
 	api := m.API(edsMachine)
-	server := m.StartOn(edsMachine, m.ManualCommand("rollcall eds --allow-address")+" --consul")
+	server := m.StartOn(edsMachine, m.ManualCommand(docs.ApplicationsPage, "rollcall eds --allow-address")+" --consul")
 	must.NoError(t, server.Await(harness.Context(t), api.Ready))
 	const register = "rollcall register --service db --address 10.0.0.9:3306 --health-interval 100ms"
 	const put = "curl -sSf --noproxy '*' -X PUT 127.0.0.1:8080"

@@ -27,7 +27,7 @@ func TestReleaseClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 	_, remaining := p.start("remaining", sampleCommands["node"]...) // It takes the requests when the others stop.
 
 	const flask, fastAPI, express = "shop_flask.py", "shop_fastapi.py", "shop_express.js"
-	wrapped := docs.CommandsStarting(t, docs.ProgramsPage, "rollcall run --service shop")
+	wrapped := docs.CommandsStarting(t, docs.ApplicationsPage, "rollcall run --service shop")
 	for _, c := range []struct {
 		name, sample, file, command, confirmation string
 		signal                                    syscall.Signal

@@ -32,7 +32,7 @@ func TestReleaseErrorPageLeadsToTheReasonInTheJournal(t *testing.T) {
 		t.Fatalf("the page has no ID:\n%s", page)
 	}
 	examples := map[string]string{`id=\w+`: "id=" + id[1], `--since \S+ --until \S+`: "--since -2min --until now"}
-	for _, command := range docs.CommandsStarting(t, "docs/troubleshooting.md", "journalctl") {
+	for _, command := range docs.CommandsStarting(t, docs.TroubleshootingPage, "journalctl") {
 		for example, actual := range examples {
 			command = regexp.MustCompile(example).ReplaceAllString(command, actual)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
@@ -136,7 +137,7 @@ func compare(t *testing.T, base difference, direct, proxied facts) (found []diff
 
 func TestManualListsTheIntendedDifferences(t *testing.T) {
 	harness.Parallel(t)
-	page := string(harness.ReadFile(t, "docs/envoy.md"))
+	page := docs.Text(t, docs.EnvoyPage)
 	_, section, _ := strings.Cut(page, "\n## Differences from a direct call\n")
 	_, table, _ := strings.Cut(section, "|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
@@ -145,6 +146,6 @@ func TestManualListsTheIntendedDifferences(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("| %s | %s |", intended.subject, intended.text))
 	}
 	if want := strings.Join(rows, "\n"); table != want {
-		t.Errorf("the table of differences in docs/envoy.md should have these rows:\n%s", want)
+		t.Errorf("the table of differences in %s should have these rows:\n%s", docs.EnvoyPage, want)
 	}
 }

@@ -219,7 +219,7 @@ func TestDatabaseThatDoesNotRegisterIsPinnedByItsAddress(t *testing.T) {
 	other := f
 	other.service = "other"
 	old, fresh := other.start(""), other.start("")
-	for _, command := range docs.CommandsStarting(t, "docs/databases.md", "rollcall set legacy-db") {
+	for _, command := range docs.CommandsStarting(t, docs.DatabasesPage, "rollcall set legacy-db") {
 		f.AwaitCommandAt(0, 0, strings.TrimPrefix(command, "rollcall "))
 	}
 	f.AwaitCommandAt(0, 0, "pin legacy-db "+old.addr)

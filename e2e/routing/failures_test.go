@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
+	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -261,7 +262,7 @@ func TestJSONAccessLogHasAnObjectForEachRequestAndConnection(t *testing.T) {
 		})
 
 		log := finalLog(t, process)
-		page := string(harness.ReadFile(t, "docs/monitoring.md"))
+		page := docs.Text(t, docs.MonitoringPage)
 		for text, want := range map[string]map[string]any{
 			"/own": {
 				"request_id": strings.TrimSpace(got.Text), "http.request.method": "GET", "url.scheme": "http", "server.address": "app",

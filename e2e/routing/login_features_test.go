@@ -160,14 +160,14 @@ func TestClientThatCannotCheckALoginLosesTheServiceAndIsNamed(t *testing.T) {
 	}
 }
 
-func TestEnvoyThatChecksLoginsItselfSubscribesAsTheGuideShows(t *testing.T) {
+func TestEnvoyThatChecksLoginsItselfSubscribesAsTheManualShows(t *testing.T) {
 	harness.Parallel(t)
 	s := newLoginSite(t)
 	own := s.newProxy()
 	at := own.Addresses
 	boot := own.BootstrapWith("--service", "wiki", "--api", "ads", "--eds", at.XDS, "--listen", at.Listener, "--admin", at.Admin)
 	var snippet map[string]any
-	for _, block := range docs.CodeBlocks(t, "docs/login.md", "yaml") {
+	for _, block := range docs.CodeBlocks(t, docs.LoginPage, "yaml") {
 		if strings.Contains(block, "eds_cluster_config") {
 			must.NoError(t, yaml.Unmarshal([]byte(strings.ReplaceAll(block, "dash", "wiki")), &snippet))
 		}

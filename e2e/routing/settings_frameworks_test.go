@@ -32,7 +32,7 @@ func TestReleaseClientsOfFlaskAndSocketIOWorkWithTheirSettings(t *testing.T) {
 		startFromPage(h, "rollcall run --service "+service, strings.NewReplacer(port, free), dir, env...)
 	}
 
-	must.NoError(t, os.WriteFile(filepath.Join(dir, "app.py"), []byte(docs.CodeBlockWith(t, docs.RoutingPage, "python", "ProxyFix")), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "app.py"), []byte(docs.CodeBlockWith(t, docs.RoutesPage, "python", "ProxyFix")), 0o600))
 	start("docs", "9000")
 	h.AwaitProxied("example.org", "/docs/intro", http.StatusOK, `<a href="/docs/intro">Introduction</a>`)
 

@@ -73,10 +73,10 @@ func (s *site) startEnvoy() {
 	}
 }
 
-// runFromPage runs the command of the routing page that begins with prefix, and waits until Envoy has its result.
+// runFromPage runs the command of the page about routes that begins with prefix, and waits until Envoy has its result.
 func (s *site) runFromPage(prefix string) {
 	s.T.Helper()
-	command := docs.CommandsStarting(s.T, docs.RoutingPage, prefix)[0] + " --wait --server " + s.Addresses.HTTP
+	command := docs.Command(s.T, docs.RoutesPage, prefix) + " --wait --server " + s.Addresses.HTTP
 	process := harness.Terminal(s.T, s.T.TempDir(), command)
 	harness.AwaitExit(s.T, process, 0)
 	docs.AssertNoWarning(s.T, command, process.Log())

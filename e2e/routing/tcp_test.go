@@ -77,7 +77,7 @@ type redisInstance struct {
 func startRedis(h *harness.Fleet) *redisInstance {
 	h.T.Helper()
 	port := strconv.Itoa(harness.FreePort(h.T))
-	command := docs.CommandsStarting(h.T, docs.RoutingPage, "rollcall run --service cache")[0]
+	command := docs.Command(h.T, docs.RoutesPage, "rollcall run --service cache")
 	return startRedisWith(h, port, strings.ReplaceAll(command, "7001", port))
 }
 
@@ -128,7 +128,7 @@ func TestTCPListenerForwardsToServingRedisInstances(t *testing.T) {
 	port := strconv.Itoa(harness.FreePort(t))
 	front := "127.0.0.1:" + port
 	fromPage := func(prefix string) []string {
-		return strings.Fields(strings.ReplaceAll(docs.CommandsStarting(t, docs.RoutingPage, prefix)[0], "6379", port))
+		return strings.Fields(strings.ReplaceAll(docs.Command(t, docs.RoutesPage, prefix), "6379", port))
 	}
 	proxy := h.AddDynamicEnvoy(envoy.DeltaADS, append(fromPage("rollcall envoy run --dynamic --tcp")[4:],
 		"--access-log", "--shutdown-timeout", "10m")...)

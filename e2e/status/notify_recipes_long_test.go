@@ -63,7 +63,7 @@ func TestReleaseRecipesDeliverALargeOutage(t *testing.T) {
 
 // writeRecipe writes the manual's file for a receiver, with url in place of the real service.
 func writeRecipe(t *testing.T, name, url string) (path string) {
-	recipe := docs.CodeBlockWith(t, docs.NotifyPage, "yaml", name)
+	recipe := docs.CodeBlockWith(t, docs.NotificationsPage, "yaml", name)
 	recipe = regexp.MustCompile(`(?m)^webhook: .*`).ReplaceAllString(recipe, "webhook: "+url)
 	path = notifying(t, recipe+"\nfor: 2s\n")
 	must.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(path), name+"-url"), []byte(url), 0o600))

@@ -21,6 +21,7 @@ need dig bind9-dnsutils
 need systemd-analyze systemd
 need curl curl
 need jq jq
+need goaccess goaccess
 need redis-server redis-server
 need podman podman
 need dbus-daemon dbus

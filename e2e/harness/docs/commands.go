@@ -7,16 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
 )
 
 // CodeBlocks returns the text of a page's code blocks in a language.
 func CodeBlocks(t *testing.T, page, language string) []string {
 	t.Helper()
-	readme := string(harness.ReadFile(t, page))
 	var blocks []string
-	for i, part := range strings.Split("\n"+readme, "\n```") {
+	for i, part := range strings.Split("\n"+Text(t, page), "\n```") {
 		// Every second part is inside a block and begins with its language.
 		if head, body, _ := strings.Cut(part, "\n"); i%2 == 1 && head == language {
 			blocks = append(blocks, body)
@@ -67,6 +65,20 @@ func CommandsStarting(t *testing.T, page, prefix string) []string {
 		t.Fatalf("%s has no command that begins with %q", page, prefix)
 	}
 	return lines
+}
+
+// Command returns the command in a page's sh blocks that equals prefix, or else the only one that begins with it. It does
+// not choose among several, because a test would then silently run another command when the page changes.
+func Command(t *testing.T, page, prefix string) string {
+	t.Helper()
+	lines := CommandsStarting(t, page, prefix)
+	if slices.Contains(lines, prefix) {
+		return prefix
+	}
+	if lines = slices.Compact(lines); len(lines) != 1 {
+		t.Fatalf("%s has %d commands that begin with %q, want 1:\n%s", page, len(lines), prefix, strings.Join(lines, "\n"))
+	}
+	return lines[0]
 }
 
 // CopySamples copies the files of examples/programs into dir.

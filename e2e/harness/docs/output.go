@@ -36,7 +36,7 @@ var commandAndOutput = regexp.MustCompile("(?m)^```sh\n((?:(?:[^`\n].*)?\n)*)```
 // If the page shows the command more than once, pass texts that only the wanted output contains.
 func Printed(t *testing.T, page, command string, containing ...string) Output {
 	t.Helper()
-	found := outputsIn(string(harness.ReadFile(t, page)), command)
+	found := outputsIn(Text(t, page), command)
 	found = slices.DeleteFunc(found, func(output string) bool {
 		return slices.ContainsFunc(containing, func(text string) bool { return !strings.Contains(output, text) })
 	})

@@ -62,9 +62,9 @@ func (m *Machines) Admit(rollcall, host, server, name, inviteFlags string) {
 func (m *Machines) Join(host, at, invite string) {
 	m.T.Helper()
 	line := m.Script(at, invite)
-	typed := docs.CommandsStarting(m.T, docs.StartPage, "rollcall join")[0] // with TOKEN in place of the token
+	typed := docs.Command(m.T, docs.MachinesPage, "rollcall join 10.0.0.5 TOKEN")
 	if want := m.Renames.Replace(strings.TrimSuffix(typed, "TOKEN")); at == "10.0.0.5" && !strings.HasPrefix(line, want) {
-		m.T.Errorf("the line is %q, and %s shows %q", line, docs.StartPage, want)
+		m.T.Errorf("the line is %q, and %s shows %q", line, docs.MachinesPage, want)
 	}
 	m.Script(host, line)
 }

@@ -95,17 +95,10 @@ func (m *Machines) AwaitPrinted(host string, want docs.Output) {
 	})
 }
 
-// ManualCommand returns the command in the manual that begins with prefix, with the addresses used here.
-func (m *Machines) ManualCommand(prefix string) string {
+// ManualCommand is like docs.Command, but returns the command with the addresses used here.
+func (m *Machines) ManualCommand(page, prefix string) string {
 	m.T.Helper()
-	for _, page := range []string{docs.StartPage, docs.ProgramsPage, docs.ApplicationsReference, docs.RegistrationReference} {
-		for _, line := range docs.Commands(m.T, page) {
-			if strings.HasPrefix(line, prefix) {
-				return m.Renames.Replace(line)
-			}
-		}
-	}
-	return m.Renames.Replace(docs.CommandsStarting(m.T, docs.OwnKeysReference, prefix)[0])
+	return m.Renames.Replace(docs.Command(m.T, page, prefix))
 }
 
 // RunBackupPageCommand runs the command of the page that starts with prefix, on the host's own data directory. It
@@ -113,7 +106,7 @@ func (m *Machines) ManualCommand(prefix string) string {
 func (m *Machines) RunBackupPageCommand(host, prefix string) (command, output string) {
 	m.T.Helper()
 	const packaged = "/var/lib/rollcall"
-	command = docs.CommandsStarting(m.T, docs.BackupPage, prefix)[0]
+	command = docs.Command(m.T, docs.BackupPage, prefix)
 	output = m.Script(host, strings.ReplaceAll(command, packaged, "$XDG_STATE_HOME/rollcall"))
 	return command, strings.ReplaceAll(output, m.DataDir(host), packaged)
 }
