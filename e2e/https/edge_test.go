@@ -78,7 +78,7 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		return err
 	})
 	for _, tt := range []struct{ name, request, want string }{
-		{shop, get + "SHOP.example.test:443\r\nX-Forwarded-For: 192.0.2.99\r\nX-Forwarded-Proto: http", "200 192.0.2.99,192.0.2.7 https"},
+		{shop, get + "SHOP.example.test:443\r\nX-Forwarded-For: 192.0.2.99\r\nX-Forwarded-Proto: http", "200 192.0.2.7 https"},
 		{wiki, get + wiki + ":443", "200"},
 		{"", get + shop, "200"},
 		{"", get + wiki, "200"},
