@@ -48,7 +48,7 @@ func (s commandStarter) checkStorage(ctx context.Context, running, stopped []con
 		p.newCount = len(running)
 	}
 	if hazards := p.hazards(); len(hazards) > 0 {
-		return refuseHazards(hazards, s.safeUpdate(ctx, hazards, p.writes), "")
+		return refuse(describeHazards(hazards, s.safeUpdate(ctx, hazards, p.writes), ""))
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (s *composeStarter) checkStorage(ctx context.Context, running []containers.
 			return pinned.refuse(p, func(hazards []hazard) string { return s.safeUpdate(ctx, hazards, p.writes, upCommand, name) })
 		}
 		if hazards := p.hazards(); len(hazards) > 0 {
-			return refuseHazards(hazards, s.safeUpdate(ctx, hazards, p.writes, upCommand, name), name)
+			return refuse(describeHazards(hazards, s.safeUpdate(ctx, hazards, p.writes, upCommand, name), name))
 		}
 	}
 	return nil

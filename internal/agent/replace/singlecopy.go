@@ -2,7 +2,6 @@ package replace
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agent"
 	"github.com/rollcall-fleet/rollcall/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/config/shellword"
-	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // singleCopy says whether only the pinned copy of a service gets connections. A new container would then never be in service.
@@ -64,10 +62,7 @@ func (c singleCopy) refuse(p storagePlan, safeUpdate func([]hazard) string) erro
 		lines = append(lines, fmt.Sprintf("The pin follows the name %s. If the new container has another, move the pin on "+
 			"an EDS server: rollcall pin %s NAME@%s", name, shellword.Quote(c.service), c.Machine))
 	}
-	for i, line := range lines {
-		lines[i] = sanitize.Clean(line)
-	}
-	return refuse(errors.New(strings.Join(lines, "\n")))
+	return refuse(errorOfLines(lines))
 }
 
 // predecessors returns a hazard for each old container that must stop, followed by those of the storage. If the pinned

@@ -12,10 +12,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-func refuseHazards(hazards []hazard, safeUpdate, composeService string) error {
-	return refuse(describeHazards(hazards, safeUpdate, composeService))
-}
-
 // describeHazards explains the first hazard. It gives the safe way to update before the way to overrule the check, because
 // people run the first command that they see. composeService is empty without Compose.
 func describeHazards(hazards []hazard, safeUpdate, composeService string) error {
@@ -39,6 +35,11 @@ func describeHazards(hazards []hazard, safeUpdate, composeService string) error 
 		lines = append(lines, "If the application only reads the mount, add :ro to it. If two containers can share it, "+
 			"as with uploads, add "+flags)
 	}
+	return errorOfLines(lines)
+}
+
+// errorOfLines cleans each line separately, so that only the line breaks between them remain.
+func errorOfLines(lines []string) error {
 	for i, line := range lines {
 		lines[i] = sanitize.Clean(line)
 	}
