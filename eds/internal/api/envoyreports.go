@@ -32,7 +32,7 @@ func (a *apiHandler) storeEnvoyReport(
 	case errors.Is(err, envoyreports.ErrFull):
 		return problemf(http.StatusInsufficientStorage, "%v", err)
 	case err != nil:
-		return problemf(http.StatusBadRequest, "%v", err)
+		return badRequest(err)
 	}
 	a.FleetClients.RecordReport(machine, report)
 	w.WriteHeader(http.StatusNoContent)

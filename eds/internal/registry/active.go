@@ -41,6 +41,5 @@ func (r *Registry) activeServices(in *Input) (active []*serviceCandidates) {
 // reports trouble.
 func (svc *serviceCandidates) hasNothingPending() bool {
 	hasDeadline := !svc.nextWarmupStep.IsZero() || svc.result.RequestHold.IsActive()
-	requestsFail := len(svc.penalized) > 0 || len(svc.streaks) > 0 || len(svc.rests) > 0
-	return svc.stateless && svc.numFailing == 0 && svc.routeCounts.isResolved && !hasDeadline && !requestsFail
+	return svc.stateless && svc.numFailing == 0 && svc.routeCounts.isResolved && !hasDeadline && !svc.hasRequestFailures()
 }

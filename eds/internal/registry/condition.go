@@ -50,7 +50,7 @@ func (s Service) ConditionSince(ep *Endpoint, condition client.Condition) time.T
 		return o.Since
 	case isOut && s.CauseCode(ep) == client.CauseNotInList && s.List != nil:
 		return s.List.Since
-	case condition == client.ConditionFailing && (ep.State == StateHealthy || ep.State == StateUnprobed):
+	case condition == client.ConditionFailing && ep.IsHealthy():
 		return time.Time{} // Load reports do not say when requests began to fail.
 	default:
 		return ep.Since

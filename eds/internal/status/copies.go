@@ -65,7 +65,7 @@ func mayDeclareTCP(in Input, svc *registry.Service) bool {
 		m, known := in.Snapshot.Member(ep.ID)
 		return known && m.Registered.Watched && m.LocalCheck == "" && !fleet.IsTCP(m.Protocol)
 	}
-	return !slices.ContainsFunc(in.Servers, observed.Server.RejectsTCPProtocols) && !slices.ContainsFunc(svc.RunningCopies(), hasOldAgent)
+	return !slices.ContainsFunc(in.Servers, observed.Server.RunsLastRelease) && !slices.ContainsFunc(svc.RunningCopies(), hasOldAgent)
 }
 
 // copiesFinding returns a finding about the given copies, which began when the last of them started.

@@ -32,7 +32,7 @@ func (s *statusBuilder) checkCrashLoops(in Input) {
 				Since:   e.Crashes.Since,
 				Symptom: fmt.Sprintf("%s: %s is in a crash loop: %s", svc.Name, e.Addr, registry.DescribeCrashes(e.Crashes)),
 				Advice:  fmt.Sprintf("%d of %s in service", served, plural.Count(in.Losses.Total(svc, in.Now), "endpoint")),
-				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
+				Command: whyCommand(svc.Name, e.Addr),
 			})
 			if causeByService[svc.Name] == "" {
 				causeByService[svc.Name] = findingKey(string(finding.KindCrashLoop), svc.Name, e.Addr.String())

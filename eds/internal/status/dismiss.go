@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/finding"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
 // dismissible marks f as a finding that an operator can dismiss, and offers the command.
@@ -61,9 +62,7 @@ func findDismissable(reports []Report, d dismissal.Dismissal) (found []client.Fi
 // may be ahead. reports[0] must be the local report.
 func Dismiss(reports []Report, d dismissal.Dismissal) (covering []dismissal.Dismissal, found []client.Finding) {
 	for _, f := range findDismissable(reports, d) {
-		if f.Since.After(d.Through) {
-			d.Through = f.Since
-		}
+		d.Through = cmpx.Later(f.Since, d.Through)
 		if !slices.ContainsFunc(found, func(known client.Finding) bool { return known.Dismiss == f.Dismiss }) {
 			found = append(found, f)
 		}

@@ -52,6 +52,5 @@ func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false
 	}
-	isTakenOut := e.Override != nil && e.Override.State.TakesOut()
-	return isTakenOut || s.IsOutsidePin(e) || e.IsInMaintenance()
+	return e.IsTakenOut() || s.IsOutsidePin(e) || e.IsInMaintenance()
 }

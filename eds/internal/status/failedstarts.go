@@ -28,7 +28,7 @@ func (s *statusBuilder) checkFailedStarts(in Input) {
 			Since:   m.Since,
 			Symptom: fmt.Sprintf("%s: %s failed to start %s ago: %s",
 				m.Service, m.Endpoint.Addr, roundDuration(age), registry.DescribeCrashes(m.Crashes)),
-			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(m.Service), m.Endpoint.Addr),
+			Command: whyCommand(m.Service, m.Endpoint.Addr),
 		})
 		if unit := sanitize.Clean(m.Crashes.Unit); unit != "" {
 			f.Advice = fmt.Sprintf("see its log with `journalctl -u %s` on that machine", shellQuote(unit))

@@ -37,7 +37,7 @@ func (s *statusBuilder) checkLostEndpoints(in Input) {
 			Symptom: fmt.Sprintf("%s: %s has been down for %s: %s",
 				lost.service, lost.addr, roundDuration(in.Now.Sub(lost.since)), lost.cause),
 			Advice:  advice,
-			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(lost.service), lost.addr),
+			Command: whyCommand(lost.service, lost.addr),
 			Since:   lost.since,
 			Because: s.causes.keyForEndpoint(lost.service, lost.addr),
 		})

@@ -26,7 +26,7 @@ func (s *statusBuilder) checkMaintenance(snap *registry.Snapshot) {
 				Service: svc.Name,
 				Name:    e.Addr.String(),
 				Symptom: text,
-				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
+				Command: whyCommand(svc.Name, e.Addr),
 				Since:   e.Since,
 			})
 		}

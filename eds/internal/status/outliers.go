@@ -42,7 +42,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			s.addProblem(finding.KindPartition, client.Finding{
 				Service: svc.Name,
 				Name:    outlier.Addr.String() + " from " + zone,
-				Command: "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String(),
+				Command: whyCommand(svc.Name, outlier.Addr),
 				Because: findingKey(string(finding.KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
 				Symptom: fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed",
 					svc.Name, zone, outlier.Addr),
@@ -100,7 +100,7 @@ func (s *statusBuilder) describeFailingEndpoint(svc *registry.Service, addr neti
 	return client.Finding{
 		Service: service,
 		Name:    addr.String(),
-		Command: "rollcall why " + shellQuote(service) + " " + addr.String(),
+		Command: whyCommand(service, addr),
 		Because: s.causes.keyForEndpoint(service, addr),
 		Symptom: fmt.Sprintf("%s: %s to %s fail even though its health check passes", service, allRequestsFrom(nodes), addr),
 		Advice:  advice,

@@ -38,12 +38,13 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		}
 	}
 	for i, machine := range machines {
+		first := viaAgent[machine][0]
 		s.addNote(1+i, finding.KindRenewalOverdue, client.Finding{
 			Name:    machine.String(),
 			Symptom: "lost contact with the agent on machine " + machine.String(),
 			Advice: fmt.Sprintf("%s, but new endpoints will not be registered; check that rollcall agent is running there",
 				plural.Phrase(len(viaAgent[machine]), "endpoint still responds", "endpoints still respond")),
-			Command: whyCommand(viaAgent[machine][0]),
+			Command: whyCommand(first.Service, first.Endpoint.Addr),
 		})
 	}
 	for i, m := range direct {
@@ -56,7 +57,7 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 			Name:    m.Endpoint.Addr.String(),
 			Symptom: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration", m.Service, m.Endpoint.Addr),
 			Advice:  advice,
-			Command: whyCommand(m),
+			Command: whyCommand(m.Service, m.Endpoint.Addr),
 		})
 	}
 }
@@ -69,8 +70,4 @@ func hasAgentShutDown(snap *registry.Snapshot, machine netip.Addr) bool {
 		})
 	}
 	return hasAgent(fleet.Left) && !hasAgent(fleet.Alive)
-}
-
-func whyCommand(m *fleet.Member) string {
-	return fmt.Sprintf("rollcall why %s %s", shellQuote(m.Service), m.Endpoint.Addr)
 }

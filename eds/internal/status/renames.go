@@ -86,8 +86,7 @@ func hasEscaped(svc *registry.Service, container *registry.Endpoint, isPin bool)
 	if !isPin {
 		return isServed
 	}
-	isTakenOut := container.Override != nil && container.Override.State.TakesOut()
-	return !isServed && container.IsHealthy() && !isTakenOut
+	return !isServed && container.IsHealthy() && !container.IsTakenOut()
 }
 
 // findAgain returns the running container that was last seen as prev, or nil. A container keeps its registration when it

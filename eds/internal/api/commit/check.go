@@ -6,7 +6,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
-	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
 // This file has the rules about the Snapshot that would result from a write. checkWrite applies them to a request for one
@@ -78,7 +77,7 @@ func (p *Pipeline) checkSelectionWrite(
 func (p *Pipeline) previewChanges(opts Options, before, after *registry.Snapshot) ([]*servicePreview, error) {
 	list := []*servicePreview{}
 	var firstErr error
-	slicediff.SortedPointers(before.Services, after.Services, byName, func(was, next *registry.Service) {
+	registry.ForEachChange(before.Services, after.Services, func(was, next *registry.Service) {
 		if was == nil {
 			was = &registry.Service{Name: next.Name}
 		} else if next == nil {

@@ -127,7 +127,7 @@ func (p *Pipeline) checkProtocolChange(was, next override.Override) error {
 		return nil
 	}
 	for _, server := range p.Peers.Servers() {
-		if server.RejectsTCPProtocols() {
+		if server.RunsLastRelease() {
 			return problem.BadRequestf("%s cannot get the protocol %s yet, because the EDS server at %s runs 0.10.0 and "+
 				"rejects it: upgrade that server first", was.Service, next.Protocol, server.Address)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/reports/observed"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -108,7 +109,7 @@ func (t *Tracker) mergeCutOff(include func(*absence) bool) []absence {
 		all := *a
 		if other, known := merged[a.ClientKey]; known {
 			all.Vanished = a.Merge(other.Vanished)
-			all.failoverEnd = slices.MaxFunc([]time.Time{a.failoverEnd, other.failoverEnd}, time.Time.Compare)
+			all.failoverEnd = cmpx.Later(a.failoverEnd, other.failoverEnd)
 		}
 		merged[a.ClientKey] = all
 	}
