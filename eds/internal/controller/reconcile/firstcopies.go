@@ -62,20 +62,14 @@ func (f *FirstCopies) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
 
 // Run writes and removes the pins until ctx is done.
 func (f *FirstCopies) Run(ctx context.Context) {
-	snap := &registry.Snapshot{}
-	tick := time.NewTicker(firstCopyInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
+	watchSnapshots(ctx, f.latest, firstCopyInterval, func(snap *registry.Snapshot, isTick bool) {
+		if !isTick {
 			return
-		case snap = <-f.latest:
-		case <-tick.C:
-			if err := f.pass(ctx, snap, time.Now()); err != nil && ctx.Err() == nil {
-				f.throttled.Warn("could not store which copy of a TCP service has the data; trying again", "err", err)
-			}
 		}
-	}
+		if err := f.pass(ctx, snap, time.Now()); err != nil && ctx.Err() == nil {
+			f.throttled.Warn("could not store which copy of a TCP service has the data; trying again", "err", err)
+		}
+	})
 }
 
 func (f *FirstCopies) pass(ctx context.Context, snap *registry.Snapshot, now time.Time) error {

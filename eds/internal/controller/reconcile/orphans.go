@@ -50,26 +50,16 @@ func (r *Orphans) Update(snap *registry.Snapshot) {
 // Run checks for orphaned overrides every second until ctx is done. It revokes nothing while a missing process may be
 // this server's own fault.
 func (r *Orphans) Run(ctx context.Context) {
-	snap := &registry.Snapshot{}
-	tick := time.NewTicker(orphanCheckInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
+	watchSnapshots(ctx, r.latest, orphanCheckInterval, func(snap *registry.Snapshot, isTick bool) {
+		if !isTick || !snap.Knowledge.MayConcludeDeath() {
 			return
-		case snap = <-r.latest:
-			continue
-		case <-tick.C:
-		}
-		if !snap.Knowledge.MayConcludeDeath() {
-			continue
 		}
 		for _, o := range r.findOrphans(snap, time.Now()) {
 			if ctx.Err() != nil || !r.revoke(o) {
 				break
 			}
 		}
-	}
+	})
 }
 
 // orphan is an override to revoke, with the reason.

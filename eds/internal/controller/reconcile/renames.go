@@ -42,18 +42,7 @@ func (r *Renames) Update(snap *registry.Snapshot) { r.latest.Put(snap) }
 
 // Run follows renames until ctx is done.
 func (r *Renames) Run(ctx context.Context) {
-	snap := &registry.Snapshot{}
-	tick := time.NewTicker(renameCheckInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case snap = <-r.latest:
-		case <-tick.C:
-		}
-		r.advance(snap, time.Now())
-	}
+	watchSnapshots(ctx, r.latest, renameCheckInterval, func(snap *registry.Snapshot, _ bool) { r.advance(snap, time.Now()) })
 }
 
 // advance stores the result of each rename that has settled. If that fails, the next call tries again.
