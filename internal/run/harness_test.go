@@ -115,7 +115,7 @@ func runTestServer(addr string, deaf bool) int {
 }
 
 func endpoint(addr netip.AddrPort, health string, pool ...upstream.Option) run.Endpoint {
-	h, err := run.ParseHealth(health, addr)
+	h, err := run.ParseHealth("", health, addr)
 	if err != nil {
 		panic(err)
 	}

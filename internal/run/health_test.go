@@ -32,7 +32,7 @@ func TestTheEDSServerProbesWhatItCan(t *testing.T) {
 		"http://127.0.0.1:1/ready": {Kind: fleet.ProbeNone},
 		"https://example.org":      {Kind: fleet.ProbeNone},
 	} {
-		h, err := run.ParseHealth(s, netip.MustParseAddrPort("127.0.0.1:9"))
+		h, err := run.ParseHealth("", s, netip.MustParseAddrPort("127.0.0.1:9"))
 		if err != nil || h.Probe != want {
 			t.Errorf("%s: probe %+v, %v, want %+v", s, h.Probe, err, want)
 		}
@@ -50,7 +50,7 @@ func TestAHealthCheckThatIsNoneIsRefused(t *testing.T) {
 		"exec: ":      "names no command",
 		"http://%zz/": ": want /path",
 	} {
-		if _, err := run.ParseHealth(s, netip.MustParseAddrPort("127.0.0.1:9")); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := run.ParseHealth("", s, netip.MustParseAddrPort("127.0.0.1:9")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want one with %q", s, err, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestAHealthCheckThatIsNoneIsRefused(t *testing.T) {
 // check runs the check s of addr once; "" is healthy.
 func check(t *testing.T, s string, addr netip.AddrPort) string {
 	t.Helper()
-	h, err := run.ParseHealth(s, addr)
+	h, err := run.ParseHealth("", s, addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestADaemonThatACommandStartsHoldsUpNoCheck(t *testing.T) {
 func TestACommandThatTakesTooLongIsEndedWithItsChildren(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "pid")
-	h, err := run.ParseHealth("exec:sleep 1000 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait", netip.AddrPort{})
+	h, err := run.ParseHealth("", "exec:sleep 1000 & echo $! >"+file+".new; mv "+file+".new "+file+"; wait", netip.AddrPort{})
 	if err != nil {
 		t.Fatal(err)
 	}

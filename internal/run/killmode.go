@@ -3,7 +3,6 @@ package run
 import (
 	"context"
 	"errors"
-	"net"
 	"syscall"
 	"time"
 
@@ -27,12 +26,9 @@ func (a *attempt) hasClosedPort(ctx context.Context) bool {
 	if !a.opts.Manager.IsInUnit || a.health.Health != fleet.Healthy {
 		return false
 	}
-	dialer := net.Dialer{Timeout: closedPortTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", a.opts.Address.String())
-	if err == nil {
-		_ = conn.Close() // Nothing was sent.
-	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	ctx, cancel := context.WithTimeout(ctx, closedPortTimeout)
+	defer cancel()
+	return errors.Is(checkTCP(a.opts.Address)(ctx), syscall.ECONNREFUSED)
 }
 
 // reportKillMode names the remedy in the log, and has the EDS servers name it in the status.

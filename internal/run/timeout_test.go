@@ -17,7 +17,7 @@ import (
 func slowEndpoint(t *testing.T, check string) Endpoint {
 	t.Helper()
 	addr := netip.MustParseAddrPort("127.0.0.1:8080")
-	h, err := ParseHealth(check, addr)
+	h, err := ParseHealth("", check, addr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -127,7 +127,7 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	if e.Pool, err = p.options(e.Logger); err != nil {
 		return e, nil, err
 	}
-	if e.Health, err = run.ParseHealthOver(p.routes.protocol, p.health, addr); err != nil {
+	if e.Health, err = run.ParseHealth(p.routes.protocol, p.health, addr); err != nil {
 		return e, nil, cli.Usage(fmt.Errorf("--health: %w", err))
 	}
 	if err := fleet.CheckAddr(addr); err != nil {
