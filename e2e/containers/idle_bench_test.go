@@ -35,11 +35,11 @@ const (
 // tag keeps it out of the test targets.
 func TestBenchIdleMachine(t *testing.T) {
 	harness.Alone(t)
-	commands := startIdleMachine(t)
+	processes := processesOf(t, startIdleMachine(t))
 	for sample := range idleSamples {
-		before, began := cpuTimes(t, commands), time.Now()
+		before, began := cpuTimes(t, processes), time.Now()
 		time.Sleep(idleSampleTime)
-		after, elapsed := cpuTimes(t, commands), time.Since(began)
+		after, elapsed := cpuTimes(t, processes), time.Since(began)
 		var parts []string
 		total := 0.0
 		for _, name := range slices.Sorted(maps.Keys(after)) {
@@ -49,6 +49,7 @@ func TestBenchIdleMachine(t *testing.T) {
 		}
 		t.Logf("sample %d: %.2f%% of a core (%s)", sample+1, total, strings.Join(parts, ", "))
 	}
+	logMemory(t, processes)
 }
 
 // startIdleMachine starts a machine that serves HTTPS for idleSites sites, and returns rollcall's commands by name. Each
@@ -124,15 +125,15 @@ func watchesAllSites(ctx context.Context, api *localfleet.API) error {
 	return err
 }
 
-// cpuTimes returns the CPU time of each command together with its descendants, except that Envoy has its own entry.
-func cpuTimes(t *testing.T, commands map[string]*localfleet.Process) map[string]time.Duration {
-	times := make(map[string]time.Duration)
+// processesOf returns the IDs of each command and its descendants, except that Envoy has its own entry.
+func processesOf(t *testing.T, commands map[string]*localfleet.Process) map[string][]int {
+	processes := make(map[string][]int)
 	var add func(name string, pid int)
 	add = func(name string, pid int) {
 		if string(harness.ReadFile(t, fmt.Sprintf("/proc/%d/comm", pid))) == "envoy\n" {
 			name = "Envoy"
 		}
-		times[name] += must.Get(scenarios.CPUTimeOfPID(pid))(t)
+		processes[name] = append(processes[name], pid)
 		for _, list := range must.Get(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)))(t) {
 			for child := range strings.FieldsSeq(string(harness.ReadFile(t, list))) {
 				add(name, must.Get(strconv.Atoi(child))(t))
@@ -142,8 +143,33 @@ func cpuTimes(t *testing.T, commands map[string]*localfleet.Process) map[string]
 	for name, command := range commands {
 		add(name, command.PID())
 	}
-	if times["Envoy"] == 0 {
+	if len(processes["Envoy"]) == 0 {
 		t.Fatal("Envoy is not among the measured processes")
 	}
+	return processes
+}
+
+func cpuTimes(t *testing.T, processes map[string][]int) map[string]time.Duration {
+	times := make(map[string]time.Duration)
+	for name, pids := range processes {
+		for _, pid := range pids {
+			times[name] += must.Get(scenarios.CPUTimeOfPID(pid))(t)
+		}
+	}
 	return times
+}
+
+// logMemory logs the resident memory, which counts the pages that processes share once for each of them.
+func logMemory(t *testing.T, processes map[string][]int) {
+	var parts []string
+	totalKB := 0
+	for _, name := range slices.Sorted(maps.Keys(processes)) {
+		kb := 0
+		for _, pid := range processes[name] {
+			kb += harness.ResidentKB(t, pid)
+		}
+		parts = append(parts, fmt.Sprintf("%s %d MB", name, kb/1000))
+		totalKB += kb
+	}
+	t.Logf("resident memory: %d MB (%s)", totalKB/1000, strings.Join(parts, ", "))
 }
