@@ -22,8 +22,7 @@ const referenceIntro = `# Command reference
 This page has the help text of every command, as ` + "`rollcall COMMAND --help`" + ` prints it, except that
 [flags that many commands share](#shared-flags) appear only once. Every command takes the [global flags](#global-flags).
 The completion for each shell gets only one line.
-[Command-line conventions](command-line-conventions.md) explains exit codes, environment variables, and the formats
-of values and files.
+[Scripting](../scripting.md) explains exit codes, environment variables, and the formats of values and files.
 
 `
 
