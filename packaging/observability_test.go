@@ -29,7 +29,7 @@ func read(t *testing.T, path string) []byte {
 	return b
 }
 
-// A test in internal/repocheck ensures that the tables of the reference page have exactly the metrics of the code.
+// The reference page is generated from the code, so its tables have exactly the metrics that exist.
 func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
 	name := regexp.MustCompile(`\brollcall_[a-z0-9_]+`)
 	var known []string
@@ -52,7 +52,7 @@ func TestRulesAndDashboardNameMetricsThatExist(t *testing.T) {
 	}
 }
 
-func TestEachAlertIsProvokedAndExplained(t *testing.T) {
+func TestEachAlertIsProvoked(t *testing.T) {
 	var rules struct {
 		Groups []struct {
 			Rules []struct{ Alert, Expr string }
@@ -61,15 +61,12 @@ func TestEachAlertIsProvokedAndExplained(t *testing.T) {
 	if err := yaml.Unmarshal(read(t, "prometheus/rules.yaml"), &rules); err != nil {
 		t.Fatal(err)
 	}
-	provoked, explained := read(t, "prometheus/rules_test.yaml"), read(t, "../docs/alerts.md")
+	provoked := read(t, "prometheus/rules_test.yaml")
 	for _, rule := range rules.Groups[0].Rules {
 		// These rules differ only in their kind, so the test of RollcallRequestsFail covers them all.
 		isPlain := strings.HasPrefix(rule.Expr, "max by (job, service, subject) (rollcall_problems{")
 		if !isPlain && !bytes.Contains(provoked, []byte("alertname: "+rule.Alert+"\n        exp_alerts:\n          - exp_labels:")) {
 			t.Errorf("no test provokes %s", rule.Alert)
-		}
-		if !bytes.Contains(explained, []byte("\n## "+rule.Alert+"\n")) {
-			t.Errorf("docs/alerts.md does not explain %s", rule.Alert)
 		}
 	}
 	cmd := exec.Command(promtool(t), "test", "rules", "rules_test.yaml")

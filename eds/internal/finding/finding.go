@@ -1,5 +1,6 @@
 // Package finding is the catalogue of everything that `rollcall status` can report. The order of problems, the way in
-// which the findings of several EDS servers are merged, the alerts and the API's enum all derive from its one table.
+// which the findings of several EDS servers are merged, the alerts, their page in the manual and the API's enum all derive
+// from its one table.
 //
 // The package imports no other part of the server, so every part can use it. The checks are in package status.
 package finding
@@ -29,6 +30,11 @@ type Row struct {
 	IsSymptom bool
 	// Whether the finding asks an operator to confirm what rollcall cannot know, so that its dismissal is the next step.
 	EndsByDismissal bool
+
+	// The rest is the alert's section in docs/alerts.md, in Markdown. A link begins at the root of the repository.
+	Meaning  string   // What has happened, and what that does to callers.
+	Remedies []string // What an operator can do.
+	Commands []string // The shell commands that the last remedy introduces. A test in e2e/manual runs them.
 }
 
 // MaxNotifiedBytes is how much of a finding's text a notification includes. An Envoy's NACK message can have thousands.

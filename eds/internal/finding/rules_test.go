@@ -131,23 +131,36 @@ const ruleFormat = `      - alert: %s
           runbook: docs/alerts.md#%s
 `
 
+const rulesHeader = `# Prometheus alert rules for a rollcall fleet. docs/alerts.md says what each alert means and what to do.
+# Generated. Do not edit in the repository: run go test ./eds/internal/finding -update
+groups:
+  - name: rollcall
+    interval: 10s
+    rules:
+`
+
+const statusRulesComment = `
+      # Each rule below is one kind of problem in rollcall status. The longer ones take their labels from an older
+      # metric, and rely on that metric for EDS servers that do not export rollcall_problems.
+`
+
 func TestPrometheusRulesAreGeneratedFromTheCatalogue(t *testing.T) {
-	const path = "../../../packaging/prometheus/rules.yaml"
-	const marker = "Do not edit below this line.\n"
-	handwritten, _, found := strings.Cut(readFile(t, path), marker)
-	if !found {
-		t.Fatalf("%s lacks the line %q", path, marker)
+	var rules strings.Builder
+	rules.WriteString(rulesHeader)
+	for _, a := range prometheusAlerts {
+		rules.WriteString(formatRule(a.row.Alert, a.rule))
 	}
-	var generated strings.Builder
+	rules.WriteString(statusRulesComment)
 	for row := range finding.All() {
-		alert := row.Alert
-		if alert.Name == "" {
-			continue
+		if row.Alert.Name != "" {
+			rules.WriteString(formatRule(row.Alert, ruleFor(row.Kind)))
 		}
-		r := ruleFor(row.Kind)
-		pendingFor := strings.Replace(alert.PendingFor.String(), "m0s", "m", 1)
-		fmt.Fprintf(&generated, ruleFormat, alert.Name, strings.Join(r.expr, "\n          "), pendingFor,
-			alert.Severity, r.summary, strings.ToLower(alert.Name))
 	}
-	golden.Check(t, path, handwritten+marker+generated.String())
+	golden.Check(t, "../../../packaging/prometheus/rules.yaml", rules.String())
+}
+
+func formatRule(alert finding.Alert, r rule) string {
+	pendingFor := strings.Replace(alert.PendingFor.String(), "m0s", "m", 1)
+	return fmt.Sprintf(ruleFormat, alert.Name, strings.Join(r.expr, "\n          "), pendingFor,
+		alert.Severity, r.summary, strings.ToLower(alert.Name))
 }
