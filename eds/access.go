@@ -49,7 +49,7 @@ func (m Mistake) Unwrap() error { return m.error }
 func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (ac accessControl, err error) {
 	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
 	ac.refused = metric.NewCounts("rollcall_refused_total",
-		"Rejected requests, streams and subscriptions, by reason.", "reason",
+		"Requests, streams and subscriptions that a limit or an access check rejected, by reason.", "reason",
 		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals,
 			middleware.Refusals, []string{httplog.RefusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error

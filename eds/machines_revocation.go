@@ -42,7 +42,7 @@ func newRevocation(base *baseParts, cluster *clusterParts, stores *storeParts) *
 func (r *revocationParts) components() []component {
 	components := []component{{metrics: []prometheus.Collector{
 		metric.Gauge("rollcall_machine_certificates_expiring",
-			"Machines in use whose certificate expires within 14 days or has expired.",
+			"Joined machines that are in use although their certificate expires within 14 days or has expired.",
 			func() int { return len(r.expiringMachines(time.Now())) }),
 	}}}
 	if r.rotator == nil {

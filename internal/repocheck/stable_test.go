@@ -11,31 +11,17 @@ import (
 	"testing"
 )
 
-// The page says of each metric what it is and what it means.
+// The page is generated from a server with default options, so it could miss a metric of an optional component.
 func TestPageHasEachMetric(t *testing.T) {
 	t.Chdir(repositoryRoot)
 	page, err := os.ReadFile("docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := make(map[string]string)
-	for line := range strings.Lines(string(page)) {
-		cells := strings.Split(line, " | ")
-		if len(cells) != 3 {
-			continue
+	for _, name := range inSources(t, regexp.MustCompile(`"(rollcall_[a-z0-9_]*[a-z])"`)) {
+		if !regexp.MustCompile("(?m)^\\| `" + name + "[`{]").Match(page) {
+			t.Errorf("docs/reference/metrics.md lacks %s: add its collector in eds/metrics_page_test.go", name)
 		}
-		for _, found := range regexp.MustCompile("`(rollcall_[a-z0-9_]+)").FindAllStringSubmatch(cells[0], -1) {
-			kinds[found[1]] = cells[1]
-		}
-	}
-	names := inSources(t, regexp.MustCompile(`"(rollcall_[a-z0-9_]*[a-z])"`))
-	for _, name := range names {
-		if kind := kinds[name]; kind == "" || (kind == "counter") != strings.HasSuffix(name, "_total") {
-			t.Errorf("docs/reference/metrics.md calls %s a %q", name, kind)
-		}
-	}
-	if len(kinds) != len(names) {
-		t.Errorf("docs/reference/metrics.md has %d metrics, and there are %d", len(kinds), len(names))
 	}
 }
 

@@ -9,22 +9,23 @@ import (
 
 var (
 	descSettled = prometheus.NewDesc("rollcall_settled",
-		"1 once gossip has settled and endpoints are served.", nil, nil)
+		"1 once this server has learned enough about the fleet since its start to answer xDS clients.", nil, nil)
 	descMembers     = prometheus.NewDesc("rollcall_members", "Members of the gossip pool.", []string{"role", "liveness"}, nil)
-	descQuarantined = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was rejected.", nil, nil)
-	descEndpoints   = prometheus.NewDesc("rollcall_endpoints",
-		"Known endpoints of a service, by whether they are served.", []string{"service", "served"}, nil)
+	descQuarantined = prometheus.NewDesc("rollcall_members_quarantined",
+		"Members whose metadata is invalid.", nil, nil)
+	descEndpoints = prometheus.NewDesc("rollcall_endpoints",
+		"Endpoints of a service, by whether they are in service.", []string{"service", "served"}, nil)
 	descHeld = prometheus.NewDesc("rollcall_guard_held",
 		"Endpoints of a service that the guard keeps in service although they are unreachable.", []string{"service"}, nil)
 	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted",
-		"Endpoints of a service that are kept in service because their process is alive, although connections fail.",
+		"The endpoints in rollcall_guard_held whose process still answers, although connections to them fail.",
 		[]string{"service"}, nil)
 	descIsolated = prometheus.NewDesc("rollcall_isolated",
-		"1 while this server reaches no endpoint at all.", nil, nil)
+		"1 while this server cannot reach any endpoint.", nil, nil)
 	descManualLists = prometheus.NewDesc("rollcall_overrides",
-		"Services with a manual list of endpoints.", []string{"mode"}, nil)
+		"Services that have a manual list of endpoints, by mode: pin or merge.", []string{"mode"}, nil)
 	descConflicts = prometheus.NewDesc("rollcall_route_conflicts",
-		"Rejected route claims.", nil, nil)
+		"Routes that a service claims but is not granted.", nil, nil)
 )
 
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.

@@ -14,8 +14,8 @@ func (s *Store) Metrics() []prometheus.Collector {
 			return len(list)
 		}),
 		metric.Gauge("rollcall_overrides_without_end_seconds",
-			"Age of the oldest override without an expiry; merged lists, settings, "+
-				"routes and overrides declared in a file are excluded.", func() int {
+			"Age of the oldest override that has no expiry. Merged lists, settings, routes and overrides from a "+
+				"file are not counted.", func() int {
 				return int(s.OldestPermanentAge().Seconds())
 			}),
 		metric.Counter("rollcall_overrides_overtaken_total",

@@ -10,7 +10,8 @@ import (
 
 var (
 	descServers = prometheus.NewDesc("rollcall_eds_servers",
-		"Other EDS servers, by state: agrees, disagrees (its Envoys receive different endpoints), silent.",
+		"Other EDS servers, by state: agrees, disagrees (it sends its clients different endpoints) or silent "+
+			"(unreachable).",
 		[]string{"state"}, nil)
 	descClock = prometheus.NewDesc("rollcall_clock_offset_seconds",
 		"The largest clock offset between this EDS server and any other.", nil, nil)

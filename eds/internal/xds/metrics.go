@@ -9,21 +9,22 @@ import (
 )
 
 var (
-	descClients = prometheus.NewDesc("rollcall_xds_clients", "Connected xDS clients.", []string{"transport"}, nil)
+	descClients = prometheus.NewDesc("rollcall_xds_clients",
+		"Connected xDS clients, which are Envoys and proxyless gRPC applications.", []string{"transport"}, nil)
 	descExpired = prometheus.NewDesc("rollcall_xds_clients_certificate_expired",
 		"xDS clients whose certificate has expired since they connected.", nil, nil)
 	descNACKs = prometheus.NewDesc("rollcall_xds_clients_nacking",
 		"xDS clients that rejected (NACKed) their last update.", nil, nil)
 	descPushes = prometheus.NewDesc("rollcall_xds_pushes_total",
-		"Responses with assignments that were sent to xDS clients.", nil, nil)
+		"Responses sent to xDS clients.", nil, nil)
 	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total",
-		"Total size in bytes of the responses sent to xDS clients.", nil, nil)
+		"Bytes in the responses sent to xDS clients.", nil, nil)
 	descBehind = prometheus.NewDesc("rollcall_xds_clients_behind",
 		"xDS clients that have not acknowledged an update of a service.", []string{"service"}, nil)
 	descAsking = prometheus.NewDesc("rollcall_xds_clients_asking",
 		"xDS clients that subscribe to the endpoints of a service.", []string{"service"}, nil)
 	descAskedOnly = prometheus.NewDesc("rollcall_services_asked_only",
-		"Services that xDS clients subscribe to and that have neither members nor overrides.", nil, nil)
+		"Services that xDS clients subscribe to but that do not exist.", nil, nil)
 	descRequests = prometheus.NewDesc("rollcall_requests_total",
 		"Completed requests to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
 	descFailed = prometheus.NewDesc("rollcall_requests_failed_total",

@@ -6,7 +6,8 @@ import "github.com/rollcall-fleet/rollcall/internal/util/metric"
 // NewReceipts. Its buckets range from a single Envoy on the local network to a delay that needs attention.
 func NewAckLatencyMetric() metric.Durations {
 	return metric.NewDurations("rollcall_change_acknowledged_seconds",
-		"Time from a member's change until every xDS client of its service has acknowledged it, by kind: "+
-			"serve, change, drain, lose.",
+		"Time from a member's change until all of this server's xDS clients have acknowledged it, by kind: "+
+			"serve (an endpoint went into service), change (it was updated), drain (it began to drain) or lose "+
+			"(it was removed for another reason).",
 		[]float64{.002, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}, "kind")
 }

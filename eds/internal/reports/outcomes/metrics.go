@@ -12,13 +12,14 @@ var (
 	descResponses = prometheus.NewDesc("rollcall_caller_responses_total",
 		"Responses that callers got. Every EDS server counts the whole fleet.", []string{"service"}, nil)
 	descServerErrors = prometheus.NewDesc("rollcall_caller_server_errors_total",
-		"5xx responses that callers got after retries. Every EDS server counts the whole fleet.", []string{"service"}, nil)
+		"Requests that got a 5xx response after all retries. Every EDS server counts the whole fleet.", []string{"service"}, nil)
 	descUnanswered = prometheus.NewDesc("rollcall_caller_unanswered_requests",
 		"Requests of the last minute that still wait for a response, or whose caller gave up.", []string{"service"}, nil)
 	descMedian = prometheus.NewDesc("rollcall_caller_latency_median_seconds",
-		"Estimated median latency of the last minute's responses.", []string{"service"}, nil)
+		"Estimated median latency in the last minute. Absent if no endpoint completed a response.", []string{"service"}, nil)
 	descP95 = prometheus.NewDesc("rollcall_caller_latency_p95_seconds",
-		"Estimated 95th percentile of the latency of the last minute's responses.", []string{"service"}, nil)
+		"Estimated 95th percentile of the latency in the last minute. Absent if no endpoint completed a "+
+			"response.", []string{"service"}, nil)
 )
 
 // Metrics returns a collector for the figures of each service that has had callers.

@@ -32,7 +32,8 @@ type series struct{ service, subject string }
 // Gauge returns the metric from which the Prometheus rules raise their alerts.
 func (c *Cache) Gauge() prometheus.Collector {
 	desc := prometheus.NewDesc("rollcall_problems",
-		"The problems of the whole fleet, as in rollcall status. The kind none is always 0.",
+		"1 for each problem of the whole fleet in rollcall status. The kind none is always 0. Beyond 100 "+
+			"problems of one kind, a series with service=\"(others)\" counts the rest.",
 		[]string{"kind", "service", "subject"}, nil)
 	var lastScrape atomic.Pointer[time.Time]
 	lastScrape.Store(new(time.Now()))
