@@ -20,10 +20,10 @@ func startLoggingEnvoy(t *testing.T, settings string) (*lan.Machines, *localflee
 	prereq.Program(t, "curl", "curl")
 	m := lan.New(t, exampleHost)
 	m.StartOn(exampleHost, "rollcall eds")
-	m.StartOn(exampleHost, "rollcall upstream -p 8081")
+	m.StartOn(exampleHost, "rollcall upstream -p 8081 --route shop.example.org")
 	m.WriteFile("envoy.yaml", "access-log-format: json\n"+settings+"\n")
 	envoy := m.StartOn(exampleHost, "rollcall envoy run --dynamic --config envoy.yaml")
-	m.AwaitEnvoyResponse(envoy, exampleHost)
+	m.AwaitOutput(exampleHost, "curl -s -o /dev/null -w '%{http_code}' -H 'host: shop.example.org' 127.0.0.1:10000", "200")
 	return m, envoy
 }
 
@@ -34,7 +34,7 @@ func TestEnvoyPageGetsTheVisitorsAddressOnlyFromTheCDN(t *testing.T) {
 	for source, want := range map[string]string{cdn: visitor, other: other} {
 		path := "/from-" + source
 		m.Script(exampleHost, "ip address add "+source+"/32 dev lo\n"+
-			"curl -sS --interface "+source+" -H 'host: myservice' -H 'x-forwarded-for: "+visitor+"' 127.0.0.1:10000"+path)
+			"curl -sS --interface "+source+" -H 'host: shop.example.org' -H 'x-forwarded-for: "+visitor+"' 127.0.0.1:10000"+path)
 		harness.AwaitLog(t, envoy, path)
 		line := regexp.MustCompile(`\{.*` + path + `.*`).FindString(envoy.Log())
 		var entry map[string]any
@@ -50,8 +50,8 @@ func TestReleaseGoAccessReadsTheAccessLog(t *testing.T) {
 	prereq.Program(t, "jq", "jq")
 	prereq.Program(t, "goaccess", "goaccess")
 	m, envoy := startLoggingEnvoy(t, "")
-	m.Script(exampleHost, `curl -sS -H 'host: myservice' -A rollcall-site-check 127.0.0.1:10000/site-check-path
-curl -sS -H 'host: myservice' 127.0.0.1:10000/visited-path`)
+	m.Script(exampleHost, `curl -sS -H 'host: shop.example.org' -A rollcall-site-check 127.0.0.1:10000/site-check-path
+curl -sS -H 'host: shop.example.org' 127.0.0.1:10000/visited-path`)
 	harness.AwaitLog(t, envoy, "/site-check-path")
 	harness.AwaitLog(t, envoy, "/visited-path")
 
