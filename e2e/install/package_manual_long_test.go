@@ -18,7 +18,7 @@ var (
 	// relativeLink is a Markdown link to another file.
 	relativeLink = regexp.MustCompile(`\]\(([^):#]+)(?:#[^):]*)?\)`)
 	// sourceCode is a path that only a checkout has.
-	sourceCode = regexp.MustCompile(`^(e2e|internal|compat|scripts|tools)(/|$)|\.(go|js)$`)
+	sourceCode = regexp.MustCompile(`^(design|e2e|internal|compat|scripts|tools)(/|$)|\.(go|js)$`)
 )
 
 func TestReleasePackageContainsTheManual(t *testing.T) {

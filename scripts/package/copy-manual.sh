@@ -5,7 +5,7 @@ set -euo pipefail
 out=$1
 
 paths=(docs examples envoy/*.yaml README.md CHANGELOG.md)
-# The manual links to these files too. Its links to source code and tests work only in a checkout.
+# The manual links to these files too. Its links to source code, tests and design/ work only in a checkout.
 paths+=(CONTRIBUTING.md SECURITY.md eds/internal/api/openapi.yaml)
 paths+=(packaging/grafana/rollcall.json packaging/prometheus/rules.yaml packaging/systemd/strict.conf)
 
