@@ -1,6 +1,7 @@
 package install
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/e2e/harness"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/docs"
 	"github.com/rollcall-fleet/rollcall/e2e/harness/must"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // The test loses the only machine of a fleet, and follows "Restore onto a new machine" on one with another address.
@@ -36,6 +38,11 @@ func TestReleaseBothArchivesRestoreASiteOntoANewMachine(t *testing.T) {
 	replacement.sh("systemctl enable --now rollcall-agent rollcall-envoy")
 	start := time.Now()
 	replacement.sh(strings.ReplaceAll(production("docker run"), lost.host, replacement.host))
+	// The server answers no Envoy for two minutes, in which it waits for the agent of the lost machine.
+	caller := replacement.caller()
+	must.NoError(t, localfleet.Eventually(harness.ContextFor(t, 2*time.Minute+3*harness.Timeout), func(ctx context.Context) error {
+		return caller.Get(ctx).Failure()
+	}))
 	t.Log("the site was back after", replacement.awaitSite(1, start))
 	if orders := strings.Count(f.CA.Log(), "Added order"); orders != 1 {
 		t.Errorf("the CA has received %d orders, want only the one from before the backup", orders)
