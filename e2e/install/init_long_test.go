@@ -311,7 +311,7 @@ func TestLongFromAnEmptyMachineToProduction(t *testing.T) {
 		t.Errorf("release %q answers after the update, want 2", release)
 	}
 	first.follow(page("rollcall backup"))
-	first.mentions(page("tar")+"; tar -tf config.tar.gz", "eds.yaml", "route-policy.yaml")
+	first.mentions(page("(umask 077; tar")+"; tar -tf config.tar.gz", "eds.yaml", "route-policy.yaml")
 
 	// A further domain needs no restart, and survives an edit of the server's file.
 	first.sh("echo 'near: zone' >>/etc/rollcall/eds.yaml")

@@ -25,6 +25,9 @@ func TestReleaseBothArchivesRestoreASiteOntoANewMachine(t *testing.T) {
 
 	lost.sh(strings.Join(docs.Commands(t, docs.BackupPage+"#Make a backup"), "\n"))
 	for _, archive := range []string{"fleet.tar.gz", "config.tar.gz"} {
+		if mode := lost.sh("stat -c %a " + archive); mode != "600" {
+			t.Errorf("%s has the mode %s, want 600", archive, mode)
+		}
 		encoded := lost.sh("base64 " + archive)
 		must.Get(replacement.RunWithInput(harness.Context(t), []byte(encoded), "sh", "-c", "base64 -d >/root/"+archive))(t)
 	}

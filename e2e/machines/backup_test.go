@@ -33,15 +33,15 @@ func TestBackupPageCommandsAreCovered(t *testing.T) {
 	docs.AssertCovered(t, docs.BackupPage, docs.Commands(t, docs.BackupPage), map[string]string{
 		"rollcall backup --data-dir /var/lib/rollcall fleet.tar.gz":  same,
 		"rollcall restore --data-dir /var/lib/rollcall fleet.tar.gz": same,
-		"rollcall status":                                             same,
-		"rollcall machines revoke web-2":                              same,
-		"rollcall dismiss restored":                                   same,
-		"rollcall join 10.0.0.6":                                      other,
-		"tar -czf config.tar.gz -C /etc/rollcall --exclude machine .": packaged,
-		"tar -xzf config.tar.gz -C /etc/rollcall":                     packaged,
-		"systemctl stop rollcall-eds":                                 "TestPackagedUsersCannotObtainTheCAKey",
-		"systemctl enable --now rollcall-eds":                         "TestReleaseIsReproducibleAndCanBeInstalled",
-		"systemctl start rollcall-eds":                                "TestPackagedUsersCannotObtainTheCAKey",
+		"rollcall status":                same,
+		"rollcall machines revoke web-2": same,
+		"rollcall dismiss restored":      same,
+		"rollcall join 10.0.0.6":         other,
+		"(umask 077; tar -czf config.tar.gz -C /etc/rollcall --exclude machine .)": packaged,
+		"tar -xzf config.tar.gz -C /etc/rollcall":                                  packaged,
+		"systemctl stop rollcall-eds":                                              "TestPackagedUsersCannotObtainTheCAKey",
+		"systemctl enable --now rollcall-eds":                                      "TestReleaseIsReproducibleAndCanBeInstalled",
+		"systemctl start rollcall-eds":                                             "TestPackagedUsersCannotObtainTheCAKey",
 	})
 }
 
