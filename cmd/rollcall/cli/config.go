@@ -86,6 +86,10 @@ func yamlFlagValues(n *yaml.Node) ([]string, error) {
 
 // setFlagFromConfig sets a flag of c to values, unless the flag has already been set.
 func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
+	// Stored files of rollcall run may have this key, which was also a flag up to 0.10.0.
+	if name == "stop-timeout" && c.Flags().Lookup("shutdown-timeout") != nil {
+		name = "shutdown-timeout"
+	}
 	f := c.Flags().Lookup(name)
 	if name == configFlag || name == "help" || name == "version" {
 		return fmt.Errorf("%s can only be given on the command line", name)

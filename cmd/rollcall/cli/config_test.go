@@ -17,6 +17,7 @@ import (
 type configuredFlags struct {
 	near     string
 	interval time.Duration
+	shutdown time.Duration
 	guard    float64
 	seeds    []string
 	tags     map[string]string
@@ -34,6 +35,7 @@ func configure(t *testing.T, text string, args ...string) (got configuredFlags, 
 	fs := c.Flags()
 	ChoiceVar(fs, &got.near, "near", "zone", "", "zone", "off")
 	fs.DurationVar(&got.interval, "interval", time.Second, "")
+	ShutdownTimeoutVar(fs, &got.shutdown, 10*time.Second, "")
 	fs.Float64Var(&got.guard, "guard", 0.5, "")
 	fs.StringSliceVar(&got.seeds, "join", []string{"seed"}, "")
 	fs.StringToStringVar(&got.tags, "tag", nil, "")
@@ -64,6 +66,12 @@ check: true
 	}
 	if got.tags["version"] != "1.10" || got.tags["stage"] != "on" || len(got.networks) != 2 {
 		t.Errorf("tags %v, networks %v", got.tags, got.networks)
+	}
+}
+
+func TestStoredFileWithTheKeyStopTimeoutStillOpens(t *testing.T) {
+	if got, _, err := configure(t, "stop-timeout: 3s\n"); err != nil || got.shutdown != 3*time.Second {
+		t.Errorf("--shutdown-timeout is %s with the error %v, want 3s", got.shutdown, err)
 	}
 }
 
