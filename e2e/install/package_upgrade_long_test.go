@@ -19,9 +19,9 @@ func TestLongPackageUpgradeKeepsEditedFilesAndAsksNothing(t *testing.T) {
 	m, sh := bootEmptyMachine(t)
 	copyPackages(t, m, "/root")
 	copyToMachine(t, m, "/root/old", oldDeb)
-	sh("dpkg -i old/*.deb; for file in /etc/rollcall/*.yaml; do echo '# Edited.' >>$file; done")
+	sh("dpkg -i old/*.deb; for file in /etc/rollcall/*.yaml /etc/rollcall/calls/*.yaml; do echo '# Edited.' >>$file; done")
 	sh("systemctl start rollcall-eds")
-	const state = "sha256sum /etc/rollcall/*.yaml*; systemctl show -p MainPID rollcall-eds; ls /etc/sysctl.d"
+	const state = "sha256sum /etc/rollcall/*.yaml* /etc/rollcall/calls/*; systemctl show -p MainPID rollcall-eds; ls /etc/sysctl.d"
 	before := sh(state)
 	sh("dpkg -L rollcall | grep -v '^/usr/share/man/' >old/paths")
 

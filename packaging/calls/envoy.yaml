@@ -2,5 +2,5 @@
 # The unit sets dynamic, listen, admin and node-id, so you cannot change those here.
 # To apply a change, run: systemctl reload rollcall-calls
 
-# A service with the protocol tcp or tcp-pool needs no entry here. Any other can get a port of its own on 169.254.80.81.
+# Give each database a port of its own on 169.254.80.81, which other machines cannot reach.
 #tcp: [169.254.80.81:6379=cache]
