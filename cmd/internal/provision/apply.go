@@ -61,10 +61,16 @@ func apply(ctx context.Context, p plan, dir joinclient.Dir, out io.Writer) error
 	return nil
 }
 
-// bringUp enables and starts a unit as the step says, and waits until it works.
+// bringUp enables and starts a unit as the step says, and waits until it works. It enables the unit first, so that
+// whatever an interrupted run has started returns after a reboot.
 func bringUp(ctx context.Context, p plan, s step, dir joinclient.Dir) error {
 	ctx, cancel := context.WithTimeout(ctx, unitTimeout)
 	defer cancel()
+	if s.needsEnable {
+		if err := systemd.Enable(ctx, s.unit); err != nil {
+			return err
+		}
+	}
 	switch s.verb {
 	case reloadUnit:
 		if err := systemd.Reload(ctx, s.unit); err != nil {
@@ -72,11 +78,6 @@ func bringUp(ctx context.Context, p plan, s step, dir joinclient.Dir) error {
 		}
 	case start, restart: // Unlike a start, a restart does not wait for the delay after an earlier failure.
 		if err := systemd.Restart(ctx, s.unit); err != nil {
-			return err
-		}
-	}
-	if s.needsEnable {
-		if err := systemd.Enable(ctx, s.unit); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,7 @@ func joinMachine(c *cobra.Command, o joinclient.Options) error {
 	}
 	printJoinReport(out, r, o)
 	if dir.IsSystem() {
-		if err := systemd.Enable(c.Context(), renewTimer); err != nil {
+		if err := systemd.EnableNow(c.Context(), renewTimer); err != nil {
 			fmt.Fprintf(c.ErrOrStderr(),
 				"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
 					"command always runs here as root\n", renewTimer, err)
