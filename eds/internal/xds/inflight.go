@@ -60,7 +60,8 @@ func (s *Server) awaitsMissingReports(e loadstats.DrainingEndpoint, subscribers 
 	}
 	peers := s.opts.CountReportPeers()
 	arrivalTime := reportSearchTime
-	if peers == 0 { // No other server can redirect the reports, so the Envoy's next attempt delivers them.
+	// Each attempt at another server delays the reports, even if that server is down or still starting.
+	if peers == 0 && !s.opts.HasOtherServers() {
 		arrivalTime = draintime.ReportReconnectDelay + 3*loadstats.Interval
 	}
 	var anyMissing, anyOnTheirWay bool

@@ -206,6 +206,20 @@ func TestOnlyServerStopsWaitingForReportsWithinTheDefaultTimeout(t *testing.T) {
 	}
 }
 
+func TestDrainWaitsForReportsThatTryAServerWhichIsDown(t *testing.T) {
+	s := startWithSubscriber(t, Options{HasOtherServers: func() bool { return true }}, envoyProcess(t, "1"))
+	now := time.Now()
+	e := loadstats.DrainingEndpoint{
+		Service: "web", Addr: netip.MustParseAddrPort(hostA), QuietSince: now, RequestedAt: now, ReportWait: time.Hour,
+	}
+	if s.Idle(e, now.Add(10*time.Second)) {
+		t.Error("the drain goes on before the Envoy's second attempt can have delivered a report")
+	}
+	if !s.Idle(e, now.Add(reportSearchTime)) {
+		t.Error("the drain still waits for an Envoy that sends no reports")
+	}
+}
+
 func TestDrainGoesOnOnceTheReportsHaveArrived(t *testing.T) {
 	s := startWithSubscriber(t, Options{}, envoyProcess(t, "1"))
 	now := time.Now()
