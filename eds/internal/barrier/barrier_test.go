@@ -255,3 +255,20 @@ func TestServerThatStartsWithoutDataInARunningFleetWaitsForEnvoysToReconnect(t *
 		})
 	}
 }
+
+// Only the absent servers knew their Envoys, which try each of them before they come here.
+func TestServerThatStartsWithoutTheOthersWaitsForTheirEnvoys(t *testing.T) {
+	for absent, want := range map[int]time.Duration{0: 0, 1: 6 * time.Second, 2: 8 * time.Second, 50: 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var servers roster.List
+			for range absent {
+				servers = append(servers, roster.Server{Member: &fleet.Member{ID: uuid.New()}, State: roster.Lost, Absent: true})
+			}
+			b := barrier.Barrier{Roster: func() roster.List { return servers }, Started: time.Now()}
+			result := b.Wait(t.Context(), new(situation).query(barrier.WaitForFailover), time.Minute)
+			if took := time.Since(b.Started).Truncate(time.Second); result.Outcome != barrier.Confirmed || took != want {
+				t.Errorf("with %d absent servers, the result is %+v after %v, want a confirmation after %v", absent, result, took, want)
+			}
+		})
+	}
+}
