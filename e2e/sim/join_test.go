@@ -78,7 +78,7 @@ func (w *world) revoke(m *machine) {
 	const limit = 5 * time.Minute // Every fault of a round ends well before this.
 	for began := time.Now(); !w.hasStopped; {
 		name := w.settings(m).Get("name")
-		_, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + name})
+		err := w.deleteMachine(name)
 		if status, _ := errors.AsType[statusError](err); status.code == http.StatusConflict {
 			err = w.revokeEachKey(name)
 		}
@@ -94,6 +94,20 @@ func (w *world) revoke(m *machine) {
 	}
 }
 
+// deleteMachine revokes a machine by its name or key. A server that may have lost revocations accepts no change from the
+// operator's machine, and its error says to repeat them on its own machine.
+func (w *world) deleteMachine(id string) error {
+	r := request{method: http.MethodDelete, path: "/machines/" + id}
+	s, err := w.operate(r)
+	if status, _ := errors.AsType[statusError](err); status.code != http.StatusServiceUnavailable || !w.hasEverLostAll {
+		return err
+	}
+	command := w.newProcess(s.machine, "rollcall")
+	defer command.kill()
+	r.server = s
+	return w.call(command, r)
+}
+
 // revokeEachKey revokes every machine with this name. There are several if a restore has brought back a key that the
 // machine had before it was revoked and joined again.
 func (w *world) revokeEachKey(name string) error {
@@ -105,7 +119,7 @@ func (w *world) revokeEachKey(name string) error {
 		if m.Name != name || m.Revoked != nil {
 			continue
 		}
-		if _, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + m.Key}); err != nil {
+		if err := w.deleteMachine(m.Key); err != nil {
 			return err
 		}
 	}
