@@ -265,9 +265,15 @@ func TestServerThatStartsWithoutTheOthersWaitsForTheirEnvoys(t *testing.T) {
 				servers = append(servers, roster.Server{Member: &fleet.Member{ID: uuid.New()}, State: roster.Lost, Absent: true})
 			}
 			b := barrier.Barrier{Roster: func() roster.List { return servers }, Started: time.Now()}
+			if got := b.AwaitsUnknownClients(); got != (absent > 0) {
+				t.Errorf("with %d absent servers, a new server awaits unknown clients: %t", absent, got)
+			}
 			result := b.Wait(t.Context(), new(situation).query(barrier.WaitForFailover), time.Minute)
 			if took := time.Since(b.Started).Truncate(time.Second); result.Outcome != barrier.Confirmed || took != want {
 				t.Errorf("with %d absent servers, the result is %+v after %v, want a confirmation after %v", absent, result, took, want)
+			}
+			if b.AwaitsUnknownClients() {
+				t.Errorf("with %d absent servers, the server still awaits unknown clients after %v", absent, want)
 			}
 		})
 	}

@@ -300,7 +300,7 @@ func (a *agent) unknownInstanceWarning(service string, addr netip.AddrPort) stri
 	switch {
 	case a.Store.IsActive(service, addr):
 		return fmt.Sprintf("another registration keeps %s in service, so clients may still send requests to it", addr)
-	case snap == nil || !snap.Knowledge.MayDenyExistence() || a.Barrier.HasJustStartedEmpty():
+	case snap == nil || !snap.Knowledge.MayDenyExistence() || a.Barrier.AwaitsUnknownClients():
 		return fmt.Sprintf("the EDS server has just started and does not know %s, so clients may still send requests to it", addr)
 	case !a.LocalAcks(service).StatusAt(addr).Acked():
 		// A server without data or seeds settles at once, while its clients keep the endpoints that they connected with.
