@@ -42,8 +42,11 @@ func (s *statusBuilder) checkCallAddresses(in Input) {
 	}
 }
 
-// lacksTCPCalls reports whether e is an Envoy for calls that was started by 0.10.0, which has no access lists either.
-func lacksTCPCalls(e ledger.Envoy) bool { return e.Node == calls.NodeID && e.LacksAccessLists }
+// lacksTCPCalls reports whether e is an Envoy for calls that was started by 0.10.0. Only that release checks logins but no
+// access lists. An Envoy that checks neither is older than 1.40, which does not keep it from calling TCP services.
+func lacksTCPCalls(e ledger.Envoy) bool {
+	return e.Node == calls.NodeID && e.LacksAccessLists && !e.LacksLogins
+}
 
 // addTCPCallers counts the Envoys for calls as asking for each TCP service by name, as with a tcp entry. Envoy reports no
 // failed connections, so nothing else would show that a database which has shut down is missed.
