@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -36,6 +38,16 @@ func TestAdviceAfterAFailedStartFitsTheLastResult(t *testing.T) {
 		err := withStartAdvice(tt.result, tt.hasEverPassed)
 		if got := strings.Join(flags.FindAllString(err.Error(), -1), ", "); got != tt.want || !errors.Is(err, tt.result) {
 			t.Errorf("%#v gives %q, want the flags %q", tt.result, err, tt.want)
+		}
+	}
+}
+
+func TestSupportForSocketActivationIsDoubtedOnlyIfTheCheckGetsNoResponse(t *testing.T) {
+	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
+	t.Setenv("LISTEN_FDS", "1")
+	for result, want := range map[error]bool{errCheckTimeout: true, statusError{code: 500}: false} {
+		if err := withStartAdvice(result, false); strings.Contains(err.Error(), "supports socket activation") != want {
+			t.Errorf("got %q, want socket activation doubted: %t", err, want)
 		}
 	}
 }

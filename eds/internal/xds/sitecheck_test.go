@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -48,4 +50,27 @@ func TestSiteMarkIsWithheldOnlyWhileTheRoutesOfAPublicEnvoyAre(t *testing.T) {
 			t.Error("the mark is still withheld after the wait")
 		}
 	})
+}
+
+func TestSitesAreNotCheckedForAnEnvoyThatGetsPlainHTTPListenersFromTheServer(t *testing.T) {
+	for name, tt := range map[string]struct {
+		settings map[string]any
+		want     bool
+	}{
+		"its own listeners":      {map[string]any{"public": true}, true},
+		"the server's listeners": {map[string]any{"public": true, "listen": []any{"127.0.0.1:10000"}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t, Options{})
+			s.Update(settled(service("shop", hostA)))
+			c := sotwConfigClient{openADS(t, s.conn)}
+			must(t, c.stream.Send(&discoveryv3.DiscoveryRequest{
+				Node: nodeWith(t, tt.settings), TypeUrl: routing.RoutesURL, ResourceNames: []string{routing.RoutesName},
+			}))
+			expectResponse(t, c, routing.RoutesURL, routing.RoutesName)
+			if got := s.HasPublicEnvoy(); got != tt.want {
+				t.Errorf("the Envoy counts for site checks: %t, want %t", got, tt.want)
+			}
+		})
+	}
 }

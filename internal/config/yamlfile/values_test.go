@@ -85,6 +85,13 @@ func TestNonBreakingSpacesInValuesStay(t *testing.T) {
 	wantScalars(t, "a: see:\u00a0this\n", "a", "see:\u00a0this")
 }
 
+// A list may follow this colon after a space, but not after a tab.
+func TestNonBreakingSpaceThatCannotBeRepairedIsAnError(t *testing.T) {
+	if root, err := Parse([]byte("? a\n:\u00a0- b\n")); err == nil {
+		t.Errorf("got %q, want an error", scalars(root))
+	}
+}
+
 func TestALineOfNonBreakingSpacesIsEmpty(t *testing.T) {
 	wantScalars(t, "a: b\n \u00a0\nc: d\n\u00a0\n", "a", "b", "c", "d")
 	wantScalars(t, "a: b\n \u00a0# a comment\n", "a", "b")

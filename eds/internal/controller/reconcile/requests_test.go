@@ -137,3 +137,14 @@ func TestRampTakesNoStepWhileItsGroupLooksWorse(t *testing.T) {
 		r.after(time.Minute, lastStep)
 	})
 }
+
+func TestRampKeepsItsScheduleAfterALateAcknowledgement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRamp(t)
+		r.behind = true
+		r.after(65*time.Second, 0)
+		r.behind = false
+		r.after(54*time.Second, 1)
+		r.after(2*time.Second, lastStep)
+	})
+}

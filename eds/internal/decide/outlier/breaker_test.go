@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -150,6 +151,15 @@ func TestTrialWithoutRequestsEndsByItself(t *testing.T) {
 	m.perSecond = 1e-9
 	if m.play(int((maxRest + maxTrial).Seconds())); len(m.Rests()) > 0 {
 		t.Errorf("in an idle service, the rests are %v", m.Rests())
+	}
+}
+
+func TestPenalizedEndpointWithoutRecentRequestsDoesNotRest(t *testing.T) {
+	m := newTrafficModel(2, 1)
+	key := m.service.Endpoints[0].Key()
+	penalties := map[probe.Key]penalty{key: {until: m.now.Add(time.Minute)}}
+	if b := nextBreakers(countedService{Service: *m.service}, nil, penalties, m.now)[key]; b.hasTripped() {
+		t.Errorf("the breaker is %+v, want no rest", b)
 	}
 }
 

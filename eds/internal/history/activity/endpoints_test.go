@@ -17,6 +17,10 @@ func TestCrashesAndLoneStartsAndStopsAreListedAtTheirOwnTimes(t *testing.T) {
 			{"web", "", 1, "0 healthy 1011 draining 1012 left"}, {"web", "", 1, "1 healthy 1027 dead"}, {"web", "", 1, "2 healthy"},
 			{"web", "", 1, "1032 healthy"},
 		}, []string{"restart web 1032-1032: 1 []>", "1027 1 crashed", "1011 1 stopped", "0 3 started"}},
+		"a stop long after a crash and its restart": {[]process{
+			{"web", "", 1, "0 healthy 1011 left"}, {"web", "", 1, "1 healthy 1027 dead"}, {"web", "", 1, "2 healthy 2000 left"},
+			{"web", "", 1, "1032 healthy"},
+		}, []string{"restart web 1032-1032: 1 []>", "2000 1 stopped", "1027 1 crashed", "1011 1 stopped", "0 3 started"}},
 		"a crash during a deploy": {[]process{
 			{"web", "1", 1, "0 healthy 1005 draining"}, {"web", "2", 1, "1000 healthy"},
 			{"web", "1", 2, "0 healthy 1007 dead"}, {"web", "2", 2, "1010 healthy"},
@@ -26,6 +30,8 @@ func TestCrashesAndLoneStartsAndStopsAreListedAtTheirOwnTimes(t *testing.T) {
 		}, []string{"1008 1 crashed", "1000 1 started", "0 1 started"}},
 		"a failure and its end": {[]process{{"web", "", 1, "0 healthy 100 unhealthy 130 hanging 200 healthy"}},
 			[]string{"200 1 recovered", "100 1 failing", "0 1 started"}},
+		"a failure that has not ended": {[]process{{"web", "", 1, "0 healthy 100 unhealthy"}},
+			[]string{"100 1 failing", "0 1 started"}},
 		"a check that fails during a stop": {[]process{{"web", "", 1, "0 healthy 100 unhealthy 101 left"}},
 			[]string{"101 1 stopped", "0 1 started"}},
 		"an exit that turns out to be a stop": {[]process{{"web", "", 1, "0 healthy 100 dead 101 left"}},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // rule returns a rule that splits a route equally between the services.
@@ -103,6 +104,23 @@ func TestRouteChangeRebuildsOnlyItsVirtualHost(t *testing.T) {
 	}
 	equal(t, "rebuilt virtual hosts", made, "b.example")
 	equal(t, "routes", hosts(t, after), "a.example -> a", "b.example -> c", "c.example -> c")
+}
+
+func TestGRPCWebConversionFollowsAChangeOfTheProtocol(t *testing.T) {
+	table := new(Table)
+	for _, protocol := range []string{"", fleet.ProtocolH2, ""} {
+		snap := routed(rule("shop.example", "shop"))
+		snap.Services[0].Protocol = protocol
+		var err error
+		if table, err = table.Next(snap); err != nil {
+			t.Fatal(err)
+		}
+		host := read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts()[0]
+		_, converts := forwardingRoutes(host)[0].GetTypedPerFilterConfig()["envoy.filters.http.grpc_web"]
+		if want := protocol == fleet.ProtocolH2; converts != want {
+			t.Errorf("with the protocol %q, the route converts gRPC-Web: %t, want %t", protocol, converts, want)
+		}
+	}
 }
 
 func TestUnregisteredServiceGetsAClusterWhenARoutePointsToIt(t *testing.T) {
