@@ -23,6 +23,8 @@ type Report struct {
 	UnwatchedAddresses map[netip.Addr]time.Time
 	// The addresses that are down without ever having been watched, such as that of an old server.
 	StrayAddresses []netip.Addr
+	// The watched addresses that still count as down, although their last check passed.
+	RecoveringAddresses []netip.Addr
 	// Maps a public address to the one by which the fleet knows its machine, if any.
 	MainAddresses map[netip.Addr]netip.Addr
 }
@@ -54,6 +56,7 @@ func (w *Watcher) reports(now time.Time) (list []Report) {
 		}
 		report.UnwatchedAddresses = r.unwatchedAddresses(now)
 		report.StrayAddresses = r.strayAddresses()
+		report.RecoveringAddresses = r.recoveringAddresses()
 		for i, a := range report.Addresses {
 			report.Addresses[i].Machine, report.MainAddresses[a.Address] = w.opts.MachineAt(a.Address)
 		}
@@ -131,6 +134,15 @@ func (r Record) strayAddresses() (stray []netip.Addr) {
 		}
 	}
 	return stray
+}
+
+func (r Record) recoveringAddresses() (recovering []netip.Addr) {
+	for _, a := range r.Addresses {
+		if a.isWatched() && a.isRecovering() {
+			recovering = append(recovering, a.IP)
+		}
+	}
+	return recovering
 }
 
 // outageSince returns when the host stopped working, for whichever reason came first.

@@ -80,6 +80,18 @@ func TestFailingAddressAffectsOnlyTheSitesThatHaveWorkedThere(t *testing.T) {
 	}
 }
 
+func TestRecoveringAddressGetsNoAdviceToRepairIt(t *testing.T) {
+	site := siteSince("a.test", client.SiteDegraded, time.Now())
+	site.RecoveringAddresses = []netip.Addr{site.Addresses[0].Address}
+	in := inputWithSites(site)
+	in.Envoys = []ledger.Envoy{{Node: "edge", Host: "web-1", IsEdge: true}}
+
+	const want = "the last check there passed, so this may already be over"
+	if problems := Evaluate(in).Problems; len(problems) != 1 || problems[0].Advice != want {
+		t.Errorf("the problems are %+v, want one with the advice %q", problems, want)
+	}
+}
+
 func TestAdviceForAFailingAddressSaysWhetherItsEnvoyIsConnected(t *testing.T) {
 	const connected = "; its Envoy is connected, so check its firewall, Envoy's settings and the DNS record"
 	const notConnected = "; its Envoy is not connected; run `journalctl -u rollcall-envoy` on web-1"

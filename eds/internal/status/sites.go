@@ -141,6 +141,8 @@ func (s *statusBuilder) describeDownAddress(in Input, outage addressOutage, host
 	}
 	f.Symptom = fmt.Sprintf("DNS sends callers of %s to %s, but %s", joinFirst(maxListedPerKind, hosts), place, outage.Reason)
 	switch {
+	case slices.Contains(outage.site.RecoveringAddresses, ip):
+		f.Advice = joinClauses(f.Advice, "the last check there passed, so this may already be over")
 	case needsRenewal(outage.site, outage.SiteAddress):
 		f = withRenewalAdvice(f, in.SiteCerts, outage.site.Host)
 	case isDispensable(ip, hosts, in.Sites):
