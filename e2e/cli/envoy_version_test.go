@@ -54,7 +54,7 @@ func TestEnvoyOfAnUntestedVersionServesWithOneWarning(t *testing.T) {
 	}{
 		{"newer", newer, "Envoy 1.99 is newer than the tested versions", true},
 		{"newer and static", newer, "Envoy 1.99 is newer than the tested versions", false},
-		{"unknown", "usage", "version is unknown, so the setting hold has no effect", true},
+		{"unknown", "usage", "version is unknown, so the setting hold has no effect, and services with a login get 503", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := harness.New(t)

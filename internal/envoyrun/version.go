@@ -48,7 +48,8 @@ func (r *runner) readVersion(ctx context.Context) {
 func versionWarning(path string, minorVersion int, isDynamic bool) string {
 	switch {
 	case minorVersion == 0 && isDynamic:
-		return fmt.Sprintf("Envoy's version is unknown, so the setting hold has no effect: check the output of %s --version", path)
+		return fmt.Sprintf("Envoy's version is unknown, so the setting hold has no effect, and services with a login get 503: "+
+			"check the output of %s --version", path)
 	case minorVersion > newestTestedVersion:
 		return fmt.Sprintf("Envoy 1.%d is newer than the tested versions, and may balance requests differently: "+
 			"upgrade rollcall, or use Envoy 1.%d", minorVersion, newestTestedVersion)
