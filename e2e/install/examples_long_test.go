@@ -94,10 +94,16 @@ systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/fleet rollcall eds --ip 10.0.0.5;
 	h.WriteFile("/root/compose.yaml", 0o644, harness.ReadFile(t, "examples/containers/compose.yaml"))
 	h.Sh(`mkdir /root/python; cd /root/python; cp --parents -L /etc/ld.so.cache $(ldd /usr/bin/python3 | grep -o '/[^ ]*[^ :]' | sort -u) /usr/bin/python3 .
 cp --parents -r $(python3 -c 'import os; print(os.path.dirname(os.__file__))') .; tar -c . | docker import - docker.io/library/python:3.15-slim`)
-	const up = "cd /root; export ROLLCALL_VERSION=1.2.3 PRIVATE_IP=10.0.0.5; sed -i /pid:/d compose.yaml; docker-compose up --detach "
-	h.Sh(up)
+	// Podman chooses a free port when it creates a container, and binds it only at the start. Another container or any new
+	// socket can get the port in between, and only a new container gets a new one.
+	up := func(flags string) {
+		h.Sh(`cd /root; export ROLLCALL_VERSION=1.2.3 PRIVATE_IP=10.0.0.5; sed -i /pid:/d compose.yaml
+up() { docker-compose up --detach ` + flags + ` "$@"; }
+up >up.log 2>&1 || { cat up.log; grep -q 'address already in use' up.log; up --force-recreate web api; }`)
+	}
+	up("")
 	h.AwaitInService("web", 1)
 	h.AwaitInService("shop-api", 1)
-	h.Sh(up + "--scale web=3")
+	up("--scale web=3")
 	h.AwaitInService("web", 3)
 }
