@@ -87,10 +87,7 @@ func (l *lab) start(id processID, program string, args ...string) error {
 
 // kill kills a process, if it is running. The kernel then kills the Envoy or the application that it has started.
 func (l *lab) kill(id processID) {
-	if p := l.running[id]; p != nil {
-		p.Kill()
-		delete(l.running, id)
-	}
+	_ = l.end(context.Background(), id, syscall.SIGKILL) // After a timeout, the process is killed again.
 }
 
 func (l *lab) killAllOn(m machine) {
@@ -103,7 +100,11 @@ func (l *lab) killAllOn(m machine) {
 
 // stop sends SIGTERM to a process, if it is running, and waits until it has exited. The exit code does not matter,
 // because a drain may rightly time out during another fault.
-func (l *lab) stop(ctx context.Context, id processID) error {
+func (l *lab) stop(ctx context.Context, id processID) error { return l.end(ctx, id, syscall.SIGTERM) }
+
+// end sends a signal to a process, if it is running, and waits for its exit. In an engine's namespaces, the program is a
+// child of nsenter, which would die of the signal instead of passing it on, and would not wait for the program.
+func (l *lab) end(ctx context.Context, id processID, sig syscall.Signal) error {
 	p := l.running[id]
 	if p == nil {
 		return nil
@@ -111,7 +112,16 @@ func (l *lab) stop(ctx context.Context, id processID) error {
 	delete(l.running, id)
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := p.Stop(ctx); ctx.Err() != nil {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID()))
+	children := childrenOf(p)
+	// The errors below only mean that a process has exited already.
+	if string(name) == "nsenter\n" && len(children) > 0 {
+		_ = syscall.Kill(children[0], sig)
+		_ = p.Signal(syscall.SIGCONT) // nsenter is paused together with its child.
+	} else {
+		_ = p.Signal(sig)
+	}
+	if err := p.Wait(ctx); ctx.Err() != nil {
 		return err
 	}
 	return nil
@@ -121,16 +131,23 @@ func (l *lab) stop(ctx context.Context, id processID) error {
 func (l *lab) signal(id processID, sig syscall.Signal) error {
 	p := l.running[id]
 	errs := []error{p.Signal(sig)}
+	for _, pid := range childrenOf(p) {
+		errs = append(errs, syscall.Kill(pid, sig))
+	}
+	return errors.Join(errs...)
+}
+
+func childrenOf(p *localfleet.Process) (pids []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID())) // The pattern is valid.
 	for _, list := range lists {
 		children, _ := os.ReadFile(list) // The thread may have exited.
 		for child := range strings.FieldsSeq(string(children)) {
 			if pid, err := strconv.Atoi(child); err == nil {
-				errs = append(errs, syscall.Kill(pid, sig))
+				pids = append(pids, pid)
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return pids
 }
 
 // checkNoneExited returns an error if a process has exited by itself. It skips the machines in ignored.
