@@ -222,9 +222,18 @@ func (a *agent) hold(ep *endpoint, key probe.Key) {
 func (a *agent) onExited(e agentproto.Entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if ep := a.endpoints[e.Addr]; ep != nil && ep.instance == e.Instance {
-		a.removeEndpoint(e.Addr)
+	ep := a.endpoints[e.Addr]
+	if ep == nil || ep.instance != e.Instance {
+		return
 	}
+	if ep.release == nil { // This session has not registered the process, but an earlier one may have.
+		for _, r := range a.Store.AgentRegistrations(a.registrar, a.engine) {
+			if r.Addr == e.Addr && a.isStillRunning(r) {
+				a.observe(probe.Key{ID: r.ID, Addr: r.Addr}, regstore.ProcessExited)
+			}
+		}
+	}
+	a.removeEndpoint(e.Addr)
 }
 
 // onStopped records that a process has exited because it was told to. The registration may already have ended as a
