@@ -52,6 +52,7 @@ def without(entry: Mapping[str, Any], *fields: str) -> dict[str, Any]:
 def registration(host: Mapping[str, Any]) -> dict[str, Any]:
     """Returns what was registered. The state and the time of the last renewal are those of the running server."""
     stored = without(host, "state", "cause", "cause_code", "since", "liveness", "load", "acked", "registered")
+    stored = without(stored, "condition", "condition_since")
     return {**stored, "registered": {"by": host.get("registered", {}).get("by")}}
 
 
