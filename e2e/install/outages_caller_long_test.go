@@ -39,6 +39,11 @@ type finishedCall struct {
 	err         error
 }
 
+// statusError is a response with a status other than 200.
+type statusError int
+
+func (e statusError) Error() string { return fmt.Sprintf("status %d", int(e)) }
+
 // startCaller waits until the site has its certificate and an endpoint, and then starts a caller.
 func (p *productionFleet) startCaller(at siteAt, pattern callPattern) *outsideCaller {
 	return p.startCallerWith(p.transportTo(at, ordinaryCalls().patience), at, pattern)
@@ -123,7 +128,7 @@ func callOnce(ctx context.Context, transport *http.Transport, url string, patien
 		<-ctx.Done()
 		return nil
 	case resp.StatusCode != http.StatusOK:
-		return fmt.Errorf("status %d", resp.StatusCode)
+		return statusError(resp.StatusCode)
 	}
 	_, err = io.Copy(io.Discard, resp.Body)
 	return err

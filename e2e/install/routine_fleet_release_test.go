@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,6 +25,8 @@ type loadedFleet struct {
 	judged        map[callerID]int // How many of each caller's calls the earlier stages have judged.
 	interruptions []interruption
 	portClosed    time.Time // When the only copy of shop closed its port to restart. Zero until then.
+	// From the start of the last command that set or removed shop's login, until Envoy's workers have applied it.
+	loginChange struct{ start, end time.Time }
 }
 
 // callerID is one kind of traffic through the Envoys of one machine.
@@ -268,8 +271,16 @@ func (f *loadedFleet) overlapsInterruption(id callerID, calls []finishedCall) fu
 	}
 }
 
+// failedAsLoginChanged reports whether a call got 503 while shop's login was set or removed. The service then moves to another
+// cluster, and any mixture of old and new resources fails closed.
+func (f *loadedFleet) failedAsLoginChanged(c finishedCall) bool {
+	overlaps := c.ended.After(f.loginChange.start) && c.sent.Before(f.loginChange.end)
+	return overlaps && errors.Is(c.err, statusError(http.StatusServiceUnavailable))
+}
+
 // judgeCalls logs the figures of the calls that have ended since the previous stage, and reports their failures. A call
-// may fail only at the Envoy of a machine that reboots, or if it was sent to shop as its only copy closed its port.
+// may fail only at the Envoy of a machine that reboots, or if it was sent to shop as its only copy closed its port or its
+// login changed.
 func (f *loadedFleet) judgeCalls() {
 	all := f.finishedCalls()
 	byName := func(a, b callerID) int { return strings.Compare(a.String(), b.String()) }
@@ -291,6 +302,8 @@ func (f *loadedFleet) judgeCalls() {
 			case callsShop && c.sent.Sub(f.portClosed).Abs() <= closingMargin:
 				atClose++
 				f.T.Logf("%v: a request that was sent %v after the port closed failed: %v", id, c.sent.Sub(f.portClosed), c.err)
+			case callsShop && f.failedAsLoginChanged(c):
+				f.T.Logf("%v: a request got status 503 while the login changed", id)
 			default:
 				failures = append(failures, fmt.Sprintf("sent at %s, after %v: %v", c.sent.Format(time.StampMilli), took, c.err))
 			}
