@@ -374,3 +374,22 @@ func TestOpenAPIListsEveryHTTPSettingAsARule(t *testing.T) {
 		}
 	}
 }
+
+// openapi-generator declares the values of all named enums as constants of one Go package.
+func TestOpenAPIEnumsGenerateDistinctConstants(t *testing.T) {
+	doc, _ := parsedOpenAPI()
+	enumOf := make(map[string]string)
+	for name, schema := range doc.Components.Schemas {
+		constants, isRenamed := schema.Value.Extensions["x-enum-varnames"].([]any)
+		if !isRenamed {
+			constants = schema.Value.Enum
+		}
+		for _, value := range constants {
+			constant := strings.ToUpper(strings.ReplaceAll(fmt.Sprint(value), "-", "_"))
+			if other, isTaken := enumOf[constant]; isTaken {
+				t.Errorf("%s and %s both declare %s: give one of them x-enum-varnames", other, name, constant)
+			}
+			enumOf[constant] = name
+		}
+	}
+}
