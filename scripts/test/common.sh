@@ -40,8 +40,8 @@ needs_race_detector() { # package
 }
 
 # Prints the arguments for go test that select the tests in files whose build tag starts with "!race". These are the
-# browser tests, and the simulations in virtual time, which the race detector makes ten times slower. It prints nothing if
-# the packages have no such tests.
+# browser tests, the tests with a limit in real time, and the simulations in virtual time, which the race detector makes ten
+# times slower. It prints nothing if the packages have no such tests.
 select_simulations() { # packages
 	local package files
 	files=$(for package; do grep -sl '^//go:build !race' "$package"/*_test.go || true; done)
