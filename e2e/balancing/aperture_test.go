@@ -121,7 +121,9 @@ func TestApertureAppliesToAProtectedService(t *testing.T) {
 	h.Rollcall("set", h.Service, "--forward-auth", "gate/check", "--aperture", "3")
 	h.AddDynamicEnvoy(envoy.DeltaADS)
 	cluster := h.Service + "/login"
-	furtherClients(h, h.Addresses.XDS, 199)
+	for _, xds := range h.XDSWithTwin() { // A server narrows the aperture only if it has enough clients itself.
+		furtherClients(h, xds, 199)
+	}
 	h.AwaitHealthyCount(cluster, 3)
 
 	drained := must.Get(h.Admin.HostPorts(t.Context(), cluster))(t)[0]

@@ -71,6 +71,14 @@ func (h *Fleet) APIWithTwin() []*localfleet.API {
 	return []*localfleet.API{h.API, h.twin.api}
 }
 
+// XDSWithTwin returns the xDS addresses of the EDS server and of its twin, if it has one.
+func (h *Fleet) XDSWithTwin() []string {
+	if h.twin == nil {
+		return []string{h.Addresses.XDS}
+	}
+	return []string{h.Addresses.XDS, h.twin.at.XDS}
+}
+
 // addTwinFlag adds the twin, if there is one, to the flags of an Envoy.
 func (h *Fleet) addTwinFlag(args []string, usesREST bool) []string {
 	if h.twin == nil {
