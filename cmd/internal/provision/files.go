@@ -153,9 +153,11 @@ func withoutComments(text string) []string {
 // indent puts each line on a new, indented line.
 func indent(lines []string) string { return "\n    " + strings.Join(lines, "\n    ") }
 
-// save writes the file so that everyone can read it, because the units have users of their own and it holds no secret.
+// save writes the file so that everyone can read it, because the units have users of their own.
 func (w write) save() error {
-	return atomicfile.Write(w.path, []byte(w.text), func(f *os.File) error { return f.Chmod(0o644) })
+	return atomicfile.Write(w.path, []byte(w.text), func(f *os.File) error {
+		return f.Chmod(0o644) // #nosec G302 -- The file holds no secret.
+	})
 }
 
 // flagComments explains each flag that init sets, in the order of the files.
