@@ -1,6 +1,6 @@
 """Compresses the files of a Debian package in place, with liblzma.
 
-nfpm's own xz output is 10% larger, and dpkg before 1.21.18 cannot read zstd. deb(5) and ar(5) describe the format.
+nfpm's own xz output is at least 10% larger, and dpkg before 1.21.18 cannot read zstd. deb(5) and ar(5) describe the format.
 """
 
 import lzma
@@ -16,7 +16,7 @@ def compress(package: bytes) -> bytes:
         head, size = rest[:HEAD], int(rest[48:58])
         content, rest = rest[HEAD : HEAD + size], rest[HEAD + size + size % 2 :]
         if head[:16].rstrip(b" /") == b"data.tar":
-            content = lzma.compress(content, preset=3)
+            content = lzma.compress(content)
             head = b"data.tar.xz".ljust(16) + head[16:48] + str(len(content)).encode().ljust(10) + head[58:]
         out += head + content + b"\n" * (len(content) % 2)
     return out
