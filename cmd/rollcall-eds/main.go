@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	_ "net/http/pprof" // #nosec G108 -- Only the port of --debug uses http.DefaultServeMux.
 	"os"
 	"slices"
 

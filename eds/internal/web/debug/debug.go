@@ -4,7 +4,6 @@ package debug
 
 import (
 	"net/http"
-	"net/http/pprof"
 	"strings"
 	"time"
 
@@ -20,12 +19,6 @@ const maxProfileDuration = 2 * time.Minute
 
 // NewServer returns the HTTP server for the debug port.
 func NewServer(opts middleware.Options) *http.Server {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	grpcServer := grpc.NewServer()
 	channelz.RegisterChannelzServiceToServer(grpcServer)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -33,7 +26,7 @@ func NewServer(opts middleware.Options) *http.Server {
 			grpcServer.ServeHTTP(w, r)
 			return
 		}
-		mux.ServeHTTP(w, r)
+		serveProfiles(w, r)
 	})
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -46,4 +39,14 @@ func NewServer(opts middleware.Options) *http.Server {
 		WriteTimeout:      maxProfileDuration,
 		MaxHeaderBytes:    64 << 10,
 	}
+}
+
+// serveProfiles uses the handlers of net/http/pprof, if the program imports it. This package must not, because the import
+// registers them on http.DefaultServeMux, which a program that embeds an EDS server may serve to its callers.
+func serveProfiles(w http.ResponseWriter, r *http.Request) {
+	handler, pattern := http.DefaultServeMux.Handler(r)
+	if !strings.Contains(pattern, "/debug/pprof/") {
+		handler = http.NotFoundHandler()
+	}
+	handler.ServeHTTP(w, r)
 }

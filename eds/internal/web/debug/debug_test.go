@@ -1,9 +1,12 @@
 package debug
 
 import (
+	_ "expvar"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	_ "net/http/pprof"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -44,5 +47,14 @@ func TestProfilesAndChannelzAreServedToThisMachine(t *testing.T) {
 	got, err := channelzv1.NewChannelzClient(conn).GetServers(t.Context(), &channelzv1.GetServersRequest{})
 	if err != nil || len(got.GetServer()) == 0 {
 		t.Errorf("channelz: %v, %v", got, err)
+	}
+}
+
+func TestProgramsOtherHandlersAreNotServed(t *testing.T) {
+	server := NewServer(middleware.Options{Logger: slog.New(slog.DiscardHandler)})
+	response := httptest.NewRecorder()
+	server.Handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/debug/vars", nil))
+	if response.Code != http.StatusNotFound {
+		t.Errorf("status %d, want 404", response.Code)
 	}
 }
