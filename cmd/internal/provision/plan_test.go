@@ -255,6 +255,25 @@ func TestRefusalsSayWhatIsInTheWay(t *testing.T) {
 	}
 }
 
+func TestInitWritesNoPasswordOfTheCAToAFile(t *testing.T) {
+	const directory = "https://ann:swordfish@ca.example.org/dir"
+	withPassword := client.Setup{ACMEDirectory: directory}
+	for source, got := range map[string]string{
+		"the flag":  changes(Request{Domains: []string{"example.org"}, ACMEDirectory: directory}, emptyMachine()),
+		"the fleet": changes(Request{}, joinedMachine(joinclient.EDS, withPassword)),
+	} {
+		if !strings.HasPrefix(got, "refused") || !strings.Contains(got, "password") || strings.Contains(got, "swordfish") {
+			t.Errorf("a password from %s gives %q, want a refusal that does not repeat it", source, got)
+		}
+	}
+
+	m := joinedMachine(joinclient.EDS, withPassword)
+	m.eds = fileWith(t, "auto-https: true\nacme-directory: "+directory+"\n")
+	if got := changes(Request{}, m); strings.HasPrefix(got, "refused") {
+		t.Errorf("a password in the user's own file gives %q, want no refusal", got)
+	}
+}
+
 func TestAnyChangeToAFileCountsAsAnEdit(t *testing.T) {
 	written, _ := file{}.update(settings{"ip": {"fd00::5"}}, flagRenderer("eds", restart, edsUnit))
 	texts := []string{written[0].text}
