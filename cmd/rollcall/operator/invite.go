@@ -73,7 +73,8 @@ machine with the role eds or with --https.`,
 			}
 			if server, err := netip.ParseAddrPort(resp.Value.Server); err == nil && server.Addr().IsLoopback() {
 				flags.warn("other machines cannot reach this fleet, because it is on " + server.Addr().String() +
-					": move it with `rollcall init --ip ADDRESS`, and then invite again")
+					": move it with `rollcall init --ip ADDRESS`, or with `rollcall eds --ip ADDRESS` if you start the server yourself, " +
+					"and then invite again")
 			}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 				invitation := resp.Value
