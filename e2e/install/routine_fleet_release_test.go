@@ -25,8 +25,9 @@ type loadedFleet struct {
 	judged        map[callerID]int // How many of each caller's calls the earlier stages have judged.
 	interruptions []interruption
 	portClosed    time.Time // When the only copy of shop closed its port to restart. Zero until then.
-	// From the start of the last command that set or removed shop's login, until Envoy's workers have applied it.
-	loginChange struct{ start, end time.Time }
+	// The last period in which an Envoy may have changed shop's cluster. That happens when its login is set or removed, and
+	// when the Envoy moves between servers of two versions, because 0.10.0 has no cluster for protected services.
+	clusterChange struct{ start, end time.Time }
 }
 
 // callerID is one kind of traffic through the Envoys of one machine.
@@ -271,16 +272,19 @@ func (f *loadedFleet) overlapsInterruption(id callerID, calls []finishedCall) fu
 	}
 }
 
-// failedAsLoginChanged reports whether a call got 503 while shop's login was set or removed. The service then moves to another
-// cluster, and any mixture of old and new resources fails closed.
-func (f *loadedFleet) failedAsLoginChanged(c finishedCall) bool {
-	overlaps := c.ended.After(f.loginChange.start) && c.sent.Before(f.loginChange.end)
+// maxFailuresAsClusterChanges is how many 503s a caller of shop may get in one stage. A change usually causes up to three.
+const maxFailuresAsClusterChanges = 30
+
+// failedAsClusterChanged reports whether a call got 503 while shop moved to another cluster, because any mixture of old and
+// new resources fails closed.
+func (f *loadedFleet) failedAsClusterChanged(c finishedCall) bool {
+	overlaps := c.ended.After(f.clusterChange.start) && c.sent.Before(f.clusterChange.end)
 	return overlaps && errors.Is(c.err, statusError(http.StatusServiceUnavailable))
 }
 
 // judgeCalls logs the figures of the calls that have ended since the previous stage, and reports their failures. A call
 // may fail only at the Envoy of a machine that reboots, or if it was sent to shop as its only copy closed its port or its
-// login changed.
+// cluster changed.
 func (f *loadedFleet) judgeCalls() {
 	all := f.finishedCalls()
 	byName := func(a, b callerID) int { return strings.Compare(a.String(), b.String()) }
@@ -290,7 +294,7 @@ func (f *loadedFleet) judgeCalls() {
 		isInterrupted := f.overlapsInterruption(id, all[id])
 		_, callsShop := f.outside[id]
 		var failures []string
-		var atReboot, atClose int
+		var atReboot, atClose, atClusterChange int
 		var slowest time.Duration
 		for _, c := range calls {
 			took := c.ended.Sub(c.sent).Round(time.Millisecond)
@@ -302,8 +306,9 @@ func (f *loadedFleet) judgeCalls() {
 			case callsShop && c.sent.Sub(f.portClosed).Abs() <= closingMargin:
 				atClose++
 				f.T.Logf("%v: a request that was sent %v after the port closed failed: %v", id, c.sent.Sub(f.portClosed), c.err)
-			case callsShop && f.failedAsLoginChanged(c):
-				f.T.Logf("%v: a request got status 503 while the login changed", id)
+			case callsShop && f.failedAsClusterChanged(c) && atClusterChange < maxFailuresAsClusterChanges:
+				atClusterChange++
+				f.T.Logf("%v: a request got status 503 while shop's cluster changed", id)
 			default:
 				failures = append(failures, fmt.Sprintf("sent at %s, after %v: %v", c.sent.Format(time.StampMilli), took, c.err))
 			}
