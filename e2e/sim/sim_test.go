@@ -52,9 +52,10 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 
 func TestLeftoverOverridesCauseNoUnexplainedOutage(t *testing.T) {
 	const seedWithAnAutomaticRollback = 8
+	const seedWithPortsReusedAfterAReboot = 332267129
 	runSeeds(t, releases, fixedSeeds{
 		short:            []uint64{1},
-		full:             []uint64{2, 3, seedWithAnAutomaticRollback},
+		full:             []uint64{2, 3, seedWithAnAutomaticRollback, seedWithPortsReusedAfterAReboot},
 		lastInReleaseRun: 8,
 	})
 }

@@ -3,6 +3,8 @@ package registry
 import (
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
 // partitionVisible sorts the service's candidates (the endpoints that could be served) into the two lists that a
@@ -12,12 +14,11 @@ import (
 // departed, and all others as visible, with three exceptions:
 //   - A hidden candidate that still gets traffic, for example because an operator forces it, stays visible.
 //   - Any other hidden candidate is omitted from both lists if another candidate owns its address, or if its container
-//     has restarted on another port. svc.ranked is sorted by address, with the owner first.
+//     has restarted on another port (leftBehind). svc.ranked is sorted by address, with the owner first.
 //   - If includeLost is set, hidden candidates stay visible unless they shut down normally. The caller sets it when
 //     failures have left the service without traffic, so that operators can see what failed.
-func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, departed []*Endpoint) {
+func (svc *serviceCandidates) partitionVisible(includeLost bool, leftBehind map[probe.Key]bool) (visible, departed []*Endpoint) {
 	visible = make([]*Endpoint, 0, len(svc.ranked))
-	restarts := restartIndex{ranked: svc.ranked}
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
 		if cand.served || !cand.hidden {
@@ -25,7 +26,7 @@ func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, depar
 			continue
 		}
 		switch ownsAddress := i == 0 || svc.ranked[i-1].base.Addr != cand.base.Addr; {
-		case !ownsAddress, restarts.isLeftBehind(cand.endpoint):
+		case !ownsAddress, leftBehind[cand.key()]:
 		case includeLost && cand.proposal.reason != reasonGraceful:
 			visible = append(visible, cand.endpoint)
 		default:

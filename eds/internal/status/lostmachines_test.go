@@ -122,3 +122,33 @@ func TestContainerThatReturnsOnAnotherPortLeavesNothingDown(t *testing.T) {
 	p.killContainers()
 	p.expectProblem(time.Minute, "machine", "all 2 endpoints")
 }
+
+func TestOldPortOfARestartedContainerIsNotReportedOnceItsLaterRunIsForgotten(t *testing.T) {
+	for name, forget := range map[string]func(*fleet.Member){
+		"another container takes the later port": func(m *fleet.Member) { m.ID[0] += 10 },
+		"the container is renamed":               func(*fleet.Member) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := containerPool(t, "web")
+			p.killContainers()
+			p.expectProblem(time.Minute, "part")
+			restarted := *p.members[0]
+			restarted.ID[0], restarted.Started = 10, p.in.Now
+			restarted.Endpoint.Addr, restarted.Endpoint.Tags = netip.MustParseAddrPort("10.0.0.2:1080"), p.members[1].Endpoint.Tags
+			p.members = append(slices.Clone(p.members), &restarted)
+			p.evidence[probe.KeyOf(&restarted)] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Probed: true}
+			p.expectProblem(time.Second, "")
+
+			p.updateMember(3, func(m *fleet.Member) {
+				m.Endpoint.Tags = map[string]string{"machine": "web-2", "container": "web-next"}
+				forget(m)
+			})
+			p.evidence[probe.KeyOf(p.members[3])] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Probed: true}
+			p.expectProblem(time.Second, "")
+			p.registry = p.registry.Fork() // The index is rebuilt, as it is for a preview.
+			if s := p.expectProblem(time.Second, ""); len(s.Notes) > 0 || s.Endpoints.Lost > 0 {
+				t.Errorf("%d endpoints are lost, and the notes are %+v", s.Endpoints.Lost, s.Notes)
+			}
+		})
+	}
+}
