@@ -196,7 +196,7 @@ func fetch(ctx context.Context, transport *http.Transport, url string) ([]byte, 
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s responds with status %d", url, response.StatusCode)
+		return nil, fmt.Errorf("%s responds with status %d", printableURL(url), response.StatusCode)
 	}
 	return io.ReadAll(io.LimitReader(response.Body, 64<<10))
 }

@@ -267,6 +267,11 @@ func TestInitWritesNoPasswordOfTheCAToAFile(t *testing.T) {
 		}
 	}
 
+	otherCA := changes(Request{ACMEDirectory: LetsEncrypt}, joinedMachine(joinclient.EDS, withPassword))
+	if !strings.Contains(otherCA, "ca.example.org/dir") || strings.Contains(otherCA, "swordfish") {
+		t.Errorf("another CA gives %q, want the fleet's CA without its password", otherCA)
+	}
+
 	m := joinedMachine(joinclient.EDS, withPassword)
 	m.eds = fileWith(t, "auto-https: true\nacme-directory: "+directory+"\n")
 	if got := changes(Request{}, m); strings.HasPrefix(got, "refused") {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +34,16 @@ func printHTTPS(ctx context.Context, out io.Writer, setup client.Setup) {
 		terms = fmt.Sprintf("they cannot be shown, and no certificate is issued until the CA responds: %v", err)
 	}
 	fmt.Fprintf(out, "Automatic HTTPS uses the CA at %s, and accepts its terms: %s\n",
-		setup.ACMEDirectory, client.Printable(cmp.Or(terms, "it lists none")))
+		printableURL(setup.ACMEDirectory), client.Printable(cmp.Or(terms, "it lists none")))
+}
+
+// printableURL hides the password in a URL, because the output of init often ends up in the log of a provisioning tool.
+func printableURL(rawURL string) string {
+	parsed, err := url.Parse(rawURL)
+	if err != nil {
+		return "an invalid URL"
+	}
+	return client.Printable(parsed.Redacted())
 }
 
 // fetchTerms returns the link to the terms of service in a CA's directory. See RFC 8555, section 7.1.1.

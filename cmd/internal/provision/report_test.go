@@ -1,8 +1,12 @@
 package provision
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/client"
 )
 
 func TestProductionServerSuggestsARouteThatNoDeployCanLose(t *testing.T) {
@@ -29,5 +33,16 @@ func TestListedPortsComeFromTheServersFile(t *testing.T) {
 	m.eds.settings = settings{"http": {private.String() + ":8090"}, "xds": {":18001"}}
 	if out := initOutput(t, t.TempDir(), Request{IP: private}, m); !strings.Contains(out, "7946 (TCP and UDP), 8090 and 18001 on") {
 		t.Errorf("init prints\n%s", out)
+	}
+}
+
+func TestInitPrintsNoPasswordOfTheCA(t *testing.T) {
+	ca := httptest.NewServer(http.NotFoundHandler())
+	defer ca.Close()
+	address := ca.Listener.Addr().String()
+	var out strings.Builder
+	printHTTPS(t.Context(), &out, client.Setup{ACMEDirectory: "http://ann:swordfish@" + address + "/dir"})
+	if got := out.String(); !strings.Contains(got, address+"/dir responds with status 404") || strings.Contains(got, "swordfish") {
+		t.Errorf("got %q, want the CA's response without the password", got)
 	}
 }
