@@ -25,10 +25,12 @@ type loadedFleet struct {
 	judged        map[callerID]int // How many of each caller's calls the earlier stages have judged.
 	interruptions []interruption
 	portClosed    time.Time // When the only copy of shop closed its port to restart. Zero until then.
-	// The last period in which an Envoy may have changed shop's cluster. That happens when its login is set or removed, and
+	// The periods in which an Envoy may have changed shop's cluster. That happens when its login is set or removed, and
 	// when the Envoy moves between servers of two versions, because 0.10.0 has no cluster for protected services.
-	clusterChange struct{ start, end time.Time }
+	clusterChanges []period
 }
+
+type period struct{ start, end time.Time }
 
 // callerID is one kind of traffic through the Envoys of one machine.
 type callerID struct{ host, kind string }
@@ -275,11 +277,21 @@ func (f *loadedFleet) overlapsInterruption(id callerID, calls []finishedCall) fu
 // maxFailuresAsClusterChanges is how many 503s a caller of shop may get in one stage. A change usually causes up to three.
 const maxFailuresAsClusterChanges = 30
 
+// changeCluster runs change, during which an Envoy may change shop's cluster.
+func (f *loadedFleet) changeCluster(change func()) {
+	const timeForWorkersToApply = time.Second
+	start := time.Now()
+	defer func() {
+		f.clusterChanges = append(f.clusterChanges, period{start, time.Now().Add(timeForWorkersToApply)})
+	}()
+	change()
+}
+
 // failedAsClusterChanged reports whether a call got 503 while shop moved to another cluster, because any mixture of old and
 // new resources fails closed.
 func (f *loadedFleet) failedAsClusterChanged(c finishedCall) bool {
-	overlaps := c.ended.After(f.clusterChange.start) && c.sent.Before(f.clusterChange.end)
-	return overlaps && errors.Is(c.err, statusError(http.StatusServiceUnavailable))
+	overlaps := func(p period) bool { return c.ended.After(p.start) && c.sent.Before(p.end) }
+	return slices.ContainsFunc(f.clusterChanges, overlaps) && errors.Is(c.err, statusError(http.StatusServiceUnavailable))
 }
 
 // judgeCalls logs the figures of the calls that have ended since the previous stage, and reports their failures. A call
