@@ -258,9 +258,12 @@ func TestRefusalsSayWhatIsInTheWay(t *testing.T) {
 func TestInitWritesNoPasswordOfTheCAToAFile(t *testing.T) {
 	const directory = "https://ann:swordfish@ca.example.org/dir"
 	withPassword := client.Setup{ACMEDirectory: directory}
+	edited := joinedMachine(joinclient.EDS, withPassword)
+	edited.eds = fileWith(t, "log-level: debug\n")
 	for source, got := range map[string]string{
-		"the flag":  changes(Request{Domains: []string{"example.org"}, ACMEDirectory: directory}, emptyMachine()),
-		"the fleet": changes(Request{}, joinedMachine(joinclient.EDS, withPassword)),
+		"the fleet, for an edited file": changes(Request{}, edited),
+		"the flag":                      changes(Request{Domains: []string{"example.org"}, ACMEDirectory: directory}, emptyMachine()),
+		"the fleet":                     changes(Request{}, joinedMachine(joinclient.EDS, withPassword)),
 	} {
 		if !strings.HasPrefix(got, "refused") || !strings.Contains(got, "password") || strings.Contains(got, "swordfish") {
 			t.Errorf("a password from %s gives %q, want a refusal that does not repeat it", source, got)

@@ -37,13 +37,14 @@ func printHTTPS(ctx context.Context, out io.Writer, setup client.Setup) {
 		printableURL(setup.ACMEDirectory), client.Printable(cmp.Or(terms, "it lists none")))
 }
 
-// printableURL hides the password in a URL, because the output of init often ends up in the log of a provisioning tool.
+// printableURL omits the credentials in a URL, because the output of init often ends up in the log of a provisioning tool.
 func printableURL(rawURL string) string {
 	parsed, err := url.Parse(rawURL)
 	if err != nil {
 		return "an invalid URL"
 	}
-	return client.Printable(parsed.Redacted())
+	parsed.User = nil
+	return client.Printable(parsed.String())
 }
 
 // fetchTerms returns the link to the terms of service in a CA's directory. See RFC 8555, section 7.1.1.

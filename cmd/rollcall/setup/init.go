@@ -98,7 +98,7 @@ func completeInitRequest(request *provision.Request, rootsFile string) (err erro
 	}
 	if request.ACMEDirectory != "" {
 		if u, err := url.Parse(request.ACMEDirectory); err != nil || u.Scheme != "https" || u.Hostname() == "" {
-			return fmt.Errorf("--acme-directory is %q: want an https URL", request.ACMEDirectory)
+			return errors.New("--acme-directory must be an https URL") // The value may contain a password.
 		}
 	}
 	if rootsFile != "" {
