@@ -124,10 +124,7 @@ func TestContainerThatReturnsOnAnotherPortLeavesNothingDown(t *testing.T) {
 }
 
 func TestOldPortOfARestartedContainerIsNotReportedOnceItsLaterRunIsForgotten(t *testing.T) {
-	for name, forget := range map[string]func(*fleet.Member){
-		"another container takes the later port": func(m *fleet.Member) { m.ID[0] += 10 },
-		"the container is renamed":               func(*fleet.Member) {},
-	} {
+	for name, hasNewID := range map[string]bool{"another container takes the later port": true, "it is renamed": false} {
 		t.Run(name, func(t *testing.T) {
 			p := containerPool(t, "web")
 			p.killContainers()
@@ -141,7 +138,9 @@ func TestOldPortOfARestartedContainerIsNotReportedOnceItsLaterRunIsForgotten(t *
 
 			p.updateMember(3, func(m *fleet.Member) {
 				m.Endpoint.Tags = map[string]string{"machine": "web-2", "container": "web-next"}
-				forget(m)
+				if hasNewID {
+					m.ID[0]++
+				}
 			})
 			p.evidence[probe.KeyOf(p.members[3])] = probe.Evidence{Verdict: probe.Good, Since: p.in.Now, Probed: true}
 			p.expectProblem(time.Second, "")
