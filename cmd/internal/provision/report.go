@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -55,6 +56,9 @@ func fetchTerms(ctx context.Context, setup client.Setup) (string, error) {
 		config.RootCAs.AppendCertsFromPEM([]byte(setup.ACMERoots))
 	}
 	body, err := fetch(ctx, &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}, setup.ACMEDirectory)
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		return "", withURL.Err // net/http hides the URL's password, but not its user name, which may be a token.
+	}
 	if err != nil {
 		return "", err
 	}

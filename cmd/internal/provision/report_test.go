@@ -36,13 +36,14 @@ func TestListedPortsComeFromTheServersFile(t *testing.T) {
 	}
 }
 
-func TestInitPrintsNoPasswordOfTheCA(t *testing.T) {
+func TestInitPrintsNoCredentialsOfTheCA(t *testing.T) {
 	ca := httptest.NewServer(http.NotFoundHandler())
 	defer ca.Close()
-	address := ca.Listener.Addr().String()
-	var out strings.Builder
-	printHTTPS(t.Context(), &out, client.Setup{ACMEDirectory: "http://ann:swordfish@" + address + "/dir"})
-	if got := out.String(); !strings.Contains(got, address+"/dir responds with status 404") || strings.Contains(got, "swordfish") {
-		t.Errorf("got %q, want the CA's response without the password", got)
+	for scheme, want := range map[string]string{"http": "/dir responds with status 404", "https": "HTTP response to HTTPS"} {
+		var out strings.Builder
+		printHTTPS(t.Context(), &out, client.Setup{ACMEDirectory: scheme + "://token:swordfish@" + ca.Listener.Addr().String() + "/dir"})
+		if got := out.String(); !strings.Contains(got, want) || strings.Contains(got, "token") || strings.Contains(got, "swordfish") {
+			t.Errorf("got %q, want %q without the credentials", got, want)
+		}
 	}
 }
